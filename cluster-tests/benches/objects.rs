@@ -26,7 +26,7 @@ const REST: Duration = Duration::from_secs(20);
 async fn main() {
     println!("{NODES} nodes, a limit on the Gateway, {CHANGES} changes of a route one after the other");
     println!(
-        "| HTTPRoutes | a change is in force everywhere after, median | most | statuses written for a change | a request, median | memory of a node | the same at rest |"
+        "| HTTPRoutes | a change is in force everywhere after, median | most | statuses written for a change | a request, median | memory of a node, its peak | at rest |"
     );
     println!("|---|---|---|---|---|---|---|");
     let named: Vec<usize> = std::env::args()
@@ -86,20 +86,18 @@ async fn measure(routes: usize) {
         requests.push(since.elapsed());
     }
     requests.sort_unstable();
-    let memory = |cluster: &Cluster| {
-        let nodes = cluster.nodes.iter();
-        let used = nodes.map(|node| node.process().resident_kilobytes() / 1024);
-        used.max().unwrap_or_default()
-    };
-    let busy = memory(&cluster);
     sleep(REST).await;
+    let processes = || cluster.nodes.iter().map(|node| node.process());
+    let peak = processes().map(|process| process.peak_kilobytes()).max();
+    let at_rest = processes().map(|process| process.resident_kilobytes()).max();
     println!(
-        "| {routes} | {:?} | {:?} | {:.1} | {:?} | {busy} MiB | {} MiB |",
+        "| {routes} | {:?} | {:?} | {:.1} | {:?} | {} MiB | {} MiB |",
         times[CHANGES / 2],
         times[CHANGES - 1],
         written as f64 / CHANGES as f64,
         requests[REQUESTS / 2],
-        memory(&cluster),
+        peak.unwrap_or_default() / 1024,
+        at_rest.unwrap_or_default() / 1024,
     );
 }
 

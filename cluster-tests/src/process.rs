@@ -24,7 +24,20 @@ impl Process {
     /// It has ended.
     #[must_use]
     pub fn resident_kilobytes(self) -> u64 {
-        let size = self.status("VmRSS:");
+        self.kilobytes("VmRSS:")
+    }
+
+    /// The most that it has had so far.
+    ///
+    /// # Panics
+    /// It has ended.
+    #[must_use]
+    pub fn peak_kilobytes(self) -> u64 {
+        self.kilobytes("VmHWM:")
+    }
+
+    fn kilobytes(self, line: &str) -> u64 {
+        let size = self.status(line);
         let size = size.split_whitespace().next().and_then(|size| size.parse().ok());
         size.expect("a process that runs has memory")
     }

@@ -11,11 +11,10 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as URL_SAFE_NO_PAD;
-use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 
-use weir_kubernetes::{Kind, Objects};
+use weir_kubernetes::{Kind, Manifest, Objects};
 
 use crate::mirror::kept;
 
@@ -69,11 +68,14 @@ impl CopyFile {
         if checksum != checksum_of(body).as_bytes() {
             return Err(CopyError::Checksum);
         }
-        let mut by_kind: BTreeMap<String, Vec<Value>> = serde_json::from_slice(body)?;
+        let mut by_kind: BTreeMap<String, Vec<Manifest>> = serde_json::from_slice(body)?;
         let mut objects = Objects::default();
         for kind in Kind::ALL {
             let of_kind = by_kind.remove(kind.resource().kind).unwrap_or_default();
-            for (name, object) in of_kind.into_iter().filter_map(|object| kept(kind, object)) {
+            for (name, object) in of_kind
+                .into_iter()
+                .filter_map(|object| kept(kind, object.to_value()))
+            {
                 objects.insert(kind, name, object);
             }
         }

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use weir_kubernetes::{Answer, Event, Kind, Name, Objects, Status};
+use weir_kubernetes::{Answer, Event, Kind, Manifest, Name, Objects, Status};
 
 use crate::copy::checksum_of;
-use crate::mirror::{name, version};
+use crate::mirror::name;
 
 /// Says what a Service was made of. By it a node sees that something is no longer asked for, which the API server keeps.
 const MADE_OF: &str = "weir-gateway.github.io/made-of";
@@ -73,7 +73,7 @@ impl Owned {
 pub(crate) fn statuses<'a>(answer: &'a Answer, objects: &'a Objects) -> impl Iterator<Item = Write> + 'a {
     let differs = |status: &&Status| {
         objects.get(status.kind, &status.name).is_some_and(|object| {
-            version(object) == Some(&status.resource_version) && object["status"] != status.status
+            object.version() == Some(&status.resource_version) && *object.status() != status.status
         })
     };
     answer.statuses.iter().filter(differs).cloned().map(Write::Status)
@@ -91,7 +91,7 @@ pub(crate) fn services(
         let Some(name) = name(service) else { continue };
         let made_of = checksum_of(service.to_string().as_bytes());
         let known = objects.get(Kind::Service, &name);
-        if let Some(known) = known {
+        if let Some(known) = &known.map(Manifest::to_value) {
             if !owned.has(&name, known) {
                 taken(&name);
                 continue;
@@ -103,7 +103,7 @@ pub(crate) fn services(
         let mut service = service.clone();
         (service["apiVersion"], service["kind"]) = (json!("v1"), json!("Service"));
         service["metadata"]["annotations"][MADE_OF] = json!(made_of);
-        let former = known.and_then(version).map(str::to_owned);
+        let former = known.and_then(Manifest::version).map(str::to_owned);
         writes.push(Write::Service {
             name,
             service,
@@ -117,12 +117,13 @@ pub(crate) fn services(
 pub(crate) fn unwanted(answer: &Answer, objects: &Objects, owned: &Owned) -> Vec<Write> {
     let wanted: BTreeSet<Name> = answer.services.iter().filter_map(name).collect();
     let services = objects.of(Kind::Service);
-    let unwanted = services.filter(|(name, service)| owned.has(name, service) && !wanted.contains(name));
+    let unwanted = services.filter(|(name, _)| name.namespace == owned.namespace && !wanted.contains(name));
     unwanted
+        .filter(|(name, service)| owned.has(name, &service.to_value()))
         .map(|(name, service)| Write::Removal {
             name: name.clone(),
-            uid: service["metadata"]["uid"].as_str().map(str::to_owned),
-            former: version(service).map(str::to_owned),
+            uid: service.to_value()["metadata"]["uid"].as_str().map(str::to_owned),
+            former: service.version().map(str::to_owned),
         })
         .collect()
 }
@@ -147,7 +148,6 @@ fn covers(known: &Value, wanted: &Value) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
 
     use super::*;
 
@@ -175,7 +175,7 @@ mod tests {
     fn objects(services: impl IntoIterator<Item = Value>) -> Objects {
         let mut objects = Objects::default();
         for service in services {
-            objects.insert(Kind::Service, name(&service).unwrap(), Arc::new(service));
+            objects.insert(Kind::Service, name(&service).unwrap(), service.into());
         }
         objects
     }
@@ -250,13 +250,13 @@ mod tests {
     fn a_status_is_written_where_it_differs_and_follows_from_the_object_as_it_is() {
         let mut objects = Objects::default();
         let route = json!({"metadata": {"resourceVersion": "7"}, "status": {"parents": []}});
-        objects.insert(Kind::HttpRoute, Name::new("shop", "a"), Arc::new(route));
+        objects.insert(Kind::HttpRoute, Name::new("shop", "a"), route.into());
         let due = |name: &str, version: &str, status: Value| {
             let status = Status {
                 kind: Kind::HttpRoute,
                 name: Name::new("shop", name),
                 resource_version: version.to_owned(),
-                status,
+                status: Value::into(status),
             };
             let answer = Answer {
                 statuses: vec![status],

@@ -4,11 +4,10 @@
 //! gone, by an event, by a whole list without it, or since it no longer knows the kind.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use weir_kubernetes::{Kind, Name, Objects};
+use weir_kubernetes::{Kind, Manifest, Name, Objects};
 
 use crate::api::api_version;
 
@@ -52,9 +51,9 @@ impl Source {
 #[derive(Debug)]
 pub(crate) enum Change {
     /// All that there is.
-    Listed(Vec<(Name, Arc<Value>)>),
+    Listed(Vec<(Name, Manifest)>),
     /// There is an object, new or changed.
-    Applied(Name, Arc<Value>),
+    Applied(Name, Manifest),
     /// An object is gone.
     Deleted(Name),
     /// The API server does not know the kind.
@@ -182,7 +181,7 @@ impl Mirror {
         for (source, grasp) in sources {
             if matches!(grasp, Grasp::Unheard | Grasp::Forbidden) {
                 for (name, object) in copy.of(source.kind).filter(|(name, _)| source.tells_of(name)) {
-                    self.put(source.kind, name.clone(), Arc::new(object.clone()));
+                    self.put(source.kind, name.clone(), object.clone());
                 }
             }
         }
@@ -247,7 +246,7 @@ impl Mirror {
         }
     }
 
-    fn replace(&mut self, source: &Source, objects: Vec<(Name, Arc<Value>)>) {
+    fn replace(&mut self, source: &Source, objects: Vec<(Name, Manifest)>) {
         let listed: BTreeSet<&Name> = objects.iter().map(|(name, _)| name).collect();
         let known = self.objects.of(source.kind).map(|(name, _)| name);
         let gone = known.filter(|name| source.tells_of(name) && !listed.contains(name));
@@ -260,12 +259,12 @@ impl Mirror {
     }
 
     /// What is told again changes nothing.
-    fn put(&mut self, kind: Kind, name: Name, object: Arc<Value>) {
+    fn put(&mut self, kind: Kind, name: Name, object: Manifest) {
         let known = self.objects.get(kind, &name);
-        let known_version = known.and_then(version);
-        if known_version.is_none() || known_version != version(&object) {
+        let known_version = known.and_then(Manifest::version);
+        if known_version.is_none() || known_version != object.version() {
             // Addresses of Services are news, too.
-            let is_news = kind == Kind::Service || known.is_none_or(|known| !says_the_same(known, &object));
+            let is_news = kind == Kind::Service || known.is_none_or(|known| !known.says_the_same(&object));
             self.said += u64::from(is_news);
             self.objects.insert(kind, name, object);
             self.edition += 1;
@@ -280,24 +279,6 @@ impl Mirror {
     }
 }
 
-/// Whether two versions of an object differ in their status at most.
-fn says_the_same(one: &Value, other: &Value) -> bool {
-    fn parts(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
-        let parts = object.as_object().into_iter().flatten();
-        parts.filter(|(key, _)| *key != "status" && *key != "metadata")
-    }
-    fn metadata(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
-        let parts = object["metadata"].as_object().into_iter().flatten();
-        parts.filter(|(key, _)| *key != "resourceVersion")
-    }
-    parts(one).eq(parts(other)) && metadata(one).eq(metadata(other))
-}
-
-/// Which version of an object this is.
-pub(crate) fn version(object: &Value) -> Option<&str> {
-    object["metadata"]["resourceVersion"].as_str()
-}
-
 /// What an object is called; `None` for what is no object.
 pub(crate) fn name(object: &Value) -> Option<Name> {
     let metadata = &object["metadata"];
@@ -306,7 +287,7 @@ pub(crate) fn name(object: &Value) -> Option<Name> {
 }
 
 /// An object of `kind` as it is kept: a list leaves out what kind it is, and who wrote which field is half of many objects.
-pub(crate) fn kept(kind: Kind, mut object: Value) -> Option<(Name, Arc<Value>)> {
+pub(crate) fn kept(kind: Kind, mut object: Value) -> Option<(Name, Manifest)> {
     let name = name(&object)?;
     object["apiVersion"] = json!(api_version(kind));
     object["kind"] = json!(kind.resource().kind);
@@ -315,14 +296,14 @@ pub(crate) fn kept(kind: Kind, mut object: Value) -> Option<(Name, Arc<Value>)> 
     if let Some(annotations) = metadata.get_mut("annotations").and_then(Value::as_object_mut) {
         annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
     }
-    Some((name, Arc::new(object)))
+    Some((name, object.into()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn object(name: &str, version: u32) -> (Name, Arc<Value>) {
+    fn object(name: &str, version: u32) -> (Name, Manifest) {
         let object =
             json!({"metadata": {"namespace": "shop", "name": name, "resourceVersion": version.to_string()}});
         kept(Kind::HttpRoute, object).unwrap()
@@ -359,7 +340,7 @@ mod tests {
         assert_eq!(name, Name::new("", "a"));
         let expected = json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
             "metadata": {"name": "a", "annotations": {"b": "c"}}});
-        assert_eq!(*object, expected);
+        assert_eq!(object.to_value(), expected);
         assert_eq!(kept(Kind::Secret, json!({"metadata": {}})), None);
     }
 

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use weir_io::log::{error, info, warn};
 
-use weir_kubernetes::{Answer, Event, Kind, Name};
+use weir_kubernetes::{Answer, Event, Kind, Manifest, Name};
 
 use crate::api::{Api, Failure, api_version, requests};
 use crate::attend::Pace;
@@ -28,7 +28,7 @@ use crate::copy::checksum_of;
 use crate::due::{self, Owned, Write};
 use crate::lease::Tenure;
 use crate::metrics::{ApiserverMetrics, ErrorKind};
-use crate::mirror::{Known, Standing, version};
+use crate::mirror::{Known, Standing};
 
 /// Writes at the same time: thousands of statuses take seconds, and the API server hardly notices.
 const AT_ONCE: usize = 4;
@@ -175,7 +175,7 @@ impl Writer {
         let former = write.former();
         let is_outdated = former.is_some() && {
             let known = self.known.borrow();
-            known.objects.get(kind, name).and_then(version) != former
+            known.objects.get(kind, name).and_then(Manifest::version) != former
         };
         if is_outdated || !self.has_lease() {
             return None;
@@ -293,7 +293,7 @@ impl Record {
         let Some((times, from)) = self.written.get_mut(&(kind, name.clone())) else {
             return true;
         };
-        if from.as_deref() == known.objects.get(kind, name).and_then(version) {
+        if from.as_deref() == known.objects.get(kind, name).and_then(Manifest::version) {
             return false;
         }
         if *times == WRITES_MAX {
@@ -350,7 +350,7 @@ fn request(write: &Write, reporter: &str) -> Result<Request<Vec<u8>>, Failure> {
             // With a version, the API server refuses what follows from another one.
             let patch = json!([
                 {"op": "add", "path": "/metadata/resourceVersion", "value": status.resource_version},
-                {"op": "add", "path": "/status", "value": status.status},
+                {"op": "add", "path": "/status", "value": status.status.to_value()},
             ]);
             let patch = serde_json::from_value(patch).expect("it is a patch");
             requests.patch_subresource("status", &name.name, &params, &Patch::Json::<()>(patch))?

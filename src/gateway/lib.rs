@@ -104,14 +104,21 @@ pub struct Addresses {
 }
 
 impl Addresses {
-    /// `config`, with these in place of those that it asks for.
-    fn shown_in(&self, mut config: Config) -> Config {
+    /// `config`, with these in place of those that it asks for. It is copied only where they differ: it may have thousands of routes.
+    fn shown_in(&self, config: &Arc<Config>) -> Shown {
+        let asked = config.listen.iter().map(|listener| &listener.address);
+        if asked.eq(&self.listen)
+            && (config.admin.listen, config.ratelimit.listen) == (self.admin, self.ratelimit)
+        {
+            return Arc::clone(config).into();
+        }
+        let mut config = Config::clone(config);
         config.ratelimit.listen = self.ratelimit;
         config.admin.listen = self.admin;
         for (listener, address) in config.listen.iter_mut().zip(&self.listen) {
             listener.address = *address;
         }
-        config
+        config.into()
     }
 }
 

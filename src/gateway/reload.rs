@@ -235,17 +235,15 @@ impl Read {
     fn new(load: &Load, preparation: &Preparation, addresses: &Addresses) -> Result<Self, ConfigErrors> {
         let config = load()?;
         let files = config.files_read_at_reload();
-        let prepared = preparation.prepare(config.clone()).map(|successor| {
-            let listen = successor.addresses();
+        let prepared = preparation.prepare(config).map(|successor| {
+            let addresses = Addresses {
+                listen: successor.addresses(),
+                ..addresses.clone()
+            };
             Prepared {
+                digest: successor.config().digest(),
+                shown: addresses.shown_in(successor.config()),
                 successor,
-                digest: config.digest(),
-                shown: Addresses {
-                    listen,
-                    ..addresses.clone()
-                }
-                .shown_in(config)
-                .into(),
             }
         });
         Ok(Self { files, prepared })

@@ -11,14 +11,15 @@ use weir_settings::document::Item;
 use crate::attachment;
 use crate::backends::Backends;
 use crate::certificates::Keychain;
-use crate::events::{Event, events};
+use crate::events::{Event, News};
 use crate::gateways::{self, Gateway};
 use crate::grants::Grants;
 use crate::ingress::{Ingresses, Told};
 use crate::judge;
 use crate::kong;
 use crate::limits::{self, Limits};
-use crate::objects::{Kind, Name, Objects};
+use crate::manifest::Json;
+use crate::objects::{Kind, Name, Objects, key_of};
 use crate::policies::Policies;
 use crate::routes;
 use crate::services;
@@ -131,7 +132,7 @@ pub struct Answer {
 
 /// What is to be written at the `status` of an object.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Status {
+pub struct Status<S = Json> {
     /// What the object is.
     pub kind: Kind,
     /// Which one it is.
@@ -139,7 +140,7 @@ pub struct Status {
     /// The `metadata.resourceVersion` that this follows from. Where there is a newer one, it is worked out anew.
     pub resource_version: String,
     /// The whole of it, with what other controllers have written.
-    pub status: Value,
+    pub status: S,
 }
 
 /// Works out what `objects` come to. The same objects and options have the same answer.
@@ -147,7 +148,7 @@ pub struct Status {
 pub fn answer(objects: &Objects, options: &Options) -> Answer {
     let (document, answer) = worked_out(objects, options);
     Answer {
-        configuration: document.to_layer(),
+        configuration: document.into_layer(),
         ..answer
     }
 }
@@ -199,24 +200,22 @@ pub(crate) fn worked_out(objects: &Objects, options: &Options) -> (Item, Answer)
     let mut others = terms.to_rules(&table.names_by_class());
     others.extend(ingresses.limits(&table.names_by_ingress(&routes)));
     rules.extend(judge::sound(others, &common, |origin, problem| {
-        told.extend(kong::key_of(origin).map(|key| (key, problem)));
+        told.extend(key_of(origin).map(|key| (key, problem)));
     }));
     let rules = limits::settled(rules, &mut notes);
     document.put("rules", Item::list(&Origin::Nowhere, rules));
     for (route, rule) in table.left_out {
         routes[route].rules[rule].leave_out();
     }
-    let mut statuses: Vec<_> = classes
-        .iter()
-        .map(|class| statuses::class(class, options))
-        .collect();
+    let mut news = News::new(objects, options);
+    news.extend(classes.iter().map(|class| statuses::class(class, options)));
     for (index, (gateway, entrance)) in gateways.iter().zip(&entrances).enumerate() {
         if *gateway.object.name == shared {
-            statuses.extend(ingresses.statuses(entrance));
+            news.extend(ingresses.statuses(entrance));
             continue;
         }
         let attached = attachment::counts(index, gateway, &routes, &attachments);
-        statuses.push(statuses::gateway(gateway, entrance, &attached, options));
+        news.extend([statuses::gateway(gateway, entrance, &attached, options)]);
     }
     for (route, parents) in routes.iter().zip(&attachments) {
         if route.kind == Kind::Ingress {
@@ -227,17 +226,12 @@ pub(crate) fn worked_out(objects: &Objects, options: &Options) -> (Item, Answer)
             );
             continue;
         }
-        statuses.extend(statuses::route(route, parents, &gateways, options));
+        news.extend(statuses::route(route, parents, &gateways, options));
     }
-    statuses.extend(policies.statuses(&routes, &attachments, &gateways, options));
-    statuses.extend(limits.statuses(&reached, &gateways, objects, options));
-    statuses.extend(statuses::kong(&terms.told, objects, options));
-    let events = events(&statuses, told, objects, options);
-    // What an object has already needs no writing.
-    statuses.retain(|status| {
-        let object = objects.get(status.kind, &status.name);
-        object.and_then(|object| object.get("status")) != Some(&status.status)
-    });
+    news.extend(policies.statuses(&routes, &attachments, &gateways, options));
+    news.extend(limits.statuses(&reached, &gateways, objects, options));
+    news.extend(statuses::kong(&terms.told, objects, options));
+    let (statuses, events) = news.finish(told);
     let services = gateways.iter().zip(&entrances);
     let services = services.filter_map(|(gateway, entrance)| services::service(gateway, entrance, options));
     let answer = Answer {

@@ -1,13 +1,10 @@
 //! Where requests go: ports of Services, as upstreams of the proxy.
 
-use serde::Deserialize as _;
-
-use weir_settings::config::Origin;
 use weir_settings::document::Item;
 
 use crate::certificates::Keychain;
 use crate::conditions::Problem;
-use crate::objects::{Kind, Name};
+use crate::objects::{Kind, Name, origin};
 use crate::policies::{BackendTls, Policies};
 use crate::types::core::{Service, ServicePort};
 use crate::types::route::BackendRef;
@@ -31,7 +28,7 @@ impl Upstream {
 
     /// As an element of `upstreams`.
     pub(crate) fn to_item(&self) -> Item {
-        let origin = Origin::Object(format!("Service {}", self.service).into());
+        let origin = origin(Kind::Service, &self.service);
         let mut item = Item::section(&origin);
         item.set("name", self.name());
         item.put(
@@ -86,8 +83,7 @@ impl Backends<'_> {
             return Err(Problem::new("RefNotPermitted", message));
         }
         let missing = |message| Problem::new("BackendNotFound", message);
-        let object = self.keychain.objects.get(Kind::Service, &name);
-        let service = object.and_then(|object| Service::deserialize(object).ok());
+        let service = self.keychain.objects.read::<Service>(Kind::Service, &name);
         let service = service.ok_or_else(|| missing(format!("there is no Service `{name}`")))?;
         if service.spec.r#type == "ExternalName" {
             // It could name any host, whoever may send requests there (CVE-2021-25740).

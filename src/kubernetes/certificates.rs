@@ -10,7 +10,6 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
-use serde::Deserialize as _;
 use x509_cert::Certificate as X509;
 use x509_cert::der::Decode as _;
 
@@ -114,8 +113,7 @@ impl Keychain<'_> {
                 format!("no ReferenceGrant lets Gateways of `{namespace}` refer to the {word} `{name}`");
             return Err(Problem::new("RefNotPermitted", message));
         }
-        let object = self.objects.get(kind, &name);
-        let texts = object.and_then(|object| Texts::deserialize(object).ok());
+        let texts = self.objects.read(kind, &name);
         texts.ok_or_else(|| Problem::new(missing, format!("there is no {word} `{name}`")))
     }
 }

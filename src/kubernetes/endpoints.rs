@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-use serde::Deserialize as _;
-
 use crate::backends::target;
 use crate::ingress;
 use crate::objects::{Kind, Name, Objects};
@@ -20,22 +18,21 @@ pub fn endpoints(objects: &Objects) -> BTreeMap<String, Vec<SocketAddr>> {
     let mut slices = BTreeMap::<Name, Vec<EndpointSlice>>::new();
     for (name, object) in objects.of(Kind::EndpointSlice) {
         // Most slices are of Services that no route refers to.
-        let service = object.pointer("/metadata/labels/kubernetes.io~1service-name");
-        let service = service.and_then(|service| service.as_str());
+        let mut labels = types::metadata(object).unwrap_or_default().labels;
+        let service = labels.remove("kubernetes.io/service-name");
         let Some(service) = service.map(|service| Name::new(&*name.namespace, service)) else {
             continue;
         };
         if let Some(slice) = wanted
             .contains_key(&service)
-            .then(|| EndpointSlice::deserialize(object).ok())
+            .then(|| object.read::<EndpointSlice>().ok())
         {
             slices.entry(service).or_default().extend(slice);
         }
     }
     let mut endpoints = BTreeMap::new();
     for (name, ports) in wanted {
-        let service = objects.get(Kind::Service, &name);
-        let Some(service) = service.and_then(|service| Service::deserialize(service).ok()) else {
+        let Some(service) = objects.read::<Service>(Kind::Service, &name) else {
             continue;
         };
         let slices = slices.get(&name).map_or(&[][..], Vec::as_slice);
@@ -59,14 +56,14 @@ fn wanted(objects: &Objects) -> BTreeMap<Name, BTreeSet<u16>> {
     };
     // What cannot be read is told of where the configuration is made.
     let notes = &mut Vec::new();
-    for route in types::all::<RouteSpec<HttpRule>>(objects, Kind::HttpRoute, notes) {
+    for route in types::each::<RouteSpec<HttpRule>>(objects, Kind::HttpRoute, notes) {
         for part in route.spec.rules.iter().flatten() {
             if let Part::Known(rule) = part {
                 want(&route.name.namespace, &rule.backend_refs, &rule.filters);
             }
         }
     }
-    for route in types::all::<RouteSpec<GrpcRule>>(objects, Kind::GrpcRoute, notes) {
+    for route in types::each::<RouteSpec<GrpcRule>>(objects, Kind::GrpcRoute, notes) {
         for part in route.spec.rules.iter().flatten() {
             if let Part::Known(rule) = part {
                 want(&route.name.namespace, &rule.backend_refs, &rule.filters);

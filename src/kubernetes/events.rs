@@ -1,9 +1,13 @@
 //! What somebody should know who looks at an object: `kubectl describe` shows it.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use crate::answer::{Options, Status};
-use crate::objects::{Kind, Name, Objects};
+use crate::manifest::{Json, Manifest};
+use crate::objects::{Kind, Name, ObjectKey, Objects};
+use crate::types;
 
 /// Most that are told at once: an API server keeps each for an hour.
 const EVENTS_MAX: usize = 1_000;
@@ -30,64 +34,82 @@ pub struct Event {
     pub message: String,
 }
 
-/// What `statuses` say of things that are wrong, and what else is to be `told`.
-pub(crate) fn events(
-    statuses: &[Status],
-    told: Vec<((Kind, Name), String)>,
-    objects: &Objects,
-    options: &Options,
-) -> Vec<Event> {
-    let told = told
-        .into_iter()
-        .map(|((kind, name), message)| (kind, name, "NoEquivalent".to_owned(), message));
-    let wrong = statuses.iter().flat_map(|status| {
-        let problems = problems(&status.status, options).into_iter();
-        problems.map(|(reason, message)| (status.kind, status.name.clone(), reason, message))
-    });
-    let events = wrong.chain(told).filter_map(|(kind, name, reason, message)| {
-        let object = objects.get(kind, &name)?;
-        let uid = object.pointer("/metadata/uid").and_then(Value::as_str);
-        Some(Event {
+/// What objects are to be told, gathered one by one: of thousands of statuses most are as they should be, and are not kept.
+pub(crate) struct News<'o> {
+    objects: &'o Objects,
+    options: &'o Options,
+    statuses: Vec<Status>,
+    events: BTreeSet<Event>,
+}
+
+impl<'o> News<'o> {
+    pub(crate) fn new(objects: &'o Objects, options: &'o Options) -> Self {
+        Self {
+            objects,
+            options,
+            statuses: Vec::new(),
+            events: BTreeSet::new(),
+        }
+    }
+
+    /// Objects are to have `statuses`. What these say of things that are wrong is an event as well.
+    pub(crate) fn extend(&mut self, statuses: impl IntoIterator<Item = Status<Value>>) {
+        for Status {
             kind,
             name,
-            uid: uid.unwrap_or_default().to_owned(),
-            reason,
-            message,
-        })
-    });
-    let mut events: Vec<_> = events.collect();
-    events.sort();
-    events.dedup();
-    events.truncate(EVENTS_MAX);
-    events
+            resource_version,
+            status,
+        } in statuses
+        {
+            for (reason, message) in problems(&status, self.options) {
+                self.tell((kind, name.clone()), reason, message.to_owned());
+            }
+            let status = Json::from(status);
+            if self.objects.get(kind, &name).map(Manifest::status) != Some(&status) {
+                self.statuses.push(Status {
+                    kind,
+                    name,
+                    resource_version,
+                    status,
+                });
+            }
+        }
+    }
+
+    /// The statuses that objects do not have yet, and all events, with what else is to be `told`.
+    pub(crate) fn finish(mut self, told: Vec<(ObjectKey, String)>) -> (Vec<Status>, Vec<Event>) {
+        for (key, message) in told {
+            self.tell(key, "NoEquivalent", message);
+        }
+        (self.statuses, self.events.into_iter().take(EVENTS_MAX).collect())
+    }
+
+    fn tell(&mut self, (kind, name): ObjectKey, reason: &str, message: String) {
+        if let Some(object) = self.objects.get(kind, &name) {
+            self.events.insert(Event {
+                kind,
+                name,
+                uid: types::metadata(object).unwrap_or_default().uid,
+                reason: reason.to_owned(),
+                message,
+            });
+        }
+    }
 }
 
 /// The reasons and messages of all conditions that are Weir's and tell of something wrong.
-fn problems(status: &Value, options: &Options) -> Vec<(String, String)> {
-    let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
-    let mut conditions = list(&status["conditions"]);
-    for listener in list(&status["listeners"]) {
-        conditions.extend(list(&listener["conditions"]));
-    }
-    for key in ["parents", "ancestors"] {
-        let own = list(&status[key]).into_iter().filter(|entry| {
-            let controller = entry["controllerName"].as_str();
-            controller.is_some_and(|name| options.controllers().any(|own| own == name))
-        });
-        conditions.extend(own.flat_map(|entry| list(&entry["conditions"])));
-    }
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let is_wrong = |condition: &&Value| {
-        let (r#type, is_true) = (text(&condition["type"]), condition["status"] == "True");
-        let tells = if is_true {
-            TRUE.contains(&&*r#type)
-        } else {
-            FALSE.contains(&&*r#type)
-        };
-        tells && !PASSING.contains(&&*text(&condition["reason"])) && condition["message"] != ""
-    };
-    let wrong = conditions.iter().filter(is_wrong);
-    wrong
-        .map(|condition| (text(&condition["reason"]), text(&condition["message"])))
-        .collect()
+fn problems<'s>(status: &'s Value, options: &Options) -> impl Iterator<Item = (&'s str, &'s str)> {
+    let list = |value: &'s Value| value.as_array().into_iter().flatten();
+    let is_own = |entry: &&Value| options.controllers().any(|own| entry["controllerName"] == *own);
+    let shared = list(&status["parents"]).chain(list(&status["ancestors"]));
+    let own = list(&status["listeners"])
+        .chain(shared.filter(is_own))
+        .chain([status]);
+    own.flat_map(move |part| list(&part["conditions"]))
+        .filter_map(|condition| {
+            let text = |key: &str| condition[key].as_str().unwrap_or_default();
+            let telling: &[&str] = if text("status") == "True" { &TRUE } else { &FALSE };
+            let is_wrong = telling.contains(&text("type")) && !PASSING.contains(&text("reason"));
+            (is_wrong && condition["message"] != "").then(|| (text("reason"), text("message")))
+        })
 }

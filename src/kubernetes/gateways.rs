@@ -2,15 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::Deserialize as _;
-
 use crate::answer::Options;
 use crate::certificates::{Certificate, Keychain};
 use crate::conditions::Problem;
 use crate::hostname::Hostname;
 use crate::objects::{GATEWAY_API, Kind, Name, Objects};
 use crate::types::gateway::{self, ClientValidation, GatewayClassSpec, GatewaySpec, LabelSelector};
-use crate::types::{self, Metadata, Object, Part};
+use crate::types::{self, Object, Part};
 
 /// The kinds of routes that can be attached.
 pub(crate) const ROUTES: [Kind; 2] = [Kind::HttpRoute, Kind::GrpcRoute];
@@ -363,7 +361,7 @@ impl Listener {
 /// The labels of a namespace. Its name is one of them, whoever may read the others.
 fn labels(namespace: &str, objects: &Objects) -> BTreeMap<String, String> {
     let object = objects.get(Kind::Namespace, &Name::new("", namespace));
-    let metadata = object.and_then(|object| Metadata::deserialize(object.get("metadata")?).ok());
+    let metadata = object.and_then(types::metadata);
     let mut labels = metadata.unwrap_or_default().labels;
     labels.insert("kubernetes.io/metadata.name".to_owned(), namespace.to_owned());
     labels

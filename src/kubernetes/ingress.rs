@@ -9,8 +9,7 @@ mod ways;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::Deserialize as _;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
@@ -21,9 +20,8 @@ use crate::certificates::{Certificate, Keychain};
 use crate::conditions::Problem;
 use crate::filters::unsupported;
 use crate::hostname::Hostname;
-use crate::kong::ObjectKey;
 use crate::matches::{Match, Path, normal, shortened};
-use crate::objects::{GATEWAY_API, Kind, Name, Objects};
+use crate::objects::{GATEWAY_API, Kind, Name, ObjectKey, Objects, origin};
 use crate::routes::{Route, judge_rules};
 use crate::rule::{Action, Backend, Rule};
 use crate::services::Entrance;
@@ -72,7 +70,7 @@ impl<'o> Ingresses<'o> {
             let Some(controller) = classes.controller(class.map(String::as_str)) else {
                 continue;
             };
-            let origin = Origin::Object(format!("Ingress {}", object.name).into());
+            let origin = origin(Kind::Ingress, object.name);
             let mut ways = Ways {
                 // Kong leaves that to an annotation.
                 https_status: Some(308).filter(|_| controller != "kong"),
@@ -198,7 +196,7 @@ impl<'o> Ingresses<'o> {
     }
 
     /// Where clients find them.
-    pub(crate) fn statuses(&self, entrance: &Entrance) -> Vec<Status> {
+    pub(crate) fn statuses(&self, entrance: &Entrance) -> impl Iterator<Item = Status<Value>> {
         let addresses = entrance
             .ingress
             .iter()
@@ -208,7 +206,7 @@ impl<'o> Ingresses<'o> {
                 (ip, _) => Some(json!({"ip": ip})),
             });
         let addresses: Vec<_> = addresses.collect();
-        let status = |ingress: &Ingress<'_>| Status {
+        let status = move |ingress: &Ingress<'_>| Status {
             kind: Kind::Ingress,
             name: ingress.object.name.clone(),
             resource_version: ingress.object.metadata.resource_version.clone(),
@@ -217,7 +215,7 @@ impl<'o> Ingresses<'o> {
                 some => json!({"loadBalancer": {"ingress": some}}),
             },
         };
-        self.0.iter().map(status).collect()
+        self.0.iter().map(status)
     }
 }
 
@@ -391,8 +389,8 @@ pub(crate) fn backends(objects: &Objects, notes: &mut Vec<String>) -> Vec<(Name,
 /// The port that is meant, by its number or the name that the Service has for it.
 fn port_of(service: &IngressService, namespace: &str, objects: &Objects) -> Option<u16> {
     service.port.number.or_else(|| {
-        let object = objects.get(Kind::Service, &Name::new(namespace, &*service.name));
-        let ports = Service::deserialize(object?).ok()?.spec.ports;
+        let object = objects.read::<Service>(Kind::Service, &Name::new(namespace, &*service.name));
+        let ports = object?.spec.ports;
         ports
             .iter()
             .find(|port| port.name == service.port.name)

@@ -5,7 +5,7 @@ use weir_settings::config::{Config, ConfigError, ConfigErrors, Origin, Surroundi
 use weir_settings::document::Item;
 
 /// Parts that are tried at once: together they stay below every bound that routes share.
-const CHUNK: usize = 256;
+pub(crate) const CHUNK: usize = 256;
 
 /// The upstream that all lead to here.
 pub(crate) const UPSTREAM: &str = "judged";
@@ -79,7 +79,7 @@ fn read_rules(groups: &[Vec<Item>], common: &Item) -> Result<Config, ConfigError
     document.put("upstreams", Item::list(&here, [upstream()]));
     document.put("routes", Item::list(&here, routes));
     document.put("rules", Item::list(&here, groups.iter().flatten().cloned()));
-    resolved(&document)
+    resolved(document)
 }
 
 fn upstream() -> Item {
@@ -101,15 +101,15 @@ fn read_routes(routes: &[Item]) -> Result<Config, ConfigErrors> {
     let mut document = Item::section(&here);
     document.put("upstreams", Item::list(&here, [upstream()]));
     document.put("routes", Item::list(&here, named));
-    resolved(&document)
+    resolved(document)
 }
 
-fn resolved(document: &Item) -> Result<Config, ConfigErrors> {
+fn resolved(document: Item) -> Result<Config, ConfigErrors> {
     let anywhere = Surroundings {
         host_name: Some(UPSTREAM.to_owned()),
         ..Surroundings::default()
     };
-    Config::resolve(document.to_layer(), &anywhere)
+    Config::resolve(document.into_layer(), &anywhere)
 }
 
 /// What `error` says, with the key as an object has it: without the place of the part that the object became.

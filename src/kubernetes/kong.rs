@@ -21,7 +21,7 @@ use crate::conditions::Problem;
 use crate::grants::Grants;
 use crate::judge::told;
 use crate::matches::{Match, Path};
-use crate::objects::{Kind, Name, Objects};
+use crate::objects::{Name, ObjectKey, Objects, key_of};
 use crate::routes::Route;
 use crate::services::hashed;
 use callers::Callers;
@@ -33,9 +33,6 @@ const STRIP_PATH: &str = "konghq.com/strip-path";
 
 /// Closes the routes of a plugin that cannot be read, as one does that Weir does not have.
 const UNREADABLE: &str = "unreadable";
-
-/// An object of Kong's.
-pub(crate) type ObjectKey = (Kind, Name);
 
 /// What all of Kong's objects come to.
 #[derive(Debug, Default)]
@@ -428,19 +425,6 @@ fn number(name: &str) -> Option<usize> {
 }
 
 /// Where what an object says came from.
-fn origin(key: &ObjectKey) -> Origin {
-    Origin::Object(format!("{} {}", key.0.resource().kind, key.1).into())
-}
-
-/// The object that something came from.
-pub(crate) fn key_of(origin: &Origin) -> Option<ObjectKey> {
-    let Origin::Object(text) = origin else { return None };
-    let (word, name) = text.split_once(' ')?;
-    let kind = Kind::ALL.into_iter().find(|kind| kind.resource().kind == word)?;
-    let (namespace, name) = name.split_once('/').unwrap_or(("", name));
-    Some((kind, Name::new(namespace, name)))
-}
-
 /// Counts are kept by this name: it depends on the plugin and whom it is for, and on no other object.
 fn rule_name((_, name): &ObjectKey, level: Level, whom: Option<&str>) -> String {
     let mut text = match &*name.namespace {

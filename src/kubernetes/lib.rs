@@ -5,7 +5,7 @@
 //!
 //! In reading order:
 //!
-//! - [`objects`]: the objects by kind and name; `types`: what is read of them.
+//! - [`objects`]: the objects by kind and name, each a `manifest`; `types`: what is read of them.
 //! - [`answer`](mod@answer): what all of them come to, step by step.
 //! - `gateways`: listeners that can be served, with their `certificates`; `services`: by which clients reach them.
 //! - `routes`, of which each `rule` has `matches`, `filters` and `backends`; the configuration's own readers `judge` them.
@@ -30,6 +30,7 @@ mod ingress;
 mod judge;
 mod kong;
 mod limits;
+mod manifest;
 mod matches;
 pub mod objects;
 mod policies;
@@ -45,4 +46,5 @@ mod types;
 pub use answer::{Answer, Options, Status, answer};
 pub use endpoints::endpoints;
 pub use events::Event;
+pub use manifest::{Json, Manifest};
 pub use objects::{Kind, Name, Objects};

@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde_json::{Value, json};
 
-use weir_settings::config::{Origin, rule_of_object};
+use weir_settings::config::rule_of_object;
 use weir_settings::document::Item;
 
 use crate::answer::{Options, Status};
 use crate::conditions::{Condition, Problem};
 use crate::gateways::Gateway;
 use crate::judge;
-use crate::objects::{Kind, Name, Objects};
+use crate::objects::{Kind, Name, Objects, origin};
 use crate::routes::Route;
 use crate::statuses;
 use crate::table::{ProxyRoute, Table};
@@ -233,7 +233,7 @@ impl<'o> Limits<'o> {
         gateways: &[Gateway<'_>],
         objects: &Objects,
         options: &Options,
-    ) -> Vec<Status> {
+    ) -> Vec<Status<Value>> {
         let status = |(place, policy): (usize, &Policy<'_>)| {
             let namespace = &policy.object.name.namespace;
             let entries = policy.object.spec.target_refs.iter().enumerate();
@@ -264,7 +264,7 @@ pub(crate) struct Reached(BTreeSet<Attached>);
 
 impl<'o> Policy<'o> {
     fn new(object: Object<'o, LimitPolicySpec>) -> Self {
-        let origin = Origin::Object(format!("LimitPolicy {}", object.name).into());
+        let origin = origin(Kind::LimitPolicy, object.name);
         let Name { namespace, name } = object.name;
         let mut taken = BTreeSet::new();
         let mut problem = None;

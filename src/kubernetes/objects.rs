@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 
-use serde_json::Value;
+use serde::de::DeserializeOwned;
+
+use weir_settings::config::Origin;
+
+use crate::manifest::Manifest;
 
 /// A kind of object that is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -159,30 +162,51 @@ impl fmt::Display for Name {
     }
 }
 
+/// Which object of all.
+pub(crate) type ObjectKey = (Kind, Name);
+
+/// What errors in the configuration call an object.
+pub(crate) fn origin(kind: Kind, name: &Name) -> Origin {
+    Origin::Object(format!("{} {name}", kind.resource().kind).into())
+}
+
+/// The object that something came from.
+pub(crate) fn key_of(origin: &Origin) -> Option<ObjectKey> {
+    let Origin::Object(text) = origin else { return None };
+    let (word, name) = text.split_once(' ')?;
+    let kind = Kind::ALL.into_iter().find(|kind| kind.resource().kind == word)?;
+    let (namespace, name) = name.split_once('/').unwrap_or(("", name));
+    Some((kind, Name::new(namespace, name)))
+}
+
 /// All objects that are known. A copy shares them.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Objects(BTreeMap<Kind, BTreeMap<Name, Arc<Value>>>);
+pub struct Objects(BTreeMap<Kind, BTreeMap<Name, Manifest>>);
 
 impl Objects {
     /// Puts an object in the place of the one of that name.
-    pub fn insert(&mut self, kind: Kind, name: Name, object: Arc<Value>) {
+    pub fn insert(&mut self, kind: Kind, name: Name, object: Manifest) {
         self.0.entry(kind).or_default().insert(name, object);
     }
 
     /// Takes an object out.
-    pub fn remove(&mut self, kind: Kind, name: &Name) -> Option<Arc<Value>> {
+    pub fn remove(&mut self, kind: Kind, name: &Name) -> Option<Manifest> {
         self.0.get_mut(&kind)?.remove(name)
     }
 
     /// All of a kind, sorted by name.
-    pub fn of(&self, kind: Kind) -> impl Iterator<Item = (&Name, &Value)> {
-        let objects = self.0.get(&kind).into_iter().flatten();
-        objects.map(|(name, object)| (name, &**object))
+    pub fn of(&self, kind: Kind) -> impl Iterator<Item = (&Name, &Manifest)> {
+        self.0.get(&kind).into_iter().flatten()
     }
 
     /// The one of that kind and name.
     #[must_use]
-    pub fn get(&self, kind: Kind, name: &Name) -> Option<&Value> {
-        self.0.get(&kind)?.get(name).map(Arc::as_ref)
+    pub fn get(&self, kind: Kind, name: &Name) -> Option<&Manifest> {
+        self.0.get(&kind)?.get(name)
+    }
+
+    /// What `T` reads of the one of that kind and name; `None` also where it cannot.
+    pub(crate) fn read<T: DeserializeOwned>(&self, kind: Kind, name: &Name) -> Option<T> {
+        self.get(kind, name)?.read().ok()
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde_json::Value;
+
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
 
@@ -132,7 +134,7 @@ impl<'o> Policies<'o> {
         attachments: &[Vec<Attachment>],
         gateways: &[Gateway<'_>],
         options: &Options,
-    ) -> Vec<Status> {
+    ) -> Vec<Status<Value>> {
         let mut ancestors = BTreeMap::<&Name, BTreeSet<usize>>::new();
         for (route, attachments) in routes.iter().zip(attachments) {
             let places = attachments

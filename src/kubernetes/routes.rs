@@ -11,8 +11,9 @@ use crate::filters::unsupported;
 use crate::hostname::Hostname;
 use crate::judge;
 use crate::kong;
+use crate::manifest::Json;
 use crate::matches::Match;
-use crate::objects::{Kind, Name};
+use crate::objects::{Kind, Name, origin};
 use crate::policies::Policies;
 use crate::rule::{Action, Context, Rule};
 use crate::types::route::{BackendRef, Filter, GrpcRule, HttpRule, ParentRef, RouteSpec, Timeouts};
@@ -24,7 +25,7 @@ pub(crate) struct Route<'o> {
     pub(crate) kind: Kind,
     pub(crate) name: &'o Name,
     pub(crate) metadata: Metadata,
-    pub(crate) status: &'o serde_json::Value,
+    pub(crate) status: &'o Json,
     pub(crate) parents: Vec<ParentRef>,
     pub(crate) hostnames: Vec<Hostname>,
     pub(crate) rules: Vec<Rule>,
@@ -55,10 +56,6 @@ impl Route<'_> {
     }
 }
 
-fn origin(kind: Kind, name: &Name) -> Origin {
-    Origin::Object(format!("{} {name}", kind.resource().kind).into())
-}
-
 /// What both kinds of rules have.
 struct RuleParts<'r> {
     name: Option<&'r str>,
@@ -76,7 +73,7 @@ pub(crate) fn read<'o>(
 ) -> Vec<Route<'o>> {
     let backends = Backends { keychain, policies };
     let mut routes = Vec::new();
-    for object in types::all::<RouteSpec<HttpRule>>(keychain.objects, Kind::HttpRoute, notes) {
+    for object in types::each::<RouteSpec<HttpRule>>(keychain.objects, Kind::HttpRoute, notes) {
         routes.push(route(Kind::HttpRoute, object, backends, |rule| RuleParts {
             name: rule.name.as_deref(),
             matches: rule.matches.iter().map(Match::http).collect(),
@@ -85,7 +82,7 @@ pub(crate) fn read<'o>(
             timeouts: Some(&rule.timeouts),
         }));
     }
-    for object in types::all::<RouteSpec<GrpcRule>>(keychain.objects, Kind::GrpcRoute, notes) {
+    for object in types::each::<RouteSpec<GrpcRule>>(keychain.objects, Kind::GrpcRoute, notes) {
         routes.push(route(Kind::GrpcRoute, object, backends, |rule| RuleParts {
             name: rule.name.as_deref(),
             matches: rule.matches.iter().map(Match::grpc).collect(),
@@ -94,10 +91,7 @@ pub(crate) fn read<'o>(
             timeouts: None,
         }));
     }
-    routes.sort_by(|a, b| {
-        let key = |route: &Route<'o>| (route.metadata.creation_timestamp.clone(), route.name, route.kind);
-        key(a).cmp(&key(b))
-    });
+    routes.sort_by_cached_key(|route| (route.metadata.creation_timestamp.clone(), route.name, route.kind));
     judge_rules(&mut routes);
     routes
 }
@@ -121,7 +115,7 @@ fn route<'o, R: Default + Clone>(
         .unwrap_or_else(|| vec![Part::Known(R::default())]);
     let mut unresolved = Vec::new();
     let mut services = BTreeSet::new();
-    let mut rules: Vec<Rule> = Vec::new();
+    let mut rules: Vec<Rule> = Vec::with_capacity(written.len());
     for (index, part) in written.iter().enumerate() {
         let mut rule = match part {
             Part::Known(rule) => {
@@ -202,7 +196,8 @@ pub(crate) fn judge_rules(routes: &mut [Route<'_>]) {
     let all = routes.iter().enumerate();
     let all = all.flat_map(|(place, route)| (0..route.rules.len()).map(move |index| (place, index)));
     let all: Vec<_> = all.collect();
-    let refused = judged(routes, &all);
+    let chunks = all.chunks(judge::CHUNK);
+    let refused: BTreeMap<_, _> = chunks.flat_map(|some| judged(routes, some)).collect();
     for ((place, index), problem) in &refused {
         routes[*place].rules[*index].refuse(problem.clone());
     }

@@ -45,7 +45,8 @@ pub(crate) fn entrances(gateways: &[Gateway<'_>], objects: &Objects, options: &O
     let known = objects
         .of(Kind::Service)
         .filter(|(name, _)| name.namespace == options.namespace);
-    let known = known.filter_map(|(name, object)| Some((&*name.name, Service::deserialize(object).ok()?)));
+    let known =
+        known.filter_map(|(name, object)| Some((&*name.name, Service::deserialize(object.to_value()).ok()?)));
     let known: BTreeMap<&str, Service> = known.filter(|(_, service)| is_own(service)).collect();
     let recorded = |service: &Service| {
         let pairs = service

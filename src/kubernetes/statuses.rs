@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize as _;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::answer::{Options, Status};
 use crate::attachment::Attachment;
@@ -15,7 +14,7 @@ use crate::routes::Route;
 use crate::services::Entrance;
 use crate::types::gateway::GatewayClassSpec;
 use crate::types::limits::LimitPolicySpec;
-use crate::types::{Metadata, Object};
+use crate::types::{self, Metadata, Object};
 
 /// The features of Gateway API that are built, sorted: the conformance suite tries them all. `GatewayInfrastructure` wants what
 /// is made for a Gateway to be in its namespace, where no Service could select Weir's pods.
@@ -58,7 +57,7 @@ const ADDRESSES_MAX: usize = 16;
 const PARENTS_MAX: usize = 32;
 const ANCESTORS_MAX: usize = 16;
 
-fn status(kind: Kind, object: (&Name, &crate::types::Metadata), status: Value) -> Status {
+fn status(kind: Kind, object: (&Name, &Metadata), status: Value) -> Status<Value> {
     Status {
         kind,
         name: object.0.clone(),
@@ -68,8 +67,11 @@ fn status(kind: Kind, object: (&Name, &crate::types::Metadata), status: Value) -
 }
 
 /// `known` with other values of the keys of `new`.
-fn with(known: &Value, new: Value) -> Value {
-    let mut whole = known.as_object().cloned().unwrap_or_default();
+fn with(known: Value, new: Value) -> Value {
+    let mut whole = match known {
+        Value::Object(known) => known,
+        _ => Map::new(),
+    };
     if let Value::Object(new) = new {
         whole.extend(new);
     }
@@ -77,19 +79,20 @@ fn with(known: &Value, new: Value) -> Value {
 }
 
 /// That of a class of Weir's.
-pub(crate) fn class(class: &Object<'_, GatewayClassSpec>, options: &Options) -> Status {
+pub(crate) fn class(class: &Object<'_, GatewayClassSpec>, options: &Options) -> Status<Value> {
     let problem = class.spec.parameters_ref.as_ref().map(|_| {
         let message = "Weir has no kind of parameters for classes; remove `parametersRef`";
         Problem::new("InvalidParameters", message)
     });
     let conditions = vec![Condition::of("Accepted", problem.as_ref())];
     let generation = class.metadata.generation;
+    let known = class.status.to_value();
     let features = FEATURES.iter().map(|name| json!({"name": name}));
     let new = json!({
-        "conditions": merged(&class.status["conditions"], conditions, generation, options),
+        "conditions": merged(&known["conditions"], conditions, generation, options),
         "supportedFeatures": features.collect::<Value>(),
     });
-    let whole = with(class.status, new);
+    let whole = with(known, new);
     status(Kind::GatewayClass, (class.name, &class.metadata), whole)
 }
 
@@ -99,7 +102,7 @@ pub(crate) fn gateway(
     entrance: &Entrance,
     attached: &[usize],
     options: &Options,
-) -> Status {
+) -> Status<Value> {
     let Object {
         name,
         metadata,
@@ -107,6 +110,7 @@ pub(crate) fn gateway(
         ..
     } = &gateway.object;
     let generation = metadata.generation;
+    let known = known.to_value();
     let no_listeners = Vec::new();
     let listeners = known["listeners"].as_array().unwrap_or(&no_listeners);
     let listener = |(listener, attached): (&Listener, &usize)| {
@@ -212,7 +216,7 @@ pub(crate) fn route(
     attachments: &[Attachment],
     gateways: &[Gateway<'_>],
     options: &Options,
-) -> Option<Status> {
+) -> Option<Status<Value>> {
     let conditions = |attachment: &Attachment| {
         let refused = attachment.listeners.as_ref().err().or(route.refused());
         let mut conditions = vec![
@@ -228,15 +232,10 @@ pub(crate) fn route(
         conditions: conditions(attachment),
     });
     let generation = route.metadata.generation;
-    let parents = entries_of(
-        &route.status["parents"],
-        "parentRef",
-        entries,
-        generation,
-        options,
-    )?;
+    let known = route.status.to_value();
+    let parents = entries_of(&known["parents"], "parentRef", entries, generation, options)?;
     let parents: Vec<_> = parents.into_iter().take(PARENTS_MAX).collect();
-    let whole = with(route.status, json!({ "parents": parents }));
+    let whole = with(known, Value::from_iter([("parents", parents)]));
     Some(status(route.kind, (route.name, &route.metadata), whole))
 }
 
@@ -258,7 +257,7 @@ pub(crate) fn policy<'g>(
     policy: &Policy<'_>,
     gateways: impl Iterator<Item = &'g Gateway<'g>>,
     options: &Options,
-) -> Option<Status> {
+) -> Option<Status<Value>> {
     let entries = gateways.take(ANCESTORS_MAX).map(|gateway| {
         let name = gateway.object.name;
         let ancestor = json!({
@@ -279,10 +278,10 @@ pub(crate) fn policy<'g>(
     });
     let object = &policy.object;
     let generation = object.metadata.generation;
-    let known = &object.status["ancestors"];
-    let ancestors = entries_of(known, "ancestorRef", entries, generation, options)?;
+    let known = object.status.to_value();
+    let ancestors = entries_of(&known["ancestors"], "ancestorRef", entries, generation, options)?;
     let ancestors: Vec<_> = ancestors.into_iter().take(ANCESTORS_MAX).collect();
-    let whole = with(object.status, json!({ "ancestors": ancestors }));
+    let whole = with(known, json!({ "ancestors": ancestors }));
     Some(status(
         Kind::BackendTlsPolicy,
         (object.name, &object.metadata),
@@ -295,11 +294,11 @@ pub(crate) fn kong<'a>(
     told: &'a BTreeMap<(Kind, Name), Option<Problem>>,
     objects: &'a Objects,
     options: &'a Options,
-) -> impl Iterator<Item = Status> + 'a {
+) -> impl Iterator<Item = Status<Value>> + 'a {
     told.iter().filter_map(|((kind, name), problem)| {
         let object = objects.get(*kind, name)?;
-        let metadata = Metadata::deserialize(object.get("metadata")?).ok()?;
-        let known = object.get("status").unwrap_or(&Value::Null);
+        let metadata = types::metadata(object)?;
+        let known = object.status().to_value();
         let conditions = vec![Condition::of("Programmed", problem.as_ref())];
         let merged = merged(&known["conditions"], conditions, metadata.generation, options);
         let whole = with(known, json!({ "conditions": merged }));
@@ -312,16 +311,16 @@ pub(crate) fn limits(
     policy: &Object<'_, LimitPolicySpec>,
     entries: impl Iterator<Item = (Value, Vec<Condition>)>,
     options: &Options,
-) -> Option<Status> {
-    let known = &policy.status["ancestors"];
+) -> Option<Status<Value>> {
+    let known = policy.status.to_value();
     let generation = policy.metadata.generation;
     let entries = entries.take(ANCESTORS_MAX).map(|(reference, conditions)| Entry {
         controller: options.controller.clone(),
         reference,
         conditions,
     });
-    let ancestors = entries_of(known, "ancestorRef", entries, generation, options)?;
-    let whole = with(policy.status, json!({ "ancestors": ancestors }));
+    let ancestors = entries_of(&known["ancestors"], "ancestorRef", entries, generation, options)?;
+    let whole = with(known, json!({ "ancestors": ancestors }));
     Some(status(Kind::LimitPolicy, (policy.name, &policy.metadata), whole))
 }
 
@@ -341,23 +340,26 @@ fn entries_of(
     generation: i64,
     options: &Options,
 ) -> Option<Vec<Value>> {
-    let known = known.as_array().cloned().unwrap_or_default();
+    let known = known.as_array().map_or(&[][..], Vec::as_slice);
     let is_own = |entry: &Value| options.controllers().any(|own| entry["controllerName"] == *own);
     let mut new: Vec<Entry> = new.collect();
     if new.is_empty() && !known.iter().any(is_own) {
         return None;
     }
     let entry = |entry: Entry, former: &Value| {
-        json!({
-            key: entry.reference,
-            "controllerName": entry.controller,
-            "conditions": merged(former, entry.conditions, generation, options),
-        })
+        Value::from_iter([
+            (key, entry.reference),
+            ("controllerName", entry.controller.into()),
+            (
+                "conditions",
+                merged(former, entry.conditions, generation, options),
+            ),
+        ])
     };
     let mut entries = Vec::new();
     for former in known {
-        if !is_own(&former) {
-            entries.push(former);
+        if !is_own(former) {
+            entries.push(former.clone());
         } else if let Some(place) = new.iter().position(|one| one.reference == former[key]) {
             entries.push(entry(new.remove(place), &former["conditions"]));
         }

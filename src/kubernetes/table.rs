@@ -17,7 +17,7 @@ use crate::hostname::Hostname;
 use crate::kong::{Terms, add_terms};
 use crate::limits::{Attached, Limits};
 use crate::matches::Match;
-use crate::objects::{Kind, Name};
+use crate::objects::{Kind, Name, origin};
 use crate::routes::Route;
 use crate::rule::{Action, Rule};
 use crate::services::{Entrance, hashed};
@@ -524,7 +524,7 @@ impl Socket {
     /// As an element of `listen`.
     fn to_item(&self, gateways: &[Gateway<'_>], options: &Options) -> Item {
         let gateway = &gateways[self.gateway];
-        let origin = Origin::Object(format!("Gateway {}", gateway.object.name).into());
+        let origin = origin(Kind::Gateway, gateway.object.name);
         let mut item = Item::section(&origin);
         item.set("name", &self.name);
         let address = std::net::SocketAddr::new(options.address, self.pod_port);

@@ -12,7 +12,6 @@ mod routes;
 mod services;
 
 use std::cmp::Reverse;
-use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -68,7 +67,7 @@ impl Cluster {
             let (cert, key) = (STANDARD.encode(cert), STANDARD.encode(key));
             let secret = json!({"metadata": {}, "data": {"tls.crt": cert, "tls.key": key}});
             let name = Name::new(namespace, "cert");
-            cluster.objects.insert(Kind::Secret, name, Arc::new(secret));
+            cluster.objects.insert(Kind::Secret, name, secret.into());
         }
         cluster.settle();
         cluster
@@ -81,7 +80,11 @@ impl Cluster {
             let text = |key: &str, default: &str| object[key].as_str().unwrap_or(default).to_owned();
             let kind = kind_of(&text("kind", ""));
             let name = Name::new(text("namespace", "infra"), text("name", ""));
-            let known = self.objects.get(kind, &name).cloned().unwrap_or_default();
+            let known = self
+                .objects
+                .get(kind, &name)
+                .map(crate::Manifest::to_value)
+                .unwrap_or_default();
             let generation = known["metadata"]["generation"].as_i64().unwrap_or(0) + 1;
             object["metadata"] = json!({
                 "generation": generation,
@@ -93,7 +96,7 @@ impl Cluster {
             if let Some(status) = known.get("status") {
                 object["status"] = status.clone();
             }
-            self.objects.insert(kind, name, Arc::new(object));
+            self.objects.insert(kind, name, object.into());
         }
     }
 
@@ -103,10 +106,10 @@ impl Cluster {
             let (document, answer) = worked_out(&self.objects, &self.options);
             let mut changes = answer.statuses.len();
             for status in &answer.statuses {
-                let mut object = self.objects.get(status.kind, &status.name).unwrap().clone();
-                object["status"] = status.status.clone();
+                let mut object = self.objects.get(status.kind, &status.name).unwrap().to_value();
+                object["status"] = status.status.to_value();
                 self.objects
-                    .insert(status.kind, status.name.clone(), Arc::new(object));
+                    .insert(status.kind, status.name.clone(), object.into());
             }
             for (index, service) in answer.services.iter().enumerate() {
                 let text = |key: &str| service["metadata"][key].as_str().unwrap();
@@ -114,8 +117,8 @@ impl Cluster {
                 let mut service = service.clone();
                 let ip = format!("198.51.100.{}", index + 1);
                 service["status"] = json!({"loadBalancer": {"ingress": [{"ip": ip}]}});
-                if self.objects.get(Kind::Service, &name) != Some(&service) {
-                    self.objects.insert(Kind::Service, name, Arc::new(service));
+                if self.objects.get(Kind::Service, &name) != Some(&service.clone().into()) {
+                    self.objects.insert(Kind::Service, name, service.into());
                     changes += 1;
                 }
             }
@@ -127,12 +130,12 @@ impl Cluster {
         }
     }
 
-    fn object(&self, object: &str) -> &Value {
+    fn object(&self, object: &str) -> Value {
         let (kind, name) = object.split_once(' ').unwrap();
         let (namespace, name) = name.split_once('/').unwrap_or(("infra", name));
         let namespace = if kind == "GatewayClass" { "" } else { namespace };
         let found = self.objects.get(kind_of(kind), &Name::new(namespace, name));
-        found.unwrap_or_else(|| panic!("there is no {object}"))
+        found.unwrap_or_else(|| panic!("there is no {object}")).to_value()
     }
 
     /// The conditions of an object such as `HTTPRoute app/one`, in short: what is true by its type, with another reason in
@@ -361,7 +364,7 @@ fn assert_resolves(cluster: &Cluster, what: &str) {
         services: true,
         ..Surroundings::default()
     };
-    if let Err(errors) = Config::resolve(document.to_layer(), &surroundings) {
+    if let Err(errors) = Config::resolve(document.into_layer(), &surroundings) {
         panic!("{what}: {errors}");
     }
 }

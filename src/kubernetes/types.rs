@@ -9,10 +9,11 @@ pub(crate) mod route;
 
 use std::collections::BTreeMap;
 
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
+use crate::manifest::{Json, Manifest};
 use crate::objects::{Kind, Name, Objects};
 
 /// An object whose status is written.
@@ -22,7 +23,7 @@ pub(crate) struct Object<'o, S> {
     pub(crate) metadata: Metadata,
     pub(crate) spec: S,
     /// As it is now.
-    pub(crate) status: &'o Value,
+    pub(crate) status: &'o Json,
 }
 
 impl<'o, S> Object<'o, S> {
@@ -49,7 +50,27 @@ pub(crate) struct Metadata {
     pub(crate) uid: String,
 }
 
-static NONE: Value = Value::Null;
+static NONE: Json = Json::NULL;
+
+/// An object by its parts.
+#[derive(Deserialize)]
+struct Parts<S> {
+    metadata: Metadata,
+    spec: S,
+}
+
+/// That of `object`, if it can be read.
+pub(crate) fn metadata(object: &Manifest) -> Option<Metadata> {
+    parts::<Option<IgnoredAny>>(object)
+        .ok()
+        .map(|parts| parts.metadata)
+}
+
+fn parts<S: DeserializeOwned>(object: &Manifest) -> Result<Parts<S>, String> {
+    let mut parts: Parts<S> = object.read()?;
+    parts.metadata.resource_version = object.version().unwrap_or_default().to_owned();
+    Ok(parts)
+}
 
 /// The parts of an annotation that lists some.
 pub(crate) fn listed(text: &str) -> impl Iterator<Item = &str> {
@@ -62,7 +83,16 @@ pub(crate) fn all<'o, S: DeserializeOwned>(
     kind: Kind,
     notes: &mut Vec<String>,
 ) -> Vec<Object<'o, S>> {
-    read(objects, kind, notes, |object| object.get("spec").unwrap_or(&NONE))
+    each(objects, kind, notes).collect()
+}
+
+/// The same one by one, where there may be thousands.
+pub(crate) fn each<'o, S: DeserializeOwned>(
+    objects: &'o Objects,
+    kind: Kind,
+    notes: &mut Vec<String>,
+) -> impl Iterator<Item = Object<'o, S>> {
+    read(objects, kind, notes, parts)
 }
 
 /// The same of a kind whose objects say all beside their metadata.
@@ -71,34 +101,31 @@ pub(crate) fn all_flat<'o, S: DeserializeOwned>(
     kind: Kind,
     notes: &mut Vec<String>,
 ) -> Vec<Object<'o, S>> {
-    read(objects, kind, notes, |object| object)
+    let flat = |object: &Manifest| {
+        Ok(Parts {
+            metadata: parts::<Option<IgnoredAny>>(object)?.metadata,
+            spec: object.read()?,
+        })
+    };
+    read(objects, kind, notes, flat).collect()
 }
 
 fn read<'o, S: DeserializeOwned>(
     objects: &'o Objects,
     kind: Kind,
     notes: &mut Vec<String>,
-    spec: impl Fn(&'o Value) -> &'o Value,
-) -> Vec<Object<'o, S>> {
-    let mut known = Vec::new();
-    for (name, object) in objects.of(kind) {
-        let part = |key| object.get(key).unwrap_or(&NONE);
-        match (
-            Metadata::deserialize(part("metadata")),
-            S::deserialize(spec(object)),
-        ) {
-            (Ok(metadata), Ok(spec)) => known.push(Object {
-                name,
-                metadata,
-                spec,
-                status: part("status"),
-            }),
-            (Err(error), _) | (_, Err(error)) => {
-                notes.push(format!("{} {name} is left out: {error}", kind.resource().kind));
-            }
-        }
-    }
-    known
+    parts: impl Fn(&Manifest) -> Result<Parts<S>, String>,
+) -> impl Iterator<Item = Object<'o, S>> {
+    objects.of(kind).filter_map(move |(name, object)| {
+        let note = |error| notes.push(format!("{} {name} is left out: {error}", kind.resource().kind));
+        let Parts { metadata, spec } = parts(object).map_err(note).ok()?;
+        Some(Object {
+            name,
+            metadata,
+            spec,
+            status: object.status(),
+        })
+    })
 }
 
 /// A part of an object that may be another than this version knows.

@@ -177,6 +177,12 @@ impl Preparation {
 }
 
 impl Successor {
+    /// What comes into force.
+    #[must_use]
+    pub fn config(&self) -> &Arc<Config> {
+        &self.config
+    }
+
     /// Where clients will be able to connect, in the order of the configuration, with actual ports.
     #[must_use]
     pub fn addresses(&self) -> Vec<SocketAddr> {

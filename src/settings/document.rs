@@ -182,23 +182,23 @@ impl Item {
         }
     }
 
-    /// The same as a layer of the configuration.
-    pub fn to_layer(&self) -> Layer {
-        Layer::of(self.to_node())
+    /// The same as a layer of the configuration. Each part is freed as it becomes one of that.
+    pub fn into_layer(self) -> Layer {
+        Layer::of(self.into_node())
     }
 
-    pub(super) fn to_node(&self) -> Node {
-        let entry = |(key, item): &(String, Self)| Entry {
-            key: key.as_str().into(),
+    pub(super) fn into_node(self) -> Node {
+        let entry = |(key, item): (String, Self)| Entry {
+            key: key.into(),
             key_origin: item.origin.clone(),
-            node: item.to_node(),
+            node: item.into_node(),
         };
         Node {
-            origin: self.origin.clone(),
-            value: match &self.kind {
-                Kind::Text(text) => Value::Scalar(text.as_str().into()),
-                Kind::List(items) => Value::List(items.iter().map(Self::to_node).collect()),
-                Kind::Section(entries) => Value::Map(entries.iter().map(entry).collect()),
+            origin: self.origin,
+            value: match self.kind {
+                Kind::Text(text) => Value::Scalar(text.into()),
+                Kind::List(items) => Value::List(items.into_iter().map(Self::into_node).collect()),
+                Kind::Section(entries) => Value::Map(entries.into_iter().map(entry).collect()),
             },
         }
     }
@@ -407,7 +407,7 @@ mod tests {
             let text = document.to_yaml();
             let read = crate::config::parse("t", &text, crate::kong::BOUNDS);
             let read = read.map_err(|error| TestCaseError::fail(format!("{error}\n{text}")))?;
-            prop_assert_eq!(bare(&read), bare(&document.to_node()), "{}", text);
+            prop_assert_eq!(bare(&read), bare(&document.into_node()), "{}", text);
         }
     }
 }

@@ -75,7 +75,9 @@ impl Node {
             let seen = self.seen.borrow();
             self.standing() == Standing::Synced
                 && Kind::ALL.into_iter().all(|kind| {
-                    let objects = seen.of(kind).map(|(name, object)| (name.clone(), object.clone()));
+                    let objects = seen
+                        .of(kind)
+                        .map(|(name, object)| (name.clone(), object.to_value()));
                     objects.collect::<BTreeMap<_, _>>() == server.objects(kind.resource().plural)
                 })
         })

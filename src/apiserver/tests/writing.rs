@@ -22,9 +22,13 @@ async fn writing(server: &Server, node: &str) -> Options {
     }
 }
 
+fn trees(objects: &Objects, kind: Kind) -> impl Iterator<Item = (&Name, Value)> {
+    objects.of(kind).map(|(name, object)| (name, object.to_value()))
+}
+
 /// Each route is to say how often it was changed and who wrote that, and each Gateway has a Service.
 fn answer(node: &str, objects: &Objects) -> Answer {
-    let routes = objects.of(Kind::HttpRoute).filter(|(_, route)| {
+    let routes = trees(objects, Kind::HttpRoute).filter(|(_, route)| {
         let seen = &route["status"]["seen"];
         seen.is_null() || *seen != route["spec"]
     });
@@ -32,9 +36,9 @@ fn answer(node: &str, objects: &Objects) -> Answer {
         kind: Kind::HttpRoute,
         name: name.clone(),
         resource_version: route["metadata"]["resourceVersion"].as_str().unwrap().to_owned(),
-        status: json!({"seen": route["spec"], "by": node}),
+        status: json!({"seen": route["spec"], "by": node}).into(),
     });
-    let services = objects.of(Kind::Gateway).map(|(name, gateway)| {
+    let services = trees(objects, Kind::Gateway).map(|(name, gateway)| {
         json!({
             "metadata": {"namespace": "weir", "name": name.name, "labels": {OF.0: OF.1}},
             "spec": {"type": "LoadBalancer", "ports": gateway["spec"]["ports"]},
@@ -52,7 +56,7 @@ async fn what_is_to_be_told_of_an_object_is_told_once_by_whoever_writes() {
     let server = Server::start().await;
     furnish(&server);
     let telling = |objects: &Objects| {
-        let events = objects.of(Kind::HttpRoute).map(|(name, route)| Event {
+        let events = trees(objects, Kind::HttpRoute).map(|(name, route)| Event {
             kind: Kind::HttpRoute,
             name: name.clone(),
             uid: text(&route["metadata"]["uid"]),

@@ -2,19 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
 
 use super::plugins::Plugins;
-use super::{ObjectKey, origin};
 use crate::answer::Options;
 use crate::conditions::Problem;
 use crate::grants::Grants;
-use crate::objects::{Kind, Name, Objects};
+use crate::objects::{Kind, Name, ObjectKey, Objects, origin};
 use crate::types;
+use crate::types::core::Texts;
 use crate::types::kong::{Consumer, ConsumerGroup};
 
 /// Says of a Secret which kind of credential it is; a field says so where the label does not.
@@ -73,7 +70,7 @@ impl Callers {
                     "consumer_group",
                     &object.name.name,
                 );
-                let mut item = Item::section(&origin(&key));
+                let mut item = Item::section(&origin(key.0, &key.1));
                 item.set("name", &object.name.name);
                 callers.groups.push((key, item));
             }
@@ -86,7 +83,7 @@ impl Callers {
                 } = &object.spec;
                 let called = if username.is_empty() { custom_id } else { username };
                 name(&key, &object.metadata.annotations, "consumer", called);
-                let item = consumer(&object, &origin(&key), objects);
+                let item = consumer(&object, &origin(key.0, &key.1), objects);
                 callers.consumers.push((key, item));
             }
         }
@@ -167,16 +164,16 @@ fn consumer(object: &types::Object<'_, Consumer>, origin: &Origin, objects: &Obj
 
 /// The credential that a Secret holds, and the list that it belongs to; `None` for what proves nothing.
 fn credential(name: &Name, origin: &Origin, objects: &Objects) -> Option<(&'static str, Item)> {
-    let secret = objects.get(Kind::Secret, name)?;
-    let text = |encoded: &serde_json::Value| String::from_utf8(STANDARD.decode(encoded.as_str()?).ok()?).ok();
-    let data = secret.get("data")?.as_object()?;
-    let labels = secret.pointer("/metadata/labels");
-    let label = labels.and_then(|labels| Some(labels.get(LABEL)?.as_str()?.to_owned()));
-    let kind = label.or_else(|| text(data.get(FIELD)?))?;
+    let secret: Texts = objects.read(Kind::Secret, name)?;
+    if secret.data.is_empty() {
+        return None;
+    }
+    let label = secret.metadata.labels.get(LABEL).cloned();
+    let kind = label.or_else(|| secret.decoded(FIELD))?;
     let (_, list) = CREDENTIALS.into_iter().find(|(known, _)| *known == kind)?;
     let mut item = Item::section(origin);
-    for (key, encoded) in data.iter().filter(|(key, _)| *key != FIELD) {
-        item.set(key, text(encoded)?);
+    for key in secret.data.keys().filter(|key| *key != FIELD) {
+        item.set(key, secret.decoded(key)?);
     }
     Some((list, item))
 }

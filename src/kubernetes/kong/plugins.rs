@@ -2,19 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use serde::Deserialize as _;
 use serde_json::Value;
 
 use weir_settings::document::Item;
 use weir_settings::kong::LIMITING;
 
-use super::{ObjectKey, UNREADABLE, origin};
+use super::UNREADABLE;
 use crate::answer::Options;
 use crate::conditions::Problem;
 use crate::grants::Grants;
-use crate::objects::{Kind, Name, Objects};
+use crate::objects::{Kind, Name, ObjectKey, Objects, origin};
 use crate::types;
 use crate::types::core::Texts;
 use crate::types::kong::{ConfigSource, Plugin};
@@ -95,7 +92,7 @@ impl Plugins {
 
     /// As an element of `plugins`. One that is broken limits nobody, or lets nobody in.
     pub(super) fn to_item(&self, key: &ObjectKey, broken: &BTreeMap<ObjectKey, Problem>) -> Item {
-        let mut item = Item::section(&origin(key));
+        let mut item = Item::section(&origin(key.0, &key.1));
         let Some(plugin) = self.known.get(key) else {
             return item;
         };
@@ -111,7 +108,7 @@ impl Plugins {
         );
         item.set("enabled", !(plugin.is_disabled || is_broken && is_limit));
         if !is_broken && plugin.config.is_object() {
-            item.put("config", Item::of_json(&origin(key), &plugin.config));
+            item.put("config", Item::of_json(&origin(key.0, &key.1), &plugin.config));
         }
         item
     }
@@ -136,9 +133,10 @@ impl Plugins {
         grants: &Grants,
         differences: &mut Vec<(ObjectKey, String)>,
     ) -> Vec<Reference> {
-        let service = objects.get(Kind::Service, name);
-        let annotations = service.and_then(|service| service.pointer("/metadata/annotations"));
-        let named = annotations.and_then(|annotations| annotations.get(NAMED)?.as_str());
+        let metadata = objects.get(Kind::Service, name).and_then(types::metadata);
+        let named = metadata
+            .as_ref()
+            .and_then(|metadata| Some(&**metadata.annotations.get(NAMED)?));
         let referrer = (Kind::Service, name.clone());
         self.named(&referrer, named.unwrap_or_default(), grants, differences)
     }
@@ -186,19 +184,13 @@ fn config(plugin: &Plugin, namespace: &str, objects: &Objects) -> Result<Value, 
             namespace
         };
         let name = Name::new(of, &*reference.name);
-        let texts = objects
-            .get(Kind::Secret, &name)
-            .and_then(|object| Texts::deserialize(object).ok());
+        let texts = objects.read::<Texts>(Kind::Secret, &name);
         let texts = texts.ok_or_else(|| format!("there is no Secret `{name}`"))?;
         let key = &reference.key;
-        let encoded = texts
-            .data
-            .get(key)
-            .ok_or_else(|| format!("the Secret `{name}` has no `{key}`"))?;
-        let text = STANDARD
-            .decode(encoded)
-            .ok()
-            .and_then(|bytes| String::from_utf8(bytes).ok());
+        if !texts.data.contains_key(key) {
+            return Err(format!("the Secret `{name}` has no `{key}`"));
+        }
+        let text = texts.decoded(key);
         let value = text.and_then(|text| serde_saphyr::from_str::<Value>(&text).ok());
         // Without the text: it is a secret.
         value.ok_or_else(|| format!("`{key}` of the Secret `{name}` is neither JSON nor YAML"))

@@ -1,7 +1,5 @@
 //! Whatever the objects are, the configuration that they come to is one that a node takes up.
 
-use std::sync::Arc;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rand::rngs::StdRng;
@@ -333,7 +331,7 @@ impl Dice {
         let mut put = |kind: Kind, namespace: &str, name: &str, mut object: Value| {
             // Every object has some.
             object["metadata"]["generation"] = 1.into();
-            objects.insert(kind, Name::new(namespace, name), Arc::new(object));
+            objects.insert(kind, Name::new(namespace, name), object.into());
         };
         let class = json!({"spec": {"controllerName": Options::default().controller}});
         put(Kind::GatewayClass, "", "weir", class);
@@ -400,10 +398,10 @@ fn any_objects_come_to_a_configuration_that_a_node_takes_up() {
     let params = CertificateParams::new(vec!["a.test".to_owned()]).unwrap();
     let cert = STANDARD.encode(params.self_signed(&key).unwrap().pem());
     let secret = json!({"data": {"tls.crt": cert, "tls.key": STANDARD.encode(key.serialize_pem())}});
-    let secret = Arc::new(secret);
+    let secret = weir_kubernetes::Manifest::from(secret);
     for seed in 0..100 {
         let mut objects = Dice(StdRng::seed_from_u64(seed)).objects();
-        objects.insert(Kind::Secret, Name::new("infra", "cert"), Arc::clone(&secret));
+        objects.insert(Kind::Secret, Name::new("infra", "cert"), secret.clone());
         let options = Options {
             take_over: ["kong", "nginx"].map(str::to_owned).into(),
             mode: ["gossip", "bounded"][usize::from(seed % 3 == 0)].to_owned(),
@@ -414,7 +412,7 @@ fn any_objects_come_to_a_configuration_that_a_node_takes_up() {
         let broken = answer
             .statuses
             .iter()
-            .filter(|status| status.status.to_string().contains("Dropped Rule"));
+            .filter(|status| status.status.to_value().to_string().contains("Dropped Rule"));
         rules += broken.count();
     }
     assert!(rules > 20, "too few objects were broken: {rules}");

@@ -276,18 +276,14 @@ fn what_other_controllers_have_written_stays() {
         .insert(0, condition.clone());
     route["status"]["parents"] = json!([theirs, marked]);
     let name = crate::Name::new("infra", "a");
-    cluster.objects.insert(
-        crate::Kind::HttpRoute,
-        name.clone(),
-        std::sync::Arc::new(route.clone()),
-    );
-    cluster.settle();
-    assert_eq!(cluster.object("HTTPRoute a"), &route);
-    // Once the parent is no longer Weir's, only Weir's entry goes.
-    route["spec"]["parentRefs"] = json!([{"name": "theirs"}]);
     cluster
         .objects
-        .insert(crate::Kind::HttpRoute, name, std::sync::Arc::new(route));
+        .insert(crate::Kind::HttpRoute, name.clone(), route.clone().into());
+    cluster.settle();
+    assert_eq!(cluster.object("HTTPRoute a"), route);
+    // Once the parent is no longer Weir's, only Weir's entry goes.
+    route["spec"]["parentRefs"] = json!([{"name": "theirs"}]);
+    cluster.objects.insert(crate::Kind::HttpRoute, name, route.into());
     cluster.settle();
     assert_eq!(
         cluster.object("HTTPRoute a")["status"]["parents"],

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -87,5 +89,13 @@ pub(crate) struct EndpointConditions {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Texts {
+    pub(crate) metadata: super::Metadata,
     pub(crate) data: BTreeMap<String, String>,
+}
+
+impl Texts {
+    /// The text that a Secret has under `key`.
+    pub(crate) fn decoded(&self, key: &str) -> Option<String> {
+        String::from_utf8(STANDARD.decode(self.data.get(key)?).ok()?).ok()
+    }
 }

@@ -113,7 +113,7 @@ fn find<'s>(
         CountBy::Query(name) => Identity::Query(sole(FormText::parameters(subject.query, name))?),
         CountBy::Path => Identity::Path(subject.path),
         CountBy::Method => Identity::Method(subject.method.as_str()),
-        CountBy::Route => Identity::Route(&subject.route.name),
+        CountBy::Route => Identity::Route(subject.route),
         CountBy::Upstream => Identity::Upstream(subject.upstream.ok_or(Absent::Missing)?),
         CountBy::Consumer => Identity::Consumer(&caller()?.consumer.name),
         CountBy::Credential => {

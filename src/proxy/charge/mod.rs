@@ -151,8 +151,8 @@ pub(super) struct Subject<'r> {
     pub(super) path: &'r str,
     /// As it was sent, without the question mark; may be empty.
     pub(super) query: &'r str,
-    /// The route that takes the request.
-    pub(super) route: &'r RouteConfig,
+    /// The name of the route that takes the request.
+    pub(super) route: &'r str,
     /// The name of the upstream that it goes to, if it goes to one.
     pub(super) upstream: Option<&'r str>,
 }
@@ -182,7 +182,7 @@ impl ChargePlan {
                 next: 0,
             });
         }
-        let mut entries = Vec::new();
+        let mut entries = Vec::with_capacity(applying.len());
         for set in sets {
             let next = entries.len() + set.len();
             entries.extend(set.into_iter().map(|planned| Planned { next, ..planned }));

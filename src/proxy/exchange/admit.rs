@@ -52,7 +52,7 @@ pub(super) async fn admit<'c>(
         host: &host_name(routed.host),
         path: routed.path.counted(),
         query: request.uri().query().unwrap_or_default(),
-        route: &routed.route.config,
+        route: &routed.route.name,
         upstream: received.shared().name_of(destination),
     };
     let charges = bill.charges(received, plan, &subject)?;

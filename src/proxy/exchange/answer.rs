@@ -21,7 +21,7 @@ use crate::headers::{
     self, X_REQUEST_ID, X_WEIR_NODE, X_WEIR_PROXY_LATENCY, X_WEIR_UPSTREAM_LATENCY, X_WEIR_WINDOW,
 };
 use crate::respond::{Refusal, refuse};
-use crate::route::OwnAnswer;
+use crate::route::{OwnAnswer, RouteState};
 use crate::upstream::Answer;
 use weir_core::number::header_value;
 
@@ -151,9 +151,7 @@ impl Answered {
             }
         }
         if let Some(spellings) = spellings {
-            let names = report
-                .route()
-                .map_or(&[][..], |route| &route.config.response_headers.headers.spellings);
+            let names = report.route().map_or(&[][..], RouteState::spellings);
             spellings.apply(names, response.extensions_mut());
         }
         if is_last || is_endless || (!switches && (winds_down || is_outdated)) {

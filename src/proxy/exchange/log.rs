@@ -143,7 +143,7 @@ impl<'c> Report<'c> {
             request_id: self.received.request_id.clone(),
             status,
             consumer: self.caller.as_ref().map(|caller| caller.consumer.name.clone()),
-            route: self.route.map(|route| route.config.name.clone()),
+            route: self.route.map(|route| route.name.clone()),
             upstream: self
                 .destination
                 .and_then(|destination| shared.name_of(destination))

@@ -39,12 +39,13 @@ use super::respond::Refusal;
 use action::Action;
 use authentication::Authentication;
 use terms::Terms;
-use weir_settings::config::{RouteAction, RouteConfig};
+use weir_settings::config::{ResponseChanges, RouteAction, RouteConfig};
 
 /// One route, with what is known of its requests beforehand.
 pub(super) struct RouteState {
-    /// As it was configured.
-    pub(super) config: RouteConfig,
+    pub(super) name: String,
+    /// What it changes of responses, if anything.
+    response_changes: Option<Box<ResponseChanges>>,
     /// How its requests prove whom they are from.
     pub(super) authentication: Option<Authentication>,
     /// Where its requests go; of those that several share, where they are before one of these takes them, and where none does.
@@ -69,11 +70,13 @@ impl RouteState {
             RouteAction::Split(parts) => Some(Split::new(config, parts, upstreams, &counted)),
             _ => None,
         };
+        let changes = Some(&config.response_headers).filter(|changes| !changes.headers.is_empty());
         Self {
             destination: Destination::new(counted(config.upstream()), action),
             split: split.map(Box::new),
             terms: Terms::new(&config.terms),
-            config: config.clone(),
+            name: config.name.clone(),
+            response_changes: changes.cloned().map(Box::new),
             authentication,
         }
     }
@@ -126,10 +129,17 @@ impl RouteState {
         if let Some(terms) = &self.terms {
             terms.mark_response(marks, headers);
         }
-        let changes = &self.config.response_headers;
-        if changes.always || !is_refusal {
+        if let Some(changes) = &self.response_changes
+            && (changes.always || !is_refusal)
+        {
             changes::apply(&changes.headers, headers);
         }
+    }
+
+    /// How its configuration spells the fields of responses that it gives values to.
+    pub(super) fn spellings(&self) -> &[String] {
+        let changes = self.response_changes.as_ref();
+        changes.map_or(&[], |changes| &changes.headers.spellings)
     }
 }
 

@@ -115,7 +115,7 @@ pub fn convert_all(
     let (converted, summary) = converted(name, &root, policies)?;
     Ok(Conversion {
         yaml: converted.document.to_yaml(),
-        layer: converted.document.to_layer(),
+        layer: converted.document.into_layer(),
         findings: converted.findings,
         summary,
     })
@@ -126,7 +126,7 @@ pub fn convert_all(
 /// # Errors
 /// As [`convert`].
 pub fn convert_tree(tree: &Item, policies: Policies) -> Result<Converted, ConfigErrors> {
-    converted("", &tree.to_node(), policies).map(|(converted, _)| converted)
+    converted("", &tree.clone().into_node(), policies).map(|(converted, _)| converted)
 }
 
 fn converted(name: &str, root: &Node, policies: Policies) -> Result<(Converted, Summary), ConfigErrors> {
@@ -147,6 +147,6 @@ fn converted(name: &str, root: &Node, policies: Policies) -> Result<(Converted, 
         host_name: Some("kong".to_owned()),
         ..Surroundings::default()
     };
-    Config::resolve(document.to_layer(), &anywhere)?;
+    Config::resolve(document.clone().into_layer(), &anywhere)?;
     Ok((Converted { document, findings }, summary))
 }

@@ -1,0 +1,158 @@
+//! An object as it is kept: as text. A tree of JSON takes ten times the memory, since each of its maps has room for eleven keys.
+
+use std::fmt;
+use std::sync::Arc;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::Value;
+
+/// JSON as text, with sorted keys: equal values are equal texts. A copy shares it.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Json(Option<Arc<str>>);
+
+impl Json {
+    /// `null`.
+    pub(crate) const NULL: Self = Self(None);
+
+    /// The same as a tree.
+    #[must_use]
+    pub fn to_value(&self) -> Value {
+        self.read().unwrap_or_default()
+    }
+
+    fn read<T: DeserializeOwned>(&self) -> serde_json::Result<T> {
+        serde_json::from_str(self.text())
+    }
+
+    fn text(&self) -> &str {
+        self.0.as_deref().unwrap_or("null")
+    }
+}
+
+impl From<Value> for Json {
+    fn from(mut value: Value) -> Self {
+        value.sort_all_objects();
+        let text = || serde_json::to_string(&value).expect("the keys of a JSON value are texts");
+        Self((!value.is_null()).then(|| text().into()))
+    }
+}
+
+impl fmt::Debug for Json {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.text())
+    }
+}
+
+/// One version of an object. A copy shares it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Manifest {
+    /// All but the version and the status.
+    said: Json,
+    version: Option<Arc<str>>,
+    status: Json,
+}
+
+impl Manifest {
+    /// Its `metadata.resourceVersion`.
+    #[must_use]
+    pub fn version(&self) -> Option<&str> {
+        self.version.as_deref()
+    }
+
+    /// Its `status`.
+    #[must_use]
+    pub fn status(&self) -> &Json {
+        &self.status
+    }
+
+    /// Whether another version of it differs in its status at most.
+    #[must_use]
+    pub fn says_the_same(&self, other: &Self) -> bool {
+        self.said == other.said
+    }
+
+    /// The whole of it as a tree.
+    #[must_use]
+    pub fn to_value(&self) -> Value {
+        let mut object = self.said.to_value();
+        if let Some(version) = self.version() {
+            object["metadata"]["resourceVersion"] = version.into();
+        }
+        if self.status != Json::NULL {
+            object["status"] = self.status.to_value();
+        }
+        object
+    }
+
+    /// What `T` reads of it, which has neither version nor status; or why it cannot.
+    pub(crate) fn read<T: DeserializeOwned>(&self) -> Result<T, String> {
+        self.said.read().map_err(|error| {
+            // Nobody has seen the text that this is a place in.
+            let place = format!(" at line {} column {}", error.line(), error.column());
+            error.to_string().trim_end_matches(&place).to_owned()
+        })
+    }
+}
+
+impl From<Value> for Manifest {
+    fn from(mut object: Value) -> Self {
+        let status = object.as_object_mut().and_then(|parts| parts.remove("status"));
+        let metadata = object.get_mut("metadata").and_then(Value::as_object_mut);
+        let version = metadata.and_then(|parts| parts.remove("resourceVersion"));
+        Self {
+            version: version.as_ref().and_then(Value::as_str).map(Arc::from),
+            status: status.unwrap_or_default().into(),
+            said: object.into(),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Manifest {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Value::deserialize(deserializer).map(Self::from)
+    }
+}
+
+impl Serialize for Manifest {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.to_value().serialize(serializer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use serde_json::json;
+
+    use super::*;
+
+    fn route(version: &str, host: &str, status: &str) -> Value {
+        json!({"metadata": {"name": "a", "resourceVersion": version}, "spec": {"host": host}, "status": {"is": status}})
+    }
+
+    #[test]
+    fn nothing_of_an_object_is_lost() {
+        for object in [
+            route("7", "ü\"\n", "fine"),
+            json!({"spec": [1, -2, 0.5, null]}),
+            json!(3),
+        ] {
+            assert_eq!(Manifest::from(object.clone()).to_value(), object);
+        }
+    }
+
+    #[test]
+    fn only_version_and_status_say_nothing_new() {
+        let first = Manifest::from(route("1", "a", "new"));
+        assert!(first.says_the_same(&route("2", "a", "fine").into()));
+        assert!(!first.says_the_same(&route("2", "b", "new").into()));
+    }
+
+    #[test]
+    fn an_error_names_no_place_in_the_kept_text() {
+        let read = Manifest::from(json!({"port": "x"})).read::<BTreeMap<String, u16>>();
+        assert_eq!(read.unwrap_err(), "invalid type: string \"x\", expected u16");
+    }
+}
