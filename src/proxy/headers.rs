@@ -136,6 +136,18 @@ pub(super) fn says_close(headers: &HeaderMap) -> bool {
     tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"close"))
 }
 
+/// How long a body is by its head. Of a length that is said several times (RFC 9112 §6.3), all are the same.
+pub(super) fn content_length(headers: &HeaderMap) -> Option<u64> {
+    let first = headers.get(header::CONTENT_LENGTH)?.as_bytes();
+    let member = first.split(|&b| b == b',').next()?.trim_ascii();
+    std::str::from_utf8(member).ok()?.parse().ok()
+}
+
+/// Whether a client of HTTP/1.0 wants its connection to go on (RFC 9112 §9.3).
+pub(super) fn says_keep_alive(headers: &HeaderMap) -> bool {
+    tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"keep-alive"))
+}
+
 /// Whether an OPTIONS request may go no further: this is the last that it is for (RFC 9110 §7.6.2).
 pub(super) fn is_at_last_hop(headers: &HeaderMap) -> bool {
     max_forwards(headers) == Some(0)
@@ -260,7 +272,8 @@ fn nominated(headers: &HeaderMap) -> SmallVec<[HeaderName; 4]> {
         .collect()
 }
 
-fn accepts_trailers(headers: &HeaderMap) -> bool {
+/// Whether a client takes trailers (RFC 9110 §10.1.4).
+pub(super) fn accepts_trailers(headers: &HeaderMap) -> bool {
     has(headers, &header::TE)
         && tokens(headers, &header::TE).any(|token| token.eq_ignore_ascii_case(b"trailers"))
 }

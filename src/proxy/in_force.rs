@@ -12,7 +12,6 @@ use arc_swap::ArcSwap;
 use tokio::sync::watch;
 
 use super::ProxyShared;
-use super::header_case::Spellings;
 use super::upstream::{Attendance, Upstream};
 use crate::issuers::IssuerWatch;
 use crate::listeners::{Bound, Listening};
@@ -126,8 +125,6 @@ pub(super) struct Plan {
     pub(super) listeners: Vec<Arc<Listening>>,
     /// Of each listener, in the same order.
     pub(super) terms: Vec<Rc<Terms>>,
-    /// Set where names of header fields are written in capitals over HTTP/1.
-    pub(super) spellings: Option<Spellings>,
     /// At least as old as the edition, so that no successor is missed.
     pub(super) generation: u64,
 }
@@ -152,7 +149,6 @@ impl Plan {
         });
         let terms = Terms::of(&shared.config().listen, &edition.certificates);
         Self {
-            spellings: Spellings::new(shared.config(), shared.header_names()),
             upstreams: upstreams.collect(),
             listeners: edition.listeners.clone(),
             terms: terms.into_iter().map(Rc::new).collect(),

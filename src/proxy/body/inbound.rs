@@ -1,23 +1,60 @@
 //! The body of a client's request as its connection hands it over.
 
+use std::io;
 use std::pin::Pin;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use h2::RecvStream;
 use http::{HeaderMap, StatusCode};
-use hyper::body::{Body, Frame, Incoming, SizeHint};
+use hyper::body::{Body, Frame, SizeHint};
 
 use super::BodyError;
 use crate::connection::reply::Reply;
 
 /// What a client sends after the head of its request.
 pub(crate) enum Inbound {
-    /// Over HTTP/1, where hyper tells a client to go on that waits for that.
-    Message(Incoming),
+    /// Over HTTP/1.
+    Message(MessageBody),
     /// Over HTTP/2.
     Stream(StreamBody),
+}
+
+/// A connection of HTTP/1, as the body of its request reads it.
+pub(crate) trait BodySource {
+    /// The next part; a client that waits for it is told to go on.
+    fn poll_frame(&self, cx: &mut Context<'_>) -> Poll<io::Result<Option<Frame<Bytes>>>>;
+    /// How much is left: exactly nothing only at the end.
+    fn size_hint(&self) -> SizeHint;
+    /// Nobody reads what is left.
+    fn abandon(&self);
+}
+
+/// The body of a request over HTTP/1. It lets go of its connection as it ends: what follows there is of the next request.
+#[derive(Default)]
+pub(crate) struct MessageBody(Option<Rc<dyn BodySource>>);
+
+impl MessageBody {
+    pub(crate) fn new(source: Rc<dyn BodySource>) -> Self {
+        Self(Some(source))
+    }
+
+    fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        let Some(source) = &self.0 else {
+            return Poll::Ready(None);
+        };
+        let frame = ready!(source.poll_frame(cx));
+        self.0.take_if(|source| source.size_hint().exact() == Some(0));
+        Poll::Ready(frame.transpose())
+    }
+}
+
+impl Drop for MessageBody {
+    fn drop(&mut self) {
+        self.0.iter().for_each(|source| source.abandon());
+    }
 }
 
 /// The body that a stream of HTTP/2 carries.
@@ -94,21 +131,24 @@ impl Body for Inbound {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         match self.get_mut() {
-            Self::Message(incoming) => Pin::new(incoming).poll_frame(cx).map_err(BodyError::from),
+            Self::Message(body) => body.poll_frame(cx).map_err(BodyError::from),
             Self::Stream(stream) => stream.poll_frame(cx).map_err(BodyError::from),
         }
     }
 
     fn is_end_stream(&self) -> bool {
         match self {
-            Self::Message(incoming) => incoming.is_end_stream(),
+            Self::Message(body) => body.0.is_none(),
             Self::Stream(stream) => stream.frames.is_end_stream(),
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match self {
-            Self::Message(incoming) => incoming.size_hint(),
+            Self::Message(body) => body
+                .0
+                .as_ref()
+                .map_or(SizeHint::with_exact(0), |source| source.size_hint()),
             Self::Stream(stream) => stream.left.map_or_else(SizeHint::default, SizeHint::with_exact),
         }
     }

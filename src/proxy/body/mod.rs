@@ -28,7 +28,7 @@ use tokio::time::Instant;
 
 use crate::untrusted::drop_untrusted_trailers;
 pub(crate) use client::{ClientBody, Motion, Uploads};
-pub(crate) use inbound::{Inbound, StreamBody};
+pub(crate) use inbound::{BodySource, Inbound, MessageBody, StreamBody};
 pub(crate) use rate::Rate;
 pub(crate) use replay::{Kept, Replay};
 pub(crate) use unread::{LAST_PATIENCE, SILENCE_MAX, discard};
@@ -49,7 +49,7 @@ pub(crate) enum RequestBody {
 #[derive(Debug, Error)]
 pub(crate) enum BodyError {
     #[error(transparent)]
-    Http(#[from] hyper::Error),
+    Message(#[from] std::io::Error),
     #[error(transparent)]
     Stream(#[from] h2::Error),
     #[error("the request is being sent again")]

@@ -13,8 +13,6 @@ use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use hyper::upgrade::OnUpgrade;
-
 use super::body::{Motion, Uploads};
 use super::forwarding::Peer;
 use crate::connection::entrance::Entrance;
@@ -51,8 +49,6 @@ pub(super) struct Connection {
     signal: Cell<Signal>,
     waker: RefCell<Option<Waker>>,
     in_flight: Cell<u32>,
-    /// Names of header fields go out in capitals.
-    writes_capitals: Cell<bool>,
     /// Requests begun.
     requests: Cell<u32>,
     pace: Pace,
@@ -64,12 +60,11 @@ pub(super) struct Connection {
     personal: Rc<Personal>,
 }
 
-/// Both ends of a connection that has switched protocols.
+/// What a connection leads to that has switched protocols.
 pub(super) struct Tunnel {
-    pub(super) client: OnUpgrade,
     /// `None` where nothing comes of it.
     pub(super) upstream: Option<FarEnd>,
-    pub(super) in_flight: InFlight,
+    pub(super) _in_flight: InFlight,
 }
 
 impl Connection {
@@ -89,7 +84,6 @@ impl Connection {
             signal: Cell::new(Signal::Serve),
             waker: RefCell::new(None),
             in_flight: Cell::new(0),
-            writes_capitals: Cell::new(false),
             requests: Cell::new(0),
             ledger: Arc::default(),
             tunnel: RefCell::new(None),
@@ -138,7 +132,22 @@ impl Connection {
         }
     }
 
-    fn wake(&self) {
+    /// Whether it is to end once what is in flight has.
+    pub(super) fn drains(&self) -> bool {
+        self.signal.get() >= Signal::Drain
+    }
+
+    /// Wakes the connection's task, unless that is the one of `cx`.
+    pub(super) fn wake_from(&self, cx: &Context<'_>) {
+        let waker = self.waker.borrow();
+        waker
+            .iter()
+            .filter(|waker| !waker.will_wake(cx.waker()))
+            .for_each(Waker::wake_by_ref);
+    }
+
+    /// Wakes the connection's task.
+    pub(super) fn wake(&self) {
         self.waker.borrow().iter().for_each(Waker::wake_by_ref);
     }
 
@@ -157,7 +166,7 @@ impl Connection {
         let now = self.worker.ticks.now();
         self.uploads.check(allowed.body, allowed.body_bytes);
         let mut allowed = *allowed;
-        if self.signal.get() >= Signal::Drain {
+        if self.drains() {
             allowed.discard = allowed.discard_last;
         }
         match self.pace.check(&self.ledger, self.in_flight.get(), now, &allowed) {
@@ -184,16 +193,6 @@ impl Connection {
         self.pace.note_http2();
     }
 
-    /// Says whether names of header fields go out in capitals.
-    pub(super) fn write_capitals(&self, writes_capitals: bool) {
-        self.writes_capitals.set(writes_capitals);
-    }
-
-    /// Whether names of header fields go out in capitals.
-    pub(super) fn writes_capitals(&self) -> bool {
-        self.writes_capitals.get()
-    }
-
     /// Why the next request is refused, if the guard around the connection says so.
     pub(super) fn next_refusal(&self) -> Option<Violation> {
         self.requests.set(self.requests.get().wrapping_add(1));
@@ -203,12 +202,6 @@ impl Connection {
     /// A part of a response body waits for the client, or waits no more.
     pub(super) fn body_waits(&self, waits: bool) {
         self.pace.body_waits(waits);
-    }
-
-    /// Whether the client has to take what was written before it gets more of a response. Over HTTP/2, where the tasks of
-    /// streams are not those that write, each stream is bounded by itself.
-    pub(super) fn has_enough(&self) -> bool {
-        !self.pace.speaks_http2() && self.ledger.is_blocked()
     }
 
     /// Request bodies of HTTP/2 that are under way.

@@ -143,11 +143,6 @@ impl Pace {
         self.is_http2.set(true);
     }
 
-    /// Whether the client speaks HTTP/2.
-    pub(crate) fn speaks_http2(&self) -> bool {
-        self.is_http2.get()
-    }
-
     /// The connection has become a tunnel.
     pub(crate) fn became_tunnel(&self, now: u32) {
         self.is_tunnel.set(true);

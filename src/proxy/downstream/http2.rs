@@ -2,7 +2,7 @@
 //! each request.
 //!
 //! h2 speaks the protocol. hyper's server is not between, since it keeps to itself by what a client is told to go on with
-//! its body (docs/internals/adr/0025).
+//! its body (docs/internals/adr/0026).
 
 use std::future::Future;
 use std::pin::Pin;

@@ -1,9 +1,10 @@
 //! The way of a connection, up to its requests: accepted, its PROXY header read and its TLS ended (`transport`), its version
 //! of HTTP found out (`preface`), and guarded against what parsers read in two ways (`guard`, `frames`). `serve` has the
-//! order; hyper speaks HTTP/1, `http2` and `stream` HTTP/2; `exchange` answers the requests.
+//! order; `http1` speaks HTTP/1, `http2` and `stream` HTTP/2; `exchange` answers the requests.
 
 mod frames;
 mod guard;
+mod http1;
 mod http2;
 mod linger;
 mod listener;

@@ -1,6 +1,6 @@
-//! What hyper reads in place of a request that was refused. Pure.
+//! What is read in place of a request that was refused. Pure.
 //!
-//! hyper asks for an answer only to requests, so there has to be one. It says of the refused one what can be read of it
+//! Only requests are answered, counted and logged, so there has to be one. It says of the refused one what can be read of it
 //! without doubt, so that a HEAD is answered without a body, and the log names who asked for what.
 
 use http::Method;

@@ -10,10 +10,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use http::header::{self, HeaderMap, HeaderValue};
 use http::{Response, StatusCode, Version};
-use hyper::body::Body as _;
 
 use super::body::ResponseBody;
-use super::forward::{Passed, Switch, Times};
+use super::forward::{Passed, Times};
 use super::log::Report;
 use super::receive::Received;
 use crate::connection::{InFlight, Tunnel};
@@ -21,9 +20,10 @@ use crate::headers::{
     self, X_REQUEST_ID, X_WEIR_NODE, X_WEIR_PROXY_LATENCY, X_WEIR_UPSTREAM_LATENCY, X_WEIR_WINDOW,
 };
 use crate::respond::{Refusal, refuse};
-use crate::route::{OwnAnswer, RouteState};
+use crate::route::OwnAnswer;
 use crate::upstream::Answer;
 use weir_core::number::header_value;
+use weir_settings::config::HeaderCase;
 
 /// Header fields that a response gets as a rule: six of Weir's own, and five that tell of a limit.
 const ADDED_FIELDS: usize = 11;
@@ -131,34 +131,17 @@ impl Answered {
         }
     }
 
-    /// Says what only HTTP/1 has: how names are spelt, and whether the connection ends. And has hyper leave a 304 the length
-    /// that its upstream gave it (RFC 9110 §8.6).
+    /// Says what only HTTP/1 has: how names are spelt, and whether the connection ends.
     fn finish_http1(&mut self, received: &Received<'_>, report: &Report<'_>, is_last: bool) {
-        let (connection, response) = (received.connection, &mut self.response);
-        let spellings = received.plan.spellings.as_ref();
-        // hyper writes names for the life of a connection as it did in the beginning.
-        let is_outdated = connection.writes_capitals() != spellings.is_some();
+        let response = &mut self.response;
+        if received.shared().config().proxy.header_case == HeaderCase::Title {
+            let capitals = report.route().map(|route| route.capitals.clone());
+            response.extensions_mut().insert(capitals.unwrap_or_default());
+        }
         let switches = response.status() == StatusCode::SWITCHING_PROTOCOLS;
-        // Its clients know the end of such a body by that of the connection alone.
-        let is_endless =
-            received.version == Version::HTTP_10 && response.body().size_hint().exact().is_none();
-        let winds_down = connection.worker().winds_down();
-        if response.status() == StatusCode::NOT_MODIFIED {
-            let length = response.headers().get(header::CONTENT_LENGTH);
-            let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
-            if let Some(bytes) = length {
-                response.body_mut().stand_for(bytes);
-            }
-        }
-        if let Some(spellings) = spellings {
-            let names = report.route().map_or(&[][..], RouteState::spellings);
-            spellings.apply(names, response.extensions_mut());
-        }
-        if is_last || is_endless || (!switches && (winds_down || is_outdated)) {
+        if is_last || (!switches && received.connection.worker().winds_down()) {
             let close = HeaderValue::from_static("close");
             response.headers_mut().insert(header::CONNECTION, close);
-            // Otherwise hyper adds `keep-alive` for an old client that asked for it.
-            *response.version_mut() = received.version;
         }
     }
 }
@@ -190,11 +173,10 @@ fn pass_back(passed: Passed, received: &Received<'_>, in_flight: InFlight) -> Re
     say_length_once(response.headers_mut());
     let mut response = match switch {
         None => response.map(|body| ResponseBody::upstream(body, lease, in_flight)),
-        Some(Switch { client, protocols }) => {
+        Some(protocols) => {
             let tunnel = Tunnel {
-                client,
                 upstream: lease.into_tunnel(),
-                in_flight: InFlight::new(received.connection),
+                _in_flight: InFlight::new(received.connection),
             };
             received.connection.become_tunnel(tunnel);
             headers::set_upgrade(response.headers_mut(), chosen.unwrap_or(protocols));

@@ -23,9 +23,7 @@ pub(crate) struct ResponseBody {
     entry: Option<Box<Entry>>,
     /// A part was handed on, and waits for the client until the next is asked for.
     is_waiting: bool,
-    /// Bytes that the content would have which a 304 stands for: hyper writes no length that its body does not confirm.
-    stands_for: Option<u64>,
-    /// The body broke off. That is said when what went before it is on its way: hyper drops what it has not written, the
+    /// The body broke off. That is said when what went before it is on its way: h2 drops what it has not written, the
     /// head included, and a client that gets nothing at all may take it for a connection that was closed before.
     broken: Option<ResponseError>,
 }
@@ -72,14 +70,8 @@ impl ResponseBody {
             in_flight,
             entry: None,
             is_waiting: false,
-            stands_for: None,
             broken: None,
         }
-    }
-
-    /// There is none, in place of content of so many `bytes`.
-    pub(crate) fn stand_for(&mut self, bytes: u64) {
-        self.stands_for = Some(bytes);
     }
 
     /// Has `entry` count what is sent, and end with this body.
@@ -120,12 +112,7 @@ impl Body for ResponseBody {
     type Data = Bytes;
     type Error = ResponseError;
 
-    /// Over HTTP/1 nothing is handed on while the client takes nothing: hyper would gather 64 KiB of it and more.
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Polled {
-        if self.in_flight.connection().has_enough() {
-            // What holds the connection up polls this again: the same task writes to the client.
-            return Poll::Pending;
-        }
         self.wait(false);
         if let Some(error) = self.broken.take() {
             return Poll::Ready(Some(Err(error)));
@@ -142,13 +129,10 @@ impl Body for ResponseBody {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.broken.is_none() && self.stands_for.is_none() && self.source.is_end_stream()
+        self.broken.is_none() && self.source.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        if let Some(bytes) = self.stands_for {
-            return SizeHint::with_exact(bytes);
-        }
         match &self.source {
             Source::Text(text) => SizeHint::with_exact(text.as_ref().map_or(0, |text| text.len() as u64)),
             Source::Upstream(content, ..) => content.size_hint(),

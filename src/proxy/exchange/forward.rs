@@ -14,7 +14,6 @@ use http::header::{self, HeaderMap, HeaderValue};
 use http::uri::PathAndQuery;
 use http::{Method, Request, StatusCode, Version};
 use hyper::body::Body as _;
-use hyper::upgrade::OnUpgrade;
 
 use super::admit::{Admitted, Target};
 use super::answer::OwnReply;
@@ -32,8 +31,8 @@ use crate::upstream::{Answer, Journey, Sorted, Tries, UpstreamError};
 /// A request that is about to go upstream.
 pub(super) struct Outbound<'r> {
     tries: Tries<'r>,
-    /// The tunnel that the client asks for.
-    switch: Option<Switch>,
+    /// The protocols that the client wants a tunnel for.
+    switch: Option<HeaderValue>,
     /// How its body moves, over HTTP/2.
     motion: Option<Rc<Motion>>,
 }
@@ -41,17 +40,9 @@ pub(super) struct Outbound<'r> {
 /// What came back from an upstream.
 pub(super) struct Passed {
     pub(super) answer: Answer,
-    /// The tunnel that the upstream has agreed to.
-    pub(super) switch: Option<Switch>,
+    /// The protocols that the client wants a tunnel for, where the upstream has agreed to one.
+    pub(super) switch: Option<HeaderValue>,
     pub(super) times: Times,
-}
-
-/// A switch of protocols that a client asks for.
-pub(super) struct Switch {
-    /// The client's side of the tunnel.
-    pub(super) client: OnUpgrade,
-    /// What it may be for.
-    pub(super) protocols: HeaderValue,
 }
 
 /// When an upstream was asked, and when it answered.
@@ -63,18 +54,11 @@ pub(super) struct Times {
 
 impl<'r> Outbound<'r> {
     /// Turns a client's request into the upstream's.
-    pub(super) fn new(
-        admitted: &'r Admitted<'r>,
-        mut request: Request<Inbound>,
-        report: &Report<'r>,
-    ) -> Self {
+    pub(super) fn new(admitted: &'r Admitted<'r>, request: Request<Inbound>, report: &Report<'r>) -> Self {
         let Admitted { target, host } = admitted;
         let (route, forwarding) = (target.route, target.forwarding);
         let received = report.received();
-        let switch = headers::wanted_tunnel(&request).map(|protocols| Switch {
-            client: hyper::upgrade::on(&mut request),
-            protocols,
-        });
+        let switch = headers::wanted_tunnel(&request);
         let hints = request.body().reply().map(Arc::clone);
         let (mut parts, body) = request.into_parts();
         let upstream = &received.plan.upstreams[forwarding.upstream];
@@ -100,7 +84,7 @@ impl<'r> Outbound<'r> {
             headers::count_hop(&mut parts.headers);
         }
         if let Some(switch) = &switch {
-            headers::set_upgrade(&mut parts.headers, switch.protocols.clone());
+            headers::set_upgrade(&mut parts.headers, switch.clone());
         }
         let path = tell_caller(target, received.shared().authenticates, &mut parts.headers);
         route.mark_request(report.marks(), &mut parts.headers);

@@ -8,17 +8,30 @@
 //!
 //! What puts them around a connection: `downstream::guard`, where a client's request with a bad head is answered in place,
 //! after the requests before it, and `upstream::response_guard`, where a bad response is an error of its connection.
+//!
+//! What has passed is read, and messages are written, by the same parts at both ends: `lines` for heads, `decode` and `encode`
+//! for bodies, `unread` and `unsent` for what waits.
 
 mod chunk;
+mod decode;
+mod encode;
 mod fields;
 mod head;
 mod held;
+mod lines;
 mod message;
 pub(crate) mod target;
+mod unread;
+mod unsent;
 mod violation;
 
+pub(crate) use decode::Decoder;
+pub(crate) use encode::Encoder;
 pub(crate) use fields::TOKEN;
 pub(crate) use held::Held;
+pub(crate) use lines::{Places, TakenHead, has_no_content, write_field};
 pub use message::{Limits, RequestScanner, ResponseScanner, Step, Stop};
 pub(crate) use target::authority_is_valid;
+pub(crate) use unread::Unread;
+pub(crate) use unsent::Unsent;
 pub use violation::Violation;

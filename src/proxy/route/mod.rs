@@ -35,6 +35,7 @@ use std::iter;
 
 use http::{HeaderMap, Method};
 
+use super::header_case::Capitals;
 use super::respond::Refusal;
 use action::Action;
 use authentication::Authentication;
@@ -46,6 +47,8 @@ pub(super) struct RouteState {
     pub(super) name: String,
     /// What it changes of responses, if anything.
     response_changes: Option<Box<ResponseChanges>>,
+    /// How the names of their fields are spelt, where that is in capitals.
+    pub(super) capitals: Capitals,
     /// How its requests prove whom they are from.
     pub(super) authentication: Option<Authentication>,
     /// Where its requests go; of those that several share, where they are before one of these takes them, and where none does.
@@ -76,6 +79,7 @@ impl RouteState {
             split: split.map(Box::new),
             terms: Terms::new(&config.terms),
             name: config.name.clone(),
+            capitals: Capitals::new(&config.response_headers.headers.spellings),
             response_changes: changes.cloned().map(Box::new),
             authentication,
         }
@@ -134,12 +138,6 @@ impl RouteState {
         {
             changes::apply(&changes.headers, headers);
         }
-    }
-
-    /// How its configuration spells the fields of responses that it gives values to.
-    pub(super) fn spellings(&self) -> &[String] {
-        let changes = self.response_changes.as_ref();
-        changes.map_or(&[], |changes| &changes.headers.spellings)
     }
 }
 

@@ -1,151 +1,29 @@
 //! The body of a response, as it is read.
 
 use std::cell::RefCell;
+use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
-use bytes::{Buf as _, Bytes, BytesMut};
-use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
+use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 
 use super::super::failure::Fault;
-use super::content_length;
 use super::wires::Wires;
-use crate::http1::Violation;
-
-/// How the body of a response is delimited (RFC 9112 §6.3), and how much of it is left.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Framing {
-    /// Nothing is left.
-    Over,
-    Length(u64),
-    /// Before a chunk.
-    Size,
-    /// In a chunk.
-    Chunk(u64),
-    /// Behind the data of a chunk.
-    ChunkEnd,
-    /// Behind the last chunk.
-    Trailers,
-    /// Until the connection ends.
-    Rest,
-}
-
-impl Framing {
-    /// That of `response`, which answers a HEAD if `is_head`.
-    pub(super) fn of(response: &Response<()>, is_head: bool) -> Self {
-        const BODILESS: [StatusCode; 3] = [
-            StatusCode::SWITCHING_PROTOCOLS,
-            StatusCode::NO_CONTENT,
-            StatusCode::NOT_MODIFIED,
-        ];
-        let headers = response.headers();
-        if is_head || BODILESS.contains(&response.status()) {
-            Self::Over
-        } else if headers.contains_key(header::TRANSFER_ENCODING) {
-            Self::Size
-        } else {
-            match content_length(headers) {
-                Some(0) => Self::Over,
-                Some(bytes) => Self::Length(bytes),
-                None => Self::Rest,
-            }
-        }
-    }
-
-    /// The next part of the body in `unread`; `None` where that has none.
-    fn next(&mut self, unread: &mut BytesMut) -> Result<Option<Frame<Bytes>>, Fault> {
-        loop {
-            match self {
-                Self::Over => return Ok(None),
-                Self::Length(left) | Self::Chunk(left) => {
-                    let taken = usize::try_from(*left).unwrap_or(usize::MAX).min(unread.len());
-                    if taken == 0 {
-                        return Ok(None);
-                    }
-                    *left -= taken as u64;
-                    if *left == 0 {
-                        let is_chunk = matches!(self, Self::Chunk(_));
-                        *self = if is_chunk { Self::ChunkEnd } else { Self::Over };
-                    }
-                    return Ok(Some(Frame::data(unread.split_to(taken).freeze())));
-                }
-                Self::Rest if unread.is_empty() => return Ok(None),
-                Self::Rest => return Ok(Some(Frame::data(unread.split().freeze()))),
-                Self::ChunkEnd | Self::Size => {
-                    let Some(end) = memchr::memchr(b'\n', unread) else {
-                        return Ok(None);
-                    };
-                    *self = match self {
-                        Self::Size => after_size(unread.get(..end).unwrap_or_default()),
-                        _ => Self::Size,
-                    };
-                    unread.advance(end + 1);
-                }
-                Self::Trailers => {
-                    let Some(trailers) = take_trailers(unread)? else {
-                        return Ok(None);
-                    };
-                    *self = Self::Over;
-                    if !trailers.is_empty() {
-                        return Ok(Some(Frame::trailers(trailers)));
-                    }
-                }
-            }
-        }
-    }
-
-    /// Goes on behind the last data, should nothing but the end come: who hands that on can then end with it.
-    fn end(&mut self, unread: &mut BytesMut) {
-        const END: &[u8] = b"\r\n0\r\n\r\n";
-        if *self == Self::ChunkEnd && unread.starts_with(END) {
-            unread.advance(END.len());
-            *self = Self::Over;
-        }
-    }
-}
-
-/// What follows the line of a chunk's size, which may have an extension.
-fn after_size(line: &[u8]) -> Framing {
-    let digits = line.iter().map_while(|&b| char::from(b).to_digit(16));
-    match digits.fold(0, |size, digit| size << 4 | u64::from(digit)) {
-        0 => Framing::Trailers,
-        size => Framing::Chunk(size),
-    }
-}
-
-/// Takes the trailer section off `unread`; `None` when it has not come to its end.
-fn take_trailers(unread: &mut BytesMut) -> Result<Option<HeaderMap>, Fault> {
-    let (mut trailers, mut at) = (HeaderMap::new(), 0);
-    while let Some(length) = memchr::memchr(b'\n', unread.get(at..).unwrap_or_default()) {
-        let line = unread.get(at..at + length).unwrap_or_default().trim_ascii();
-        at += length + 1;
-        if line.is_empty() {
-            unread.advance(at);
-            return Ok(Some(trailers));
-        }
-        let invalid = || Fault::Io(Violation::Trailer.into());
-        let colon = memchr::memchr(b':', line).ok_or_else(invalid)?;
-        let (name, value) = line.split_at(colon);
-        let value = value.get(1..).unwrap_or_default().trim_ascii();
-        let name = HeaderName::from_bytes(name).map_err(|_| invalid())?;
-        trailers.append(name, HeaderValue::from_bytes(value).map_err(|_| invalid())?);
-    }
-    Ok(None)
-}
+use crate::http1::Decoder;
 
 /// The body of a response that comes over HTTP/1.
 pub(crate) struct Content {
     wires: Rc<RefCell<Wires>>,
-    framing: Framing,
+    decoder: Decoder,
 }
 
 impl Content {
-    pub(super) fn new(wires: &Rc<RefCell<Wires>>, framing: Framing) -> Self {
+    pub(super) fn new(wires: &Rc<RefCell<Wires>>, decoder: Decoder) -> Self {
         Self {
             wires: Rc::clone(wires),
-            framing,
+            decoder,
         }
     }
 }
@@ -155,81 +33,29 @@ impl Body for Content {
     type Error = Fault;
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
-        let Self { wires, framing } = self.get_mut();
+        let Self { wires, decoder } = self.get_mut();
         let mut wires = wires.borrow_mut();
         loop {
-            let next = framing.next(&mut wires.unread)?;
-            framing.end(&mut wires.unread);
-            if *framing == Framing::Over {
-                wires.rest();
+            let next = decoder.next(&mut wires.unread.bytes).map_err(io::Error::from)?;
+            if *decoder == Decoder::Over {
+                wires.unread.rest();
             }
-            if next.is_some() || *framing == Framing::Over {
+            if next.is_some() || *decoder == Decoder::Over {
                 return Poll::Ready(next.map(Ok));
             }
             if ready!(wires.poll_fill(cx))? == 0 {
-                let is_whole = *framing == Framing::Rest;
-                *framing = Framing::Over;
+                let is_whole = *decoder == Decoder::Rest;
+                *decoder = Decoder::Over;
                 return Poll::Ready((!is_whole).then_some(Err(Fault::Ended)));
             }
         }
     }
 
     fn is_end_stream(&self) -> bool {
-        self.framing == Framing::Over
+        self.decoder == Decoder::Over
     }
 
     fn size_hint(&self) -> SizeHint {
-        match self.framing {
-            Framing::Over => SizeHint::with_exact(0),
-            Framing::Length(left) => SizeHint::with_exact(left),
-            _ => SizeHint::default(),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-
-    const CHUNKED: &[u8] = b"3\r\nabc\r\n0B;x=\"y\"\r\ndefghijklmn\r\n1 \r\no\r\n0\r\n";
-
-    /// What is read of `text`, which comes in pieces of so many bytes: the data, the trailers, and what is left behind it.
-    fn read(text: &[u8], at_once: usize) -> (String, usize, Vec<u8>) {
-        let (mut framing, mut unread) = (Framing::Size, BytesMut::new());
-        let (mut data, mut trailers) = (Vec::new(), 0);
-        for piece in text.chunks(at_once) {
-            unread.extend_from_slice(piece);
-            while let Some(frame) = framing.next(&mut unread).unwrap() {
-                framing.end(&mut unread);
-                match frame.into_data() {
-                    Ok(part) => data.extend_from_slice(&part),
-                    Err(frame) => trailers += frame.into_trailers().unwrap().len(),
-                }
-            }
-        }
-        assert_eq!(framing, Framing::Over);
-        (String::from_utf8(data).unwrap(), trailers, unread.to_vec())
-    }
-
-    proptest! {
-        #[test]
-        fn chunks_are_the_same_however_they_come(at_once in 1_usize..60) {
-            for (end, trailers) in [("\r\n", 0), ("X-Sum: 1\r\nx-more:2\r\n\r\n", 2)] {
-                let text = [CHUNKED, end.as_bytes()].concat();
-                let (data, count, left) = read(&text, at_once);
-                prop_assert_eq!((&*data, count, left.len()), ("abcdefghijklmno", trailers, 0));
-            }
-        }
-    }
-
-    #[test]
-    fn the_end_is_known_with_the_last_data_where_it_has_come_with_it() {
-        let mut framing = Framing::Size;
-        let mut unread = BytesMut::from(&b"2\r\nok\r\n0\r\n\r\n"[..]);
-        assert!(framing.next(&mut unread).unwrap().is_some());
-        framing.end(&mut unread);
-        assert_eq!((framing, unread.len()), (Framing::Over, 0));
+        self.decoder.size_hint()
     }
 }

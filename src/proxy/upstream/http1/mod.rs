@@ -7,7 +7,6 @@
 
 mod content;
 mod head;
-mod unsent;
 mod upload;
 mod wires;
 
@@ -20,7 +19,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
-use http::{HeaderMap, Method, Request, Response, StatusCode, header};
+use http::{Method, Request, Response, StatusCode};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::connect::UpstreamStream;
@@ -29,7 +28,6 @@ use super::failure::Fault;
 use super::pool::Open;
 use crate::body::RequestBody;
 use crate::connection::reply::Reply;
-use content::Framing;
 use upload::Upload;
 use wires::Wires;
 
@@ -102,7 +100,7 @@ impl Line {
     pub(super) fn into_tunnel(self) -> Option<FarEnd> {
         let mut wires = self.0.borrow_mut();
         let (stream, open) = wires.take()?;
-        let unread = wires.unread.split().freeze();
+        let unread = wires.unread.bytes.split().freeze();
         Some(FarEnd {
             unread,
             stream,
@@ -120,13 +118,6 @@ impl Drop for Line {
     fn drop(&mut self) {
         self.close();
     }
-}
-
-/// How long a body is by its head. Of a length that is said several times (RFC 9112 §6.3), all are the same.
-fn content_length(headers: &HeaderMap) -> Option<u64> {
-    let first = headers.get(header::CONTENT_LENGTH)?.as_bytes();
-    let member = first.split(|&b| b == b',').next()?.trim_ascii();
-    std::str::from_utf8(member).ok()?.parse().ok()
 }
 
 /// One request, until the head of its response has come.
@@ -157,7 +148,8 @@ impl Exchange {
             self.upload = None;
         }
         loop {
-            let Some(response) = head::take(&mut wires.unread)? else {
+            let taken = head::take(&mut wires.unread.bytes, self.is_head);
+            let Some((response, decoder)) = taken.map_err(io::Error::from)? else {
                 if ready!(wires.poll_fill(cx))? == 0 {
                     return Poll::Ready(Err(Fault::Ended));
                 }
@@ -170,15 +162,14 @@ impl Exchange {
                 }
                 continue;
             }
-            let framing = Framing::of(&response, self.is_head);
-            wires.heard(&response, framing);
+            wires.heard(&response, decoder);
             if let Some(upload) = self.upload.take() {
                 wires.uploading = Some(tokio::task::spawn_local(upload::finish(
                     upload,
                     Rc::clone(&self.wires),
                 )));
             }
-            let content = Content::new(&self.wires, framing);
+            let content = Content::new(&self.wires, decoder);
             return Poll::Ready(Ok(response.map(|()| content)));
         }
     }

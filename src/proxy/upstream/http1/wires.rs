@@ -1,29 +1,21 @@
 //! Both directions of a connection, as all that have to do with an exchange share them.
 
-use std::future::Future as _;
 use std::io;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, Waker};
 
-use bytes::BytesMut;
 use http::{Method, Response, Version};
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncReadExt as _, AsyncWrite as _};
+use tokio::io::AsyncWrite as _;
 use tokio::task::JoinHandle;
 
 use super::super::connect::{RESPONSE_LIMITS, UpstreamStream};
 use super::super::pool::Open;
 use super::super::response_guard::{Asked, ResponseGuard};
 use super::super::wire::Delivery;
-use super::content::Framing;
-use super::unsent::Unsent;
 use crate::headers::says_close;
-
-/// Bytes read at once in the beginning: the head and the body of most responses.
-const READ_BYTES_MIN: usize = 8 * 1024;
-/// The same while a long body comes. A client that reads slowly holds two or three times as much of its response.
-const READ_BYTES_MAX: usize = 64 * 1024;
+use crate::http1::{Decoder, Unread, Unsent};
 
 /// A connection of whose responses only those pass that are as RFC 9112 has them.
 pub(super) type Guarded = TokioIo<ResponseGuard<TokioIo<UpstreamStream>>>;
@@ -38,8 +30,7 @@ pub(super) struct Wires {
     asked: Asked,
     delivery: Arc<Delivery>,
     /// What the server has said, and nobody has taken.
-    pub(super) unread: BytesMut,
-    read_bytes: usize,
+    pub(super) unread: Unread,
     /// What the server is to get.
     pub(super) unsent: Unsent,
     /// The rest of a request's body, while it goes up beside the response.
@@ -58,8 +49,7 @@ impl Wires {
             opened: Some((TokioIo::new(stream), open)),
             asked,
             delivery,
-            unread: BytesMut::new(),
-            read_bytes: READ_BYTES_MIN,
+            unread: Unread::default(),
             unsent: Unsent::default(),
             uploading: None,
             reader: None,
@@ -74,20 +64,11 @@ impl Wires {
     }
 
     /// The head of the response has come.
-    pub(super) fn heard(&mut self, response: &Response<()>, framing: Framing) {
+    pub(super) fn heard(&mut self, response: &Response<()>, decoder: Decoder) {
         let is_old = response.version() < Version::HTTP_11;
-        self.is_last |= is_old || framing == Framing::Rest || says_close(response.headers());
-        let is_long = |bytes| bytes > READ_BYTES_MAX as u64;
-        if matches!(framing, Framing::Length(bytes) if is_long(bytes)) {
-            self.read_bytes = READ_BYTES_MAX;
-        }
-    }
-
-    /// All of the response has been taken: a connection that waits holds no more than it needs.
-    pub(super) fn rest(&mut self) {
-        if self.read_bytes > READ_BYTES_MIN {
-            self.read_bytes = READ_BYTES_MIN;
-            self.unread = BytesMut::new();
+        self.is_last |= is_old || decoder == Decoder::Rest || says_close(response.headers());
+        if let Decoder::Length(bytes) = decoder {
+            self.unread.expect(bytes);
         }
     }
 
@@ -96,16 +77,11 @@ impl Wires {
         let Some((stream, _)) = &mut self.opened else {
             return Poll::Ready(Err(closed()));
         };
-        self.unread.reserve(self.read_bytes);
-        let polled = pin!(stream.read_buf(&mut self.unread)).poll(cx);
+        let polled = self.unread.poll_fill(stream, cx);
         if polled.is_pending() && self.uploading.is_some() {
             self.reader = Some(cx.waker().clone());
         }
-        let read = ready!(polled)?;
-        if read >= self.read_bytes {
-            self.read_bytes = READ_BYTES_MAX.min(self.read_bytes * 2);
-        }
-        Poll::Ready(Ok(read))
+        polled
     }
 
     /// Writes all that is unsent.
@@ -113,13 +89,7 @@ impl Wires {
         let Some((stream, _)) = &mut self.opened else {
             return Poll::Ready(Err(closed()));
         };
-        let mut stream = Pin::new(stream);
-        while !self.unsent.is_empty() {
-            if ready!(self.unsent.poll_write(stream.as_mut(), cx))? == 0 {
-                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
-            }
-        }
-        stream.poll_flush(cx)
+        self.unsent.poll_flush(stream, cx)
     }
 
     /// Ends the connection. What this gives closes it, and is to be dropped when nothing is borrowed.

@@ -1,4 +1,4 @@
-//! What waits to be written to a server. Small pieces are gathered, so that they leave together; a large one goes as it is.
+//! What waits to be written to a connection. Small pieces are gathered, so that they leave together; a large one goes as it is.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -14,7 +14,7 @@ const GATHERED_BYTES_MAX: usize = 16 * 1024;
 
 /// What waits to be written.
 #[derive(Default)]
-pub(super) struct Unsent {
+pub(crate) struct Unsent {
     gathered: Vec<u8>,
     /// Bytes of these that are gone.
     gone: usize,
@@ -25,12 +25,12 @@ pub(super) struct Unsent {
 }
 
 impl Unsent {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.gone == self.gathered.len() && self.has_only_small()
     }
 
     /// Whether more may be put behind what there is.
-    pub(super) fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         self.has_only_small() && self.gathered.len() < GATHERED_BYTES_MAX
     }
 
@@ -39,12 +39,12 @@ impl Unsent {
     }
 
     /// Where heads and framing are written; to be asked for only where there is room.
-    pub(super) fn text(&mut self) -> &mut Vec<u8> {
+    pub(crate) fn text(&mut self) -> &mut Vec<u8> {
         &mut self.gathered
     }
 
     /// Puts `data` behind the text so far, and `after` behind that.
-    pub(super) fn put(&mut self, data: Bytes, after: &'static [u8]) {
+    pub(crate) fn put(&mut self, data: Bytes, after: &'static [u8]) {
         if data.len() <= COPIED_BYTES_MAX {
             self.gathered.extend_from_slice(&data);
             self.gathered.extend_from_slice(after);
@@ -53,8 +53,22 @@ impl Unsent {
         }
     }
 
+    /// Writes all that there is.
+    pub(crate) fn poll_flush<T: AsyncWrite + Unpin>(
+        &mut self,
+        stream: &mut T,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<()>> {
+        while !self.is_empty() {
+            if ready!(self.poll_write(Pin::new(&mut *stream), cx))? == 0 {
+                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+            }
+        }
+        Pin::new(stream).poll_flush(cx)
+    }
+
     /// Writes once, and forgets what went.
-    pub(super) fn poll_write<T: AsyncWrite>(
+    fn poll_write<T: AsyncWrite>(
         &mut self,
         stream: Pin<&mut T>,
         cx: &mut Context<'_>,
@@ -76,7 +90,10 @@ impl Unsent {
         if self.gone == self.gathered.len() {
             self.gathered.clear();
             self.gone = 0;
-            self.gathered.shrink_to(COPIED_BYTES_MAX);
+            self.gathered.shrink_to(2 * COPIED_BYTES_MAX);
+        }
+        if written == of_text {
+            return;
         }
         let of_large = (written - of_text).min(self.large.len());
         self.large.advance(of_large);

@@ -1,0 +1,138 @@
+//! The head of a client's request as it is read, and that of its response as it is written. Pure.
+
+use bytes::{Buf as _, BytesMut};
+use http::{Method, Request, Response, StatusCode, Uri, Version, header};
+use hyper::body::Body;
+use hyper::ext::ReasonPhrase;
+
+use crate::body::Inbound;
+use crate::headers::{accepts_trailers, content_length, says_close, says_keep_alive};
+use crate::http1::{Decoder, Encoder, Places, TakenHead, Violation, has_no_content, write_field};
+
+/// Fields that a request gets on its way upstream, so that its map need not grow.
+const ADDED_FIELDS: usize = 6;
+/// Bytes of a request line behind its target: ` HTTP/1.1`.
+const VERSION_BYTES: usize = 9;
+
+/// What the form of a response depends on.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Form {
+    /// The client speaks HTTP/1.0.
+    is_old: bool,
+    is_head: bool,
+    takes_trailers: bool,
+    /// Another request may follow.
+    pub(super) goes_on: bool,
+}
+
+impl Form {
+    pub(super) fn of<B>(request: &Request<B>) -> Self {
+        let (is_old, headers) = (request.version() == Version::HTTP_10, request.headers());
+        Self {
+            is_old,
+            is_head: request.method() == Method::HEAD,
+            takes_trailers: accepts_trailers(headers),
+            goes_on: !says_close(headers) && (!is_old || says_keep_alive(headers)),
+        }
+    }
+}
+
+/// Takes a head off `unread` for `request`, and says how its body is delimited; `None` when it has not come to its end.
+///
+/// # Errors
+/// It is within bounds that were configured above those of `http`.
+pub(super) fn take(
+    unread: &mut BytesMut,
+    request: &mut Request<Inbound>,
+) -> Result<Option<Decoder>, Violation> {
+    // RFC 9112 §2.2.
+    while unread.starts_with(b"\r\n") {
+        unread.advance(2);
+    }
+    let mut places = Places::new();
+    let Some(head) = TakenHead::take(unread, &mut places) else {
+        return Ok(None);
+    };
+    let line = head.first_line();
+    let (line, version) = line.split_at(line.len().saturating_sub(VERSION_BYTES));
+    let mut words = line.splitn(2, |&byte| byte == b' ');
+    let (method, target) = words.next().zip(words.next()).ok_or(Violation::RequestLine)?;
+    *request.method_mut() = Method::from_bytes(method).map_err(|_| Violation::RequestLine)?;
+    *request.uri_mut() = Uri::from_maybe_shared(head.share(target)).map_err(|_| Violation::TargetTooLong)?;
+    if version == b" HTTP/1.0" {
+        *request.version_mut() = Version::HTTP_10;
+    }
+    head.fill(request.headers_mut(), ADDED_FIELDS)?;
+    Ok(Some(head.decoder().unwrap_or(Decoder::Over)))
+}
+
+/// Writes the head of `response`, and says how its body is to be written. What delimits the body is said here alone, whatever
+/// its fields say; `form` learns whether the connection goes on.
+pub(super) fn write<B: Body>(response: &Response<B>, form: &mut Form, text: &mut Vec<u8>) -> Encoder {
+    let (status, headers) = (response.status(), response.headers());
+    let (length, encoder) = framing(response, *form);
+    let switches = status == StatusCode::SWITCHING_PROTOCOLS;
+    let is_closed = says_close(headers);
+    form.goes_on &= !is_closed && !switches && encoder != Encoder::Rest;
+
+    text.extend_from_slice(if form.is_old { b"HTTP/1.0 " } else { b"HTTP/1.1 " });
+    text.extend_from_slice(status.as_str().as_bytes());
+    text.push(b' ');
+    let reason = response.extensions().get().map(ReasonPhrase::as_bytes);
+    text.extend_from_slice(reason.unwrap_or(status.canonical_reason().unwrap_or_default().as_bytes()));
+    text.extend_from_slice(b"\r\n");
+    let is_chunked = matches!(encoder, Encoder::Chunked(_));
+    for (name, value) in headers {
+        match *name {
+            header::CONTENT_LENGTH | header::TRANSFER_ENCODING => {}
+            header::TRAILER if !is_chunked => {}
+            _ => write_field(name, value.as_bytes(), text),
+        }
+    }
+    if let Some(length) = length {
+        write_field(
+            &header::CONTENT_LENGTH,
+            itoa::Buffer::new().format(length).as_bytes(),
+            text,
+        );
+    } else if is_chunked {
+        text.extend_from_slice(b"transfer-encoding: chunked\r\n");
+    }
+    if form.goes_on && form.is_old {
+        text.extend_from_slice(b"connection: keep-alive\r\n");
+    } else if !form.goes_on && !is_closed && !switches {
+        text.extend_from_slice(b"connection: close\r\n");
+    }
+    text.extend_from_slice(b"\r\n");
+    encoder
+}
+
+/// The length that the head says, and how the body is written (RFC 9112 §6.3).
+fn framing<B: Body>(response: &Response<B>, form: Form) -> (Option<u64>, Encoder) {
+    let (status, headers, body) = (response.status(), response.headers(), response.body());
+    let said = || content_length(headers);
+    // RFC 9110 §8.6: a 304, and the answer to a HEAD, may tell of content that they do not have.
+    if has_no_content(status) {
+        return (
+            said().filter(|_| status == StatusCode::NOT_MODIFIED),
+            Encoder::Over,
+        );
+    }
+    let known = if body.is_end_stream() {
+        Some(0)
+    } else {
+        body.size_hint().exact()
+    };
+    if form.is_head {
+        return (said().or(known.filter(|bytes| *bytes > 0)), Encoder::Over);
+    }
+    let length = known.or_else(said);
+    let encoder = match length {
+        Some(0) => Encoder::Over,
+        Some(bytes) => Encoder::Length(bytes),
+        None if form.is_old => Encoder::Rest,
+        None if form.takes_trailers => Encoder::chunked(headers),
+        None => Encoder::Chunked(Vec::new()),
+    };
+    (length, encoder)
+}

@@ -1,0 +1,212 @@
+//! Both directions of a client's connection, as its task and whoever reads the body of a request share them.
+//!
+//! A socket wakes one task for what it has to read. While the reader of a body waits, that is the reader's, and the connection's
+//! task keeps off; else the latter reads a little ahead, to learn when the client goes away.
+
+use std::cell::RefCell;
+use std::io;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker, ready};
+
+use bytes::Bytes;
+use hyper::body::{Frame, SizeHint};
+use hyper_util::rt::TokioIo;
+
+use crate::body::BodySource;
+use crate::connection::Connection;
+use crate::downstream::guard::Guard;
+use crate::downstream::preface::Prefixed;
+use crate::http1::{Decoder, Unread, Unsent};
+
+/// No more of a body is read before somebody asks for it.
+const AHEAD_BYTES_MAX: usize = 8 * 1024;
+
+/// A connection of whose requests only those pass that are as RFC 9112 has them.
+pub(super) type Guarded = TokioIo<Guard<Prefixed>>;
+
+/// Both directions of a connection.
+pub(super) struct Wires {
+    connection: Rc<Connection>,
+    /// `None` once the connection's task has ended.
+    stream: Option<Guarded>,
+    pub(super) unread: Unread,
+    pub(super) unsent: Unsent,
+    /// What is left of the body of the request.
+    body: Decoder,
+    /// Somebody may still read that.
+    is_wanted: bool,
+    /// Who waits for more of it.
+    reader: Option<Waker>,
+    /// Why no more of it comes.
+    failure: Option<io::ErrorKind>,
+    leave: Leave,
+}
+
+/// A client may wait to be told to go on with its body (RFC 9110 §10.1.1).
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Leave {
+    /// It does not, or no more.
+    Settled,
+    Awaited,
+    /// The body is asked for, and the word is on its way.
+    Given,
+}
+
+impl Wires {
+    pub(super) fn new(connection: &Rc<Connection>, stream: Guarded) -> Self {
+        Self {
+            connection: Rc::clone(connection),
+            stream: Some(stream),
+            unread: Unread::default(),
+            unsent: Unsent::default(),
+            body: Decoder::Over,
+            is_wanted: false,
+            reader: None,
+            failure: None,
+            leave: Leave::Settled,
+        }
+    }
+
+    /// A `body` follows the head that was taken, and is handed to somebody.
+    pub(super) fn begin_body(&mut self, body: Decoder, waits_for_leave: bool) {
+        if let Decoder::Length(bytes) = body {
+            self.unread.expect(bytes);
+        }
+        (self.body, self.is_wanted) = (body, true);
+        self.leave = if waits_for_leave {
+            Leave::Awaited
+        } else {
+            Leave::Settled
+        };
+    }
+
+    /// The response begins. Returns whether the body of the request stands in the way of the next one, as far as is known.
+    pub(super) fn begin_response(&mut self) -> bool {
+        self.leave = Leave::Settled;
+        self.poll_body_end() == Poll::Ready(false)
+    }
+
+    /// Ready once nobody reads the body of the request any more, for which the connection is woken; true if all of it was taken.
+    pub(super) fn poll_body_end(&mut self) -> Poll<bool> {
+        if self.failure.is_some() {
+            return Poll::Ready(false);
+        }
+        if self.is_wanted {
+            return Poll::Pending;
+        }
+        // What has come of it anyway costs less than a new connection.
+        while self.body != Decoder::Over
+            && let Ok(Some(_)) = self.body.next(&mut self.unread.bytes)
+        {}
+        Poll::Ready(self.body == Decoder::Over)
+    }
+
+    /// What the connection's task does while it waits for a response, or a part of one. Ready when the client has gone.
+    pub(super) fn poll_gone(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
+        if self.leave == Leave::Given {
+            match self.poll_flush(cx) {
+                Poll::Ready(Ok(())) => self.leave = Leave::Settled,
+                Poll::Ready(Err(error)) => return Poll::Ready(error),
+                Poll::Pending => {}
+            }
+        }
+        if self.reader.is_some() {
+            // The worker tells the connection's task alone of a body that is too slow.
+            let is_broken = self.connection.ledger().broken().is_some();
+            self.reader
+                .take_if(|_| is_broken)
+                .into_iter()
+                .for_each(Waker::wake);
+            return Poll::Pending;
+        }
+        // Who has sent the next request already is answered, even if that was the last.
+        let enough = if self.body == Decoder::Over {
+            1
+        } else {
+            AHEAD_BYTES_MAX
+        };
+        while self.failure.is_none() && self.leave != Leave::Awaited && self.unread.bytes.len() < enough {
+            match ready!(self.poll_fill(cx)) {
+                Ok(()) => {}
+                // Its reader finds that out, and the client is told why.
+                Err(error) if self.is_broken_off() => self.failure = Some(error.kind()),
+                Err(error) => return Poll::Ready(error),
+            }
+        }
+        Poll::Pending
+    }
+
+    /// Whether the end of what can be read lies within the body of a request.
+    fn is_broken_off(&self) -> bool {
+        let ledger = self.connection.ledger();
+        self.body != Decoder::Over && (ledger.is_in_body() || ledger.broken().is_some())
+    }
+
+    /// Reads more of what the client says; that it has ended is an error.
+    pub(super) fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let stream = self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
+        Poll::Ready(match ready!(self.unread.poll_fill(stream, cx))? {
+            0 => Err(io::ErrorKind::UnexpectedEof.into()),
+            _ => Ok(()),
+        })
+    }
+
+    /// Writes all that is unsent.
+    pub(super) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let stream = self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
+        self.unsent.poll_flush(stream, cx)
+    }
+
+    /// The connection, for another use or its end. Whoever still reads from it fails.
+    pub(super) fn take(&mut self) -> Option<Guarded> {
+        self.reader.take().into_iter().for_each(Waker::wake);
+        self.stream.take()
+    }
+
+    fn poll_body(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Option<Frame<Bytes>>>> {
+        loop {
+            let next = self.body.next(&mut self.unread.bytes)?;
+            if next.is_some() || self.body == Decoder::Over {
+                return Poll::Ready(Ok(next));
+            }
+            if let Some(failure) = self.failure {
+                return Poll::Ready(Err(failure.into()));
+            }
+            ready!(self.poll_fill(cx))?;
+        }
+    }
+}
+
+impl BodySource for RefCell<Wires> {
+    fn poll_frame(&self, cx: &mut Context<'_>) -> Poll<io::Result<Option<Frame<Bytes>>>> {
+        let mut wires = self.borrow_mut();
+        if wires.leave == Leave::Awaited {
+            wires.leave = Leave::Given;
+            wires
+                .unsent
+                .text()
+                .extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
+            wires.connection.wake_from(cx);
+        }
+        let polled = wires.poll_body(cx);
+        wires.reader = polled.is_pending().then(|| cx.waker().clone());
+        if let Poll::Ready(Err(error)) = &polled {
+            wires.failure = Some(error.kind());
+        }
+        wires.is_wanted = wires.body != Decoder::Over;
+        if polled.is_ready() {
+            wires.connection.wake_from(cx);
+        }
+        polled
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.borrow().body.size_hint()
+    }
+
+    fn abandon(&self) {
+        let mut wires = self.borrow_mut();
+        (wires.is_wanted, wires.reader) = (false, None);
+        wires.connection.wake();
+    }
+}

@@ -1,0 +1,181 @@
+//! The parts of a body that has passed the guard. Pure.
+
+use bytes::{Buf as _, Bytes, BytesMut};
+use http::{HeaderMap, HeaderName, HeaderValue};
+use hyper::body::{Frame, SizeHint};
+
+use super::Violation;
+
+/// How the body of a message is delimited (RFC 9112 §6.3), and how much of it is left.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Decoder {
+    /// Nothing is left.
+    Over,
+    Length(u64),
+    /// Before a chunk.
+    Size,
+    /// In a chunk.
+    Chunk(u64),
+    /// Behind the data of a chunk.
+    ChunkEnd,
+    /// Behind the last chunk.
+    Trailers,
+    /// Until the connection ends.
+    Rest,
+}
+
+impl Decoder {
+    /// Before a body of so many `bytes`.
+    pub(crate) fn of_length(bytes: u64) -> Self {
+        if bytes == 0 {
+            Self::Over
+        } else {
+            Self::Length(bytes)
+        }
+    }
+
+    /// How much is left.
+    pub(crate) fn size_hint(self) -> SizeHint {
+        match self {
+            Self::Over => SizeHint::with_exact(0),
+            Self::Length(left) => SizeHint::with_exact(left),
+            _ => SizeHint::default(),
+        }
+    }
+
+    /// The next part of the body in `unread`; `None` where that has none.
+    pub(crate) fn next(&mut self, unread: &mut BytesMut) -> Result<Option<Frame<Bytes>>, Violation> {
+        let next = self.frame(unread);
+        self.end(unread);
+        next
+    }
+
+    fn frame(&mut self, unread: &mut BytesMut) -> Result<Option<Frame<Bytes>>, Violation> {
+        loop {
+            match self {
+                Self::Over => return Ok(None),
+                Self::Length(left) | Self::Chunk(left) => {
+                    let taken = usize::try_from(*left).unwrap_or(usize::MAX).min(unread.len());
+                    if taken == 0 {
+                        return Ok(None);
+                    }
+                    *left -= taken as u64;
+                    if *left == 0 {
+                        let is_chunk = matches!(self, Self::Chunk(_));
+                        *self = if is_chunk { Self::ChunkEnd } else { Self::Over };
+                    }
+                    return Ok(Some(Frame::data(unread.split_to(taken).freeze())));
+                }
+                Self::Rest if unread.is_empty() => return Ok(None),
+                Self::Rest => return Ok(Some(Frame::data(unread.split().freeze()))),
+                Self::ChunkEnd | Self::Size => {
+                    let Some(end) = memchr::memchr(b'\n', unread) else {
+                        return Ok(None);
+                    };
+                    *self = match self {
+                        Self::Size => after_size(unread.get(..end).unwrap_or_default()),
+                        _ => Self::Size,
+                    };
+                    unread.advance(end + 1);
+                }
+                Self::Trailers => {
+                    let Some(trailers) = take_trailers(unread)? else {
+                        return Ok(None);
+                    };
+                    *self = Self::Over;
+                    if !trailers.is_empty() {
+                        return Ok(Some(Frame::trailers(trailers)));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Goes on behind the last data, should nothing but the end come: who hands that on can then end with it.
+    fn end(&mut self, unread: &mut BytesMut) {
+        const END: &[u8] = b"\r\n0\r\n\r\n";
+        if *self == Self::ChunkEnd && unread.starts_with(END) {
+            unread.advance(END.len());
+            *self = Self::Over;
+        }
+    }
+}
+
+/// What follows the line of a chunk's size, which may have an extension.
+fn after_size(line: &[u8]) -> Decoder {
+    let digits = line.iter().map_while(|&b| char::from(b).to_digit(16));
+    match digits.fold(0, |size, digit| size << 4 | u64::from(digit)) {
+        0 => Decoder::Trailers,
+        size => Decoder::Chunk(size),
+    }
+}
+
+/// Takes the trailer section off `unread`; `None` when it has not come to its end.
+fn take_trailers(unread: &mut BytesMut) -> Result<Option<HeaderMap>, Violation> {
+    // A sender may take a write for each byte: no field is made before all are there.
+    if !unread.starts_with(b"\r\n") && memchr::memmem::find(unread, b"\n\r\n").is_none() {
+        return Ok(None);
+    }
+    let (mut trailers, mut at) = (HeaderMap::new(), 0);
+    while let Some(length) = memchr::memchr(b'\n', unread.get(at..).unwrap_or_default()) {
+        let line = unread.get(at..at + length).unwrap_or_default().trim_ascii();
+        at += length + 1;
+        if line.is_empty() {
+            unread.advance(at);
+            return Ok(Some(trailers));
+        }
+        let invalid = || Violation::Trailer;
+        let colon = memchr::memchr(b':', line).ok_or_else(invalid)?;
+        let (name, value) = line.split_at(colon);
+        let value = value.get(1..).unwrap_or_default().trim_ascii();
+        let name = HeaderName::from_bytes(name).map_err(|_| invalid())?;
+        let value = HeaderValue::from_bytes(value).map_err(|_| invalid())?;
+        trailers.try_append(name, value).map_err(|_| invalid())?;
+    }
+    Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const CHUNKED: &[u8] = b"3\r\nabc\r\n0B;x=\"y\"\r\ndefghijklmn\r\n1 \r\no\r\n0\r\n";
+
+    /// What is read of `text`, which comes in pieces of so many bytes: the data, the trailers, and what is left behind it.
+    fn read(text: &[u8], at_once: usize) -> (String, usize, Vec<u8>) {
+        let (mut decoder, mut unread) = (Decoder::Size, BytesMut::new());
+        let (mut data, mut trailers) = (Vec::new(), 0);
+        for piece in text.chunks(at_once) {
+            unread.extend_from_slice(piece);
+            while let Some(frame) = decoder.next(&mut unread).unwrap() {
+                match frame.into_data() {
+                    Ok(part) => data.extend_from_slice(&part),
+                    Err(frame) => trailers += frame.into_trailers().unwrap().len(),
+                }
+            }
+        }
+        assert_eq!(decoder, Decoder::Over);
+        (String::from_utf8(data).unwrap(), trailers, unread.to_vec())
+    }
+
+    proptest! {
+        #[test]
+        fn chunks_are_the_same_however_they_come(at_once in 1_usize..60) {
+            for (end, trailers) in [("\r\n", 0), ("X-Sum: 1\r\nx-more:2\r\n\r\n", 2)] {
+                let text = [CHUNKED, end.as_bytes()].concat();
+                let (data, count, left) = read(&text, at_once);
+                prop_assert_eq!((&*data, count, left.len()), ("abcdefghijklmno", trailers, 0));
+            }
+        }
+    }
+
+    #[test]
+    fn the_end_is_known_with_the_last_data_where_it_has_come_with_it() {
+        let mut decoder = Decoder::Size;
+        let mut unread = BytesMut::from(&b"2\r\nok\r\n0\r\n\r\n"[..]);
+        assert!(decoder.next(&mut unread).unwrap().is_some());
+        assert_eq!((decoder, unread.len()), (Decoder::Over, 0));
+    }
+}
