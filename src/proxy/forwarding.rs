@@ -8,8 +8,10 @@ use bytes::Bytes;
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 
 use super::client_ip::{X_FORWARDED_FOR, hops, is_trusted};
+use super::fields::{Fields, Lines};
 use super::forwarded;
-use super::headers::{has, remove_all};
+use super::headers::remove_all;
+use weir_core::limit::headers::FieldSink as _;
 use weir_settings::config::{ClientIpHeader, ProxyConfig, UrlScheme};
 
 pub(super) const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
@@ -107,57 +109,53 @@ fn nearest_proto(headers: &HeaderMap) -> Option<&[u8]> {
     forwarded::elements(line.as_bytes()).next().flatten()?.proto
 }
 
-/// Tells the upstream of the client at `peer`, which asked for `host`, and speaks for the one at `client`.
-pub(super) fn forward_client(
-    headers: &mut HeaderMap,
+/// Tells the upstream of the client at `peer`, which asked for `host`, and speaks for the one at `client`. Returns where more can
+/// be told.
+pub(super) fn forward_client<'f>(
+    (headers, lines): (&'f mut HeaderMap, Option<&'f mut Lines>),
     (peer, client): (&Peer, IpAddr),
     host: Option<&HeaderValue>,
-) {
+) -> Fields<'f> {
     if !peer.trusted {
         // Upstreams build links from `X-Forwarded-Port`, `X-Forwarded-Prefix` and others of this family, too.
         remove_all(headers, |name| name.starts_with("x-forwarded-"));
     }
-    let real = if client == peer.address {
-        peer.value.clone()
-    } else {
-        HeaderValue::try_from(client.to_string()).unwrap_or_else(|_| peer.value.clone())
-    };
-    headers.insert(X_REAL_IP, real);
+    let mut fields = Fields::new(headers, lines);
+    let named = (client != peer.address).then(|| HeaderValue::try_from(client.to_string()).ok());
+    fields.set(&X_REAL_IP, named.flatten().as_ref().unwrap_or(&peer.value));
     // Upstreams know these two words, and take any other for an insecure connection.
-    let scheme = match client_scheme(headers, peer) {
+    let scheme = match client_scheme(fields.map(), peer) {
         UrlScheme::Http => HTTP,
         UrlScheme::Https => HTTPS,
     };
-    headers.insert(X_FORWARDED_PROTO, scheme);
+    fields.set(&X_FORWARDED_PROTO, &scheme);
     match peer.names_clients {
         ClientIpHeader::XForwardedFor => {
             // Proxies that keep the one header may pass on what clients say in the other.
-            if has(headers, &header::FORWARDED) {
-                headers.remove(header::FORWARDED);
-            }
-            append_forwarded_for(headers, peer);
+            fields.remove(&header::FORWARDED);
+            append_forwarded_for(&mut fields, peer);
         }
-        ClientIpHeader::Forwarded => forward_by_elements(headers, peer, host),
+        ClientIpHeader::Forwarded => forward_by_elements(fields.map_mut(), peer, host),
     }
     if let Some(certificate) = &peer.certificate {
-        append_certificate(headers, certificate);
+        append_certificate(fields.map_mut(), certificate);
     }
-    if let Some(host) = host {
-        headers.entry(X_FORWARDED_HOST).or_insert_with(|| host.clone());
+    if let Some(host) = host.filter(|_| !peer.trusted || !fields.has(&X_FORWARDED_HOST)) {
+        fields.set(&X_FORWARDED_HOST, host);
     }
+    fields
 }
 
 /// Joins all `X-Forwarded-For` lines and the peer's address in one line: many servers read only the
 /// first.
-fn append_forwarded_for(headers: &mut HeaderMap, peer: &Peer) {
-    if !peer.trusted || !headers.contains_key(X_FORWARDED_FOR) {
-        headers.insert(X_FORWARDED_FOR, peer.value.clone());
-        return;
+fn append_forwarded_for(fields: &mut Fields<'_>, peer: &Peer) {
+    if !peer.trusted || !fields.has(&X_FORWARDED_FOR) {
+        return fields.set(&X_FORWARDED_FOR, &peer.value);
     }
-    let mut joined = joined(headers, &X_FORWARDED_FOR);
+    let mut joined = joined(fields.map(), &X_FORWARDED_FOR);
     joined.extend_from_slice(b", ");
     joined.extend_from_slice(peer.value.as_bytes());
-    insert(headers, X_FORWARDED_FOR, joined, &peer.value);
+    insert(fields.map_mut(), X_FORWARDED_FOR, joined, &peer.value);
 }
 
 /// Extends `Forwarded`, and says the same in the fields that more upstreams read.
@@ -240,7 +238,7 @@ mod tests {
             peer.names_clients,
         );
         forward_client(
-            &mut headers,
+            (&mut headers, None),
             (&peer, client),
             Some(&HeaderValue::from_static("a.test")),
         );

@@ -8,7 +8,9 @@ use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http::{Method, Request, Version};
 use smallvec::SmallVec;
 
+use super::fields::{Lines, is_hop_by_hop};
 use super::forwarding::{Peer, forward_client};
+use weir_core::limit::headers::FieldSink as _;
 
 /// Names one request through all hops and logs.
 pub(super) const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
@@ -34,12 +36,11 @@ const REQUEST_ID_BYTES_MAX: usize = 128;
 /// each that there might be.
 pub(super) fn remove_all(headers: &mut HeaderMap, is_unwanted: impl Fn(&str) -> bool) {
     // As a rule there is none.
-    if !headers.keys().any(|name| is_unwanted(name.as_str())) {
-        return;
-    }
-    let unwanted = headers.keys().filter(|name| is_unwanted(name.as_str())).cloned();
-    let unwanted: SmallVec<[HeaderName; 4]> = unwanted.collect();
-    for name in unwanted {
+    let mut unwanted = headers.keys().filter(|name| is_unwanted(name.as_str())).cloned();
+    let Some(one) = unwanted.next() else { return };
+    let others: Vec<_> = unwanted.collect();
+    headers.remove(one);
+    for name in others {
         headers.remove(name);
     }
 }
@@ -58,27 +59,20 @@ pub(super) fn has(headers: &HeaderMap, name: &HeaderName) -> bool {
 /// Removes the fields that concern one connection only: those RFC 9110 §7.6.1 lists, and those that
 /// `Connection` nominates.
 pub(super) fn remove_hop_by_hop(headers: &mut HeaderMap) {
+    // As a rule there is none.
+    if !headers.keys().any(|name| is_hop_by_hop(name.as_ref())) {
+        return;
+    }
     for name in nominated(headers) {
         headers.remove(name);
     }
-    remove_all(headers, |name| {
-        matches!(
-            name,
-            "connection"
-                | "http2-settings"
-                | "keep-alive"
-                | "proxy-connection"
-                | "te"
-                | "transfer-encoding"
-                | "upgrade"
-        )
-    });
+    remove_all(headers, |name| is_hop_by_hop(name.as_bytes()));
 }
 
 /// Turns the header fields of the client at `peer`, which speaks for the one at `client`, into those that go upstream.
 /// `host` is what the client asked for, and stays the Host that the upstream sees.
 pub(super) fn prepare_request(
-    headers: &mut HeaderMap,
+    (headers, lines): (&mut HeaderMap, Option<&mut Lines>),
     version: Version,
     (peer, client): (&Peer, IpAddr),
     host: Option<&HeaderValue>,
@@ -95,14 +89,14 @@ pub(super) fn prepare_request(
     if has(headers, &header::EXPECT) {
         headers.remove(header::EXPECT);
     }
-    if version == Version::HTTP_2 {
+    if version == Version::HTTP_2 && has(headers, &header::COOKIE) {
         join_cookies(headers);
     }
-    forward_client(headers, (peer, client), host);
-    if let Some(host) = host {
+    if let Some(host) = host.filter(|host| headers.get(header::HOST) != Some(host)) {
         headers.insert(header::HOST, host.clone());
     }
-    headers.insert(X_REQUEST_ID, request_id.clone());
+    let mut fields = forward_client((headers, lines), (peer, client), host);
+    fields.set(&X_REQUEST_ID, request_id);
 }
 
 /// HTTP/2 may have a line for each cookie, of which an HTTP/1 server reads the first (RFC 9113 §8.2.3).
@@ -133,7 +127,8 @@ pub(super) fn client_request_id(headers: &HeaderMap, peer: &Peer) -> Option<Head
 
 /// Whether the connection that `headers` came over ends with their message.
 pub(super) fn says_close(headers: &HeaderMap) -> bool {
-    tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"close"))
+    has(headers, &header::CONNECTION)
+        && tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"close"))
 }
 
 /// How long a body is by its head. Of a length that is said several times (RFC 9112 §6.3), all are the same.
@@ -318,7 +313,7 @@ mod tests {
         let id = HeaderValue::from_static("id-1");
         let peer = peer(trusted);
         prepare_request(
-            &mut headers,
+            (&mut headers, None),
             Version::HTTP_2,
             (&peer, peer.address),
             Some(&host),

@@ -25,6 +25,7 @@ mod downstream;
 mod exchange;
 mod executor;
 mod expectation;
+mod fields;
 mod forwarded;
 mod forwarding;
 mod grpc;

@@ -18,11 +18,35 @@ use super::structured;
 use super::window::Period;
 use crate::number::header_value;
 
-const LIMIT: HeaderName = HeaderName::from_static("ratelimit-limit");
-const REMAINING: HeaderName = HeaderName::from_static("ratelimit-remaining");
-const RESET: HeaderName = HeaderName::from_static("ratelimit-reset");
+static LIMIT: HeaderName = HeaderName::from_static("ratelimit-limit");
+static REMAINING: HeaderName = HeaderName::from_static("ratelimit-remaining");
+static RESET: HeaderName = HeaderName::from_static("ratelimit-reset");
 /// Says which rule and window denied a request, and why.
 pub const X_WEIR_DENIED: HeaderName = HeaderName::from_static("x-weir-denied");
+
+/// Where header fields are put, each in the place of those of its name.
+pub trait FieldSink {
+    /// Any value.
+    fn set(&mut self, name: &HeaderName, value: &HeaderValue);
+
+    /// A number.
+    fn set_number(&mut self, name: &HeaderName, number: u64);
+
+    /// A number that is another in the next message, so that nothing is gained by remembering it.
+    fn set_count(&mut self, name: &HeaderName, count: u64) {
+        self.set_number(name, count);
+    }
+}
+
+impl FieldSink for HeaderMap {
+    fn set(&mut self, name: &HeaderName, value: &HeaderValue) {
+        self.insert(name, value.clone());
+    }
+
+    fn set_number(&mut self, name: &HeaderName, number: u64) {
+        self.insert(name, header_value(number));
+    }
+}
 
 /// Which headers tell of a limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -131,7 +155,7 @@ impl HeaderNames {
             .map(WindowNames::new);
         let windows = self.windows.iter().map(|(_, names)| names.clone()).chain(others);
         let named = windows.flat_map(|names| [names.limit, names.remaining]);
-        named.chain([LIMIT, REMAINING, RESET])
+        named.chain([&LIMIT, &REMAINING, &RESET].map(Clone::clone))
     }
 
     fn of(&self, period: Period) -> Option<&WindowNames> {
@@ -174,6 +198,16 @@ impl WindowNames {
 
 /// Adds to `headers` what `settings` let a client know of `decision`.
 pub fn apply(decision: &Decision, names: &HeaderNames, settings: HeaderSettings, headers: &mut HeaderMap) {
+    tell(decision, names, settings, headers);
+}
+
+/// The same, where fields need not go into a map.
+pub fn tell(
+    decision: &Decision,
+    names: &HeaderNames,
+    settings: HeaderSettings,
+    headers: &mut impl FieldSink,
+) {
     if !settings.hidden {
         apply_styles(decision, names, settings.style, headers);
     }
@@ -182,14 +216,19 @@ pub fn apply(decision: &Decision, names: &HeaderNames, settings: HeaderSettings,
         && settings.explains_denials
     {
         let rule = names.rule(stopping.rule);
-        headers.insert(
-            X_WEIR_DENIED,
-            explanation(rule, Some(stopping.period), decision.reason),
+        headers.set(
+            &X_WEIR_DENIED,
+            &explanation(rule, Some(stopping.period), decision.reason),
         );
     }
 }
 
-fn apply_styles(decision: &Decision, names: &HeaderNames, general: HeaderStyle, headers: &mut HeaderMap) {
+fn apply_styles(
+    decision: &Decision,
+    names: &HeaderNames,
+    general: HeaderStyle,
+    headers: &mut impl FieldSink,
+) {
     let style = |window: &WindowState| names.style(window.rule, general);
     apply_kongs(decision, names, |window| style(window).is_kong(), headers);
     if decision.windows.iter().any(|window| style(window).is_ietf()) {
@@ -200,7 +239,7 @@ fn apply_styles(decision: &Decision, names: &HeaderNames, general: HeaderStyle, 
         && let Some(stopping) = decision.windows.get(window)
         && style(stopping) != HeaderStyle::None
     {
-        headers.insert(RETRY_AFTER, header_value(stopping.reset_seconds));
+        headers.set_number(&RETRY_AFTER, stopping.reset_seconds);
     }
 }
 
@@ -232,14 +271,13 @@ fn apply_kongs(
     decision: &Decision,
     names: &HeaderNames,
     is_told: impl Fn(&WindowState) -> bool,
-    headers: &mut HeaderMap,
+    headers: &mut impl FieldSink,
 ) {
     // The tightest window: the least that remains; of several, the longest.
     let told = decision.windows.iter().filter(|window| is_told(window));
     let Some(tightest) = told.min_by_key(|w| (w.remaining, Reverse(w.period.nominal()))) else {
         return;
     };
-    headers.reserve(2 * decision.windows.len() + 4);
     let told = decision.windows.iter().enumerate();
     for (at, window) in told.filter(|(_, window)| is_told(window)) {
         if is_tightest_of_period(at, window, &decision.windows, &is_told) {
@@ -252,13 +290,13 @@ fn apply_kongs(
                     &made
                 }
             };
-            headers.insert(names.limit.clone(), header_value(window.limit));
-            headers.insert(names.remaining.clone(), header_value(window.remaining));
+            headers.set_number(&names.limit, window.limit);
+            headers.set_count(&names.remaining, window.remaining);
         }
     }
-    headers.insert(LIMIT, header_value(tightest.limit));
-    headers.insert(REMAINING, header_value(tightest.remaining));
-    headers.insert(RESET, header_value(tightest.reset_seconds));
+    headers.set_number(&LIMIT, tightest.limit);
+    headers.set_count(&REMAINING, tightest.remaining);
+    headers.set_number(&RESET, tightest.reset_seconds);
 }
 
 fn is_tightest_of_period(

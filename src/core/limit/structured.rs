@@ -5,10 +5,10 @@
 
 use std::fmt::Write as _;
 
-use http::header::{HeaderMap, HeaderName, HeaderValue};
+use http::header::{HeaderName, HeaderValue};
 
 use super::decision::WindowState;
-use super::headers::HeaderNames;
+use super::headers::{FieldSink, HeaderNames};
 
 const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
 const RATELIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
@@ -17,7 +17,7 @@ const RATELIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy")
 pub(super) fn apply<'w>(
     windows: impl Iterator<Item = &'w WindowState>,
     names: &HeaderNames,
-    headers: &mut HeaderMap,
+    headers: &mut impl FieldSink,
 ) {
     let (mut available, mut policies) = (String::new(), String::new());
     for window in windows {
@@ -35,7 +35,7 @@ pub(super) fn apply<'w>(
     }
     for (name, text) in [(RATELIMIT, available), (RATELIMIT_POLICY, policies)] {
         let value = HeaderValue::try_from(text).expect("names are written in visible ASCII");
-        headers.insert(name, value);
+        headers.set(&name, &value);
     }
 }
 
@@ -56,7 +56,8 @@ pub(super) fn string(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use http::HeaderMap;
+
     use crate::limit::significance::Significance;
     use crate::limit::tests::{NOW, charge};
     use crate::limit::{HeaderSettings, HeaderStyle, Limiter, Rule, SyncMode, headers};

@@ -51,6 +51,8 @@ pub(super) struct Connection {
     in_flight: Cell<u32>,
     /// Requests begun.
     requests: Cell<u32>,
+    /// Responses begun.
+    responses: Cell<u32>,
     pace: Pace,
     ledger: Arc<ConnectionIo>,
     tunnel: RefCell<Option<Tunnel>>,
@@ -85,6 +87,7 @@ impl Connection {
             waker: RefCell::new(None),
             in_flight: Cell::new(0),
             requests: Cell::new(0),
+            responses: Cell::new(0),
             ledger: Arc::default(),
             tunnel: RefCell::new(None),
             uploads: Rc::new(Uploads::new(patience)),
@@ -197,6 +200,12 @@ impl Connection {
     pub(super) fn next_refusal(&self) -> Option<Violation> {
         self.requests.set(self.requests.get().wrapping_add(1));
         self.ledger.refusal(self.requests.get())
+    }
+
+    /// The number of the next response, from 1; wraps.
+    pub(super) fn next_response(&self) -> u32 {
+        self.responses.set(self.responses.get().wrapping_add(1));
+        self.responses.get()
     }
 
     /// A part of a response body waits for the client, or waits no more.

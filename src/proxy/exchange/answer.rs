@@ -16,17 +16,18 @@ use super::forward::{Passed, Times};
 use super::log::Report;
 use super::receive::Received;
 use crate::connection::{InFlight, Tunnel};
+use crate::fields::{ADDED_BYTES, Fields, has_date};
 use crate::headers::{
     self, X_REQUEST_ID, X_WEIR_NODE, X_WEIR_PROXY_LATENCY, X_WEIR_UPSTREAM_LATENCY, X_WEIR_WINDOW,
 };
 use crate::respond::{Refusal, refuse};
 use crate::route::OwnAnswer;
 use crate::upstream::Answer;
-use weir_core::number::header_value;
+use weir_core::limit::headers::FieldSink as _;
 use weir_settings::config::HeaderCase;
 
-/// Header fields that a response gets as a rule: six of Weir's own, and five that tell of a limit.
-const ADDED_FIELDS: usize = 11;
+/// Of so many responses over one connection of HTTP/2, one has its unique values remembered: their names are known by these.
+const NAMES_EVERY: u32 = 256;
 
 /// What Weir answers itself.
 pub(super) enum OwnReply {
@@ -101,6 +102,7 @@ impl Answered {
     /// Has the response say what its route, the limits and the connection add to it. `is_last` ends the connection over
     /// HTTP/1.
     pub(super) fn finish(&mut self, received: &Received<'_>, report: &Report<'_>, is_last: bool) {
+        let mut lines = std::mem::take(&mut self.response.body_mut().lines);
         let headers = self.response.headers_mut();
         if let Some(destination) = report.destination() {
             destination.plan.hide(headers);
@@ -109,24 +111,34 @@ impl Answered {
             let is_refusal = matches!(self.said, Said::Weir(_));
             route.change_response(report.marks(), headers, is_refusal);
         }
-        if !headers.contains_key(X_WEIR_UPSTREAM_LATENCY) {
-            headers.append(header::VIA, headers::via(Version::HTTP_11));
+        let is_dated = has_date(&lines) || headers.contains_key(header::DATE);
+        let is_http1 = received.version < Version::HTTP_2;
+        if is_http1 && lines.is_empty() {
+            lines.reserve(ADDED_BYTES);
         }
-        headers.insert(X_REQUEST_ID, received.request_id.clone());
-        let worker = received.connection.worker();
-        headers.entry(header::DATE).or_insert_with(|| worker.date());
+        let mut fields = Fields::new(headers, is_http1.then_some(&mut lines));
+        if received.connection.next_response() % NAMES_EVERY != 1 {
+            fields.hide_unique();
+        }
+        if !matches!(self.said, Said::Upstream(_)) {
+            fields.append(&header::VIA, &headers::via(Version::HTTP_11));
+        }
+        fields.set_unique(&X_REQUEST_ID, &received.request_id);
+        if !is_dated {
+            fields.set(&header::DATE, &received.connection.worker().date());
+        }
         let shared = received.shared();
-        let decision = report.bill.tell(shared, headers);
-        if let Some(decision) = decision
+        if let Some(decision) = report.bill.tell(shared, &mut fields)
             && shared.config().proxy.debug_headers
         {
-            headers.insert(X_WEIR_NODE, shared.node().clone());
+            fields.set(&X_WEIR_NODE, shared.node());
             if let Some(state) = decision.windows.first() {
-                headers.insert(X_WEIR_WINDOW, HeaderValue::from(state.window.start.0));
+                fields.set_number(&X_WEIR_WINDOW, state.window.start.0);
             }
         }
+        self.response.body_mut().lines = lines;
         received.connection.decline_upgrade();
-        if received.version < Version::HTTP_2 {
+        if is_http1 {
             self.finish_http1(received, report, is_last);
         }
     }
@@ -154,8 +166,7 @@ fn pass_back(passed: Passed, received: &Received<'_>, in_flight: InFlight) -> Re
         times,
     } = passed;
     let version = response.version();
-    // Room for what Weir adds, so that the map grows once.
-    response.headers_mut().reserve(ADDED_FIELDS);
+    let mut lines = response.body_mut().take_lines();
     let chosen = switch
         .as_ref()
         .and_then(|_| response.headers_mut().remove(header::UPGRADE));
@@ -184,10 +195,11 @@ fn pass_back(passed: Passed, received: &Received<'_>, in_flight: InFlight) -> Re
         }
     };
     *response.version_mut() = Version::HTTP_11;
-    let headers = response.headers_mut();
-    headers.append(header::VIA, headers::via(version));
-    headers.insert(X_WEIR_PROXY_LATENCY, millis(times.asked - received.started));
-    headers.insert(X_WEIR_UPSTREAM_LATENCY, millis(times.answered - times.asked));
+    let mut fields = Fields::new(response.headers_mut(), lines.as_mut());
+    fields.append(&header::VIA, &headers::via(version));
+    fields.set_number(&X_WEIR_PROXY_LATENCY, millis(times.asked - received.started));
+    fields.set_number(&X_WEIR_UPSTREAM_LATENCY, millis(times.answered - times.asked));
+    response.body_mut().lines = lines.unwrap_or_default();
     response
 }
 
@@ -203,6 +215,6 @@ fn say_length_once(headers: &mut HeaderMap) {
 }
 
 /// `span` in whole milliseconds.
-fn millis(span: Duration) -> HeaderValue {
-    header_value(u64::try_from(span.as_millis()).unwrap_or(u64::MAX))
+fn millis(span: Duration) -> u64 {
+    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }

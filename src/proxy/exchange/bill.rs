@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use http::{HeaderMap, Request};
+use http::Request;
 use smallvec::SmallVec;
 
 use super::answer::Answered;
@@ -17,9 +17,10 @@ use crate::ProxyShared;
 use crate::access_log::{Counted, Denial, Verdict};
 use crate::body::Inbound;
 use crate::charge::{ChargePlan, Charges, Subject};
+use crate::fields::Fields;
 use crate::respond::Refusal;
 use crate::wait::{wait_for_rights, wall_clock};
-use weir_core::limit::headers::{X_WEIR_DENIED, apply, explanation};
+use weir_core::limit::headers::{FieldSink as _, X_WEIR_DENIED, explanation, tell};
 use weir_core::limit::{Charge, Decision, DenialReason, Due, Identity, Outcome, Reservation, WindowState};
 use weir_io::admission::{ANNOUNCE_MAX, Announced};
 use weir_io::announce::announce;
@@ -260,15 +261,15 @@ impl<'c> Bill<'c> {
     }
 
     /// Tells the client what the limits say of its request. Returns the decision, if there was one.
-    pub(super) fn tell(&self, shared: &ProxyShared, headers: &mut HeaderMap) -> Option<&Decision> {
+    pub(super) fn tell(&self, shared: &ProxyShared, fields: &mut Fields<'_>) -> Option<&Decision> {
         let settings = shared.config().limits.headers;
         if let Some((rule, reason)) = self.barred
             && settings.explains_denials
         {
-            headers.insert(X_WEIR_DENIED, explanation(rule, None, reason));
+            fields.set(&X_WEIR_DENIED, &explanation(rule, None, reason));
         }
         let decision = self.decision.as_ref()?;
-        apply(decision, shared.header_names(), settings, headers);
+        tell(decision, shared.header_names(), settings, fields);
         Some(decision)
     }
 

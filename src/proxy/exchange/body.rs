@@ -12,12 +12,15 @@ use thiserror::Error;
 use crate::access_log::Entry;
 use crate::body::Progress;
 use crate::connection::InFlight;
+use crate::fields::Lines;
 use crate::metrics::UpstreamFailure;
 use crate::untrusted::drop_unfit_trailers;
 use crate::upstream::{Answer, Content, Fault, Lease, Overdue, Watch};
 
 /// The body of a response as it goes to the client. The request is in flight until it is dropped.
 pub(crate) struct ResponseBody {
+    /// Fields of the head that are not in its map; none over HTTP/2.
+    pub(crate) lines: Lines,
     source: Source,
     in_flight: InFlight,
     entry: Option<Box<Entry>>,
@@ -66,6 +69,7 @@ impl ResponseBody {
 
     fn new(source: Source, in_flight: InFlight) -> Self {
         Self {
+            lines: Lines::new(),
             source,
             in_flight,
             entry: None,

@@ -21,12 +21,13 @@ use super::log::Report;
 use super::mirror::mirror;
 use super::receive::Received;
 use crate::body::{Inbound, Motion, RequestBody};
+use crate::fields::{ADDED_BYTES, Lines};
 use crate::grpc::is_grpc;
 use crate::headers;
 use crate::http1::Violation;
 use crate::respond::Refusal;
 use crate::route::authentication;
-use crate::upstream::{Answer, Journey, Sorted, Tries, UpstreamError};
+use crate::upstream::{Answer, Journey, Manner, Sorted, Tries, UpstreamError};
 
 /// A request that is about to go upstream.
 pub(super) struct Outbound<'r> {
@@ -70,8 +71,10 @@ impl<'r> Outbound<'r> {
             consumer: target.caller.as_ref().map(|caller| &*caller.consumer.name),
         });
         let version = std::mem::replace(&mut parts.version, Version::HTTP_11);
+        let is_looked_at = route.looks_at_requests() || forwarding.looks_at_fields();
+        let mut lines = (upstream.is_http1() && !is_looked_at).then(|| Lines::with_capacity(ADDED_BYTES));
         headers::prepare_request(
-            &mut parts.headers,
+            (&mut parts.headers, lines.as_mut()),
             version,
             (received.connection.peer(), client),
             host.as_ref(),
@@ -120,7 +123,11 @@ impl<'r> Outbound<'r> {
             personal: received.connection.personal(),
             started: Instant::now(),
             timeouts: forwarding.timeouts,
-            hints,
+            manner: Manner {
+                lines: lines.unwrap_or_default(),
+                takes_lines: version < Version::HTTP_2 && !report.looks_at_response(),
+                hints,
+            },
         };
         Self {
             tries: Tries::new(upstream, journey, request),

@@ -100,6 +100,14 @@ impl<'c> Report<'c> {
         self.destination
     }
 
+    /// Whether its route or its limits may look at any field of the response.
+    pub(super) fn looks_at_response(&self) -> bool {
+        let counts_by_it = self
+            .destination
+            .is_some_and(|destination| !destination.plan.decides_plainly());
+        counts_by_it || self.route.is_some_and(RouteState::looks_at_responses)
+    }
+
     /// What its route has noted.
     pub(super) fn marks(&self) -> &Marks {
         &self.marks

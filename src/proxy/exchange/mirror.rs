@@ -21,7 +21,7 @@ use super::receive::Received;
 use crate::body::RequestBody;
 use crate::connection::worker::Worker;
 use crate::route::Forwarding;
-use crate::upstream::{Copying, Journey, Personal, Sorted, Tries};
+use crate::upstream::{Copying, Journey, Manner, Personal, Sorted, Tries};
 
 /// How long an answer is read, so that its connection can be used again: most have come by then.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
@@ -81,7 +81,7 @@ async fn send(
         personal: &Rc::<Personal>::default(),
         started: Instant::now(),
         timeouts: upstream.timeouts(),
-        hints: None,
+        manner: Manner::default(),
     };
     let mut tries = Tries::new(upstream, journey, request);
     match tries.answer().await {

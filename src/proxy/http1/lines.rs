@@ -19,6 +19,13 @@ pub(crate) struct Place {
     is_folded: bool,
 }
 
+/// Where a field goes.
+pub(crate) enum Way {
+    Line,
+    Map,
+    Nowhere,
+}
+
 /// A head that was taken off its connection.
 pub(crate) struct TakenHead<'p> {
     text: Bytes,
@@ -35,6 +42,11 @@ impl<'p> TakenHead<'p> {
             first_line,
             places,
         })
+    }
+
+    /// How long it is.
+    pub(crate) fn bytes(&self) -> usize {
+        self.text.len()
     }
 
     pub(crate) fn first_line(&self) -> &[u8] {
@@ -65,6 +77,31 @@ impl<'p> TakenHead<'p> {
         map.try_reserve(self.places.len() + more)
             .map_err(|_| Violation::TooManyFields)?;
         self.places.iter().try_for_each(|place| self.append(place, map))
+    }
+
+    /// Sends each field the way that `sort` says by its name in lower case and its value. Returns false, with some of them sent,
+    /// where one is folded or `sort` says nothing.
+    pub(crate) fn sort(
+        &self,
+        map: &mut HeaderMap,
+        lines: &mut Vec<u8>,
+        sort: impl Fn(&[u8], &[u8]) -> Option<Way>,
+    ) -> Result<bool, Violation> {
+        for place in self.places {
+            let (start, value) = (lines.len(), self.value(place));
+            lines.extend(self.name(place).iter().map(u8::to_ascii_lowercase));
+            let name = lines.get(start..).unwrap_or_default();
+            match sort(name, value).filter(|_| !place.is_folded) {
+                Some(Way::Line) => write_value(value, lines),
+                Some(Way::Map) => {
+                    lines.truncate(start);
+                    self.append(place, map)?;
+                }
+                Some(Way::Nowhere) => lines.truncate(start),
+                None => return Ok(false),
+            }
+        }
+        Ok(true)
     }
 
     /// Puts one field into `map`; its lines become one (RFC 9112 §5.2).
@@ -137,6 +174,11 @@ pub(crate) fn has_no_content(status: StatusCode) -> bool {
 #[inline]
 pub(crate) fn write_field(name: &HeaderName, value: &[u8], text: &mut Vec<u8>) {
     text.extend_from_slice(name.as_str().as_bytes());
+    write_value(value, text);
+}
+
+#[inline]
+fn write_value(value: &[u8], text: &mut Vec<u8>) {
     text.extend_from_slice(b": ");
     text.extend_from_slice(value);
     text.extend_from_slice(b"\r\n");

@@ -29,7 +29,7 @@ pub(crate) use decode::Decoder;
 pub(crate) use encode::Encoder;
 pub(crate) use fields::TOKEN;
 pub(crate) use held::Held;
-pub(crate) use lines::{Places, TakenHead, has_no_content, write_field};
+pub(crate) use lines::{Places, TakenHead, Way, has_no_content, write_field};
 pub use message::{Limits, RequestScanner, ResponseScanner, Step, Stop};
 pub(crate) use target::authority_is_valid;
 pub(crate) use unread::Unread;

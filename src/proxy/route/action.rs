@@ -191,6 +191,11 @@ impl Forwarding {
         }
     }
 
+    /// Whether it reads, changes or copies any field of a request but the Host.
+    pub(crate) fn looks_at_fields(&self) -> bool {
+        !self.headers.is_empty() || self.own_headers.is_some() || !self.mirrors.is_empty()
+    }
+
     /// Makes the changes of the route to a request that is otherwise ready to be sent: one for `uri`, from `caller`. Without a
     /// Host, the upstream puts its own.
     pub(crate) fn change_request(&self, headers: &mut HeaderMap, uri: &Uri, caller: Option<&Caller<'_>>) {

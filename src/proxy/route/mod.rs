@@ -121,6 +121,16 @@ impl RouteState {
         self.terms.as_ref()?.body_bytes_max()
     }
 
+    /// Whether it may look at any field of a request on its way upstream.
+    pub(super) fn looks_at_requests(&self) -> bool {
+        self.terms.is_some() || self.authentication.is_some()
+    }
+
+    /// Whether it may look at any field of a response.
+    pub(super) fn looks_at_responses(&self) -> bool {
+        self.terms.is_some() || self.response_changes.is_some()
+    }
+
     /// Adds to a request that goes upstream what it was marked with.
     pub(super) fn mark_request(&self, marks: &Marks, headers: &mut HeaderMap) {
         if let Some(terms) = &self.terms {

@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
@@ -15,6 +16,8 @@ use super::super::headers::keep_alive_timeout;
 use super::failure::{Fault, Loss, UpstreamError};
 use super::http1;
 use super::pool::Lease;
+use crate::connection::reply::Reply;
+use crate::fields::Lines;
 
 /// An upstream's response, and the connection that still carries its body.
 pub(crate) struct Answer {
@@ -26,6 +29,27 @@ pub(crate) struct Answer {
 pub(crate) enum Content {
     Http1(http1::Content),
     Http2(Incoming),
+}
+
+impl Content {
+    /// The fields of its head that are not in the map, where [`Manner::takes_lines`].
+    pub(crate) fn take_lines(&mut self) -> Option<Lines> {
+        match self {
+            Self::Http1(content) => content.lines.take(),
+            Self::Http2(_) => None,
+        }
+    }
+}
+
+/// What goes with each sending of a request, beside its head and its body.
+#[derive(Default)]
+pub(crate) struct Manner {
+    /// More fields; only for an upstream that speaks nothing but HTTP/1.
+    pub(crate) lines: Lines,
+    /// Fields of the response that nobody looks at may stay out of its map.
+    pub(crate) takes_lines: bool,
+    /// Where to tell what the server says before its response, if the client can hear it.
+    pub(crate) hints: Option<Arc<Reply>>,
 }
 
 /// What a connection makes of a request.

@@ -18,7 +18,6 @@ use std::io;
 use std::ops::ControlFlow;
 use std::pin::pin;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::Either;
@@ -27,11 +26,10 @@ use http::{HeaderValue, Request, StatusCode, header};
 use hyper::body::Body as _;
 
 use super::super::body::{Progress, RequestBody};
-use super::super::connection::reply::Reply;
 use super::super::headers::{has, says_close};
 use super::super::metrics::Shard;
 use super::budget::RetryPermit;
-use super::exchange::{Answer, Exchanged, Patience, Sent};
+use super::exchange::{Answer, Exchanged, Manner, Patience, Sent};
 use super::failure::{Loss, UpstreamError};
 use super::local::{Tried, Upstream, Wish};
 use super::personal::{Personal, asks_to_sign_in, signs_in};
@@ -57,8 +55,7 @@ pub(crate) struct Journey<'r> {
     /// When it began.
     pub(crate) started: Instant,
     pub(crate) timeouts: Timeouts,
-    /// Where to tell what the server says before its response, if the client can hear it.
-    pub(crate) hints: Option<Arc<Reply>>,
+    pub(crate) manner: Manner,
 }
 
 /// A request, and the tries to have it answered by one of the endpoints of an upstream.
@@ -253,12 +250,12 @@ impl<'r> Tries<'r> {
             .wants_spare(lease)
             .then(|| KeptBody::of(request.body()))
             .flatten();
-        let (target, path, hints) = (lease.pool().target(), &self.journey.path, &self.journey.hints);
+        let (target, path, manner) = (lease.pool().target(), &self.journey.path, &self.journey.manner);
         match lease.by() {
             By::Http1(line) => {
                 target.address(&mut request, path, Speaks::Http1);
                 let body = std::mem::take(request.body_mut());
-                let exchange = line.exchange(&request, body, hints.clone());
+                let exchange = line.exchange(&request, body, manner);
                 // Its head is written, and can be kept as it is.
                 self.spare = kept.map(|body| Spare::new(request, body));
                 Either::Left(exchange)
@@ -266,7 +263,7 @@ impl<'r> Tries<'r> {
             By::Http2(connection) => {
                 self.spare = kept.map(|body| Spare::new(copy_of(&request), body));
                 target.address(&mut request, path, Speaks::Http2);
-                if let Some(reply) = hints.clone() {
+                if let Some(reply) = manner.hints.clone() {
                     hyper::ext::on_informational(&mut request, move |hint| {
                         reply.hint(hint.status(), hint.headers());
                     });

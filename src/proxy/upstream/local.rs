@@ -27,7 +27,7 @@ use super::state::{Slot, UpstreamState};
 use super::target::Speaks;
 use super::timeouts::Timeouts;
 use crate::ticks::Ticks;
-use weir_settings::config::Balance;
+use weir_settings::config::{Balance, UpstreamProtocol};
 
 /// The endpoints that a request has been tried at.
 pub(super) type Tried = SmallVec<[Rc<Pool>; 4]>;
@@ -113,6 +113,11 @@ impl Upstream {
     /// How long requests to it may take that are of no route.
     pub(crate) fn timeouts(&self) -> Timeouts {
         Timeouts::of(&self.state.config)
+    }
+
+    /// Whether it is spoken to by nothing but HTTP/1.
+    pub(crate) fn is_http1(&self) -> bool {
+        self.state.config.protocol == UpstreamProtocol::Http1
     }
 
     /// What all workers share of it.

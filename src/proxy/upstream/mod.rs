@@ -49,7 +49,7 @@ use weir_settings::config::{DnsConfig, UpstreamConfig};
 pub(super) use attend::Attendance;
 pub(super) use balance::RoundRobin;
 pub(super) use copying::Copying;
-pub(super) use exchange::{Answer, Content};
+pub(super) use exchange::{Answer, Content, Manner};
 pub(super) use failure::{Fault, UpstreamError};
 pub(super) use forward::{Journey, Tries};
 pub(super) use http1::FarEnd;

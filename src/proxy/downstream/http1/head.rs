@@ -66,9 +66,14 @@ pub(super) fn take(
     Ok(Some(head.decoder().unwrap_or(Decoder::Over)))
 }
 
-/// Writes the head of `response`, and says how its body is to be written. What delimits the body is said here alone, whatever
+/// Writes the head of `response` with its `lines`, and says how its body is to be written. What delimits the body is said here alone, whatever
 /// its fields say; `form` learns whether the connection goes on.
-pub(super) fn write<B: Body>(response: &Response<B>, form: &mut Form, text: &mut Vec<u8>) -> Encoder {
+pub(super) fn write<B: Body>(
+    response: &Response<B>,
+    lines: &[u8],
+    form: &mut Form,
+    text: &mut Vec<u8>,
+) -> Encoder {
     let (status, headers) = (response.status(), response.headers());
     let (length, encoder) = framing(response, *form);
     let switches = status == StatusCode::SWITCHING_PROTOCOLS;
@@ -89,6 +94,7 @@ pub(super) fn write<B: Body>(response: &Response<B>, form: &mut Form, text: &mut
             _ => write_field(name, value.as_bytes(), text),
         }
     }
+    text.extend_from_slice(lines);
     if let Some(length) = length {
         write_field(
             &header::CONTENT_LENGTH,

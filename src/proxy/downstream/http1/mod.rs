@@ -119,7 +119,8 @@ impl Client<'_> {
             let mut wires = self.wires.borrow_mut();
             form.goes_on &= !wires.begin_response() && !self.connection.drains();
             let start = wires.unsent.text().len();
-            let encoder = head::write(response, form, wires.unsent.text());
+            let lines = std::mem::take(&mut response.body_mut().lines);
+            let encoder = head::write(response, &lines, form, wires.unsent.text());
             spell(response, wires.unsent.text(), start);
             encoder
         };
@@ -171,6 +172,7 @@ impl Client<'_> {
         *response.status_mut() = violation.status();
         head::write(
             &response,
+            &[],
             &mut Form::default(),
             self.wires.borrow_mut().unsent.text(),
         );

@@ -11,19 +11,23 @@ use hyper::body::{Body, Frame, SizeHint};
 
 use super::super::failure::Fault;
 use super::wires::Wires;
+use crate::fields::Lines;
 use crate::http1::Decoder;
 
 /// The body of a response that comes over HTTP/1.
 pub(crate) struct Content {
     wires: Rc<RefCell<Wires>>,
     decoder: Decoder,
+    /// Those of its head, where they were asked for.
+    pub(crate) lines: Option<Lines>,
 }
 
 impl Content {
-    pub(super) fn new(wires: &Rc<RefCell<Wires>>, decoder: Decoder) -> Self {
+    pub(super) fn new(wires: &Rc<RefCell<Wires>>, decoder: Decoder, lines: Option<Lines>) -> Self {
         Self {
             wires: Rc::clone(wires),
             decoder,
+            lines,
         }
     }
 }
@@ -33,7 +37,7 @@ impl Body for Content {
     type Error = Fault;
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
-        let Self { wires, decoder } = self.get_mut();
+        let Self { wires, decoder, .. } = self.get_mut();
         let mut wires = wires.borrow_mut();
         loop {
             let next = decoder.next(&mut wires.unread.bytes).map_err(io::Error::from)?;

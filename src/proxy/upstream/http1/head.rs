@@ -1,13 +1,14 @@
 //! Heads of requests and responses, as HTTP/1 writes them.
 
 use bytes::BytesMut;
-use http::{HeaderName, Request, Response, StatusCode, Version};
+use http::{HeaderMap, HeaderName, Request, Response, StatusCode, Version};
 use hyper::ext::ReasonPhrase;
 
-use crate::http1::{Decoder, Places, TakenHead, Violation, has_no_content, write_field};
+use crate::fields::{ADDED_BYTES, Lines, is_looked_at};
+use crate::http1::{Decoder, Places, TakenHead, Violation, Way, has_no_content, write_field};
 
 /// Fields that a response gets on its way to the client, so that its map need not grow.
-const ADDED_FIELDS: usize = 11;
+const ADDED_FIELDS: usize = 12;
 /// Bytes up to the status of a response: `HTTP/1.1 `.
 const VERSION_BYTES: usize = 9;
 
@@ -30,13 +31,14 @@ pub(super) fn write<B>(request: &Request<B>, unfit: &HeaderName, text: &mut Vec<
 }
 
 /// Takes the head of a response off `unread`, and says how its body is delimited; `None` when it has not come to its end. It
-/// answers a HEAD if `is_head`.
+/// answers a HEAD if `is_head`. Where there are `lines`, fields that nobody looks at go there.
 ///
 /// # Errors
 /// It has a field that no response can have.
 pub(super) fn take(
     unread: &mut BytesMut,
     is_head: bool,
+    lines: Option<&mut Lines>,
 ) -> Result<Option<(Response<()>, Decoder)>, Violation> {
     let mut places = Places::new();
     let Some(head) = TakenHead::take(unread, &mut places) else {
@@ -54,13 +56,41 @@ pub(super) fn take(
     let status = StatusCode::from_bytes(status).map_err(|_| Violation::StatusLine)?;
     *response.status_mut() = status;
     keep_reason(&mut response, reason.strip_prefix(b" ").unwrap_or_default());
-    head.fill(response.headers_mut(), ADDED_FIELDS)?;
-    let decoder = if is_head || has_no_content(status) {
+    let is_bodiless = is_head || has_no_content(status);
+    match lines.filter(|_| !status.is_informational()) {
+        Some(lines) => sort(&head, is_bodiless, response.headers_mut(), lines)?,
+        None => head.fill(response.headers_mut(), ADDED_FIELDS)?,
+    }
+    let decoder = if is_bodiless {
         Decoder::Over
     } else {
         head.decoder().unwrap_or(Decoder::Rest)
     };
     Ok(Some((response, decoder)))
+}
+
+/// Shares the fields of `head` out to `map` and `lines`. Of most responses, none is left for the map.
+fn sort(
+    head: &TakenHead<'_>,
+    is_bodiless: bool,
+    map: &mut HeaderMap,
+    lines: &mut Lines,
+) -> Result<(), Violation> {
+    lines.reserve(head.bytes() + ADDED_BYTES);
+    let is_sorted = head.sort(map, lines, |name, value| match name {
+        // The client's connection delimits the body anew.
+        b"content-length" | b"transfer-encoding" if !is_bodiless => Some(Way::Nowhere),
+        // Any other word may name a field, which is to be removed then.
+        b"connection" => value.eq_ignore_ascii_case(b"keep-alive").then_some(Way::Nowhere),
+        _ if is_looked_at(name) => Some(Way::Map),
+        _ => Some(Way::Line),
+    })?;
+    if is_sorted {
+        return Ok(());
+    }
+    lines.clear();
+    map.clear();
+    head.fill(map, 0)
 }
 
 /// Has the client told the `reason` as the server wrote it, where it is not that of the status.
@@ -84,11 +114,11 @@ mod tests {
             X-Folded:\r\n one;\r\n\t two \r\n \r\nX-Empty:\r\n\r\n";
         for cut in 0..head.len() {
             let mut unread = BytesMut::from(&head[..cut]);
-            assert!(take(&mut unread, false).unwrap().is_none(), "{cut}");
+            assert!(take(&mut unread, false, None).unwrap().is_none(), "{cut}");
             assert_eq!(unread.len(), cut);
         }
         let mut unread = BytesMut::from(&[head, &b"body"[..]].concat()[..]);
-        let (response, _) = take(&mut unread, false).unwrap().unwrap();
+        let (response, _) = take(&mut unread, false, None).unwrap().unwrap();
         assert_eq!(unread, "body");
         assert_eq!(
             (response.status().as_u16(), response.version()),
@@ -117,7 +147,7 @@ mod tests {
             ("HTTP/1.1 200 ", Version::HTTP_11, true),
         ] {
             let mut unread = BytesMut::from(format!("{line}\r\n\r\n").as_str());
-            let (response, _) = take(&mut unread, false).unwrap().unwrap();
+            let (response, _) = take(&mut unread, false, None).unwrap().unwrap();
             assert_eq!(
                 (response.status().as_u16(), response.version()),
                 (200, version),

@@ -23,11 +23,12 @@ use http::{Method, Request, Response, StatusCode};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::connect::UpstreamStream;
-use super::exchange::{self, Sent, Unanswered};
+use super::exchange::{self, Manner, Sent, Unanswered};
 use super::failure::Fault;
 use super::pool::Open;
 use crate::body::RequestBody;
 use crate::connection::reply::Reply;
+use crate::fields::Lines;
 use upload::Upload;
 use wires::Wires;
 
@@ -71,20 +72,15 @@ impl Line {
         !self.is_over()
     }
 
-    /// Sends a request with this head and `body`. What this gives waits for the head of the response; what comes before that
-    /// goes to `hints`.
-    pub(super) fn exchange<B>(
-        &self,
-        head: &Request<B>,
-        body: RequestBody,
-        hints: Option<Arc<Reply>>,
-    ) -> Exchange {
+    /// Sends a request with this head and `body`. What this gives waits for the head of the response.
+    pub(super) fn exchange<B>(&self, head: &Request<B>, body: RequestBody, manner: &Manner) -> Exchange {
         let mut wires = self.0.borrow_mut();
         wires.ask(head.method());
         Exchange {
-            upload: Some(Upload::begin(head, body, &mut wires.unsent)),
+            upload: Some(Upload::begin(head, &manner.lines, body, &mut wires.unsent)),
             is_head: head.method() == Method::HEAD,
-            hints,
+            hints: manner.hints.clone(),
+            lines: manner.takes_lines.then(Lines::new),
             wires: Rc::clone(&self.0),
         }
     }
@@ -127,6 +123,7 @@ pub(super) struct Exchange {
     upload: Option<Upload>,
     is_head: bool,
     hints: Option<Arc<Reply>>,
+    lines: Option<Lines>,
 }
 
 impl Future for Exchange {
@@ -148,7 +145,10 @@ impl Exchange {
             self.upload = None;
         }
         loop {
-            let taken = head::take(&mut wires.unread.bytes, self.is_head);
+            if wires.unread.bytes.is_empty() && ready!(wires.poll_fill(cx))? == 0 {
+                return Poll::Ready(Err(Fault::Ended));
+            }
+            let taken = head::take(&mut wires.unread.bytes, self.is_head, self.lines.as_mut());
             let Some((response, decoder)) = taken.map_err(io::Error::from)? else {
                 if ready!(wires.poll_fill(cx))? == 0 {
                     return Poll::Ready(Err(Fault::Ended));
@@ -169,7 +169,7 @@ impl Exchange {
                     Rc::clone(&self.wires),
                 )));
             }
-            let content = Content::new(&self.wires, decoder);
+            let content = Content::new(&self.wires, decoder, self.lines.take());
             return Poll::Ready(Ok(response.map(|()| content)));
         }
     }

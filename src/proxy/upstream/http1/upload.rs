@@ -24,8 +24,13 @@ pub(super) struct Upload {
 }
 
 impl Upload {
-    /// Puts the head of `request` into `unsent`, with the framing that `body` needs.
-    pub(super) fn begin<B>(request: &Request<B>, body: RequestBody, unsent: &mut Unsent) -> Self {
+    /// Puts the head of `request` and its `lines` into `unsent`, with the framing that `body` needs.
+    pub(super) fn begin<B>(
+        request: &Request<B>,
+        lines: &[u8],
+        body: RequestBody,
+        unsent: &mut Unsent,
+    ) -> Self {
         let headers = request.headers();
         let (encoder, unfit) = if body.is_end_stream() {
             (Encoder::Over, header::TRANSFER_ENCODING)
@@ -37,6 +42,7 @@ impl Upload {
         };
         let text = unsent.text();
         head::write(request, &unfit, text);
+        text.extend_from_slice(lines);
         if let Encoder::Length(length) = encoder
             && !headers.contains_key(header::CONTENT_LENGTH)
         {
