@@ -213,6 +213,7 @@ class Weir(Process):
             line = self.await_output(r"weir: node .*").group()
             self.addresses = [_address(text) for text in re.findall(r"//([\d.]+:\d+)", line.partition(", admin")[0])]
             self.admin = _address(re.search(r"admin http://([\d.:]+)", line).group(1))  # type: ignore[union-attr]
+            self.gossip = _address(re.findall(r"gossip ([\d.:]+)", line)[0])
             wait_until("weir is ready", lambda: http_status(self.admin, "/readyz") == 200)
         except BaseException:
             self.stop()

@@ -17,7 +17,9 @@ from pathlib import Path
 from processes import Process, root, stopped_after
 
 from .contestants import STARTERS, Contestant, start_upstream
+from .idle import idle_verdict, measure_idle
 from .load import CASES, Case, measure
+from .probe import probe
 from .report import Figures, tables
 
 WARM_UP_SECONDS = 1.0
@@ -38,7 +40,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         prog="scripts/bench", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    cases = [case.name for case in CASES]
+    cases = [*(case.name for case in CASES), "idle"]
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=5.0, help="of each round")
     parser.add_argument("--cases", type=names(cases), default=cases, help=f"of {','.join(cases)}")
@@ -55,18 +57,23 @@ def main() -> int:
         try:
             for name in args.contestants:
                 contestants.append(STARTERS[name](address, server))
+                probe(contestants[-1])
                 print(f"{contestants[-1].name}: {contestants[-1].version}")
             chosen = [case for case in CASES if case.name in args.cases]
             figures = [figure for case in chosen for figure in run(case, contestants, upstream, args, load)]
         finally:
             for contestant in contestants:
                 contestant.process.stop()
+        idle = measure_idle(address, args.rounds * args.seconds) if "idle" in args.cases else None
     print(tables(figures))
+    if idle:
+        print(idle_verdict(idle))
     found = {
         "load_average": load_average(),
         "rounds": args.rounds,
         "seconds": args.seconds,
         "versions": {contestant.name: contestant.version for contestant in contestants},
+        "idle": idle,
         "figures": [figure.as_json() for figure in figures],
     }
     path = root() / "target" / "bench.json"

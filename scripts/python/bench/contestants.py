@@ -11,13 +11,14 @@ import tempfile
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from certificates import make_certificate
 from processes import NEVER_DENIES, Address, Process, Weir, free_address, url, weir_binary
 
 HOST = "api.example"
 PATH = "/api"
-SMALL_BYTES, LARGE_BYTES = 128, 1 << 20
+BODIES = {"small": b"x" * 128, "medium": b"x" * 4000, "large": bytes(1 << 20)}
 # Enough for every connection of the load generator: none of the three opens connections in the course of a run.
 IDLE_UPSTREAM_CONNECTIONS = 512
 
@@ -30,6 +31,8 @@ http {{
   server {{
     listen {address};
     location {path}/small {{ return 200 "{small}"; }}
+    location {path}/medium {{ return 200 "{medium}"; }}
+    location {path}/told {{ return 200 "$http_x_forwarded_for $http_x_request_id"; }}
     location {path}/large {{ alias {directory}/large; }}
   }}
 }}
@@ -118,7 +121,7 @@ class Contestant:
     version: str
     process: Process
     plain: Address
-    tls: Address | None
+    tls: Address
 
 
 def text_of(address: Address) -> str:
@@ -143,7 +146,7 @@ def version_of(*command: str) -> str:
 def start_upstream(cpu: int) -> tuple[Process, Address]:
     """nginx with a fixed answer and a file: what all contestants have behind them."""
     directory, address = scratch(), free_address()
-    (directory / "large").write_bytes(bytes(LARGE_BYTES))
+    (directory / "large").write_bytes(BODIES["large"])
     config = directory / "nginx.conf"
     config.write_text(
         UPSTREAM.format(
@@ -151,7 +154,8 @@ def start_upstream(cpu: int) -> tuple[Process, Address]:
             temporary=TEMPORARY.format(directory=directory),
             address=text_of(address),
             path=PATH,
-            small="x" * SMALL_BYTES,
+            small=BODIES["small"].decode(),
+            medium=BODIES["medium"].decode(),
         )
     )
     process = Process("upstream", ["/usr/sbin/nginx", "-c", config], cpu=cpu)
@@ -193,8 +197,13 @@ def start_configured(
 
 
 def start_weir(
-    upstream: Address, cpu: int, windows: Sequence[str] = (NEVER_DENIES,), under: Sequence[str] = ()
+    upstream: Address,
+    cpu: int | None,
+    windows: Sequence[str] = (NEVER_DENIES,),
+    under: Sequence[str] = (),
+    **sections: Any,
 ) -> Contestant:
+    """`sections` stand in the place of those that it is compared with."""
     directory = scratch()
     certificate = make_certificate(directory, HOST)
     plain, tls = free_address(), free_address()
@@ -205,6 +214,7 @@ def start_weir(
             "upstreams": [{"name": "app", "targets": [url(upstream)], "idle_connections": IDLE_UPSTREAM_CONNECTIONS}],
             "routes": [{"name": "api", "hosts": [HOST], "path_prefix": PATH, "upstream": "app"}],
             "proxy": {"workers": 1},
+            **sections,
         },
         cpu=cpu,
         under=under,

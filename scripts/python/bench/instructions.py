@@ -62,7 +62,6 @@ def main() -> int:
 
 def ask(weir: Contestant, case: str, requests: int) -> None:
     """Sends requests one after the other over one connection."""
-    assert weir.tls is not None
     (host, port), scheme = (weir.plain, "http") if case == "h1" else (weir.tls, "https")
     protocol = ["--h1"] if case == "h1" else []
     command = ["h2load", *protocol, f"--requests={requests}", "--clients=1", "--max-concurrent-streams=1"]

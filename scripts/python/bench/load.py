@@ -9,7 +9,7 @@ from pathlib import Path
 
 from processes import CLOCK_TICKS, CpuTime, Process, url
 
-from .contestants import HOST, LARGE_BYTES, PATH, Contestant
+from .contestants import BODIES, HOST, PATH, Contestant
 
 
 @dataclass(frozen=True)
@@ -24,6 +24,8 @@ class Case:
     path: str
     megabytes: float
     """Of the body, if the cost is told per megabyte; otherwise 0."""
+    options: tuple[str, ...] = ()
+    """More for the load generator."""
 
     @property
     def unit(self) -> str:
@@ -33,7 +35,8 @@ class Case:
 CASES = [
     Case("h1", "HTTP/1.1, 64 connections, 128 bytes", 64, 0, f"{PATH}/small", 0),
     Case("h2", "h2 over TLS 1.3, 16 connections of 8 streams, 128 bytes", 16, 8, f"{PATH}/small", 0),
-    Case("large", "HTTP/1.1, 16 connections, 1 MiB", 16, 0, f"{PATH}/large", LARGE_BYTES / 1e6),
+    Case("h2-medium", "h2 over TLS 1.3, 16 connections of 8 streams, 4,000 bytes", 16, 8, f"{PATH}/medium", 0),
+    Case("large", "HTTP/1.1, 16 connections, 1 MiB", 16, 0, f"{PATH}/large", len(BODIES["large"]) / 1e6),
 ]
 
 
@@ -77,7 +80,7 @@ def run_wrk(case: Case, contestant: Contestant, seconds: float, cpu: int) -> tup
     """Requests, seconds, and processor time of the load generator."""
     options = ["--threads", "1", "--connections", str(case.connections), "--duration", f"{seconds:g}s"]
     target = url(contestant.plain) + case.path
-    output, generator = pinned(["wrk", *options, "--header", f"Host: {HOST}", "--timeout", "30s", target], cpu)
+    output, generator = pinned(["wrk", *options, *case.options, "--header", f"Host: {HOST}", "--timeout", "30s", target], cpu)
     if "Non-2xx" in output or "Socket errors" in output:
         raise LoadError(f"{contestant.name}: {output}")
     total = re.search(r"(\d+) requests in ([\d.]+)(m?s)", output)
@@ -87,12 +90,11 @@ def run_wrk(case: Case, contestant: Contestant, seconds: float, cpu: int) -> tup
 
 
 def run_h2load(case: Case, contestant: Contestant, seconds: float, cpu: int) -> tuple[int, float, float]:
-    assert contestant.tls is not None
     host, port = contestant.tls
     options = ["--threads=1", f"--clients={case.connections}", f"--max-concurrent-streams={case.streams}"]
     # The name in the URL is what SNI and :authority say; the address is where to connect.
     target = [f"--connect-to={host}:{port}", f"https://{HOST}{case.path}"]
-    output, generator = pinned(["h2load", *options, f"--duration={seconds:g}", *target], cpu)
+    output, generator = pinned(["h2load", *options, *case.options, f"--duration={seconds:g}", *target], cpu)
     counts = re.search(r"requests: (\d+) total, .* (\d+) succeeded, (\d+) failed, (\d+) errored", output)
     codes = re.search(r"status codes: (\d+) 2xx, (\d+) 3xx, (\d+) 4xx, (\d+) 5xx", output)
     taken = re.search(r"finished in ([\d.]+)(m?s)", output)

@@ -8,8 +8,8 @@ from typing import Any
 
 from .load import Case, Sample
 
-# What Weir is to cost at most, as a multiple of another's cost.
-AIMS = {"h1": ("HAProxy", 1.3), "h2": ("nginx", 1.0), "large": ("nginx", 1.0)}
+# What Weir is to cost at most, as a multiple of HAProxy's cost.
+AIMS = {"h1": 1.05, "h2": 1.2, "h2-medium": 1.2, "large": 1.0}
 
 
 @dataclass
@@ -84,7 +84,7 @@ def tables(figures: list[Figures]) -> str:
 def verdict(case: Case, rows: list[Figures]) -> list[str]:
     """Weir's cost over that of the one it is measured against. What counts is the median of the ratios within each
     round: a host whose speed drifts is the same for both then."""
-    against, most = AIMS[case.name]
+    against, most = "HAProxy", AIMS[case.name]
     by_name = {row.contestant: row for row in rows}
     if "Weir" not in by_name or against not in by_name:
         return []
