@@ -1,14 +1,15 @@
 //! The `weir` binary: arguments in, exit code out.
 
+mod allocator;
+#[cfg(all(target_arch = "x86_64", target_os = "linux", any(target_env = "musl", test)))]
+mod memmove;
+
 use std::process::ExitCode;
 
 use clap::Parser as _;
 use weir::cli::{self, args::Cli};
 
-/// Costs a request less than glibc's allocator (docs/internals/adr/0008), and far less than musl's.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn main() -> ExitCode {
+    allocator::tune();
     cli::run(Cli::parse())
 }
