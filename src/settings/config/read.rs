@@ -106,8 +106,8 @@ impl<'a> Section<'a> {
         key: &'a str,
         read: impl Fn(&str) -> Result<T, Wrong>,
     ) -> Option<Found<T>> {
-        let path = self.path(key);
         let node = self.node(key)?;
+        let path = self.path(key);
         read_scalar(node, path, self.report, &read)
     }
 
@@ -137,8 +137,8 @@ impl<'a> Section<'a> {
         most: usize,
         read: impl Fn(&str) -> Result<T, Wrong>,
     ) -> Option<Found<Vec<Found<T>>>> {
-        let path = self.path(key);
         let node = self.node(key)?;
+        let path = self.path(key);
         if let Value::Scalar(_) = node.value {
             let found = read_scalar(node, path.clone(), self.report, &read);
             return Some(Found {
@@ -161,10 +161,10 @@ impl<'a> Section<'a> {
 
     /// The same, of a list that programs write, and that may be longer.
     pub(super) fn sections_up_to(&mut self, key: &'a str, most: usize) -> Vec<Section<'a>> {
-        let path = self.path(key);
         let Some(node) = self.node(key) else {
             return Vec::new();
         };
+        let path = self.path(key);
         let sections = self.elements_up_to(node, &path, most);
         sections
             .map(|(path, element)| Section::open(element, path, self.report))
@@ -177,8 +177,8 @@ impl<'a> Section<'a> {
         key: &'static str,
         read: impl Fn(&str) -> Result<T, Wrong>,
     ) -> Option<Vec<Element<'a, T>>> {
-        let path = self.path(key);
         let node = self.node(key)?;
+        let path = self.path(key);
         let report = self.report;
         let element = |(path, node): (String, &'a Node)| match node.value {
             Value::Map(_) => Some(Element::Section(Section::open(node, path, report))),
