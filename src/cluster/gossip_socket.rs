@@ -79,6 +79,9 @@ impl Socket for GossipSocket {
         if is_handshake && !self.handshakes.is_needed(to, self.clock.monotonic()) {
             return Ok(());
         }
+        if has_news(&message) {
+            self.handshakes.note_news(self.clock.monotonic());
+        }
         self.outgoing.clear();
         message.serialize(&mut self.outgoing);
         if self.outgoing != EMPTY_ACK {
@@ -97,14 +100,24 @@ impl Socket for GossipSocket {
                 continue;
             }
             if let Some(message) = deserialize(&bytes) {
-                if matches!(message, ChitchatMessage::Syn { .. }) {
-                    self.handshakes.heard(from, self.clock.monotonic());
+                let now = self.clock.monotonic();
+                match message {
+                    ChitchatMessage::Syn { .. } => self.handshakes.begun_by(from, now),
+                    _ => self.handshakes.answered_by(from, now),
+                }
+                if has_news(&message) {
+                    self.handshakes.note_news(now);
                 }
                 return Ok((from, message));
             }
             debug!(%from, bytes = bytes.len(), "malformed membership message");
         }
     }
+}
+
+/// Whether `message` tells more than who lives. A delta without anything is the byte that ends it.
+fn has_news(message: &ChitchatMessage) -> bool {
+    matches!(message, ChitchatMessage::SynAck { delta, .. } | ChitchatMessage::Ack { delta } if delta.serialized_len() > 1)
 }
 
 /// chitchat's decoder asserts some of what it reads, so a panic is one more way to be malformed.

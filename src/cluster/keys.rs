@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use tokio::io::AsyncReadExt as _;
 use weir_io::log::{info, warn};
 
 use weir_settings::config::ClusterConfig;
@@ -96,14 +95,8 @@ pub(super) async fn follow(
 }
 
 async fn reread(path: &Path) -> Result<Keyring, String> {
-    let mut text = String::new();
-    let file = tokio::fs::File::open(path)
-        .await
-        .map_err(|error| error.to_string())?;
-    let mut bounded = file.take(FILE_BYTES_MAX);
-    bounded
-        .read_to_string(&mut text)
-        .await
-        .map_err(|error| error.to_string())?;
+    let path = path.to_owned();
+    let text = async { tokio::task::spawn_blocking(move || read(&path)).await? };
+    let text = text.await.map_err(|error| error.to_string())?;
     Keyring::parse(&text).map_err(|error| error.to_string())
 }

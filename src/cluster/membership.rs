@@ -33,8 +33,10 @@ use weir_core::membership::{ChangeError, LimitChanges};
 /// so where nodes restart sooner than that, nobody ever forgets anybody: digests grow, and whoever has ceased to tell is sent
 /// the whole state again and again. [`MemberTable`] remembers the dead for longer, and tells nobody.
 const DEAD_NODE_GRACE: Duration = Duration::from_secs(30);
-/// Silence that the failure detector forgives at least, in mean heartbeat intervals.
-const PHI_MIN: f64 = 8.0;
+/// Rounds of silence that are forgiven at least.
+const SILENT_ROUNDS_MIN: u32 = 8;
+/// chitchat weighs the interval between heartbeats that it begins with as so many that it has seen.
+const PRIOR_WEIGHT: usize = 5;
 /// Silence that is forgiven at least: a throttled or paused process comes back within it, and taking it
 /// for dead would cost accuracy, while a dead peer costs a few datagrams.
 const SILENCE_MIN: Duration = Duration::from_secs(3);
@@ -271,6 +273,8 @@ impl Membership {
             self.limiter.set_replicas(view.replicas);
         }
         if *previous != view {
+            // Who has come or gone may be news to others.
+            self.handshakes.call(self.clock.monotonic());
             self.view.send_replace(Arc::new(view));
         }
     }
@@ -348,6 +352,7 @@ impl Membership {
         self.chitchat
             .with_chitchat(|chitchat| chitchat.self_node_state().set(key, &value))
             .await;
+        self.handshakes.call(self.clock.monotonic());
     }
 
     /// Starts a handshake with peers at once rather than at the next round.
@@ -393,7 +398,7 @@ impl Membership {
 }
 
 fn chitchat_config(config: &MembershipConfig) -> ChitchatConfig {
-    let intervals = SILENCE_MIN.as_secs_f64() / config.gossip_interval.as_secs_f64().max(0.001);
+    let silence = SILENCE_MIN.max(config.gossip_interval * SILENT_ROUNDS_MIN);
     ChitchatConfig {
         chitchat_id: ChitchatId::new(config.me.node.as_str(), config.me.generation.0, config.advertise),
         cluster_id: config.cluster_id.clone(),
@@ -403,9 +408,11 @@ fn chitchat_config(config: &MembershipConfig) -> ChitchatConfig {
         // Discovery feeds addresses: chitchat resolves names once a minute, and forgets them on failure.
         seed_nodes: Vec::new(),
         failure_detector_config: FailureDetectorConfig {
-            phi_threshold: intervals.max(PHI_MIN),
-            // The prior is what heartbeats will be, or detection would drift with uptime.
-            initial_interval: config.gossip_interval,
+            // A node is dead after twice the mean of these two: `silence`, and the time between its last heartbeats. A
+            // multiple of that time alone would be five times as long at rest.
+            phi_threshold: 2.0,
+            initial_interval: silence,
+            sampling_window_size: PRIOR_WEIGHT,
             dead_node_grace_period: DEAD_NODE_GRACE,
             ..FailureDetectorConfig::default()
         },

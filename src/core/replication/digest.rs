@@ -1,6 +1,8 @@
 //! What this node says that it holds, and what a peer lacks by its own word (Scuttlebutt, van Renesse et al. 2008;
 //! delta-CRDT intervals, Almeida et al. 2018).
 
+use std::time::Duration;
+
 use crate::replica::ReplicaId;
 
 use super::codec::{self, Digest, DigestEntry, Interval, Received, Version};
@@ -13,6 +15,9 @@ use super::origin::{OWN, Origin, Origins};
 /// than the rows of a few versions.
 const WORTH_SKIPPING: Version = 32;
 
+/// Nodes that hold the same tell each other so this often.
+const REST: Duration = Duration::from_secs(1);
+
 /// Writes digests, a page a frame.
 #[derive(Debug)]
 pub(super) struct Digests {
@@ -22,6 +27,10 @@ pub(super) struct Digests {
     pages_a_tick: usize,
     /// Where the next digest begins: above the log of this replica.
     cursor: Option<ReplicaId>,
+    /// What the last tick had to send.
+    last: Vec<Digest>,
+    /// Since when ticks have had the same.
+    same_since: Duration,
 }
 
 impl Digests {
@@ -30,6 +39,8 @@ impl Digests {
             room: config.frame_bytes_max.saturating_sub(codec::digest_bytes(me)),
             pages_a_tick: config.digest_pages,
             cursor: None,
+            last: Vec::new(),
+            same_since: Duration::ZERO,
         }
     }
 
@@ -39,10 +50,31 @@ impl Digests {
     }
 
     /// The part that this tick sends; the next goes on behind it.
-    pub(super) fn next_part(&mut self, origins: &Origins, logs: &HeldLogs) -> Vec<Digest> {
+    pub(super) fn next_part(&mut self, origins: &Origins, logs: &HeldLogs, now: Duration) -> Vec<Digest> {
         let pages = self.pages((origins, logs), self.cursor.as_ref(), false, self.pages_a_tick);
         self.cursor = pages.last().and_then(|page| page.up_to.clone());
+        if pages != self.last {
+            (self.last, self.same_since) = (pages.clone(), now);
+        }
         pages
+    }
+
+    /// Whether the `digest` of a peer says just what this node's does.
+    pub(super) fn is_own(&self, digest: &Digest) -> bool {
+        self.last == std::slice::from_ref(digest)
+    }
+
+    /// Whether this tick's digest would tell `peer` nothing: it has been the same for a while, the peer has said the same
+    /// since, and was told lately. Whatever either of them then counts or learns changes its digest, and ends that.
+    pub(super) fn is_needless(&self, peer: &Origin, now: Duration) -> bool {
+        let agrees = peer.agreed().is_some_and(|at| at > self.same_since);
+        let is_told = peer.digest_sent().is_some_and(|at| now < at + REST);
+        self.rests(now) && agrees && is_told
+    }
+
+    /// Whether what this node holds has been the same for a while.
+    pub(super) fn rests(&self, now: Duration) -> bool {
+        now >= self.same_since + REST
     }
 
     /// What we hold from the log above `above` on, in at most `most` pages.

@@ -488,6 +488,7 @@ impl Replication {
         let claimed = digest::claimed_of(digest, self.origins.me());
         if let Some(origin) = self.origins.get_mut(peer) {
             origin.acknowledge(claimed);
+            origin.set_agreed(self.digests.is_own(digest).then_some(now.monotonic));
         }
         self.answer_digest(peer, digest, now);
         let mut entries = digest.entries.iter();
@@ -777,7 +778,12 @@ impl Replication {
             self.config.tick
         };
         // A tenth of jitter keeps nodes that started together from ticking together.
-        self.next_tick = now.monotonic + tick.mul_f64(self.rng.random_range(0.95..1.05));
+        let mut pause = tick.mul_f64(self.rng.random_range(0.95..1.05));
+        if self.digests.rests(now.monotonic) {
+            // In step with the rounds of membership, which began with this clock: one waking serves both.
+            pause = tick - Duration::from_nanos_u128(now.monotonic.as_nanos() % tick.as_nanos().max(1));
+        }
+        self.next_tick = now.monotonic + pause;
     }
 
     /// Adopts what dead replicas left behind and no relay has gone on with for a while: late frames of
@@ -839,7 +845,9 @@ impl Replication {
             }
             return;
         }
-        let pages = self.digests.next_part(&self.origins, &self.logs);
+        let pages = self.digests.next_part(&self.origins, &self.logs, now.monotonic);
+        let is_needless = |peer| self.digests.is_needless(peer, now.monotonic);
+        peers.retain(|peer| !self.origins.get(*peer).is_some_and(is_needless));
         for peer in peers {
             self.send_pages(peer, &pages, now);
         }

@@ -63,6 +63,8 @@ pub(super) struct Origin {
     /// Up to where it holds our own log, by its last digest.
     acknowledged: Version,
     digest_sent: Option<Duration>,
+    /// When its last digest came, if that was the same as this node's.
+    agreed: Option<Duration>,
 }
 
 impl Origin {
@@ -80,6 +82,7 @@ impl Origin {
             refused: 0,
             acknowledged: 0,
             digest_sent: None,
+            agreed: None,
         }
     }
 
@@ -130,6 +133,20 @@ impl Origin {
     /// Notes that it says that it holds our own log up to `version`.
     pub(super) fn acknowledge(&mut self, version: Version) {
         self.acknowledged = self.acknowledged.max(version);
+    }
+
+    /// When it was last sent a digest.
+    pub(super) fn digest_sent(&self) -> Option<Duration> {
+        self.digest_sent
+    }
+
+    /// When its last digest came, if that was the same as this node's.
+    pub(super) fn agreed(&self) -> Option<Duration> {
+        self.agreed
+    }
+
+    pub(super) fn set_agreed(&mut self, agreed: Option<Duration>) {
+        self.agreed = agreed;
     }
 
     /// Notes that a row that it sent found no place here.
