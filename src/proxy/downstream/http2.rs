@@ -17,6 +17,7 @@ use h2::{Ping, PingPong, Reason};
 use hyper_util::rt::TokioIo;
 use tokio::time::{Sleep, sleep};
 
+use super::cork::Cork;
 use super::frames::FrameGuard;
 use super::preface::Prefixed;
 use super::stream;
@@ -43,12 +44,13 @@ const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// idle. What it has sent by then is answered: it is more than a round trip (RFC 9113 §6.8).
 const LEAVE: Duration = Duration::from_secs(1);
 
-type Io = TokioIo<FrameGuard<Prefixed>>;
+type Io = TokioIo<FrameGuard<Cork<Prefixed>>>;
 
 /// Ends with the connection.
 pub(super) struct Http2 {
     connection: Rc<Connection>,
     state: State,
+    cork: Cork<Prefixed>,
     /// Once it drains: until when a client is waited for that has nothing under way.
     leave: Option<Pin<Box<Sleep>>>,
 }
@@ -61,7 +63,8 @@ enum State {
 impl Http2 {
     /// Answers what comes by `io` over `connection`, within the bounds that `config` had when it began.
     pub(super) fn new(connection: &Rc<Connection>, io: Prefixed, config: &ProxyConfig) -> Self {
-        let io = FrameGuard::new(io, Arc::clone(connection.ledger()));
+        let cork = Cork::new(io);
+        let io = FrameGuard::new(cork.clone(), Arc::clone(connection.ledger()));
         let handshake = Builder::new()
             .initial_window_size(UPLOAD_WINDOW)
             .initial_connection_window_size(UPLOADS_WINDOW)
@@ -73,6 +76,7 @@ impl Http2 {
         Self {
             connection: Rc::clone(connection),
             state: State::Opening(Box::new(handshake)),
+            cork,
             leave: None,
         }
     }
@@ -97,37 +101,48 @@ impl Future for Http2 {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        let this = &mut *self;
+        let ended = self.poll_streams(cx);
+        // At an end that h2 has not waited for, as far as there is room.
+        match self.cork.poll_send(cx) {
+            Poll::Ready(Err(_)) => Poll::Ready(()),
+            _ => ended,
+        }
+    }
+}
+
+impl Http2 {
+    /// Ready when the connection has ended.
+    fn poll_streams(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         loop {
-            match &mut this.state {
+            match &mut self.state {
                 State::Opening(handshake) => {
                     let Ok(mut http) = ready!(Pin::new(handshake).poll(cx)) else {
                         return Poll::Ready(());
                     };
-                    if this.leave.is_some() {
+                    if self.leave.is_some() {
                         http.graceful_shutdown();
                     }
                     let pulse = http.ping_pong().map(Pulse::new);
-                    this.state = State::Open(Box::new(http), pulse);
+                    self.state = State::Open(Box::new(http), pulse);
                 }
                 State::Open(http, pulse) => match http.poll_accept(cx) {
                     Poll::Ready(Some(Ok((request, respond)))) => {
-                        stream::begin(&this.connection, request, respond);
+                        stream::begin(&self.connection, request, respond);
                     }
                     // It has told the client why, if it could.
                     Poll::Ready(Some(Err(_)) | None) => return Poll::Ready(()),
                     // What has come has been read by now.
                     Poll::Pending => {
-                        if let Some(leave) = &mut this.leave
+                        if let Some(leave) = &mut self.leave
                             && leave.as_mut().poll(cx).is_ready()
                             && !http.has_streams()
                         {
-                            this.leave = None;
+                            self.leave = None;
                             http.abrupt_shutdown(Reason::NO_ERROR);
                             continue;
                         }
                         let pulse = pulse.as_mut();
-                        let lost = pulse.map(|pulse| pulse.poll_lost(this.connection.ledger(), cx));
+                        let lost = pulse.map(|pulse| pulse.poll_lost(self.connection.ledger(), cx));
                         return lost.unwrap_or(Poll::Pending);
                     }
                 },

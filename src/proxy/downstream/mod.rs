@@ -2,6 +2,7 @@
 //! of HTTP found out (`preface`), and guarded against what parsers read in two ways (`guard`, `frames`). `serve` has the
 //! order; `http1` speaks HTTP/1, `http2` and `stream` HTTP/2; `exchange` answers the requests.
 
+mod cork;
 mod frames;
 mod guard;
 mod http1;

@@ -21,6 +21,10 @@ const UPSTREAM_IDLE_MAX: Duration = Duration::from_secs(50);
 const PERIOD_MIN: Duration = Duration::from_millis(10);
 const PERIOD_MAX: Duration = Duration::from_secs(1);
 
+/// Tasks that a busy worker runs before it looks at its sockets again. With tokio's 61, the streams of one connection of HTTP/2
+/// drift apart, and their responses leave one by one.
+const TASKS_PER_LOOK: u32 = 512;
+
 /// Runs until told to stop, then until its connections have drained or the time for that is over.
 /// Returns how many connections were cut off.
 pub(crate) fn run(
@@ -32,6 +36,7 @@ pub(crate) fn run(
 ) -> usize {
     let runtime = match Builder::new_current_thread()
         .enable_all()
+        .event_interval(TASKS_PER_LOOK)
         .build_local(LocalOptions::default())
     {
         Ok(runtime) => runtime,

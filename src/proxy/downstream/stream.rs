@@ -37,8 +37,11 @@ pub(super) fn begin(connection: &Rc<Connection>, request: Request<RecvStream>, r
     let has_upload = !frames.is_end_stream();
     let body = StreamBody::new(frames, length, &reply, is_awaited);
     let request = Request::from_parts(head, Inbound::Stream(body));
-    // Boxed, since tokio moves a task's future several times before it runs, and this one is large.
-    let serving = Box::pin(exchange::serve(Rc::clone(connection), request));
+    // Boxed, since tokio moves a task's future several times before it runs, and this one is large; and made where it stays.
+    let serving = Box::into_pin(Box::write(
+        Box::new_uninit(),
+        exchange::serve(Rc::clone(connection), request),
+    ));
     tokio::task::spawn_local(async move {
         if let Err(error) = answer(serving, &reply, has_upload).await {
             weir_io::log::debug!(target: "weir::proxy::connection", %error, "a response was broken off");

@@ -59,16 +59,17 @@ pub(super) async fn admit<'c>(
     if charges.is_empty() {
         return target(identified, routed.step(destination)?);
     }
-    let (limiter, now) = (received.shared().limiter(), wall_clock());
+    let (limiter, mut now) = (received.shared().limiter(), wall_clock());
     limiter.prefetch(&charges, now);
     // Worked out while the counters are on their way. What cannot be passed on is not counted.
     let step = routed.step(destination)?;
     if !limiter.is_in_touch(now) {
         // Boxed, as what follows.
         Box::pin(get_in_touch(limiter, received.shared().on_due(), &charges)).await;
+        now = wall_clock();
     }
     let decision = if plan.decides_plainly() {
-        check(received, &charges).await
+        check(received, &charges, now).await
     } else {
         // Boxed, so that other requests carry none of it.
         Box::pin(bill.decide_by_options(received, &charges, request)).await

@@ -21,7 +21,9 @@ use crate::fields::Fields;
 use crate::respond::Refusal;
 use crate::wait::{wait_for_rights, wall_clock};
 use weir_core::limit::headers::{FieldSink as _, X_WEIR_DENIED, explanation, tell};
-use weir_core::limit::{Charge, Decision, DenialReason, Due, Identity, Outcome, Reservation, WindowState};
+use weir_core::limit::{
+    Charge, Decision, DenialReason, Due, Identity, Outcome, Reservation, UnixMillis, WindowState,
+};
 use weir_io::admission::{ANNOUNCE_MAX, Announced};
 use weir_io::announce::announce;
 
@@ -54,10 +56,10 @@ struct Held {
 }
 
 /// Counts all of `charges`, or none; waits for rights where only those are lacking.
-pub(super) async fn check(received: &Received<'_>, charges: &[Charge]) -> Decision {
+pub(super) async fn check(received: &Received<'_>, charges: &[Charge], now: UnixMillis) -> Decision {
     let shared = received.shared();
     let limiter = shared.limiter();
-    let decision = limiter.check_with(charges, limiter.counters().lead(), wall_clock());
+    let decision = limiter.check_with(charges, limiter.counters().lead(), now);
     if decision.short.is_empty() {
         return decision;
     }
@@ -131,7 +133,7 @@ impl<'c> Bill<'c> {
             return held;
         }
         // Should its client go away while it waits for rights, it has cost nothing yet.
-        let mut decision = held.and(check(received, &now).await);
+        let mut decision = held.and(check(received, &now, wall_clock()).await);
         if decision.outcome == Outcome::Admitted {
             reservation.let_in();
             self.held.push(Held {

@@ -191,10 +191,33 @@ fn split(line: &[u8], is_response: bool) -> Result<(&[u8], &[u8]), Violation> {
     Ok((name, value.trim_ascii()))
 }
 
-/// Whether there are control characters other than the tab (RFC 9110 §5.5). Without an early exit, so that
-/// it is done in vectors.
+/// Whether there are control characters other than the tab (RFC 9110 §5.5). Most values are too short for the vectors that a
+/// compiler would choose, so they are looked at eight bytes at a time, of which the last may overlap.
 fn has_control(value: &[u8]) -> bool {
-    value.iter().fold(false, |found, &b| {
-        found | ((b < b' ') & (b != b'\t')) | (b == 0x7f)
-    })
+    let is_control = |&b: &u8| ((b < b' ') & (b != b'\t')) | (b == 0x7f);
+    let is_among = |bytes: &[u8; 8]| bytes.iter().fold(false, |found, b| found | is_control(b));
+    match value.last_chunk() {
+        Some(last) => is_among(last) || value.as_chunks().0.iter().any(is_among),
+        None => value.iter().any(is_control),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_control_character_is_found_at_any_place_of_a_value_of_any_length() {
+        for (length, at) in (1..26).flat_map(|length| (0..length).map(move |at| (length, at))) {
+            for byte in 0..=u8::MAX {
+                let mut value = vec![b'a'; length];
+                value[at] = byte;
+                assert_eq!(
+                    has_control(&value),
+                    byte.is_ascii_control() && byte != b'\t',
+                    "{value:?}"
+                );
+            }
+        }
+    }
 }
