@@ -143,6 +143,6 @@ extraVolumeMounts: []
 nameOverride: ""
 fullnameOverride: ""
 
-# What `helm test` calls the gateways with.
 test:
-  image: curlimages/curl:8.16.0
+  # `helm test` runs `weir status` in Weir's own image. With an image of curl here, it calls the gateways as a client instead.
+  image: ""

@@ -8,6 +8,7 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: weir}
   strategy:
+    type: RollingUpdate
     # A new pod is ready, and so knows the counts, before an old one stops.
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   template:

@@ -9,11 +9,12 @@ spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: weir}
   policyTypes: [Ingress]
+  # With every default, or `kubectl apply` finds the list changed each time.
   ingress:
-    - ports: [{port: http}]
+    - ports: [{port: http, protocol: TCP}]
     - ports: [{port: gossip, protocol: UDP}]
       from:
         - podSelector: {matchLabels: {app.kubernetes.io/name: weir}}
-    - ports: [{port: admin}]
+    - ports: [{port: admin, protocol: TCP}]
       from:
         - namespaceSelector: {matchLabels: {weir/admin: allowed}}

@@ -170,9 +170,20 @@ def _check_chart(report: Report) -> None:
         else:
             report.check(f"{words} can be written in values as anywhere", True)
     _check_test(report, chart(CHART, {}))
+    _check_test_by_curl(report, chart(CHART, {"test": {"image": "curlimages/curl:8.16.0"}}))
 
 
 def _check_test(report: Report, objects: Objects) -> None:
+    """`helm test` needs no other image than the gateways', and is let in."""
+    (pod,), (deployment,) = of_kind(objects, "Pod"), of_kind(objects, "Deployment")
+    asking, asked = pod["spec"]["containers"][0], deployment["spec"]["template"]["spec"]["containers"][0]
+    report.equal("helm test runs the image of the gateways", asking["image"], asked["image"])
+    rules = [rule for policy in of_kind(objects, "NetworkPolicy") for rule in policy["spec"]["ingress"]]
+    let_in = [peer for rule in rules if rule["ports"][0]["port"] == "admin" for peer in rule["from"]]
+    report.check("helm test reaches the admin API", {"podSelector": {"matchLabels": pod["metadata"]["labels"]}} in let_in)
+
+
+def _check_test_by_curl(report: Report, objects: Objects) -> None:
     """`helm test` asks a gateway, by a Service that the chart has."""
     pods = [pod["spec"] for pod in of_kind(objects, "Pod") if pod["metadata"]["annotations"]["helm.sh/hook"] == "test"]
     args = [arg for pod in pods for container in pod["containers"] for arg in container["args"]]

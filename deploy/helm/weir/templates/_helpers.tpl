@@ -134,3 +134,7 @@ bounded mode replaces the Deployment by a StatefulSet. At once, that would deny 
   2. this upgrade with --set keepDeployment=true: the new pods start beside the old ones
   3. the same with --set keepDeployment=false, once the new pods are ready and have shares: {{ $exec }} {{ $name }}-0 -- weir roster
 {{- end -}}
+
+{{- define "weir.image" -}}
+{{- with .Values.image }}{{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ default $.Chart.AppVersion .tag }}{{ end }}{{ end }}
+{{- end }}

@@ -10,23 +10,23 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - ports:
-        - {port: http}
+        - {port: http, protocol: TCP}
         {{- range .Values.extraPorts }}
-        - {port: {{ .name }}}
+        - {port: {{ .name }}, protocol: TCP}
         {{- end }}
     {{- if .Values.gatewayApi.enabled }}
     # Each port of a Gateway leads to a port of the pods that is its alone.
-    - ports: [{port: 10000, endPort: 32767}]
+    - ports: [{port: 10000, endPort: 32767, protocol: TCP}]
     {{- end }}
     - ports: [{port: gossip, protocol: UDP}]
       from:
         - podSelector:
             matchLabels: {{- include "weir.selector" . | nindent 14 }}
-    - ports: [{port: admin}]
+    - ports: [{port: admin, protocol: TCP}]
       from:
         - namespaceSelector:
             matchLabels: {{- toYaml .Values.networkPolicy.adminNamespaceLabels | nindent 14 }}
     {{- if .Values.ratelimit.enabled }}
-    - ports: [{port: ratelimit}]
+    - ports: [{port: ratelimit, protocol: TCP}]
     {{- end }}
 {{- end }}

@@ -32,6 +32,7 @@ spec:
   {{- else }}
   # A new pod is ready, and so knows the counts, before an old one stops.
   strategy:
+    type: RollingUpdate
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   {{- end }}
   template:
@@ -50,10 +51,8 @@ spec:
     spec:
       containers:
         - name: weir
-          {{- with .Values.image }}
-          image: {{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ default $.Chart.AppVersion .tag }}{{ end }}
-          imagePullPolicy: {{ .pullPolicy }}
-          {{- end }}
+          image: {{ include "weir.image" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - run
             - --sync-mode={{ if or $stateful (ne .Values.syncMode "bounded") }}{{ .Values.syncMode }}{{ else }}{{ include "weir.keptMode" . }}{{ end }}

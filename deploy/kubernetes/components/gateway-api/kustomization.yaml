@@ -16,4 +16,4 @@ patches:
   # Each port of a Gateway leads to a port of the pods that is its alone.
   - target: {kind: NetworkPolicy, name: weir}
     patch: |-
-      - {op: add, path: /spec/ingress/-, value: {ports: [{port: 10000, endPort: 32767}]}}
+      - {op: add, path: /spec/ingress/-, value: {ports: [{port: 10000, endPort: 32767, protocol: TCP}]}}

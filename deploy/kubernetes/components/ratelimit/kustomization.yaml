@@ -14,4 +14,4 @@ patches:
         value: {name: WEIR_RATELIMIT_TOKEN, valueFrom: {secretKeyRef: {name: weir, key: ratelimit-token}}}
   - target: {kind: NetworkPolicy, name: weir}
     patch: |-
-      - {op: add, path: /spec/ingress/-, value: {ports: [{port: ratelimit}]}}
+      - {op: add, path: /spec/ingress/-, value: {ports: [{port: ratelimit, protocol: TCP}]}}

@@ -56,6 +56,6 @@ spec:
     matchLabels: {app.kubernetes.io/name: echo}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: http}]
+    - ports: [{port: http, protocol: TCP}]
       from:
         - podSelector: {matchLabels: {app.kubernetes.io/name: weir}}

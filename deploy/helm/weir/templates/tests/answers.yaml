@@ -1,4 +1,4 @@
-# `helm test`: some gateway answers, whatever its answer is.
+# `helm test`: `weir status` finds nothing that needs attention.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -9,11 +9,22 @@ metadata:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
-  restartPolicy: Never
+  # A network takes a moment to let a new pod in.
+  restartPolicy: OnFailure
+  activeDeadlineSeconds: 60
   containers:
-    - name: curl
+    - name: ask
+      {{- if .Values.test.image }}
       image: {{ .Values.test.image }}
       args: [--silent, --show-error, --head, --max-time, "10", "http://{{ include "weir.fullname" . }}:{{ .Values.service.port }}/"]
+      {{- else }}
+      image: {{ include "weir.image" . }}
+      imagePullPolicy: {{ .Values.image.pullPolicy }}
+      args: [status, "--admin={{ include "weir.fullname" . }}-peers:8001"]
+      env:
+        - name: WEIR_ADMIN_TOKEN
+          valueFrom: {secretKeyRef: {name: {{ include "weir.secret" . }}, key: admin-token}}
+      {{- end }}
       resources:
         requests: {cpu: 10m, memory: 16Mi}
         limits: {memory: 64Mi}
@@ -21,8 +32,33 @@ spec:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
         capabilities: {drop: [ALL]}
+  {{- with .Values.image.pullSecrets }}
+  imagePullSecrets: {{- toYaml . | nindent 4 }}
+  {{- end }}
+  enableServiceLinks: false
   automountServiceAccountToken: false
   securityContext:
     runAsNonRoot: true
     runAsUser: 65532
     seccompProfile: {type: RuntimeDefault}
+{{- if and .Values.networkPolicy.enabled (not .Values.test.image) }}
+---
+# Lets that pod reach the admin API for as long as the test lasts.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "weir.fullname" . }}-test
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  podSelector:
+    matchLabels: {{- include "weir.selector" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: admin, protocol: TCP}]
+      from:
+        - podSelector:
+            matchLabels: {app.kubernetes.io/name: {{ include "weir.name" . }}-test, app.kubernetes.io/instance: {{ .Release.Name }}}
+{{- end }}
