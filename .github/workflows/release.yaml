@@ -22,7 +22,9 @@ jobs:
         run: rustup target add "$(uname -m)-unknown-linux-musl"
       - name: The tag is the version
         run: grep --quiet --line-regexp "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
-      - run: ./scripts/release dist
+      - name: What builds them, and the traffic that guides the build
+        run: sudo apt-get update && sudo apt-get install --yes musl-tools nginx-light wrk nghttp2-client
+      - run: ./scripts/release dist "$(uname -m)"
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.machine }}

@@ -143,7 +143,7 @@ def version_of(*command: str) -> str:
     return (outcome.stdout + outcome.stderr).splitlines()[0].strip()
 
 
-def start_upstream(cpu: int) -> tuple[Process, Address]:
+def start_upstream(cpu: int | None) -> tuple[Process, Address]:
     """nginx with a fixed answer and a file: what all contestants have behind them."""
     directory, address = scratch(), free_address()
     (directory / "large").write_bytes(BODIES["large"])
