@@ -10,6 +10,7 @@ mod limits;
 pub mod metrics;
 mod page;
 pub mod status;
+pub mod troubles;
 pub mod views;
 
 use std::convert::Infallible;

@@ -10,6 +10,7 @@ use std::time::Duration;
 use weir_core::limit::{SyncMode, UnixMillis};
 
 use super::metrics::Metrics;
+use super::troubles::Trouble;
 use super::views::{FindingView, NodeState, NodeStatusView, NodeView, PeersView, StatusView, Urgency};
 
 /// Clocks that are further apart have windows begin at clearly different times. The alert on them says the same.
@@ -35,6 +36,8 @@ pub struct Insight {
     pub missing: BTreeMap<(String, u64), Vec<String>>,
     /// The name and generation of nodes that left in order.
     pub departed: Vec<(String, u64)>,
+    /// What nodes say goes wrong with them, by name and generation.
+    pub troubles: BTreeMap<(String, u64), Vec<Trouble>>,
     /// What it measures.
     pub metrics: Metrics,
 }
@@ -54,6 +57,7 @@ pub fn status(peers: &PeersView, insight: &Insight) -> StatusView {
     nodes.append(&mut others);
     let mut findings = Vec::new();
     of_nodes(&nodes, &mut findings);
+    of_troubles(&nodes, insight, &mut findings);
     of_agreement(&nodes, &mut findings);
     of_mode(&nodes, insight, &mut findings);
     of_names(peers, &mut findings);
@@ -147,6 +151,40 @@ fn of_nodes(nodes: &[NodeStatusView], findings: &mut Vec<FindingView>) {
     }
 }
 
+/// What live nodes say of themselves; what several say, once.
+fn of_troubles(nodes: &[NodeStatusView], insight: &Insight, findings: &mut Vec<FindingView>) {
+    let mut troubled: BTreeMap<&Trouble, Vec<&NodeView>> = BTreeMap::new();
+    for NodeStatusView { node, .. } in nodes.iter().filter(|node| node.node.state != NodeState::Dead) {
+        let told = insight.troubles.get(&(node.node_id.clone(), node.generation));
+        for trouble in told.into_iter().flatten() {
+            troubled.entry(trouble).or_default().push(node);
+        }
+    }
+    for (trouble, nodes) in troubled {
+        let nodes = names(&nodes);
+        findings.push(match trouble {
+            Trouble::ReloadRefused { why } => finding(
+                Urgency::Soon,
+                "reload-refused",
+                format!("{nodes} refused a changed configuration, and kept the former one: {why}"),
+                "mend it before anything restarts, and reload again; the log there has every error",
+            ),
+            Trouble::CertificateRefused => finding(
+                Urgency::Soon,
+                "certificate-refused",
+                format!("{nodes} cannot use changed certificate files, and kept the former ones"),
+                "`weir check` there says what is wrong with them",
+            ),
+            Trouble::UpstreamFails { name, why } => finding(
+                Urgency::Now,
+                "upstream-fails",
+                format!("requests from {nodes} to the upstream {name} fail: {why}"),
+                "start its servers, or mend their addresses or the network to them",
+            ),
+        });
+    }
+}
+
 /// Where live nodes differ: in configuration, clocks and versions.
 fn of_agreement(nodes: &[NodeStatusView], findings: &mut Vec<FindingView>) {
     let live = || {
@@ -162,7 +200,7 @@ fn of_agreement(nodes: &[NodeStatusView], findings: &mut Vec<FindingView>) {
             Urgency::Soon,
             "configuration-differs",
             format!(
-                "{} and {here} have different rules or identity settings, and count apart from each other where they do",
+                "rules or identity settings differ between {here} and {}: they count apart where these do",
                 names(&different)
             ),
             "give all the same file and reload them (SIGHUP); `weir check --json` shows the digest that has to agree",
@@ -297,22 +335,6 @@ fn of_this_node(name: &str, insight: &Insight, findings: &mut Vec<FindingView>) 
             ));
         }
     }
-    if metrics.config_is_refused {
-        findings.push(finding(
-            Urgency::Soon,
-            "reload-refused",
-            format!("{name} refused its changed configuration, and goes on with the former one"),
-            "`weir check` says what is wrong; mend it before anything restarts",
-        ));
-    }
-    if metrics.certificates_refused > 0 {
-        findings.push(finding(
-            Urgency::Soon,
-            "certificate-refused",
-            format!("{name} cannot use changed certificate files, and goes on with the former ones"),
-            "`weir check` says what is wrong with them",
-        ));
-    }
     let now = insight.now.0 / 1000;
     for (file, end) in &metrics.certificate_ends {
         if *end < now.saturating_add(CERTIFICATE_NOTICE) {
@@ -358,7 +380,8 @@ fn names(nodes: &[&NodeView]) -> String {
 }
 
 /// In the largest unit that fits, as people say it.
-fn lasting(duration: Duration) -> String {
+#[must_use]
+pub fn lasting(duration: Duration) -> String {
     let seconds = duration.as_secs();
     match seconds {
         0..10 => format!("{:.1} s", duration.as_secs_f64()),
@@ -461,6 +484,7 @@ mod tests {
             mode_configured: Some(SyncMode::Bounded),
             missing: [(("b".to_owned(), 1), vec!["learning".to_owned()])].into(),
             departed: Vec::new(),
+            troubles: BTreeMap::new(),
             metrics: Metrics {
                 upstreams: vec![UpstreamReading {
                     panic: true,

@@ -147,6 +147,7 @@ pub struct AdminNode {
     /// Bearer token of the admin API.
     #[arg(
         long,
+        alias = "admin-token",
         global = true,
         env = "WEIR_ADMIN_TOKEN",
         value_name = "TOKEN",

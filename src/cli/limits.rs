@@ -17,6 +17,7 @@ use crate::limit::SyncMode;
 use super::args::{AdminNode, LimitsArgs, LimitsCommand};
 use super::http::success;
 use super::screen::{self, Shown, table, text};
+use weir_admin::status::lasting;
 use weir_client::admin::AdminClient;
 use weir_client::output::{print, print_json};
 use weir_core::text::plain;
@@ -202,7 +203,13 @@ fn after_change(view: &RuleView) -> String {
     let windows = view.windows.join(", ");
     let origin = match (view.source, &view.until) {
         (RuleSource::Configuration, _) => " as configured".to_owned(),
-        (RuleSource::Live, Some(until)) => format!(" until {until}"),
+        (RuleSource::Live, Some(until)) => match &view.change {
+            Some(change) => format!(
+                " until {until} (then {} as configured)",
+                change.configured.join(", ")
+            ),
+            None => format!(" until {until}"),
+        },
         (RuleSource::Live, None) => String::new(),
     };
     match &view.from {
@@ -294,7 +301,11 @@ fn ranking(limits: &LimitsView) -> String {
             .map(|cell| plain(&cell).into_owned()),
         );
     }
-    text(&table)
+    let mut out = text(&table);
+    if limits.limits.iter().any(|limit| limit.name.is_none()) {
+        out.push_str("\nA key stands for a client that this node has not met: ask another by --admin.\n");
+    }
+    out
 }
 
 /// Such as `4 of 5/minute`.
@@ -337,9 +348,9 @@ fn of_client(view: &ClientView) -> String {
     let _ = match stop {
         Some(window) => writeln!(
             out,
-            "{name} is denied by {} for another {} s.",
+            "{name} is denied by {} for another {}.",
             plain(window.counted.rule.as_deref().unwrap_or("?")),
-            window.reset_seconds
+            lasting(Duration::from_secs(window.reset_seconds))
         ),
         None => writeln!(out, "The next request of {name} passes."),
     };
@@ -363,7 +374,7 @@ fn of_client(view: &ClientView) -> String {
                 counted.rule.clone().unwrap_or_default(),
                 used(counted),
                 counted.remaining.map_or(String::new(), |left| left.to_string()),
-                format!("{} s", window.reset_seconds),
+                lasting(Duration::from_secs(window.reset_seconds)),
                 mode,
                 nodes.join(", "),
             ]
@@ -383,10 +394,32 @@ fn forecast(preview: &PreviewView) -> String {
     let mut table = table(["LIMIT", "CLIENTS NOW", "DENIED NOW", "DENIED THEN"]);
     for window in &preview.changed {
         let counts = [window.clients, window.denied, window.would_be_denied].map(|count| count.to_string());
-        table.add_row([&window.window, &counts[0], &counts[1], &counts[2]]);
+        if preview
+            .windows
+            .iter()
+            .any(|known| period_of(known) == period_of(&window.window))
+        {
+            table.add_row([&window.window, &counts[0], &counts[1], &counts[2]]);
+        } else {
+            table.add_row([&window.window, "not counted yet", "-", "unknown"]);
+        }
     }
     out.push_str(&text(&table));
+    let stays = |known: &&String| {
+        preview
+            .changed
+            .iter()
+            .any(|new| period_of(&new.window) == period_of(known))
+    };
+    for dropped in preview.windows.iter().filter(|known| !stays(known)) {
+        let _ = writeln!(out, "{dropped} would hold no more; --keep keeps it.");
+    }
     out
+}
+
+/// `minute` of `5/minute`.
+fn period_of(window: &str) -> Option<&str> {
+    window.split(['/', ' ']).nth(1)
 }
 
 #[cfg(test)]

@@ -89,7 +89,7 @@ fn headline(status: &StatusView) -> String {
 
 fn nodes(status: &StatusView) -> String {
     let mut table = table([
-        "NODE", "STATE", "MODE", "CONFIG", "CLOCK", "VERSION", "CLIENTS", "ADMIN",
+        "NODE", "STATE", "MODE", "CONFIG", "CLOCK", "VERSION", "LISTEN", "ADMIN",
     ]);
     for (place, row) in status.nodes.iter().enumerate() {
         let node = &row.node;
@@ -179,7 +179,7 @@ mod tests {
             [
                 "2 nodes, 1 ready, 1 do not say, gossip mode. Nothing needs attention.",
                 "",
-                "NODE STATE MODE CONFIG CLOCK VERSION CLIENTS ADMIN",
+                "NODE STATE MODE CONFIG CLOCK VERSION LISTEN ADMIN",
                 "a ready gossip same 0 ms ? 127.0.0.1:8000 127.0.0.1:8001",
                 "b\\u{1b}[2J alive gossip same +3 ms ? 127.0.0.1:8000 127.0.0.1:8001",
             ]

@@ -243,6 +243,9 @@ fn authority(address: &str) -> anyhow::Result<String> {
     let parsed: http::uri::Authority = bare
         .parse()
         .map_err(|_| anyhow!("`{address}` is no address: expected HOST:PORT or http://HOST:PORT"))?;
+    if bare.parse::<u16>().is_ok() {
+        bail!("`{address}` names no host: did you mean 127.0.0.1:{bare}?");
+    }
     if parsed.port_u16().is_none() {
         bail!("`{address}` names no port: expected HOST:PORT or http://HOST:PORT");
     }

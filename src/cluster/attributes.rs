@@ -20,6 +20,10 @@ pub(super) const LIMITS: &str = "limits";
 /// Key of what keeps a node from taking requests.
 pub(super) const READY: &str = "ready";
 
+/// Key of what goes wrong on a node, and the most bytes of it that are kept.
+pub(super) const TROUBLES: &str = "troubles";
+pub(super) const TROUBLES_BYTES_MAX: usize = 8 << 10;
+
 /// Key by which a node says that it numbers its datagrams, whatever the value. The first release did not.
 pub(super) const NUMBERED: &str = "numbered";
 

@@ -37,6 +37,7 @@ pub struct ClusterHandle {
     pub(super) status: Arc<ArcSwap<ClusterStatus>>,
     pub(super) view: watch::Receiver<Arc<View>>,
     pub(super) mode: watch::Receiver<ModeVersion>,
+    pub(super) troubles: watch::Receiver<BTreeMap<ReplicaId, String>>,
     pub(super) limits: watch::Receiver<Arc<LimitChanges>>,
     pub(super) ready: watch::Receiver<bool>,
     pub(super) outcome: watch::Receiver<Option<GossipEnd>>,
@@ -168,6 +169,21 @@ impl ClusterHandle {
     #[must_use]
     pub fn missing(&self) -> BTreeMap<ReplicaId, Vec<String>> {
         self.view.borrow().lacking.clone()
+    }
+
+    /// Tells the peers what goes wrong on this node.
+    ///
+    /// # Errors
+    /// [`ClusterError::Stopped`]; they are not told.
+    pub async fn set_troubles(&self, text: String) -> Result<(), ClusterError> {
+        self.ask_membership(MembershipCommand::Publish(attributes::TROUBLES, text))
+            .await
+    }
+
+    /// What live nodes say goes wrong with them.
+    #[must_use]
+    pub fn troubles(&self) -> BTreeMap<ReplicaId, String> {
+        self.troubles.borrow().clone()
     }
 
     /// Whether this node knows what one peer knew when it joined, or waited long enough for one. Once

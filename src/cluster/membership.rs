@@ -86,6 +86,7 @@ pub(super) struct Membership {
     mode: watch::Sender<ModeVersion>,
     limits: watch::Sender<Arc<LimitChanges>>,
     view: watch::Sender<Arc<View>>,
+    troubles: watch::Sender<BTreeMap<ReplicaId, String>>,
     commands: mpsc::Receiver<MembershipCommand>,
     me: NodeId,
     limiter: Arc<Limiter>,
@@ -107,6 +108,7 @@ pub(super) struct MembershipPorts {
     pub(super) mode: watch::Sender<ModeVersion>,
     pub(super) limits: watch::Sender<Arc<LimitChanges>>,
     pub(super) view: watch::Sender<Arc<View>>,
+    pub(super) troubles: watch::Sender<BTreeMap<ReplicaId, String>>,
     pub(super) commands: mpsc::Receiver<MembershipCommand>,
 }
 
@@ -156,6 +158,7 @@ impl Membership {
             mode: ports.mode,
             limits: ports.limits,
             view: ports.view,
+            troubles: ports.troubles,
             commands: ports.commands,
             limiter,
             flusher,
@@ -245,7 +248,16 @@ impl Membership {
         let records = &mut self.records;
         let (sightings, lacking) = self
             .chitchat
-            .with_chitchat(|chitchat| (sightings(chitchat, records), lacking(chitchat)))
+            .with_chitchat(|chitchat| {
+                let kept =
+                    |text: &str| (text.len() <= attributes::TROUBLES_BYTES_MAX).then(|| text.to_owned());
+                self.troubles
+                    .send_replace(told(chitchat, attributes::TROUBLES, kept));
+                (
+                    sightings(chitchat, records),
+                    told(chitchat, attributes::READY, attributes::read_ready),
+                )
+            })
             .await;
         let mut view = self.table.view(sightings, self.clock.monotonic());
         view.lacking = lacking;
@@ -433,15 +445,15 @@ fn sightings(chitchat: &Chitchat, records: &mut PeerRecords) -> Vec<Sighting> {
     seen
 }
 
-/// What live nodes say keeps them from taking requests.
-fn lacking(chitchat: &Chitchat) -> BTreeMap<ReplicaId, Vec<String>> {
+/// What live nodes say under `key`, as far as it can be `read`.
+fn told<T>(chitchat: &Chitchat, key: &str, read: impl Fn(&str) -> Option<T>) -> BTreeMap<ReplicaId, T> {
     let told = chitchat.live_nodes().filter_map(|id| {
-        let told = chitchat.node_state(id)?.get(attributes::READY)?;
+        let told = chitchat.node_state(id)?.get(key)?;
         let replica = ReplicaId {
             node: id.node_id.parse().ok()?,
             generation: Generation(id.generation_id),
         };
-        Some((replica, attributes::read_ready(told)?))
+        Some((replica, read(told)?))
     });
     told.collect()
 }

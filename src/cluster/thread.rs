@@ -144,6 +144,7 @@ impl GossipThread {
         let (view_sender, view) = watch::channel(Arc::new(View::default()));
         let (mode_sender, mode) = watch::channel(self.mode);
         let (limits_sender, limits) = watch::channel(Arc::new(self.limits.clone()));
+        let troubles = watch::Sender::default();
         let (outcome_sender, outcome) = watch::channel(None);
         let (membership_sender, membership_commands) = mpsc::channel::<MembershipCommand>(COMMANDS_MAX);
         let (driver_sender, driver_commands) = mpsc::channel(COMMANDS_MAX);
@@ -154,6 +155,7 @@ impl GossipThread {
             view: view.clone(),
             mode: mode.clone(),
             limits,
+            troubles: troubles.subscribe(),
             ready: signals.ready.subscribe(),
             outcome,
             membership: membership_sender.clone(),
@@ -164,6 +166,7 @@ impl GossipThread {
                 mode: mode_sender,
                 limits: limits_sender,
                 view: view_sender,
+                troubles,
                 commands: membership_commands,
             },
             view,

@@ -19,6 +19,7 @@ use weir_admin::metrics::{
     self, DecisionCount, DiscoveryReading, GossipReading, HistogramReading, Metrics, Scrape, WaitReading,
 };
 use weir_admin::status::Insight;
+use weir_admin::troubles::Trouble;
 use weir_admin::views::{
     ForgetView, ModeView, NameView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
     RuleView, SelfView, StatusView, rfc3339,
@@ -111,11 +112,16 @@ impl Node for Observed {
             .filter(|member| member.attributes.presence == Presence::Left)
             .map(|member| name_of(&member.replica))
             .collect();
+        let troubles = self.cluster.troubles().into_iter();
+        let troubles = troubles.map(|(replica, text)| (name_of(&replica), Trouble::from_text(&text)));
         let insight = Insight {
             now: self.now(),
             mode_configured: (self.cluster.mode().version > 0).then_some(self.config.load().sync.mode),
             missing,
             departed,
+            troubles: troubles
+                .chain([(name_of(&self.replica), self.troubles())])
+                .collect(),
             metrics: self.metrics(),
         };
         weir_admin::status::status(&self.peers(), &insight)
@@ -275,6 +281,18 @@ impl Observed {
             superseded.then_some("another process runs under this node's id, and started later"),
             unheard.then_some("still waiting for the Gateways and routes of the cluster"),
         ]
+    }
+
+    /// What goes wrong here, and no other node would see.
+    fn troubles(&self) -> Vec<Trouble> {
+        let reload = self.reloads.refusal().map(|why| Trouble::ReloadRefused { why });
+        let certificate = self
+            .proxy_metrics
+            .refuses_certificates()
+            .then_some(Trouble::CertificateRefused);
+        let upstreams = self.proxy_metrics.failing_upstreams().into_iter();
+        let upstreams = upstreams.map(|(name, why)| Trouble::UpstreamFails { name, why });
+        reload.into_iter().chain(certificate).chain(upstreams).collect()
     }
 
     fn self_view(&self, status: &ClusterStatus) -> SelfView {
@@ -466,21 +484,22 @@ fn mode_view(set: ModeVersion) -> ModeView {
     }
 }
 
-/// Tells the peers whether this node takes requests, and if not, why, for as long as it is polled.
+/// Tells the peers whether this node takes requests, and what goes wrong here, for as long as it is polled.
 pub(super) async fn tell_readiness(node: Arc<Observed>) {
-    let mut told = None;
+    let (mut told, mut told_troubles) = (None, Trouble::to_text(Vec::new()));
     let mut looks = tokio::time::interval(READINESS_INTERVAL);
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         looks.tick().await;
         let missing = node.missing();
-        if told.as_ref() == Some(&missing) {
-            continue;
-        }
-        if node.cluster.set_missing(&missing).await.is_err() {
+        if told.as_ref() != Some(&missing) && node.cluster.set_missing(&missing).await.is_err() {
             return;
         }
-        told = Some(missing);
+        let troubles = Trouble::to_text(node.troubles());
+        if told_troubles != troubles && node.cluster.set_troubles(troubles.clone()).await.is_err() {
+            return;
+        }
+        (told, told_troubles) = (Some(missing), troubles);
     }
 }
 

@@ -8,10 +8,10 @@ use std::future::pending;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use thiserror::Error;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -63,8 +63,8 @@ const PAUSE: Duration = Duration::from_millis(10);
 pub(super) struct ReloadCounts {
     applied: AtomicU64,
     refused: AtomicU64,
-    /// What was read last was refused.
-    is_refused: AtomicBool,
+    /// Why what was read last was refused, if it was.
+    refusal: ArcSwapOption<String>,
     /// When the configuration in force was read, in milliseconds since 1970.
     since: AtomicU64,
 }
@@ -82,7 +82,12 @@ impl ReloadCounts {
 
     /// Whether what was read last was refused, so that a node that starts now would not start, or as another one.
     pub(super) fn is_refused(&self) -> bool {
-        self.is_refused.load(Relaxed)
+        self.refusal.load().is_some()
+    }
+
+    /// The first reason for that.
+    pub(super) fn refusal(&self) -> Option<String> {
+        self.refusal.load().as_deref().cloned()
     }
 
     /// By their names in metrics.
@@ -102,6 +107,15 @@ enum NotReloaded {
     Proxy(#[from] ReloadError),
     #[error("reading the configuration failed: {0}")]
     Panicked(#[from] tokio::task::JoinError),
+}
+
+impl NotReloaded {
+    fn reasons(&self) -> Vec<String> {
+        match self {
+            Self::Config(errors) => errors.as_slice().iter().map(ToString::to_string).collect(),
+            other => vec![other.to_string()],
+        }
+    }
 }
 
 impl Gateway {
@@ -152,12 +166,15 @@ impl Gateway {
                 &self.reloads.applied
             }
             Err(error) => {
-                report(error);
+                for error in error.reasons() {
+                    weir_io::log::error!(%error, "configuration not reloaded, nothing changed");
+                }
                 &self.reloads.refused
             }
         };
         count.fetch_add(1, Relaxed);
-        self.reloads.is_refused.store(outcome.is_err(), Relaxed);
+        let reasons = outcome.as_ref().err().into_iter().flat_map(NotReloaded::reasons);
+        self.reloads.refusal.store(reasons.map(Arc::new).next());
         outcome.is_ok()
     }
 
@@ -277,15 +294,4 @@ async fn changed(config: &ArcSwap<Shown>, files: &mut FollowedFiles) {
 async fn off_thread<T: Send + 'static>(look: impl FnOnce() -> T + Send + 'static) -> T {
     let looked = tokio::task::spawn_blocking(look).await;
     looked.expect("looking at files does not panic")
-}
-
-fn report(error: &NotReloaded) {
-    const NOT_RELOADED: &str = "configuration not reloaded, nothing changed";
-    match error {
-        NotReloaded::Config(errors) => errors
-            .as_slice()
-            .iter()
-            .for_each(|error| weir_io::log::error!(%error, "{NOT_RELOADED}")),
-        other => weir_io::log::error!(error = %other, "{NOT_RELOADED}"),
-    }
 }

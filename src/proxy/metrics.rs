@@ -386,6 +386,22 @@ impl ProxyMetrics {
         self.reloads[outcome as usize].fetch_add(1, Relaxed);
     }
 
+    /// The names of the upstreams whose last requests have all failed, and why.
+    #[must_use]
+    pub fn failing_upstreams(&self) -> Vec<(String, String)> {
+        self.upstreams
+            .load()
+            .iter()
+            .flat_map(|upstreams| upstreams.failing())
+            .collect()
+    }
+
+    /// Whether some changed certificate files are not in force.
+    #[must_use]
+    pub fn refuses_certificates(&self) -> bool {
+        self.refused_certificates.load(Relaxed) > 0
+    }
+
     /// Listeners and upstreams whose certificate files cannot be used as they are now.
     pub(super) fn refused_certificates(&self) -> &AtomicU64 {
         &self.refused_certificates

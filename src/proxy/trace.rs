@@ -3,6 +3,7 @@
 //! A request that is not traced costs a look whether a trace may be wanted. Its `traceparent` (W3C Trace Context) goes on to the
 //! upstream as it came, like any other field. Spans are sent by a thread of their own; what that cannot keep up with is dropped.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
@@ -13,8 +14,9 @@ use opentelemetry::trace::{
 use opentelemetry::{Context, KeyValue};
 use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig as _};
 use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
-use opentelemetry_sdk::trace::{Sampler, SdkTracer, SdkTracerProvider, Span};
+use opentelemetry_sdk::trace::{Sampler, SdkTracer, SdkTracerProvider, Span, SpanData};
 use rand::Rng;
 
 use crate::access_log::{Outcome, Verdict};
@@ -54,7 +56,10 @@ impl RequestTracer {
         let provider = SdkTracerProvider::builder()
             // What comes here was chosen already.
             .with_sampler(Sampler::AlwaysOn)
-            .with_batch_exporter(exporter)
+            .with_batch_exporter(Collector {
+                exporter,
+                fails: AtomicBool::new(false),
+            })
             .with_resource(resource)
             .build();
         Ok(Some(Self {
@@ -93,6 +98,35 @@ impl RequestTracer {
         if let Err(error) = self.provider.shutdown_with_timeout(LAST_SPANS_MAX) {
             weir_io::log::warn!(%error, "the last spans did not reach the collector");
         }
+    }
+}
+
+/// Where spans go. The log says when they cease to arrive there, and when they do again.
+#[derive(Debug)]
+struct Collector {
+    exporter: SpanExporter,
+    fails: AtomicBool,
+}
+
+impl opentelemetry_sdk::trace::SpanExporter for Collector {
+    async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
+        let outcome = self.exporter.export(batch).await;
+        match (self.fails.swap(outcome.is_err(), Relaxed), &outcome) {
+            (false, Err(error)) => {
+                weir_io::log::warn!(%error, "spans are dropped: the collector at `tracing.endpoint` takes none")
+            }
+            (true, Ok(())) => weir_io::log::info!("the collector takes spans again"),
+            _ => {}
+        }
+        outcome
+    }
+
+    fn shutdown_with_timeout(&self, timeout: Duration) -> OTelSdkResult {
+        self.exporter.shutdown_with_timeout(timeout)
+    }
+
+    fn set_resource(&mut self, resource: &Resource) {
+        self.exporter.set_resource(resource);
     }
 }
 

@@ -64,6 +64,27 @@ async fn a_cluster_is_seen_from_any_node_with_what_needs_attention() {
 }
 
 #[tokio::test]
+async fn what_goes_wrong_on_one_node_is_told_by_another_until_it_is_mended() {
+    let cluster = Cluster::with_limit(3)
+        .nodes(2)
+        .config("sync: {tick: 100ms}\n")
+        .start()
+        .await;
+    let refusal = "b refused a changed configuration, and kept the former one: \
+                   `sync.tick` cannot change in a running node: restart the node";
+    for (tick, expected) in [("77ms", (Some(3), Some(refusal))), ("100ms", (Some(0), None))] {
+        cluster.configure(&format!("sync: {{tick: {tick}}}\n"));
+        cluster.nodes[1].reload();
+        wait_until("the other node knows", DEADLINE, async || {
+            let (code, status) = status(&cluster.nodes[0]).await;
+            let is_told = (code, status["findings"][0]["problem"].as_str()) == expected;
+            is_told.then_some(()).ok_or(format!("{code:?}: {status}"))
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
 async fn one_client_is_looked_up_and_a_limit_changes_for_a_time() {
     let cluster = Cluster::with_limit(3).start().await;
     let mut client = Client::new("client");
@@ -82,6 +103,11 @@ async fn one_client_is_looked_up_and_a_limit_changes_for_a_time() {
     let tried = printed(&cluster.nodes[0], "limits set default 4/year --dry-run").await;
     let row = tried.lines().last().expect("a row").split_whitespace();
     assert_eq!(row.collect::<Vec<_>>(), ["4/year", "1", "1", "0"], "{tried}");
+    let tried = printed(&cluster.nodes[0], "limits set default 4/hour --dry-run").await;
+    assert!(
+        tried.contains("not counted yet") && tried.contains("3/year would hold no more"),
+        "{tried}"
+    );
     let rules = printed(&cluster.nodes[0], "limits").await;
     assert!(rules.contains("3/year"), "{rules}");
 

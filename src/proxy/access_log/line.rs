@@ -57,7 +57,7 @@ impl Line<'_> {
     }
 
     /// Apache's combined format, and behind it the request id, how long it and the upstream took in
-    /// milliseconds, the route, what the limits said, which rules would have denied it, and the upstream.
+    /// milliseconds, the route, what the limits said, which rules would have denied it, the upstream, and who was counted.
     pub(super) fn as_text(&self, time: SystemTime) -> Vec<u8> {
         let or_dash = |text: Option<&str>| escaped(text.unwrap_or("-"));
         let mut line = format!(
@@ -81,7 +81,7 @@ impl Line<'_> {
         };
         let _ = write!(
             line,
-            " {} {} {} {} {} {} {}",
+            " {} {} {} {} {} {} {} {} \"{}\"",
             or_dash(self.route),
             or_dash(self.limit),
             or_dash(self.rule),
@@ -89,6 +89,8 @@ impl Line<'_> {
             or_dash(self.reason),
             or_dash(Some(&*self.shadowed.join(",")).filter(|names| !names.is_empty())),
             or_dash(self.upstream),
+            or_dash(self.counted_by),
+            or_dash(self.counted.as_deref()),
         );
         line.push('\n');
         line.into_bytes()
@@ -197,7 +199,8 @@ mod tests {
         assert_eq!(
             String::from_utf8(line(hostile).as_text(time)).unwrap(),
             "192.0.2.1 - bo%20b [24/Nov/2026:19:20:00 +0000] \"GET /x?y=1 HTTP/1.1\" 429 52 \"-\" \
-             \"a\\x22b\\x5Cc\\x0A192.0.2.9 - - \\x1B[2J\\x85\\xE2\\x80\\xAE\" id7 1.235 - r denied per-client minute limit - u\n"
+             \"a\\x22b\\x5Cc\\x0A192.0.2.9 - - \\x1B[2J\\x85\\xE2\\x80\\xAE\" id7 1.235 - r denied per-client minute limit - u \
+             per-client \"192.0.2.1\"\n"
         );
         let json = line(hostile).as_json();
         assert_eq!(json.iter().filter(|byte| **byte == b'\n').count(), 1);

@@ -327,6 +327,7 @@ impl<'r> Tries<'r> {
             }
             return Next::Continue(self.retry(pool));
         }
+        self.upstream.state.streak.answered();
         self.has_answered = true;
         answer.lease.carries_request = true;
         Next::Break(Ok(answer))

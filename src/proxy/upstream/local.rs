@@ -132,6 +132,7 @@ impl Upstream {
         };
         self.slot().failed(failure);
         let now = Instant::now();
+        self.state.streak.failed(error, now);
         let is_late = |last| now.saturating_duration_since(last) >= COMPLAINT_INTERVAL;
         if self.complained.get().is_none_or(is_late) {
             self.complained.set(Some(now));

@@ -34,6 +34,7 @@ mod snapshot;
 mod sorted;
 mod spare;
 mod state;
+mod streak;
 mod target;
 mod timeouts;
 mod wire;
@@ -127,6 +128,21 @@ impl Upstreams {
     /// In the order of the configuration.
     pub(super) fn states(&self) -> &[Arc<UpstreamState>] {
         &self.states
+    }
+
+    /// The names of those whose last requests have all failed, and why.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "a shell: failures are timed by a real clock"
+    )]
+    pub(super) fn failing(&self) -> impl Iterator<Item = (String, String)> {
+        let now = std::time::Instant::now();
+        self.states().iter().filter_map(move |state| {
+            state
+                .streak
+                .reason(now)
+                .map(|why| (state.config.name.clone(), why))
+        })
     }
 
     /// What there is to see of each; of those beyond the first thousand all together, without a name.

@@ -17,6 +17,7 @@ use super::endpoint::Endpoint;
 use super::endpoints::Endpoints;
 use super::reading::{EndpointReading, UpstreamReading};
 use super::snapshot::{Place, Snapshot, Standing};
+use super::streak::Streak;
 use super::target::TargetInfo;
 use weir_settings::config::{UpstreamConfig, UpstreamProtocol};
 
@@ -26,6 +27,7 @@ pub(crate) struct UpstreamState {
     /// What is known of each target beforehand, in the order of the configuration.
     pub(super) targets: Vec<TargetInfo>,
     pub(super) budget: RetryBudget,
+    pub(super) streak: Streak,
     endpoints: Mutex<Endpoints>,
     snapshot: ArcSwap<Snapshot>,
     generation: AtomicU64,
@@ -72,6 +74,7 @@ impl UpstreamState {
             budget: RetryBudget::new(config.retries.budget_permille, config.retries.budget_min),
             snapshot: ArcSwap::from_pointee(endpoints.snapshot()),
             endpoints: Mutex::new(endpoints),
+            streak: Streak::default(),
             generation: AtomicU64::new(0),
             changes: watch::channel(()).0,
             ejections: AtomicU64::new(0),
