@@ -1,9 +1,11 @@
 //! The HTTP/1 scanners: no bytes make them panic; how bytes are split does not change what passes; and each head
-//! that passes is the one head that httparse reads, with the same length, told what hyper tells it.
+//! that passes is the one head that httparse reads, with the same length; and what Weir then reads of requests are the fields
+//! that httparse reads, and ends where the scanner says.
 #![no_main]
 
+use bytes::{Buf as _, BytesMut};
 use libfuzzer_sys::fuzz_target;
-use weir::proxy::http1::{Limits, RequestScanner, ResponseScanner, Step, Stop};
+use weir::proxy::http1::{Decoder, Limits, Places, RequestScanner, ResponseScanner, Step, Stop, TakenHead};
 
 const LIMITS: Limits = Limits {
     request_line_bytes_max: 1024,
@@ -30,6 +32,7 @@ fuzz_target!(|bytes: &[u8]| {
         }
     }
     assert_reads_alike(&whole);
+    assert_is_taken_alike(&whole);
 
     for is_head in [false, true] {
         let (whole, split) = (response(&[bytes], is_head), response(&pieces, is_head));
@@ -84,6 +87,37 @@ fn assert_reads_alike(passed: &[u8]) {
     );
     let target = request.path.expect("a complete request has a target");
     assert!(target.parse::<http::Uri>().is_ok(), "{target}");
+}
+
+/// All requests that have passed are taken, and no byte of one for another.
+fn assert_is_taken_alike(passed: &[u8]) {
+    let (mut unread, mut heads, mut body) = (BytesMut::from(passed), 0, Decoder::Over);
+    while body == Decoder::Over && !unread.is_empty() {
+        while unread.starts_with(b"\r\n") {
+            unread.advance(2);
+        }
+        let mut fields = [httparse::EMPTY_HEADER; LIMITS.fields_max];
+        let mut request = httparse::Request::new(&mut fields);
+        request
+            .parse(&passed[passed.len() - unread.len()..])
+            .expect("it has passed");
+        let (mut places, mut map) = (Places::new(), http::HeaderMap::new());
+        let head = TakenHead::take(&mut unread, &mut places).expect("heads pass whole");
+        head.fill(&mut map, 0).expect("it is within the limits");
+        assert_eq!(map.len(), request.headers.len());
+        for field in request.headers {
+            assert!(map.get_all(field.name).iter().any(|value| value == field.value));
+        }
+        heads += 1;
+        body = head.decoder().unwrap_or(Decoder::Over);
+        while body.next(&mut unread).expect("it is within the limits").is_some() {}
+    }
+    let mut scanner = RequestScanner::new(LIMITS);
+    scanner.scan(passed);
+    assert_eq!(
+        (heads, body != Decoder::Over),
+        (scanner.heads(), scanner.is_in_body())
+    );
 }
 
 /// The first head of a response is read by httparse as it was by us, and what delimits the body is not folded.

@@ -113,7 +113,7 @@ impl opentelemetry_sdk::trace::SpanExporter for Collector {
         let outcome = self.exporter.export(batch).await;
         match (self.fails.swap(outcome.is_err(), Relaxed), &outcome) {
             (false, Err(error)) => {
-                weir_io::log::warn!(%error, "spans are dropped: the collector at `tracing.endpoint` takes none")
+                weir_io::log::warn!(%error, "spans are dropped: the collector at `tracing.endpoint` takes none");
             }
             (true, Ok(())) => weir_io::log::info!("the collector takes spans again"),
             _ => {}

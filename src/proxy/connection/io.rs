@@ -1,7 +1,6 @@
 //! What a connection's guard, its requests and its worker's heartbeat know together.
 //!
-//! All of them run on one thread; hyper wants streams that could change threads, hence the atomics. They
-//! cost what plain memory does.
+//! All of them run on one thread, where these atomics cost what plain memory does.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed};
 

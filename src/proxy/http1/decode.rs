@@ -8,9 +8,10 @@ use super::Violation;
 
 /// How the body of a message is delimited (RFC 9112 §6.3), and how much of it is left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Decoder {
+pub enum Decoder {
     /// Nothing is left.
     Over,
+    /// So many bytes are.
     Length(u64),
     /// Before a chunk.
     Size,
@@ -44,7 +45,10 @@ impl Decoder {
     }
 
     /// The next part of the body in `unread`; `None` where that has none.
-    pub(crate) fn next(&mut self, unread: &mut BytesMut) -> Result<Option<Frame<Bytes>>, Violation> {
+    ///
+    /// # Errors
+    /// A trailer is larger than a map takes it.
+    pub fn next(&mut self, unread: &mut BytesMut) -> Result<Option<Frame<Bytes>>, Violation> {
         let next = self.frame(unread);
         self.end(unread);
         next

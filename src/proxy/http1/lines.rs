@@ -8,10 +8,10 @@ use super::Violation;
 use super::decode::Decoder;
 
 /// Where the fields of a head stand. More than most heads have cost an allocation.
-pub(crate) type Places = SmallVec<[Place; 32]>;
+pub type Places = SmallVec<[Place; 32]>;
 
 /// Where one stands.
-pub(crate) struct Place {
+pub struct Place {
     start: usize,
     colon: usize,
     end: usize,
@@ -27,7 +27,7 @@ pub(crate) enum Way {
 }
 
 /// A head that was taken off its connection.
-pub(crate) struct TakenHead<'p> {
+pub struct TakenHead<'p> {
     text: Bytes,
     first_line: usize,
     places: &'p [Place],
@@ -35,7 +35,7 @@ pub(crate) struct TakenHead<'p> {
 
 impl<'p> TakenHead<'p> {
     /// The one that `unread` begins with; `None` when it has not come to its end.
-    pub(crate) fn take(unread: &mut BytesMut, places: &'p mut Places) -> Option<Self> {
+    pub fn take(unread: &mut BytesMut, places: &'p mut Places) -> Option<Self> {
         let (first_line, end) = find(unread, places)?;
         Some(Self {
             text: unread.split_to(end).freeze(),
@@ -59,7 +59,7 @@ impl<'p> TakenHead<'p> {
     }
 
     /// How its body is delimited, if a field says so. Of a length that is said several times (RFC 9112 §6.3), all are the same.
-    pub(crate) fn decoder(&self) -> Option<Decoder> {
+    pub fn decoder(&self) -> Option<Decoder> {
         self.places.iter().find_map(|place| {
             let name = self.name(place);
             if name.eq_ignore_ascii_case(b"content-length") {
@@ -73,7 +73,10 @@ impl<'p> TakenHead<'p> {
     }
 
     /// Puts all its fields into `map`, with room for `more`.
-    pub(crate) fn fill(&self, map: &mut HeaderMap, more: usize) -> Result<(), Violation> {
+    ///
+    /// # Errors
+    /// They are more, or larger, than a map takes.
+    pub fn fill(&self, map: &mut HeaderMap, more: usize) -> Result<(), Violation> {
         map.try_reserve(self.places.len() + more)
             .map_err(|_| Violation::TooManyFields)?;
         self.places.iter().try_for_each(|place| self.append(place, map))

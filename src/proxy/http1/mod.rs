@@ -25,11 +25,12 @@ mod unread;
 mod unsent;
 mod violation;
 
-pub(crate) use decode::Decoder;
+pub use decode::Decoder;
 pub(crate) use encode::Encoder;
 pub(crate) use fields::TOKEN;
 pub(crate) use held::Held;
-pub(crate) use lines::{Places, TakenHead, Way, has_no_content, write_field};
+pub use lines::{Place, Places, TakenHead};
+pub(crate) use lines::{Way, has_no_content, write_field};
 pub use message::{Limits, RequestScanner, ResponseScanner, Step, Stop};
 pub(crate) use target::authority_is_valid;
 pub(crate) use unread::Unread;

@@ -401,7 +401,7 @@ pub(crate) struct Lease {
     pub(super) carries_request: bool,
     /// How far the body of the request has come, if it has one.
     pub(super) request: Option<Rc<Progress>>,
-    /// The server has answered in HTTP/1.0. hyper would go on in that version, which has no way to send a body whose
+    /// The server has answered in HTTP/1.0, which has no way to send a body whose
     /// length is not known.
     pub(super) is_last: bool,
     /// How long the server keeps the connection without a request, if it says so.

@@ -67,8 +67,8 @@ impl TargetInfo {
         }
     }
 
-    /// Origin form (RFC 9112 §3.2.1), a Host, and a framing for a body of unknown length: hyper sends none with a GET
-    /// unless it is told so. Where a method wants content, that there is none has to be said, too (RFC 9110 §8.6).
+    /// Origin form (RFC 9112 §3.2.1), a Host, and a framing for a body of unknown length.
+    /// Where a method wants content, that there is none has to be said, too (RFC 9110 §8.6).
     fn address_http1<B: Body>(&self, request: &mut Request<B>, path: PathAndQuery) {
         *request.uri_mut() = Uri::from(path);
         if request.body().is_end_stream() && wants_content(request.method()) {

@@ -142,3 +142,71 @@ fn framing<B: Body>(response: &Response<B>, form: Form) -> (Option<u64>, Encoder
     };
     (length, encoder)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::pin::Pin;
+    use std::task::{Context, Poll};
+
+    use bytes::Bytes;
+    use hyper::body::{Frame, SizeHint};
+
+    use super::*;
+    use crate::body::MessageBody;
+
+    /// A body of so many bytes, if that is known.
+    struct Of(Option<u64>);
+
+    impl Body for Of {
+        type Data = Bytes;
+        type Error = ();
+
+        fn poll_frame(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, ()>>> {
+            Poll::Pending
+        }
+
+        fn size_hint(&self) -> SizeHint {
+            self.0.map(SizeHint::with_exact).unwrap_or_default()
+        }
+    }
+
+    /// The fields of the response to `head`, how its body is written, and whether the connection goes on.
+    fn answer(head: &str, status: u16, said: Option<u64>, bytes: Option<u64>) -> String {
+        let mut request = Request::new(Inbound::Message(MessageBody::default()));
+        let taken = take(&mut format!("\r\n{head}\r\n\r\n").as_str().into(), &mut request);
+        assert_eq!(taken, Ok(Some(Decoder::Over)));
+        let mut response = Response::builder().status(status).body(Of(bytes)).unwrap();
+        response
+            .headers_mut()
+            .extend(said.map(|said| (header::CONTENT_LENGTH, said.into())));
+        let (mut form, mut text) = (Form::of(&request), Vec::new());
+        let encoder = write(&response, &[], &mut form, &mut text);
+        let fields: Vec<_> = str::from_utf8(&text).unwrap().lines().skip(1).collect();
+        format!("{}{encoder:?} {}", fields.join(", "), form.goes_on)
+    }
+
+    #[test]
+    fn a_body_is_delimited_as_its_client_can_read_it_whatever_its_fields_say() {
+        let (get, old) = ("GET / HTTP/1.1", "GET / HTTP/1.0\r\nConnection: Keep-Alive");
+        assert_eq!(
+            answer(get, 200, Some(9), Some(2)),
+            "content-length: 2, Length(2) true"
+        );
+        assert_eq!(answer(get, 200, None, Some(0)), "content-length: 0, Over true");
+        assert_eq!(
+            answer(get, 200, None, None),
+            "transfer-encoding: chunked, Chunked([]) true"
+        );
+        assert_eq!(answer(get, 204, Some(9), Some(9)), "Over true");
+        assert_eq!(answer(get, 304, Some(9), Some(0)), "content-length: 9, Over true");
+        assert_eq!(
+            answer("HEAD / HTTP/1.1", 200, Some(9), Some(0)),
+            "content-length: 9, Over true"
+        );
+        assert_eq!(answer(old, 204, None, None), "connection: keep-alive, Over true");
+        assert_eq!(answer(old, 200, None, None), "connection: close, Rest false");
+        for last in ["GET / HTTP/1.0", "GET / HTTP/1.1\r\nConnection: te, CLOSE"] {
+            assert_eq!(answer(last, 204, None, None), "connection: close, Over false");
+        }
+    }
+}

@@ -119,14 +119,18 @@ impl Wires {
                 .for_each(Waker::wake);
             return Poll::Pending;
         }
-        // Who has sent the next request already is answered, even if that was the last.
+        // Of the next request, no more is read than shows that the client is there.
         let enough = if self.body == Decoder::Over {
             1
         } else {
             AHEAD_BYTES_MAX
         };
         while self.failure.is_none() && self.leave != Leave::Awaited && self.unread.bytes.len() < enough {
-            match ready!(self.poll_fill(cx)) {
+            let polled = self.poll_fill(cx);
+            // Nobody waits for the body now, so this time is not held against the client.
+            let ledger = self.connection.ledger();
+            ledger.set_body(ledger.is_in_body(), false);
+            match ready!(polled) {
                 Ok(()) => {}
                 // Its reader finds that out, and the client is told why.
                 Err(error) if self.is_broken_off() => self.failure = Some(error.kind()),

@@ -50,6 +50,42 @@ async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408() {
     .await;
 }
 
+#[tokio::test]
+async fn a_body_may_stand_still_while_its_request_waits_for_a_connection() {
+    let upstream = Upstream::play(|mut peer, _| async move {
+        while peer.fill().await {
+            if peer.unread.ends_with(b"\r\nabcd") {
+                peer.send("HTTP/1.1 204 No Content\r\n\r\n").await;
+            }
+        }
+    })
+    .await;
+    let yaml = format!(
+        "proxy: {{workers: 1, body_timeout: 100ms, header_read_timeout: 2s}}\n\
+         upstreams: [{{name: up, targets: ['http://{}'], connections_max: 1, pending_timeout: 1m}}]\n",
+        upstream.address
+    );
+    let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    within(async {
+        let mut first = gateway.connect().await;
+        first.send(GET).await;
+        eventually("the first has the connection", async || {
+            upstream.connections() == 1
+        })
+        .await;
+        let mut waiting = gateway.connect().await;
+        waiting
+            .send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n\r\nab")
+            .await;
+        // Many times what a body may take, by the worker's own clock.
+        assert!(gateway.connect().await.is_at_end().await);
+        waiting.send("cd").await;
+        drop(first);
+        assert_eq!(waiting.receive().await.status(), 204);
+    })
+    .await;
+}
+
 /// An upstream that sends without end, and says so when it can no longer.
 async fn endless() -> (Upstream, tokio::sync::mpsc::UnboundedReceiver<()>) {
     let (left, leaves) = tokio::sync::mpsc::unbounded_channel();

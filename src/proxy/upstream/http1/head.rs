@@ -105,7 +105,12 @@ fn keep_reason(response: &mut Response<()>, reason: &[u8]) {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
+    use crate::fields::Fields;
+    use crate::headers::remove_hop_by_hop;
+    use weir_core::limit::headers::FieldSink as _;
 
     #[test]
     fn a_head_is_taken_once_it_has_ended_and_what_follows_stays() {
@@ -155,6 +160,54 @@ mod tests {
             );
             let reason = response.extensions().get::<ReasonPhrase>();
             assert_eq!(reason.is_some(), has_reason, "{line}");
+        }
+    }
+
+    const FIELDS: [&str; 14] = [
+        "Server: a",
+        "Set-Cookie:b=1",
+        "set-cookie : b=2 ",
+        "X-Folded: a\r\n b",
+        "Via: 1.1 far",
+        "Connection: Keep-Alive",
+        "Connection: server",
+        "Keep-Alive: timeout=5",
+        "Upgrade: x",
+        "X-Request-Id: theirs",
+        "RateLimit-Limit: 1",
+        "X-RateLimit-Limit-10: 1",
+        "X-Weir-Node: far",
+        "Retry-After: 1",
+    ];
+
+    /// The fields that a client gets of `head`, by name.
+    fn passed(head: &str, mut lines: Option<Lines>) -> Vec<String> {
+        let (mut response, _) = take(&mut head.into(), false, lines.as_mut()).unwrap().unwrap();
+        remove_hop_by_hop(response.headers_mut());
+        let mut fields = Fields::new(response.headers_mut(), lines.as_mut());
+        fields.append(&http::header::VIA, &crate::headers::via(Version::HTTP_11));
+        for own in "x-request-id ratelimit-limit x-ratelimit-limit-10 x-weir-node retry-after".split(' ') {
+            fields.set_number(&own.parse().unwrap(), 7);
+        }
+        let mut text = Vec::new();
+        for (name, value) in response.headers() {
+            write_field(name, value.as_bytes(), &mut text);
+        }
+        text.extend(lines.unwrap_or_default());
+        let mut passed: Vec<_> = str::from_utf8(&text)
+            .unwrap()
+            .lines()
+            .map(str::to_owned)
+            .collect();
+        passed.sort_by_key(|line| line.split(':').next().map(str::to_owned));
+        passed
+    }
+
+    proptest! {
+        #[test]
+        fn a_client_gets_the_same_fields_by_lines_as_by_a_map(fields in prop::collection::vec(prop::sample::select(&FIELDS[..]), 1..8)) {
+            let head = format!("HTTP/1.1 200 OK\r\n{}\r\n\r\n", fields.join("\r\n"));
+            prop_assert_eq!(passed(&head, Some(Lines::new())), passed(&head, None));
         }
     }
 }
