@@ -448,7 +448,8 @@ async fn keys_rotate_on_a_running_cluster_without_a_lost_datagram() {
     // A bad file changes nothing.
     std::fs::write(file("a"), "not a key").unwrap();
     let before = nodes[0].frames_received();
-    until("ten more ticks pass", || nodes[0].frames_received() > before + 30).await;
+    // At rest a frame comes each second, as often as the file is read.
+    until("it is read again", || nodes[0].frames_received() > before + 3).await;
     assert_eq!(nodes[0].cluster.status().key_count, 1);
 }
 

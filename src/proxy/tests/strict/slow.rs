@@ -61,7 +61,7 @@ async fn a_body_may_stand_still_while_its_request_waits_for_a_connection() {
     })
     .await;
     let yaml = format!(
-        "proxy: {{workers: 1, body_timeout: 100ms, header_read_timeout: 2s}}\n\
+        "proxy:\n  body_timeout: 100ms\n  header_read_timeout: 2s\n\
          upstreams: [{{name: up, targets: ['http://{}'], connections_max: 1, pending_timeout: 1m}}]\n",
         upstream.address
     );
