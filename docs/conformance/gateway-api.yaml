@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-22T17:45:06Z"
+date: "2026-12-25T02:06:24Z"
 gatewayAPIChannel: standard
 gatewayAPIVersion: v1.6.3
 implementation:

@@ -65,7 +65,10 @@ def rows(upstream: Process, address: Address, args: argparse.Namespace) -> Itera
     steps = [(what, size) for what, sizes in STEPS.items() for size in sizes if args.only in (None, what)]
     base, base_case = start(Load(), address)
     with stopped_after(base.process):
-        for title, load in [("nothing", Load()), *((f"{what}: {size:,}", Load(**{what: size})) for what, size in steps)]:
+        for title, load in [
+            ("nothing", Load()),
+            *((f"{what}: {size:,}", Load(**{what: size})) for what, size in steps),
+        ]:
             weir, case = start(load, address)
             # So many take a while to connect.
             seconds = args.seconds * (3 if load.connections > 1_000 else 1)

@@ -80,7 +80,9 @@ def run_wrk(case: Case, contestant: Contestant, seconds: float, cpu: int) -> tup
     """Requests, seconds, and processor time of the load generator."""
     options = ["--threads", "1", "--connections", str(case.connections), "--duration", f"{seconds:g}s"]
     target = url(contestant.plain) + case.path
-    output, generator = pinned(["wrk", *options, *case.options, "--header", f"Host: {HOST}", "--timeout", "30s", target], cpu)
+    output, generator = pinned(
+        ["wrk", *options, *case.options, "--header", f"Host: {HOST}", "--timeout", "30s", target], cpu
+    )
     if "Non-2xx" in output or "Socket errors" in output:
         raise LoadError(f"{contestant.name}: {output}")
     total = re.search(r"(\d+) requests in ([\d.]+)(m?s)", output)

@@ -180,7 +180,9 @@ def _check_test(report: Report, objects: Objects) -> None:
     report.equal("helm test runs the image of the gateways", asking["image"], asked["image"])
     rules = [rule for policy in of_kind(objects, "NetworkPolicy") for rule in policy["spec"]["ingress"]]
     let_in = [peer for rule in rules if rule["ports"][0]["port"] == "admin" for peer in rule["from"]]
-    report.check("helm test reaches the admin API", {"podSelector": {"matchLabels": pod["metadata"]["labels"]}} in let_in)
+    report.check(
+        "helm test reaches the admin API", {"podSelector": {"matchLabels": pod["metadata"]["labels"]}} in let_in
+    )
 
 
 def _check_test_by_curl(report: Report, objects: Objects) -> None:
