@@ -1,6 +1,8 @@
 //! Clients that hold a connection and do next to nothing with it.
 
 use super::*;
+use crate::tests::choosing::eventually;
+use crate::tests::tls::GET;
 
 /// A gateway whose timeouts are `proxy`, in front of `upstream`.
 pub(super) fn gateway(proxy: &str, upstream: &Upstream) -> Gateway {
