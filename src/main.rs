@@ -6,10 +6,10 @@ mod memmove;
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
 use weir::cli::{self, args::Cli};
 
 fn main() -> ExitCode {
     allocator::tune();
-    cli::run(Cli::parse())
+    let words: Vec<_> = std::env::args_os().collect();
+    cli::run(Cli::read(&words).unwrap_or_else(|error| error.exit()))
 }

@@ -9,6 +9,7 @@ mod limits;
 mod load;
 mod run;
 mod text;
+mod tips;
 
 use std::fmt;
 use std::path::PathBuf;

@@ -35,7 +35,12 @@ const EXHAUSTED_PAUSE: Duration = Duration::from_millis(50);
 /// # Errors
 /// When `listen` cannot be bound, signals cannot be handled or stdout is closed.
 pub async fn run(listen: SocketAddr, delay: Duration) -> io::Result<()> {
-    let listener = TcpListener::bind(listen).await?;
+    let listener = TcpListener::bind(listen).await.map_err(|error| {
+        io::Error::new(
+            error.kind(),
+            format!("cannot listen on {listen}: {error}; --listen takes another address"),
+        )
+    })?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     announce(listener.local_addr()?)?;

@@ -326,6 +326,18 @@ mod tests {
     }
 
     #[test]
+    fn a_default_is_placed_at_its_own_flag_and_not_at_another_of_its_section() {
+        let layer = run_args(&["--admin-token", "hush", "--seed", "h:1"]).layer();
+        for (key, flag) in [
+            ("admin.listen", "--admin (or WEIR_ADMIN)"),
+            ("cluster.gossip", "--gossip (or WEIR_GOSSIP)"),
+            ("listen[0]", "--listen (or WEIR_LISTEN)"),
+        ] {
+            assert_eq!(layer.origin_of(key).to_string(), flag);
+        }
+    }
+
+    #[test]
     fn a_dump_of_the_arguments_has_no_token() {
         let run = run_args(&[
             "--admin-token",

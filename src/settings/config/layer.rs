@@ -124,13 +124,25 @@ impl Layer {
         });
     }
 
-    /// Where the setting `key`, such as `listen[0].tls.client_ca`, was written; else the section in which it would be.
+    /// Where the setting `key`, such as `listen[0].tls.client_ca`, was written; else the flag that would set it, or the section
+    /// in which it would be.
     #[must_use]
     pub fn origin_of(&self, key: &str) -> Origin {
         let mut node = &self.root;
         for step in key.split('.') {
             let (name, index) = step.split_once('[').unwrap_or((step, ""));
-            let Some(entry) = node.get(name) else { break };
+            let Some(entry) = node.get(name) else {
+                // A section that flags made has the origin of one of them, which says nothing of this key.
+                let setting = key.split('[').next().unwrap_or(key).split('.');
+                let mut flags = super::arguments()
+                    .iter()
+                    .filter(|argument| argument.flag.is_some());
+                let flag = flags.find(|argument| setting.clone().eq(argument.path.iter().copied()));
+                return match flag {
+                    Some(flag) if !matches!(node.origin, Origin::File { .. }) => flag.origin(),
+                    _ => node.origin.clone(),
+                };
+            };
             node = &entry.node;
             let index: Option<usize> = index.strip_suffix(']').and_then(|index| index.parse().ok());
             // A list of one may be written as its element.

@@ -1,0 +1,76 @@
+//! What somebody may have meant by a command line that is refused, where clap cannot know.
+
+use std::ffi::OsString;
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Error, Parser as _};
+use weir_core::text::plain;
+
+use super::Cli;
+
+impl Cli {
+    /// Reads `words`, the first of which names the program.
+    ///
+    /// # Errors
+    /// Those of clap, help and version among them.
+    pub fn read(words: &[OsString]) -> Result<Self, Error> {
+        Self::try_parse_from(words).map_err(|mut error| {
+            if let Some(tip) = tip(words, &error) {
+                error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+            }
+            error
+        })
+    }
+}
+
+fn tip(words: &[OsString], error: &Error) -> Option<String> {
+    let tip = match (error.kind(), words.get(1)?.to_str()?) {
+        (ErrorKind::UnknownArgument, "run" | "check") => {
+            return missing_flag(&plain(&error.get(ContextKind::InvalidArg)?.to_string()));
+        }
+        (ErrorKind::InvalidSubcommand, "reload") => {
+            "a node reloads at SIGHUP: `kill -HUP PID`, or `systemctl reload weir`"
+        }
+        (ErrorKind::InvalidSubcommand, "top") => "the fullest limits: `weir limits top`",
+        (ErrorKind::InvalidSubcommand, "version") => "the version: `weir --version`",
+        _ => return None,
+    };
+    Some(tip.to_owned())
+}
+
+fn missing_flag(word: &str) -> Option<String> {
+    Some(match word {
+        flag if flag.starts_with('-') => return None,
+        "true" | "false" => format!("a switch takes its value after `=`, as in `--log-json={word}`"),
+        url if url.contains("://") => format!("for a server to proxy to: `--upstream {url}`"),
+        limit if limit.parse::<crate::limit::WindowLimit>().is_ok() => {
+            format!("for a limit: `--limit {limit}`")
+        }
+        file => format!("for a configuration file: `--config {file}`; for one of Kong: `--kong {file}`"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slip_is_answered_with_what_may_have_been_meant() {
+        let refusal = |line: &str| {
+            let words: Vec<_> = line.split(' ').map(OsString::from).collect();
+            Cli::read(&words).unwrap_err().to_string()
+        };
+        for (line, tip) in [
+            ("weir reload", "SIGHUP"),
+            ("weir run weir.yaml", "`--config weir.yaml`"),
+            ("weir check --json kong.yml", "`--kong kong.yml`"),
+            ("weir run http://h:1", "`--upstream http://h:1`"),
+            ("weir run --limit 5/minute 9/hour", "`--limit 9/hour`"),
+            ("weir run --debug-headers false", "after `=`"),
+            ("weir run --confg w.yaml", "a similar argument exists: '--config'"),
+        ] {
+            assert!(refusal(line).contains(tip), "{}", refusal(line));
+        }
+        assert!(!refusal("weir status weir.yaml").contains("--config"));
+    }
+}
