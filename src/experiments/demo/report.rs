@@ -95,7 +95,13 @@ impl<W: Write> Report<W> {
         self.line(format_args!(
             "{} of {} requests were admitted.",
             run.admitted, run.sent
-        ))
+        ))?;
+        if (run.mode, run.pattern) == (SyncMode::Bounded, Pattern::Sequential) {
+            self.line(format_args!(
+                "Remaining is an upper bound here: a node spends its share without telling the others first."
+            ))?;
+        }
+        Ok(())
     }
 
     /// The `number`th answer came.
