@@ -11,7 +11,9 @@ use weir_core::limit::{SyncMode, UnixMillis};
 
 use super::metrics::Metrics;
 use super::troubles::Trouble;
-use super::views::{FindingView, NodeState, NodeStatusView, NodeView, PeersView, StatusView, Urgency};
+use super::views::{
+    FindingView, NodeState, NodeStatusView, NodeView, PeersView, RuleView, StatusView, Urgency,
+};
 
 /// Clocks that are further apart have windows begin at clearly different times. The alert on them says the same.
 const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(500);
@@ -22,7 +24,7 @@ const EXCESS_MAX: f64 = 0.05;
 /// How long before its end a certificate is told of. The alert on it says the same.
 const CERTIFICATE_NOTICE: u64 = 14 * 86_400;
 
-/// Most nodes that one sentence names.
+/// Most nodes or rules that one sentence names.
 const NAMES_MAX: usize = 5;
 
 /// What the asked node knows beyond [`PeersView`].
@@ -38,6 +40,8 @@ pub struct Insight {
     pub departed: Vec<(String, u64)>,
     /// What nodes say goes wrong with them, by name and generation.
     pub troubles: BTreeMap<(String, u64), Vec<Trouble>>,
+    /// The rules whose limits were set while the cluster ran.
+    pub changed_rules: Vec<RuleView>,
     /// What it measures.
     pub metrics: Metrics,
 }
@@ -62,10 +66,11 @@ pub fn status(peers: &PeersView, insight: &Insight) -> StatusView {
     of_mode(&nodes, insight, &mut findings);
     of_names(peers, &mut findings);
     of_this_node(&this.node.node_id, insight, &mut findings);
+    of_limits(&insight.changed_rules, &mut findings);
     findings.sort_by_key(|finding| Reverse(finding.urgency));
     StatusView {
         node_id: this.node.node_id.clone(),
-        urgency: findings.first().map_or(Urgency::Note, |finding| finding.urgency),
+        urgency: findings.first().map_or(Urgency::None, |finding| finding.urgency),
         findings,
         mode: this.node.mode,
         mode_configured: overridden(this.node.mode, insight),
@@ -350,30 +355,34 @@ fn of_this_node(name: &str, insight: &Insight, findings: &mut Vec<FindingView>) 
             findings.push(finding(urgency, "certificate-ends", problem, remedy));
         }
     }
-    if metrics.limits_changed > 0 {
-        findings.push(finding(
-            Urgency::Note,
-            "limits-changed",
-            format!(
-                "limits of {} were set while the cluster ran",
-                counted(metrics.limits_changed, "rule")
-            ),
-            "`weir limits` shows them; put into the configuration what is to stay",
-        ));
-    }
 }
 
-fn counted(count: u64, noun: &str) -> String {
-    match count {
-        1 => format!("1 {noun}"),
-        _ => format!("{count} {noun}s"),
+fn of_limits(changed: &[RuleView], findings: &mut Vec<FindingView>) {
+    if changed.is_empty() {
+        return;
     }
+    let told = changed.iter().map(|rule| {
+        let until = rule
+            .until
+            .as_ref()
+            .map_or(String::new(), |until| format!(" until {until}"));
+        format!("rule {} to {}{until}", rule.name, rule.windows.join(" and "))
+    });
+    let remedy = match changed.iter().all(|rule| rule.until.is_some()) {
+        true => "nothing: the configuration holds again then. `weir limits unset RULE` goes back now",
+        false => "put into the configuration what is to stay, then `weir limits unset RULE`",
+    };
+    let problem = format!("`weir limits` set {}", listed(told));
+    findings.push(finding(Urgency::Note, "limits-changed", problem, remedy));
 }
 
 fn names(nodes: &[&NodeView]) -> String {
-    let shown = nodes.iter().take(NAMES_MAX).map(|node| node.node_id.as_str());
-    let shown = shown.collect::<Vec<_>>().join(", ");
-    match nodes.len().saturating_sub(NAMES_MAX) {
+    listed(nodes.iter().map(|node| node.node_id.clone()))
+}
+
+fn listed(mut names: impl ExactSizeIterator<Item = String>) -> String {
+    let shown = names.by_ref().take(NAMES_MAX).collect::<Vec<_>>().join(", ");
+    match names.len() {
         0 => shown,
         more => format!("{shown} and {more} more"),
     }
@@ -440,7 +449,7 @@ mod tests {
     #[test]
     fn a_cluster_where_all_is_well_has_nothing_to_tell() {
         let status = status(&cluster(vec![node("b", NodeState::Live)]), &Insight::default());
-        assert_eq!((status.urgency, status.findings), (Urgency::Note, Vec::new()));
+        assert_eq!((status.urgency, status.findings), (Urgency::None, Vec::new()));
         // A node that does not say whether it is ready, as the first release, is no reason to look.
         assert_eq!(status.nodes[1].ready, None);
     }
@@ -479,19 +488,23 @@ mod tests {
             mode: Some(SyncMode::Local),
             ..node("b", NodeState::Live)
         };
+        let changed = serde_json::json!({
+            "name": "login", "by": "ip", "mode": "gossip", "windows": ["9/minute"], "source": "live", "until": "T",
+            "unaware": [],
+        });
         let insight = Insight {
             now: UnixMillis(1_000_000),
             mode_configured: Some(SyncMode::Bounded),
             missing: [(("b".to_owned(), 1), vec!["learning".to_owned()])].into(),
             departed: Vec::new(),
             troubles: BTreeMap::new(),
+            changed_rules: vec![serde_json::from_value(changed).unwrap()],
             metrics: Metrics {
                 upstreams: vec![UpstreamReading {
                     panic: true,
                     ..UpstreamReading::default()
                 }],
                 certificate_ends: vec![("old.pem".to_owned(), 999), ("new.pem".to_owned(), 10_000_000)],
-                limits_changed: 1,
                 ..Metrics::default()
             },
         };
@@ -514,6 +527,10 @@ mod tests {
         assert!(
             clocks.starts_with("the clock of b is 2.0 s behind that of a"),
             "{clocks}"
+        );
+        assert_eq!(
+            status.findings[8].problem,
+            "`weir limits` set rule login to 9/minute until T"
         );
         assert_eq!(status.mode_configured, Some(SyncMode::Bounded));
     }

@@ -27,7 +27,7 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
         Ok((Shown { text, json }, status.urgency))
     });
     Ok(match urgency.await? {
-        Urgency::Note => ExitCode::SUCCESS,
+        Urgency::None | Urgency::Note => ExitCode::SUCCESS,
         Urgency::Soon | Urgency::Now => ExitCode::from(NEEDS_ATTENTION),
     })
 }
@@ -47,10 +47,11 @@ fn screen(status: &StatusView) -> String {
         let mark = match finding.urgency {
             Urgency::Now => "!!",
             Urgency::Soon => " !",
-            Urgency::Note => "  ",
+            Urgency::None | Urgency::Note => "   Note:",
         };
+        let stop = if finding.problem.ends_with('?') { "" } else { "." };
         out.push_str(&format!(
-            "\n{mark} {}.\n   → {}.\n",
+            "\n{mark} {}{stop}\n   → {}.\n",
             plain(&finding.problem),
             plain(&finding.remedy)
         ));
@@ -95,10 +96,11 @@ fn nodes(status: &StatusView) -> String {
         let node = &row.node;
         let is_asked = place == 0;
         let known = |value: &Option<String>| value.clone().unwrap_or_else(|| "?".to_owned());
-        let clock = match node.clock_offset_ms {
-            _ if is_asked => "0 ms".to_owned(),
-            Some(offset) if node.state != NodeState::Dead => format!("{offset:+} ms"),
-            _ => "?".to_owned(),
+        let offset = node.clock_offset_ms.filter(|_| node.state != NodeState::Dead);
+        let clock = match is_asked.then_some(0).or(offset) {
+            Some(0) => "0 ms".to_owned(),
+            Some(offset) => format!("{offset:+} ms"),
+            None => "?".to_owned(),
         };
         let mode = node.mode.map(|mode| mode.to_string());
         let config = match (node.config_matches, &node.config_digest) {

@@ -237,8 +237,16 @@ impl Observed {
 
     /// What was changed in the running cluster, beside the configuration.
     pub(super) fn live_limits(&self) -> serde_json::Value {
-        let changed = self.rule_views().into_iter().filter(|rule| rule.change.is_some());
-        changed.map(|rule| serde_json::json!(rule)).collect()
+        self.changed_rule_views()
+            .map(|rule| serde_json::json!(rule))
+            .collect()
+    }
+
+    /// The same for each rule.
+    pub(super) fn changed_rule_views(&self) -> impl Iterator<Item = RuleView> {
+        // A view looks at all members, and there may be thousands of rules.
+        let views = (self.changed_rules() > 0).then(|| self.rule_views());
+        views.into_iter().flatten().filter(|rule| rule.change.is_some())
     }
 }
 

@@ -122,6 +122,7 @@ impl Node for Observed {
             troubles: troubles
                 .chain([(name_of(&self.replica), self.troubles())])
                 .collect(),
+            changed_rules: self.changed_rule_views().collect(),
             metrics: self.metrics(),
         };
         weir_admin::status::status(&self.peers(), &insight)

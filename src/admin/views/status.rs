@@ -11,7 +11,7 @@ use super::NodeView;
 pub struct StatusView {
     /// The node that was asked.
     pub node_id: String,
-    /// Of the finding that presses most; `note` where there is none.
+    /// Of the finding that presses most; `none` where there is none.
     pub urgency: Urgency,
     /// What needs attention, most pressing first.
     pub findings: Vec<FindingView>,
@@ -28,6 +28,8 @@ pub struct StatusView {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Urgency {
+    /// There is nothing to tell.
+    None,
     /// All is well; it is good to know.
     Note,
     /// It will do harm if it stays.
