@@ -7,13 +7,14 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 use weir_core::limit::{
-    Charge, KeyHash, Limiter, Period, RowKey, RowRef, RowView, Rule, RuleId, Rules, UnixMillis, WindowLimit,
-    WindowState,
+    Charge, DeniedKey, KeyHash, Limiter, Period, RowKey, RowRef, RowView, Rule, RuleId, Rules, UnixMillis,
+    WindowLimit, WindowState,
 };
 use weir_core::readings::{RowCount, RowCounts};
 
 use super::views::{
-    ClientView, ClientWindowView, LimitView, LimitsView, PreviewView, PreviewWindowView, ReplicaView, rfc3339,
+    ClientView, ClientWindowView, LimitView, PreviewView, PreviewWindowView, RankedView, RankingView,
+    ReplicaView, rfc3339,
 };
 use super::{Node, Refused};
 
@@ -47,16 +48,16 @@ impl Sweeps {
 pub(super) enum Order {
     /// Their hits.
     Total,
-    /// The part of its limit that a client has used, and then its hits.
+    /// The part of its limit that a client has used, then how often it was denied here, then its hits.
     Share,
 }
 
 impl Order {
-    fn rank(self, row: &RowView) -> (u64, u64) {
+    fn rank(self, row: &RowView, denials: &Denials) -> (u64, u64, u64) {
         let total = row.total();
         match self {
-            Self::Total => (0, total),
-            Self::Share => (share(row), total),
+            Self::Total => (0, 0, total),
+            Self::Share => (share(row), denials.get(&row.key).copied().unwrap_or(0), total),
         }
     }
 }
@@ -69,6 +70,24 @@ fn share(row: &RowView) -> u64 {
     u64::try_from(share.min(1_000_000)).unwrap_or(1_000_000)
 }
 
+/// How often this node has denied a request, by the counter that was full.
+type Denials = HashMap<RowKey, u64>;
+
+fn denials(limiter: &Limiter, now: UnixMillis) -> Denials {
+    let rules = limiter.rules();
+    let of_row = |denied: DeniedKey| {
+        let (rule, window) = (rules.get(denied.rule)?.id(denied.period), denied.window);
+        let key = limiter.counters().present_key(rule, window, denied.key);
+        Some((RowKey { rule, window, key }, denied.count))
+    };
+    limiter
+        .denied_keys()
+        .read(now)
+        .into_iter()
+        .filter_map(of_row)
+        .collect()
+}
+
 /// What was found in the counters.
 struct Swept {
     live: u64,
@@ -76,6 +95,7 @@ struct Swept {
     top: Vec<(RowRef, RowView)>,
     /// Those that count resets.
     resets: Vec<RowView>,
+    denials: Denials,
 }
 
 /// The `shown` most used counters of windows that have not ended.
@@ -84,9 +104,14 @@ pub(super) async fn most_used(
     sweeps: &Sweeps,
     shown: usize,
     order: Order,
-) -> LimitsView {
+) -> RankingView {
     let swept = sweeps.run(node, move |limiter, now| sweep(limiter, now, shown, order));
-    let Swept { live, top, resets } = swept.await;
+    let Swept {
+        live,
+        top,
+        resets,
+        denials,
+    } = swept.await;
     let rules = node.limiter().rules();
     let periods = periods_by_id(&rules);
     let clients = reset_clients(&resets, &periods);
@@ -100,14 +125,20 @@ pub(super) async fn most_used(
             Some(ResetCounter::Since { client, resets }) => (*client, *resets),
             _ => (row.key.key, 0),
         };
-        LimitView {
-            key: key.to_string(),
-            name: node.limiter().names().name(key),
-            resets,
-            ..limit_view(&row, periods.get(&row.key.rule).copied(), counts)
+        let rule = periods.get(&row.key.rule).copied();
+        RankedView {
+            counted: LimitView {
+                key: key.to_string(),
+                name: node.limiter().names().name(key),
+                resets,
+                ..limit_view(&row, rule, counts)
+            },
+            shadow: rule.is_some_and(|(rule, _)| rule.options.shadow),
+            denied_here: denials.get(&row.key).copied().unwrap_or(0),
         }
     };
-    LimitsView {
+    RankingView {
+        node_id: Some(node.peers().this.node.node_id),
         live_keys: live,
         limits: top.into_iter().map(view).collect(),
         rules: node.rules(),
@@ -119,6 +150,7 @@ pub(super) async fn most_used(
 fn sweep(limiter: &Limiter, now: UnixMillis, shown: usize, order: Order) -> Swept {
     let mut live = 0;
     let mut resets = Vec::new();
+    let denials = denials(limiter, now);
     // The least used stands on top of the heap, and makes way. Ties go to the earlier slot.
     let mut top = BinaryHeap::with_capacity(shown + 1);
     let counters = limiter.counters();
@@ -131,7 +163,7 @@ fn sweep(limiter: &Limiter, now: UnixMillis, shown: usize, order: Order) -> Swep
             return;
         }
         live += 1;
-        top.push((Reverse(order.rank(&view)), row));
+        top.push((Reverse(order.rank(&view, &denials)), row));
         if top.len() > shown {
             top.pop();
         }
@@ -144,6 +176,7 @@ fn sweep(limiter: &Limiter, now: UnixMillis, shown: usize, order: Order) -> Swep
             .filter_map(|(_, row)| Some((row, counters.view(row)?)))
             .collect(),
         resets,
+        denials,
     }
 }
 

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use weir_core::limit::{SyncMode, UnixMillis};
 
 pub use limits::{
-    ChangeView, ClientView, ClientWindowView, PreviewView, PreviewWindowView, ResetRequest, ResetView,
-    ResetWindowView, RuleSource, RuleView, WindowsRequest,
+    ChangeView, ClientView, ClientWindowView, PreviewView, PreviewWindowView, RankedView, RankingView,
+    ResetRequest, ResetView, ResetWindowView, RuleSource, RuleView, WindowsRequest,
 };
 pub use status::{FindingView, NodeStatusView, StatusView, Urgency};
 
@@ -97,7 +97,7 @@ pub enum NodeState {
     Leaving,
 }
 
-/// `GET /v1/limits`: the rules in force, and the keys that are counted now.
+/// `GET /v1/limits`: the rules in force, and the keys that are counted now. [`RankingView`] has their denials, too.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LimitsView {
     /// Counters of windows that have not ended, shown or not.

@@ -1,22 +1,21 @@
 //! `weir limits`: what is limited, by how much, who has used it up, and how to change that while the cluster runs.
 
-use std::collections::HashMap;
+mod top;
+
 use std::fmt::Write as _;
-use std::net::SocketAddr;
 use std::time::Duration;
 
-use http::{Method, StatusCode};
+use http::Method;
 use serde::Serialize;
 
 use crate::admin::views::{
-    ClientView, LimitView, LimitsView, NodeState, NodeView, PeersView, PreviewView, ResetRequest, ResetView,
-    RuleSource, RuleView, WindowsRequest,
+    ClientView, LimitView, LimitsView, PreviewView, ResetRequest, ResetView, RuleSource, RuleView,
+    WindowsRequest,
 };
 use crate::limit::SyncMode;
 
-use super::args::{AdminNode, LimitsArgs, LimitsCommand};
-use super::http::success;
-use super::screen::{self, Shown, table, text};
+use super::args::{LimitsArgs, LimitsCommand};
+use super::screen::{self, table, text};
 use weir_admin::status::lasting;
 use weir_client::admin::AdminClient;
 use weir_client::output::{print, print_json};
@@ -24,10 +23,6 @@ use weir_core::text::plain;
 
 /// How long a change may take to reach every live node: fifty rounds of gossip at its default pace.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// How many nodes are asked for names, and how long each may take: it is a help, and nobody waits for it.
-const NAMERS_MAX: usize = 8;
-const NAMER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Pause between two looks at who knows.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -45,13 +40,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             show(args, &limits.rules, || listing(&limits.rules))
         }
         LimitsCommand::Top { count, watch } => {
-            let look = async || {
-                let mut limits = fullest(&mut node, count).await?;
-                learn_names(&args.node, &mut node, &mut limits, count).await?;
-                let json = serde_json::to_string_pretty(&limits.limits)?;
-                let text = ranking(&limits);
-                Ok((Shown { text, json }, ()))
-            };
+            let look = async || Ok((top::look(&args.node, &mut node, count).await?, ()));
             screen::show(watch, args.json, look).await
         }
         LimitsCommand::Show { client } => {
@@ -89,65 +78,6 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             show(args, &reset, || after_reset(&reset))
         }
     }
-}
-
-/// The `count` fullest counters. A node of the first release ranks them by their hits alone.
-async fn fullest(node: &mut AdminClient, count: u16) -> anyhow::Result<LimitsView> {
-    let path = format!("/v1/limits?limit={count}");
-    let answer = node
-        .send(Method::GET, &format!("{path}&sort=share"), None::<()>)
-        .await?;
-    if answer.status == StatusCode::BAD_REQUEST {
-        return node.ask(Method::GET, &path, None::<()>).await;
-    }
-    success(&answer)?.json()
-}
-
-/// Names clients that the asked node has not seen lately, by what others call theirs. Who does not answer is left out.
-async fn learn_names(
-    asked: &AdminNode,
-    node: &mut AdminClient,
-    limits: &mut LimitsView,
-    count: u16,
-) -> anyhow::Result<()> {
-    let is_complete = |limits: &LimitsView| limits.limits.iter().all(|limit| limit.name.is_some());
-    if is_complete(limits) {
-        return Ok(());
-    }
-    let peers: PeersView = node.ask(Method::GET, "/v1/peers", None::<()>).await?;
-    // Whoever can write gossip could have the token sent to himself.
-    if asked.token.is_some() && peers.this.gossip_key.is_none() {
-        return Ok(());
-    }
-    let live = peers.peers.iter().filter(|peer| peer.state == NodeState::Live);
-    for address in live.filter_map(reachable_admin).take(NAMERS_MAX) {
-        let mut peer = AdminClient::new(&address, asked.token.as_deref())?;
-        let Ok(Ok(theirs)) = tokio::time::timeout(NAMER_TIMEOUT, fullest(&mut peer, count)).await else {
-            continue;
-        };
-        let names: HashMap<_, _> = theirs
-            .limits
-            .into_iter()
-            .filter_map(|limit| Some((limit.key, limit.name?)))
-            .collect();
-        for limit in limits.limits.iter_mut().filter(|limit| limit.name.is_none()) {
-            limit.name = names.get(&limit.key).cloned();
-        }
-        if is_complete(limits) {
-            break;
-        }
-    }
-    Ok(())
-}
-
-/// The admin address of `peer`. One that listens on all addresses is reached where it gossips.
-fn reachable_admin(peer: &NodeView) -> Option<String> {
-    let mut admin: SocketAddr = peer.admin_address.as_ref()?.parse().ok()?;
-    if admin.ip().is_unspecified() {
-        let gossip: SocketAddr = peer.gossip_address.as_ref()?.parse().ok()?;
-        admin.set_ip(gossip.ip());
-    }
-    Some(admin.to_string())
 }
 
 /// Changes a rule, and waits until all live nodes know.
@@ -283,31 +213,6 @@ fn origin(rule: &RuleView) -> String {
     origin
 }
 
-fn ranking(limits: &LimitsView) -> String {
-    if limits.limits.is_empty() {
-        return "nobody is counted now\n".to_owned();
-    }
-    let mut table = table(["CLIENT", "RULE", "USED", "", "ENDS"]);
-    for limit in &limits.limits {
-        let of = |value: &Option<String>| value.clone().unwrap_or_else(|| "?".to_owned());
-        table.add_row(
-            [
-                client(limit),
-                of(&limit.rule),
-                used(limit),
-                share(limit),
-                limit.window_end.clone(),
-            ]
-            .map(|cell| plain(&cell).into_owned()),
-        );
-    }
-    let mut out = text(&table);
-    if limits.limits.iter().any(|limit| limit.name.is_none()) {
-        out.push_str("\nA key stands for a client that this node has not met: ask another by --admin.\n");
-    }
-    out
-}
-
 /// Such as `4 of 5/minute`.
 fn used(limit: &LimitView) -> String {
     let period = limit.period.as_deref().unwrap_or("?");
@@ -315,20 +220,6 @@ fn used(limit: &LimitView) -> String {
         Some(most) => format!("{} of {most}/{period}", limit.total),
         None => format!("{} in a {period}", limit.total),
     }
-}
-
-/// How much of the limit is used, and whether the client is denied.
-fn share(limit: &LimitView) -> String {
-    match (limit.limit, limit.remaining) {
-        (_, Some(0)) => "DENIED".to_owned(),
-        (Some(most), _) if most > 0 => format!("{} %", u128::from(limit.total) * 100 / u128::from(most)),
-        _ => String::new(),
-    }
-}
-
-/// Its key, where the node has not seen it lately.
-fn client(limit: &LimitView) -> String {
-    limit.name.clone().unwrap_or_else(|| format!("key {}", limit.key))
 }
 
 fn of_client(view: &ClientView) -> String {
@@ -507,27 +398,6 @@ mod tests {
         assert_eq!(after_reset(&reset), "r: reset; 10 of 10/minute left\n");
         reset.is_counted = false;
         assert!(after_reset(&reset).contains("knew of no hits"));
-    }
-
-    #[test]
-    fn a_peer_whose_admin_api_listens_everywhere_is_reached_where_it_gossips() {
-        let mut peer = NodeView {
-            node_id: "b".to_owned(),
-            generation: 1,
-            gossip_address: Some("10.0.0.7:7946".to_owned()),
-            admin_address: Some("0.0.0.0:8001".to_owned()),
-            listen_address: None,
-            state: NodeState::Live,
-            last_row_age_ms: None,
-            clock_offset_ms: None,
-            config_digest: None,
-            config_matches: true,
-            version: None,
-            mode: None,
-        };
-        assert_eq!(reachable_admin(&peer).as_deref(), Some("10.0.0.7:8001"));
-        peer.admin_address = Some("127.0.0.1:8011".to_owned());
-        assert_eq!(reachable_admin(&peer).as_deref(), Some("127.0.0.1:8011"));
     }
 
     #[test]

@@ -217,13 +217,17 @@ impl Judge {
             };
             decision = Box::pin(rights.wait(&*self.metrics, charges, decision)).await;
         }
+        let mut is_new = decision.created;
         if decision.outcome != Outcome::Admitted {
+            if let Some((key, state)) = denied_key(charges, &decision) {
+                is_new |= self.limiter.denied_keys().count(key, state, wall_clock());
+            }
             self.metrics.denied(
                 !decision.short.is_empty(),
                 decision.reason == DenialReason::NoShare,
             );
         }
-        if decision.created {
+        if is_new {
             let names = self.limiter.names();
             items
                 .iter()
@@ -301,6 +305,17 @@ fn by_key<'d>(charges: &[Charge], decision: &'d Decision) -> States<'d> {
         rest = others;
     }
     states
+}
+
+/// Which of `charges` was denied, and by which window. Several may be of one rule.
+fn denied_key<'d>(charges: &[Charge], decision: &'d Decision) -> Option<(KeyHash, &'d WindowState)> {
+    let Outcome::Denied { window } = decision.outcome else {
+        return None;
+    };
+    let denying = decision.windows.get(window)?;
+    let mut all = by_key(charges, decision).into_iter();
+    let ((_, key), _) = all.find(|(_, states)| states.iter().any(|state| std::ptr::eq(state, denying)))?;
+    Some((key, denying))
 }
 
 impl JudgedDescriptor<'_> {

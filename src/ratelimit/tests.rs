@@ -501,3 +501,20 @@ proptest! {
         let _ = CheckRequest::from_query(&query, &http::HeaderMap::new());
     }
 }
+
+#[tokio::test]
+async fn of_two_descriptors_of_one_rule_a_denial_is_counted_for_the_one_that_is_over() {
+    let service = Service::start(DOMAIN);
+    let [fresh, full] = ["192.0.2.6", "192.0.2.7"].map(|address| descriptor(&[("address", address)]));
+    for _ in 0..4 {
+        service.ask(&about(std::slice::from_ref(&full))).await;
+    }
+    service.ask(&about(&[fresh, full])).await;
+    let denied = service
+        .limiter
+        .denied_keys()
+        .read(weir_core::limit::UnixMillis(0));
+    assert_eq!((denied.len(), denied[0].count), (1, 2), "{denied:?}");
+    let name = service.limiter.names().name(denied[0].key).unwrap();
+    assert!(name.contains("192.0.2.7"), "{name}");
+}

@@ -126,6 +126,26 @@ async fn one_client_is_looked_up_and_a_limit_changes_for_a_time() {
 }
 
 #[tokio::test]
+async fn of_clients_at_their_limit_the_one_that_goes_on_asking_comes_first() {
+    let cluster = Cluster::with_limit(3).nodes(2).start().await;
+    for (name, denials) in [("polite", 1), ("pushy", 7), ("eager", 2)] {
+        let mut client = Client::new(name);
+        client.patient_round_robin(&cluster, &cluster.nodes[..1], 3).await;
+        let tally = client
+            .patient_round_robin(&cluster, &cluster.nodes[1..], denials)
+            .await;
+        assert_eq!(tally.admitted(), 0);
+    }
+    // It has admitted none of them, and knows their names all the same.
+    let ranking = cluster.nodes[1].json("/v1/limits?sort=share").await.unwrap();
+    let rows = ranking["limits"].as_array().unwrap().iter();
+    let rows: Value = rows.map(|row| json!([row["name"], row["denied_here"]])).collect();
+    assert_eq!(rows, json!([["pushy", 7], ["eager", 2], ["polite", 1]]));
+    let top = printed(&cluster.nodes[0], "limits top").await;
+    assert!(top.contains("pushy   default  3 of 3/year  DENIED  7 "), "{top}");
+}
+
+#[tokio::test]
 async fn a_wrong_address_is_answered_with_the_right_one() {
     let cluster = Cluster::with_limit(3).nodes(1).start().await;
     let clients = cluster.nodes[0].listen().to_string();

@@ -98,6 +98,35 @@ pub struct PreviewWindowView {
     pub would_be_denied: u64,
 }
 
+/// All of `GET /v1/limits`. It can be read as a [`super::LimitsView`], whose fields are promised to stay as they are.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct RankingView {
+    /// The node that was asked. One that does not say so counts no denials.
+    #[serde(default)]
+    pub node_id: Option<String>,
+    /// Counters of windows that have not ended, shown or not.
+    pub live_keys: u64,
+    /// The first of them, in the order that was asked for.
+    pub limits: Vec<RankedView>,
+    /// The rules in force.
+    #[serde(default)]
+    pub rules: Vec<RuleView>,
+}
+
+/// One key in one window, and how it fares.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct RankedView {
+    /// What is counted.
+    #[serde(flatten)]
+    pub counted: LimitView,
+    /// The rule counts, and refuses nobody.
+    #[serde(default)]
+    pub shadow: bool,
+    /// Requests that this node has denied for it, at least.
+    #[serde(default)]
+    pub denied_here: u64,
+}
+
 /// `GET /v1/clients`: every window that one client is counted in.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ClientView {

@@ -16,6 +16,7 @@ use super::amend::{Amended, Amendment, Windows};
 use super::counters::{Backoff, Counters, Counts, Short, Taking};
 use super::decision::{Charge, Decision, Due, Outcome, WindowState};
 use super::denial::{denial, glance};
+use super::denied_keys::DeniedKeys;
 use super::failing::Failing;
 use super::headers::HeaderNames;
 use super::hold::Reservation;
@@ -45,6 +46,7 @@ pub struct Limiter {
     significance: Significance,
     replicas: AtomicU32,
     names: KeyNames,
+    denied_keys: DeniedKeys,
 }
 
 /// Names kept for the operator: at 128 bytes each, some 3 MB.
@@ -70,6 +72,7 @@ impl Limiter {
             significance,
             replicas: AtomicU32::new(1),
             names: KeyNames::new(NAMES_MAX),
+            denied_keys: DeniedKeys::default(),
         }
     }
 
@@ -602,6 +605,12 @@ impl Limiter {
     #[must_use]
     pub fn names(&self) -> &KeyNames {
         &self.names
+    }
+
+    /// Who was denied how often. Whoever refuses a request counts it: a decision may be tried again, or only shadow.
+    #[must_use]
+    pub fn denied_keys(&self) -> &DeniedKeys {
+        &self.denied_keys
     }
 
     /// The table of counters, shared with replication.

@@ -202,11 +202,12 @@ impl<'c> Bill<'c> {
         subject: &Subject<'_>,
     ) -> Result<(), Refusal> {
         let shared = received.shared();
-        self.announced = follow_up(&decision, shared.on_due(), || {
+        let record_names = || {
             let names = shared.limiter().names();
             let note = |charge: &Charge, identity: &Identity<'_>| names.record(charge.key, identity);
             plan.identities(charges, subject, note);
-        });
+        };
+        self.announced = follow_up(&decision, shared.on_due(), record_names);
         let worker = received.connection.worker();
         let shard = worker.shard();
         let decision = &*self.decision.insert(decision);
@@ -223,11 +224,18 @@ impl<'c> Bill<'c> {
         shard
             .denied_without_share
             .add(u64::from(decision.reason == DenialReason::NoShare));
-        let rule = decision
-            .windows
-            .get(window)
-            .and_then(|state| shared.rules.get(state.rule));
-        let Some(rule) = rule else {
+        let denying = decision.windows.get(window);
+        if let Some(state) = denying
+            && let Some(charge) = charges.iter().find(|charge| charge.rule == state.rule)
+            && shared
+                .limiter()
+                .denied_keys()
+                .count(charge.key, state, wall_clock())
+        {
+            // It may have used its limit up at other nodes.
+            record_names();
+        }
+        let Some(rule) = denying.and_then(|state| shared.rules.get(state.rule)) else {
             return Err(Refusal::Denied(Arc::default()));
         };
         shared.metrics().denials().denied(&rule.name, decision.reason);
