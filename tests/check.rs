@@ -200,3 +200,13 @@ fn a_misspelt_variable_is_an_error_and_any_other_unknown_one_a_warning() {
         "WEIR_LISTENS: unknown variable; did you mean `WEIR_LISTEN`?\n"
     );
 }
+
+#[test]
+fn a_file_for_an_access_log_that_is_off_is_warned_of() {
+    let output = check("minimal.yaml", &[("WEIR_ACCESS_LOG_PATH", "a.log")], &[]);
+    let told = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        output.status.success() && told.contains("set `access_log.format`"),
+        "{told}"
+    );
+}

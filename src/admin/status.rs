@@ -38,6 +38,8 @@ pub struct Insight {
     pub missing: BTreeMap<(String, u64), Vec<String>>,
     /// The name and generation of nodes that left in order.
     pub departed: Vec<(String, u64)>,
+    /// Of nodes that have shared bounded limits, whether they still have a part of them: those that were given up have none.
+    pub has_share: BTreeMap<(String, u64), bool>,
     /// What nodes say goes wrong with them, by name and generation.
     pub troubles: BTreeMap<(String, u64), Vec<Trouble>>,
     /// The rules whose limits were set while the cluster ran.
@@ -60,7 +62,7 @@ pub fn status(peers: &PeersView, insight: &Insight) -> StatusView {
     others.sort_by(|a, b| (&a.node.node_id, a.node.generation).cmp(&(&b.node.node_id, b.node.generation)));
     nodes.append(&mut others);
     let mut findings = Vec::new();
-    of_nodes(&nodes, &mut findings);
+    of_nodes(&nodes, insight, &mut findings);
     of_troubles(&nodes, insight, &mut findings);
     of_agreement(&nodes, &mut findings);
     of_mode(&nodes, insight, &mut findings);
@@ -116,26 +118,38 @@ fn finding(urgency: Urgency, code: &str, problem: String, remedy: impl Into<Stri
     }
 }
 
+fn of_silent(node: &NodeView, insight: &Insight) -> FindingView {
+    const VANISHES: &str = "it vanishes from here after ten minutes";
+    let name = &node.node_id;
+    let (meanwhile, if_gone) = match insight.has_share.get(&(name.clone(), node.generation)) {
+        None => ("counts alone", VANISHES.to_owned()),
+        Some(true) => ("spends its own share", format!("`weir roster forget {name}`")),
+        Some(false) => {
+            let problem = format!("{name} is silent, and was given up");
+            return finding(
+                Urgency::Note,
+                "node-given-up",
+                problem,
+                format!("nothing, if it has stopped: {VANISHES}"),
+            );
+        }
+    };
+    let since = node.last_row_age_ms.map_or(String::new(), |age| {
+        format!(" for {}", lasting(Duration::from_millis(age)))
+    });
+    let address = node.gossip_address.as_deref().unwrap_or("its gossip port");
+    finding(
+        Urgency::Now,
+        "node-silent",
+        format!("{name} has been silent{since}: it is down, or it is cut off from here and {meanwhile}"),
+        format!("start it, or let UDP through to {address}; if it is gone for good, {if_gone}"),
+    )
+}
+
 /// Who is silent, and who takes no requests.
-fn of_nodes(nodes: &[NodeStatusView], findings: &mut Vec<FindingView>) {
+fn of_nodes(nodes: &[NodeStatusView], insight: &Insight, findings: &mut Vec<FindingView>) {
     let silent = nodes.iter().filter(|node| node.node.state == NodeState::Dead);
-    for NodeStatusView { node, .. } in silent {
-        let since = node.last_row_age_ms.map_or(String::new(), |age| {
-            format!(" for {}", lasting(Duration::from_millis(age)))
-        });
-        findings.push(finding(
-            Urgency::Now,
-            "node-silent",
-            format!(
-                "{} has been silent{since}: it is down, or it is cut off from here and counts alone",
-                node.node_id
-            ),
-            format!(
-                "start it, or let UDP through to {}; if it is gone for good, it vanishes from here after ten minutes",
-                node.gossip_address.as_deref().unwrap_or("its gossip port")
-            ),
-        ));
-    }
+    findings.extend(silent.map(|node| of_silent(&node.node, insight)));
     let live = nodes.iter().filter(|node| node.node.state != NodeState::Dead);
     for node in live.filter(|node| node.ready == Some(false)) {
         let reasons = node.missing.join("; ");
@@ -184,7 +198,7 @@ fn of_troubles(nodes: &[NodeStatusView], insight: &Insight, findings: &mut Vec<F
                 Urgency::Now,
                 "upstream-fails",
                 format!("requests from {nodes} to the upstream {name} fail: {why}"),
-                "start its servers, or mend their addresses or the network to them",
+                "start its servers, or mend their addresses or the network to them; a request that is answered clears this, and so does a minute without any",
             ),
         });
     }
@@ -480,6 +494,30 @@ mod tests {
     }
 
     #[test]
+    fn a_silent_node_with_a_share_presses_until_it_is_given_up() {
+        let silent = cluster(vec![node("b", NodeState::Dead)]);
+        let [kept, given_up] = [true, false].map(|has_share| {
+            let has_share = [(("b".to_owned(), 1), has_share)].into();
+            status(
+                &silent,
+                &Insight {
+                    has_share,
+                    ..Insight::default()
+                },
+            )
+        });
+        assert_eq!(kept.urgency, Urgency::Now);
+        assert!(
+            kept.findings[0].remedy.ends_with("`weir roster forget b`"),
+            "{kept:?}"
+        );
+        assert_eq!(
+            (given_up.urgency, codes(&given_up)),
+            (Urgency::Note, vec!["node-given-up"])
+        );
+    }
+
+    #[test]
     fn what_presses_most_comes_first() {
         let peer = NodeView {
             clock_offset_ms: Some(-2_000),
@@ -497,6 +535,7 @@ mod tests {
             mode_configured: Some(SyncMode::Bounded),
             missing: [(("b".to_owned(), 1), vec!["learning".to_owned()])].into(),
             departed: Vec::new(),
+            has_share: BTreeMap::new(),
             troubles: BTreeMap::new(),
             changed_rules: vec![serde_json::from_value(changed).unwrap()],
             metrics: Metrics {

@@ -18,7 +18,7 @@ use super::args::{LimitsArgs, LimitsCommand};
 use super::screen::{self, table, text};
 use weir_admin::status::lasting;
 use weir_client::admin::AdminClient;
-use weir_client::output::{print, print_json};
+use weir_client::output::{complain, print, print_json};
 use weir_core::text::plain;
 
 /// How long a change may take to reach every live node: fifty rounds of gossip at its default pace.
@@ -68,7 +68,16 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
                 let preview: PreviewView = node.ask(method, &path, Some(request)).await?;
                 return show(args, &preview, || forecast(&preview));
             }
-            change(&mut node, args, method, &rule, Some(request)).await
+            // A rule that is not there is refused by the change, which knows more to say.
+            let former: Option<RuleView> = node.ask(Method::GET, &path_of(&rule), None::<()>).await.ok();
+            change(&mut node, args, method, &rule, Some(request)).await?;
+            if let Some(former) = former.filter(|former| lasting.is_some() && former.change.is_some()) {
+                complain(format_args!(
+                    "{}, which was set before, does not come back",
+                    former.windows.join(", ")
+                ));
+            }
+            Ok(())
         }
         LimitsCommand::Unset { rule } => change(&mut node, args, Method::DELETE, &rule, None).await,
         LimitsCommand::Reset { rule, client, key } => {

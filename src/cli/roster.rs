@@ -23,10 +23,9 @@ pub async fn run(args: &RosterArgs) -> anyhow::Result<()> {
         }
         Some(RosterCommand::Forget { node: gone }) => {
             let body = serde_json::json!({ "node": gone });
-            let answer: ForgetView = node.ask(Method::POST, "/v1/roster/forget", Some(body)).await?;
+            let _: ForgetView = node.ask(Method::POST, "/v1/roster/forget", Some(body)).await?;
             print(format_args!(
-                "forgotten: {}; its share goes to the others in windows that start more than `bounded.skew` from now\n",
-                answer.forgotten.join(", ")
+                "forgotten: {gone}; its share goes to the others in later windows, and `weir roster` says from when\n"
             ))
         }
     }

@@ -8,7 +8,7 @@ use weir_cluster::snapshot::Place;
 use weir_cluster::{ClusterError, check_keys};
 use weir_io::sockets;
 use weir_proxy::{AccessLog, FileFinding, inspect_files};
-use weir_settings::config::{Config, RouteAction};
+use weir_settings::config::{AccessLogPath, Config, RouteAction};
 
 /// What there is to say, at `now`, of the files and addresses that `config` names; blocks, and changes nothing. A node does
 /// not start where one is a fault. Addresses are none: somebody may listen there who is gone by then, or this very node.
@@ -58,6 +58,14 @@ fn snapshot(config: &Config) -> Option<FileFinding> {
 }
 
 fn access_log(config: &Config) -> Option<FileFinding> {
+    if config.access_log.format.is_none() && matches!(config.access_log.path, AccessLogPath::File(_)) {
+        return Some(FileFinding {
+            key: "access_log.path".to_owned(),
+            is_fault: false,
+            problem: "nothing is written there, since the access log is off".to_owned(),
+            remedy: "set `access_log.format` to `json` or `text`",
+        });
+    }
     let error = AccessLog::check(&config.access_log).err()?;
     let problem = format!("cannot open the access log {}: {error}", config.access_log.path);
     Some(fault(

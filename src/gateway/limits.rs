@@ -105,7 +105,10 @@ impl Observed {
         let found = rules.iter().find(|(_, rule)| rule.name == name);
         found.map(|(place, rule)| (place, rule.clone())).ok_or_else(|| {
             let near = nearest(name, rules.iter().map(|(_, rule)| rule.name.as_str()));
-            let hint = near.map_or(String::new(), |near| format!("; did you mean `{near}`?"));
+            let hint = near.map_or(
+                "; the rule comes first, and `weir limits` lists them".to_owned(),
+                |near| format!("; did you mean `{near}`?"),
+            );
             Refused::NotFound(format!("there is no rule `{name}`{hint}"))
         })
     }
@@ -256,6 +259,9 @@ fn key_of(rule: &Rule, clients: Clients<'_>, who: &ResetRequest) -> Result<KeyHa
         let key = clients.key_of(rule, who.client.as_deref());
         return key.map_err(|error| match error {
             NoClient::Ambiguous { .. } => Refused::Conflict(error.to_string()),
+            NoClient::NotNamed { .. } if rule.count_by == CountBy::Ip && who.client.is_some() => {
+                Refused::Invalid(format!("that is no IP address; {error}"))
+            }
             NoClient::NoPath(..) | NoClient::NotNamed { .. } => Refused::Invalid(error.to_string()),
         });
     };

@@ -119,6 +119,9 @@ impl Node for Observed {
             mode_configured: (self.cluster.mode().version > 0).then_some(self.config.load().sync.mode),
             missing,
             departed,
+            has_share: super::roster::has_share(&members)
+                .map(|(replica, has)| (name_of(replica), has))
+                .collect(),
             troubles: troubles
                 .chain([(name_of(&self.replica), self.troubles())])
                 .collect(),

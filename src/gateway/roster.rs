@@ -4,6 +4,7 @@ use weir_admin::Refused;
 use weir_admin::views::{ForgetView, MemberView, RosterView, ShareView, WillView, rfc3339};
 use weir_cluster::{ClusterError, ClusterHandle};
 use weir_core::bounded::{EscrowStatus, ForgetError, MemberStatus, PeriodStatus, WillStatus};
+use weir_core::membership::Member;
 use weir_core::replica::{NodeId, ReplicaId};
 
 /// What `GET /v1/roster` answers.
@@ -23,12 +24,28 @@ pub(super) async fn forget(cluster: &ClusterHandle, node: NodeId) -> Result<Forg
         Ok(gone) => Ok(ForgetView {
             forgotten: gone.iter().map(ReplicaId::to_string).collect(),
         }),
-        Err(ClusterError::NotForgotten(reason @ ForgetError::Unknown)) => {
-            Err(Refused::NotFound(reason.to_string()))
-        }
+        Err(ClusterError::NotForgotten(reason @ ForgetError::Unknown)) => Err(Refused::NotFound(format!(
+            "{reason}; `weir roster` names those that are counted"
+        ))),
         Err(ClusterError::NotForgotten(reason)) => Err(Refused::Conflict(reason.to_string())),
         Err(error) => Err(Refused::Unavailable(error.to_string())),
     }
+}
+
+/// Of those `members` that have taken part in bounded mode, whether this node still leaves them a share.
+pub(super) fn has_share(members: &[Member]) -> impl Iterator<Item = (&ReplicaId, bool)> {
+    let this = members.iter().find(|member| member.is_self);
+    members.iter().filter_map(
+        move |Member {
+                  replica, attributes, ..
+              }| {
+            let (own, _) = this?.attributes.roster.as_ref().zip(attributes.roster.as_ref())?;
+            Some((
+                replica,
+                own.members.contains_key(replica) && !own.departed.contains_key(replica),
+            ))
+        },
+    )
 }
 
 fn member(status: &MemberStatus) -> MemberView {
