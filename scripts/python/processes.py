@@ -202,12 +202,14 @@ def log_file(prefix: str, suffix: str) -> Path:
 class Weir(Process):
     """A running gateway; `under` is a command that runs it, such as valgrind."""
 
-    def __init__(self, config: dict[str, Any], *, cpu: int | None = None, under: Sequence[str] = ()):
+    def __init__(
+        self, config: dict[str, Any], *, cpu: int | None = None, under: Sequence[str] = (), binary: Path | None = None
+    ):
         # JSON is YAML.
         file = log_file("weir.", ".yaml")
         file.write_text(json.dumps({"node_id": "conformance", "listen": f"{LOOPBACK}:0", **config}, indent=1))
         # Nobody looks at readiness while it stops.
-        argv: list[str | Path] = [*under, weir_binary(), "run", "--config", file, "--drain-delay", "0s"]
+        argv: list[str | Path] = [*under, binary or weir_binary(), "run", "--config", file, "--drain-delay", "0s"]
         super().__init__("weir", [*argv, "--admin", f"{LOOPBACK}:0", "--gossip", f"{LOOPBACK}:0"], cpu=cpu)
         try:
             line = self.await_output(r"weir: node .*").group()

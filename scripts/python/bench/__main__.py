@@ -16,7 +16,7 @@ from pathlib import Path
 
 from processes import Process, root, stopped_after
 
-from .contestants import STARTERS, Contestant, start_upstream
+from .contestants import STARTERS, Contestant, start_upstream, start_weir
 from .idle import idle_verdict, measure_idle
 from .load import CASES, Case, measure
 from .probe import probe
@@ -45,7 +45,11 @@ def main() -> int:
     parser.add_argument("--seconds", type=float, default=5.0, help="of each round")
     parser.add_argument("--cases", type=names(cases), default=cases, help=f"of {','.join(cases)}")
     parser.add_argument("--contestants", type=names(list(STARTERS)), default=list(STARTERS))
+    parser.add_argument("--beside", type=Path, metavar="BINARY", help="another build of Weir, in the same rounds")
     args = parser.parse_args()
+    starters = [STARTERS[name] for name in args.contestants]
+    if args.beside:
+        starters.append(lambda address, cpu: start_weir(address, cpu, other=args.beside.resolve()))
     processors = sorted(os.sched_getaffinity(0))
     if len(processors) < 2:
         parser.error("needs two processors: one for the proxy, one for its load")
@@ -55,8 +59,8 @@ def main() -> int:
     with stopped_after(upstream):
         contestants: list[Contestant] = []
         try:
-            for name in args.contestants:
-                contestants.append(STARTERS[name](address, server))
+            for start in starters:
+                contestants.append(start(address, server))
                 probe(contestants[-1])
                 print(f"{contestants[-1].name}: {contestants[-1].version}")
             chosen = [case for case in CASES if case.name in args.cases]

@@ -18,6 +18,7 @@ from processes import NEVER_DENIES, Address, Process, Weir, free_address, url, w
 
 HOST = "api.example"
 PATH = "/api"
+OTHER = "other Weir"
 BODIES = {"small": b"x" * 128, "medium": b"x" * 4000, "large": bytes(1 << 20)}
 # Enough for every connection of the load generator: none of the three opens connections in the course of a run.
 IDLE_UPSTREAM_CONNECTIONS = 512
@@ -201,9 +202,10 @@ def start_weir(
     cpu: int | None,
     windows: Sequence[str] = (NEVER_DENIES,),
     under: Sequence[str] = (),
+    other: Path | None = None,
     **sections: Any,
 ) -> Contestant:
-    """`sections` stand in the place of those that it is compared with."""
+    """`sections` stand in the place of those that it is compared with; `other` is another binary than `WEIR_BIN`."""
     directory = scratch()
     certificate = make_certificate(directory, HOST)
     plain, tls = free_address(), free_address()
@@ -218,8 +220,10 @@ def start_weir(
         },
         cpu=cpu,
         under=under,
+        binary=other,
     )
-    return Contestant("Weir", version_of(str(weir_binary()), "--version"), weir, plain, tls)
+    version = version_of(str(other or weir_binary()), "--version")
+    return Contestant(OTHER if other else "Weir", version, weir, plain, tls)
 
 
 STARTERS: dict[str, Callable[[Address, int], Contestant]] = {

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from statistics import median
 from typing import Any
 
+from .contestants import OTHER
 from .load import Case, Sample
 
 # What Weir is to cost at most, as a multiple of HAProxy's cost.
@@ -82,14 +83,16 @@ def tables(figures: list[Figures]) -> str:
 
 
 def verdict(case: Case, rows: list[Figures]) -> list[str]:
-    """Weir's cost over that of the one it is measured against. What counts is the median of the ratios within each
+    """Weir's cost over that of those it is measured against. What counts is the median of the ratios within each
     round: a host whose speed drifts is the same for both then."""
-    against, most = "HAProxy", AIMS[case.name]
+    lines, most = [], AIMS[case.name]
     by_name = {row.contestant: row for row in rows}
-    if "Weir" not in by_name or against not in by_name:
-        return []
-    weir, other = by_name["Weir"], by_name[against]
-    paired = median(one / another for one, another in zip(weir.costs(), other.costs(), strict=True))
-    met = "met" if paired <= most else "missed"
-    others = f"{weir.least / other.least:.2f} by minima, {weir.middle / other.middle:.2f} by medians"
-    return [f"Weir / {against}: {paired:.2f} within a round ({others}); the aim of {most:g} is {met}."]
+    for against in ("HAProxy", OTHER):
+        if "Weir" not in by_name or against not in by_name:
+            continue
+        weir, other = by_name["Weir"], by_name[against]
+        paired = median(one / another for one, another in zip(weir.costs(), other.costs(), strict=True))
+        aim = "" if against == OTHER else f"; the aim of {most:g} is {'met' if paired <= most else 'missed'}"
+        others = f"{weir.least / other.least:.2f} by minima, {weir.middle / other.middle:.2f} by medians"
+        lines.append(f"Weir / {against}: {paired:.2f} within a round ({others}){aim}.")
+    return lines
