@@ -203,7 +203,13 @@ fn a_misspelt_variable_is_an_error_and_any_other_unknown_one_a_warning() {
 
 #[test]
 fn a_file_for_an_access_log_that_is_off_is_warned_of() {
-    let output = check("minimal.yaml", &[("WEIR_ACCESS_LOG_PATH", "a.log")], &[]);
+    let files = Files::new();
+    files.write("w.yaml", "access_log: {path: a.log}");
+    let output = Command::new(env!("CARGO_BIN_EXE_weir"))
+        .args(["check", "--config", "w.yaml", "--upstream", "http://127.0.0.1:9"])
+        .current_dir(files.0.path())
+        .output()
+        .unwrap();
     let told = String::from_utf8_lossy(&output.stderr);
     assert!(
         output.status.success() && told.contains("set `access_log.format`"),

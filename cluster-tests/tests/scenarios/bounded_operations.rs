@@ -97,8 +97,17 @@ async fn a_joiner_beside_a_crashed_member_lives_on_grants_until_that_is_forgotte
         "beside a crashed member"
     );
 
+    let status_tells = async |words: &str| {
+        wait_until(words, DEADLINE, async || {
+            let findings = cluster.nodes[0].json("/v1/status").await?["findings"].to_string();
+            findings.contains(words).then_some(()).ok_or(findings)
+        })
+        .await;
+    };
+    status_tells("`weir roster forget c`").await;
     roster(&cluster, &["forget", "c"]).await;
     cluster.shared_window(WINDOW, WINDOWS_MAX).await;
+    status_tells("c is silent, and was given up").await;
 }
 
 /// `weir roster ARGS` at the first node.
