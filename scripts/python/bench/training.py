@@ -44,7 +44,7 @@ def main() -> None:
         stack.enter_context(plain.process)
         probe(plain)
         log = {"format": "json", "path": str(scratch() / "access.log")}
-        busy = start_weir(address, None, (), (), access_log=log, **BUSY)
+        busy = start_weir(address, None, (), (), None, access_log=log, **BUSY)
         stack.enter_context(busy.process)
         for weir, requests in ((plain, REQUESTS), (busy, REQUESTS // 4)):
             for way in (("http", weir.plain, "--h1"), ("https", weir.tls, "--h1"), ("https", weir.tls, "-m8")):
