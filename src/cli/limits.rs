@@ -69,9 +69,12 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
                 return show(args, &preview, || forecast(&preview));
             }
             // A rule that is not there is refused by the change, which knows more to say.
-            let former: Option<RuleView> = node.ask(Method::GET, &path_of(&rule), None::<()>).await.ok();
+            let former: Option<RuleView> = match lasting {
+                Some(_) => node.ask(Method::GET, &path_of(&rule), None::<()>).await.ok(),
+                None => None,
+            };
             change(&mut node, args, method, &rule, Some(request)).await?;
-            if let Some(former) = former.filter(|former| lasting.is_some() && former.change.is_some()) {
+            if let Some(former) = former.filter(|former| former.change.is_some()) {
                 complain(format_args!(
                     "{}, which was set before, does not come back",
                     former.windows.join(", ")
