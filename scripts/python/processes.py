@@ -6,6 +6,7 @@ import json
 import os
 import re
 import select
+import signal
 import socket
 import subprocess
 import sys
@@ -205,9 +206,8 @@ class Weir(Process):
     def __init__(
         self, config: dict[str, Any], *, cpu: int | None = None, under: Sequence[str] = (), binary: Path | None = None
     ):
-        # JSON is YAML.
-        file = log_file("weir.", ".yaml")
-        file.write_text(json.dumps({"node_id": "conformance", "listen": f"{LOOPBACK}:0", **config}, indent=1))
+        file = self._file = log_file("weir.", ".yaml")
+        self._write(config)
         # Nobody looks at readiness while it stops.
         argv: list[str | Path] = [*under, binary or weir_binary(), "run", "--config", file, "--drain-delay", "0s"]
         super().__init__("weir", [*argv, "--admin", f"{LOOPBACK}:0", "--gossip", f"{LOOPBACK}:0"], cpu=cpu)
@@ -221,6 +221,15 @@ class Weir(Process):
             self.stop()
             raise
 
+    def _write(self, config: dict[str, Any]) -> None:
+        # JSON is YAML.
+        self._file.write_text(json.dumps({"node_id": "conformance", "listen": f"{LOOPBACK}:0", **config}, indent=1))
+
+    def reload(self, config: dict[str, Any]) -> None:
+        """Replaces the configuration and requests a reload, without waiting for it."""
+        self._write(config)
+        self.signal(signal.SIGHUP)
+
     @property
     def address(self) -> Address:
         """The first of its listeners."""
@@ -230,10 +239,10 @@ class Weir(Process):
     def url(self) -> str:
         return url(self.address)
 
-    def metric(self, name: str) -> float:
-        """The sum of all samples of a metric."""
-        samples = re.findall(rf"^{re.escape(name)}(?:\{{.*\}})? (\S+)", metrics(self.admin), re.MULTILINE)
-        return sum(map(float, samples))
+    def metric(self, name: str, label: str = "") -> float:
+        """The sum of the samples of a metric that have `label`, such as `outcome="applied"`."""
+        samples = re.findall(rf"^{re.escape(name)}(\{{.*\}})? (\S+)", metrics(self.admin), re.MULTILINE)
+        return sum(float(value) for labels, value in samples if label in labels)
 
 
 def gateway_config(upstream: Address, **sections: Any) -> dict[str, Any]:

@@ -20,6 +20,7 @@ PARTS = (
     "rare_requests",
     "rare_responses",
     "grpc",
+    "grpc_go",
     "browser",
 )
 
