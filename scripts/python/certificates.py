@@ -23,14 +23,16 @@ class Certificate:
         return {"address": "{}:{}".format(*address), "tls": {"certificates": [files]}}
 
 
-def make_certificate(directory: Path, host: str, days: int = 30) -> Certificate:
-    """An ECDSA certificate for `host` and the loopback address: cert.pem, key.pem, and both in server.pem."""
+def make_certificate(directory: Path, host: str, days: int = 30, *, rsa: bool = False) -> Certificate:
+    """An ECDSA or RSA certificate for `host` and the loopback address: cert.pem, key.pem, and both in server.pem."""
     made = Certificate(directory / "cert.pem", directory / "key.pem")
     names = ["-subj", f"/CN={host}", "-addext", f"subjectAltName=DNS:{host},IP:{LOOPBACK}"]
-    curve = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"]
+    key = ["rsa:2048"] if rsa else ["ec", "-pkeyopt", "ec_paramgen_curve:prime256v1"]
     files = ["-keyout", str(made.key), "-out", str(made.cert)]
     subprocess.run(
-        ["openssl", "req", "-x509", *curve, "-days", str(days), *names, *files], check=True, capture_output=True
+        ["openssl", "req", "-x509", "-newkey", *key, "-nodes", "-days", str(days), *names, *files],
+        check=True,
+        capture_output=True,
     )
     (directory / "server.pem").write_text(made.cert.read_text() + made.key.read_text())
     return made

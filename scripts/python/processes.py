@@ -102,16 +102,22 @@ class Process:
     """A child process, its children included where it is measured."""
 
     def __init__(
-        self, name: str, argv: Sequence[str | Path], *, cpu: int | None = None, env: dict[str, str] | None = None
+        self,
+        name: str,
+        argv: Sequence[str | Path],
+        *,
+        cpu: int | None = None,
+        env: dict[str, str] | None = None,
+        log: Path | None = None,
     ):
         self.name = name
-        self.log = log_file(f"{name}.", ".log")
+        self.log = log or log_file(f"{name}.", ".log")
         pin = ["taskset", "--cpu-list", str(cpu)] if cpu is not None else []
-        with self.log.open("w") as log:
+        with self.log.open("w") as output:
             self._child = subprocess.Popen(
                 [*pin, *map(str, argv)],
                 stdin=subprocess.DEVNULL,
-                stdout=log,
+                stdout=output,
                 stderr=subprocess.STDOUT,
                 env={**os.environ, **(env or {})},
             )

@@ -1,7 +1,7 @@
-"""Compares Weir with nginx (limit_req) and HAProxy (stick table): processor time per request.
+"""Compares Weir with nginx (limit_req) and HAProxy (stick table): CPU time per request, and memory per idle connection.
 
 The proxy has one processor to itself, the load generator and the upstream share another. Rounds alternate between the
-contestants, all of which are up all the time. Differences below 10 % need ten rounds or more.
+contestants, all of which are up throughout a workload. Differences below 10 % need ten rounds or more.
 """
 
 from __future__ import annotations
@@ -9,20 +9,30 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import resource
 import sys
 import time
 from collections.abc import Callable
+from contextlib import ExitStack
+from dataclasses import dataclass, field
 from pathlib import Path
+from statistics import median
 
-from processes import Process, root, stopped_after
+from processes import Address, Process, root, stopped_after
 
-from .contestants import STARTERS, Contestant, start_upstream, start_weir
+from .contestants import OTHER, Contestant, start_haproxy, start_nginx, start_upstream, start_weir_nodes
+from .features import Features
 from .idle import idle_verdict, measure_idle
-from .load import CASES, Case, measure
-from .probe import probe
-from .report import Figures, tables
+from .load import Case, measure
+from .memory import MEMORY_CASES, MemoryCase, kib_per_connection
+from .probe import probe, probe_replication
+from .report import Figures, memory_table, summary, tables
+from .workloads import cases
 
 WARM_UP_SECONDS = 1.0
+# Memory varies little between rounds.
+MEMORY_ROUNDS_MAX = 3
+CONTESTANTS = ["weir", "nginx", "haproxy"]
 
 
 def names(known: list[str]) -> Callable[[str], list[str]]:
@@ -36,77 +46,113 @@ def names(known: list[str]) -> Callable[[str], list[str]]:
     return parse
 
 
+@dataclass
+class Bench:
+    args: argparse.Namespace
+    upstream: Process
+    address: Address
+    proxy_cpu: int
+    load_cpu: int
+    versions: dict[str, str] = field(default_factory=dict)
+
+    def start(self, stack: ExitStack, features: Features) -> list[Contestant]:
+        """Starts the chosen contestants that have `features`, until `stack` ends."""
+        chosen, place = self.args.contestants, (stack, self.address, self.proxy_cpu, features)
+        started = []
+        if "weir" in chosen:
+            started.append(start_weir_nodes(*place))
+        if "nginx" in chosen and features.nginx is not None:
+            started.append(start_nginx(*place))
+        if "haproxy" in chosen:
+            started.append(start_haproxy(*place))
+        if self.args.beside:
+            started.append(start_weir_nodes(*place, other=self.args.beside.resolve()))
+        self.versions.update((contestant.name, contestant.version) for contestant in started)
+        return started
+
+    def cpu(self, case: Case) -> list[Figures]:
+        """All rounds of a case. Each round begins with another contestant."""
+        print(f"{case.title}:", flush=True)
+        with ExitStack() as stack:
+            entries = [(one, Figures(case, one.name)) for one in self.start(stack, case.features)]
+            for contestant, _ in entries:
+                if contestant.peers:
+                    probe_replication(contestant)
+                measure(case, contestant, self.upstream, WARM_UP_SECONDS, self.load_cpu)
+            for number in range(self.args.rounds):
+                for turn in range(len(entries)):
+                    contestant, figures = entries[(turn + number) % len(entries)]
+                    sample = measure(case, contestant, self.upstream, self.args.seconds, self.load_cpu)
+                    figures.samples.append(sample)
+                    print(
+                        f"  round {number + 1}, {contestant.name}: {sample.cost(case):.1f} {case.unit},"
+                        f" {sample.requests} requests, other programs {sample.others:.2f}",
+                        flush=True,
+                    )
+                    # Sockets of the round before are gone.
+                    time.sleep(0.2)
+        return [figures for _, figures in entries]
+
+    def memory(self, case: MemoryCase) -> dict[str, float]:
+        """The median KiB per connection of each contestant."""
+        print(f"{case.title}:", flush=True)
+        rounds: dict[str, list[float]] = {}
+        for number in range(min(self.args.rounds, MEMORY_ROUNDS_MAX)):
+            with ExitStack() as stack:
+                for contestant in self.start(stack, Features(nginx="" if case.has_nginx else None)):
+                    kib = kib_per_connection(case, contestant)
+                    rounds.setdefault(contestant.name, []).append(kib)
+                    print(f"  round {number + 1}, {contestant.name}: {kib:.1f} KiB", flush=True)
+        return {name: round(median(values), 1) for name, values in rounds.items()}
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(
         prog="scripts/bench", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    cases = [*(case.name for case in CASES), "idle"]
+    cpu_cases = cases()
+    known = [*(case.name for case in cpu_cases), *(case.name for case in MEMORY_CASES), "idle"]
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--seconds", type=float, default=5.0, help="of each round")
-    parser.add_argument("--cases", type=names(cases), default=cases, help=f"of {','.join(cases)}")
-    parser.add_argument("--contestants", type=names(list(STARTERS)), default=list(STARTERS))
-    parser.add_argument("--beside", type=Path, metavar="BINARY", help="another build of Weir, in the same rounds")
+    parser.add_argument("--seconds", type=int, default=5, help="of each round")
+    parser.add_argument("--cases", type=names(known), default=known, help=f"of {','.join(known)}")
+    parser.add_argument("--contestants", type=names(CONTESTANTS), default=CONTESTANTS)
+    parser.add_argument("--beside", type=Path, metavar="BINARY", help=f"another build, shown as `{OTHER}`")
     args = parser.parse_args()
-    starters = [STARTERS[name] for name in args.contestants]
-    if args.beside:
-        starters.append(lambda address, cpu: start_weir(address, cpu, other=args.beside.resolve()))
+    if args.rounds < 1 or args.seconds < 1:
+        parser.error("--rounds and --seconds must be at least 1")
     processors = sorted(os.sched_getaffinity(0))
     if len(processors) < 2:
         parser.error("needs two processors: one for the proxy, one for its load")
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     server, load = processors[:2]
     print(f"proxy on processor {server}, load and upstream on {load}, {len(processors)} in all; load {load_average()}")
     upstream, address = start_upstream(load)
+    bench = Bench(args, upstream, address, server, load)
     with stopped_after(upstream):
-        contestants: list[Contestant] = []
-        try:
-            for start in starters:
-                contestants.append(start(address, server))
-                probe(contestants[-1])
-                print(f"{contestants[-1].name}: {contestants[-1].version}")
-            chosen = [case for case in CASES if case.name in args.cases]
-            figures = [figure for case in chosen for figure in run(case, contestants, upstream, args, load)]
-        finally:
-            for contestant in contestants:
-                contestant.process.stop()
+        with ExitStack() as stack:
+            for contestant in bench.start(stack, Features()):
+                probe(contestant)
+                print(f"{contestant.name}: {contestant.version}")
+        figures = [figure for case in cpu_cases if case.name in args.cases for figure in bench.cpu(case)]
+        memory = {case: bench.memory(case) for case in MEMORY_CASES if case.name in args.cases}
         idle = measure_idle(address, args.rounds * args.seconds) if "idle" in args.cases else None
-    print(tables(figures))
+    print(tables(figures), summary(figures), memory_table(memory), sep="\n")
     if idle:
         print(idle_verdict(idle))
     found = {
         "load_average": load_average(),
         "rounds": args.rounds,
         "seconds": args.seconds,
-        "versions": {contestant.name: contestant.version for contestant in contestants},
+        "versions": bench.versions,
         "idle": idle,
         "figures": [figure.as_json() for figure in figures],
+        "kib_per_connection": {case.name: values for case, values in memory.items()},
     }
     path = root() / "target" / "bench.json"
     path.write_text(json.dumps(found, ensure_ascii=False) + "\n")
     print(f"\n{json.dumps(found, ensure_ascii=False)}")
     return 0
-
-
-def run(
-    case: Case, contestants: list[Contestant], upstream: Process, args: argparse.Namespace, cpu: int
-) -> list[Figures]:
-    """All rounds of a case. Each round begins with another contestant."""
-    print(f"{case.title}:", flush=True)
-    figures = [Figures(case, contestant.name) for contestant in contestants]
-    for contestant in contestants:
-        measure(case, contestant, upstream, WARM_UP_SECONDS, cpu)
-    for number in range(args.rounds):
-        for turn in range(len(contestants)):
-            index = (turn + number) % len(contestants)
-            sample = measure(case, contestants[index], upstream, args.seconds, cpu)
-            figures[index].samples.append(sample)
-            print(
-                f"  round {number + 1}, {contestants[index].name}: {sample.cost(case):.1f} {case.unit},"
-                f" {sample.requests} requests, other programs {sample.others:.2f}",
-                flush=True,
-            )
-            # Sockets of the round before are gone.
-            time.sleep(0.2)
-    return figures
 
 
 def load_average() -> str:

@@ -1,5 +1,5 @@
 """The proxies that are compared, each with what an API gateway does for a request: a route by host and path, a limit
-by client address that is counted and never reached, forwarding fields, metrics that can be scraped. One worker each.
+by client address that is counted and never reached, the same forwarding headers, and metrics. One worker each.
 """
 
 from __future__ import annotations
@@ -8,32 +8,41 @@ import atexit
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from certificates import make_certificate
-from processes import NEVER_DENIES, Address, Process, Weir, free_address, url, weir_binary
+from processes import NEVER_DENIES, Address, Process, Weir, free_address, url, wait_until, weir_binary
+
+from .features import Features
 
 HOST = "api.example"
 PATH = "/api"
+ROUTE = {"name": "api", "hosts": [HOST], "path_prefix": PATH, "upstream": "app"}
 OTHER = "other Weir"
 BODIES = {"small": b"x" * 128, "medium": b"x" * 4000, "large": bytes(1 << 20)}
-# For nginx and HAProxy: enough for every connection of the load generator. Weir runs with its default.
-IDLE_UPSTREAM_CONNECTIONS = 512
+# nginx keeps no upstream connections by default, so it gets Weir's default. HAProxy's default is unlimited.
+NGINX_IDLE_CONNECTIONS = 1024
 
 UPSTREAM = """
 daemon off; pid {directory}/nginx.pid; error_log stderr crit; worker_processes 1;
-events {{ worker_connections 4096; }}
+events {{ worker_connections 8192; }}
 http {{
   access_log off; sendfile on; tcp_nopush on; keepalive_requests 1000000000; keepalive_timeout 1h;
   {temporary}
   server {{
-    listen {address};
+    listen {address} backlog=4096;
     location {path}/small {{ return 200 "{small}"; }}
     location {path}/medium {{ return 200 "{medium}"; }}
-    location {path}/told {{ return 200 "$http_x_forwarded_for $http_x_request_id"; }}
+    location {path}/traced {{ add_header X-Trace $request_id; return 200 "{medium}"; }}
+    location {path}/upload {{ return 200 "{small}"; }}
+    location {path}/told {{
+      set $forwarded "$http_x_forwarded_for $http_x_real_ip $http_x_forwarded_proto $http_x_forwarded_host";
+      return 200 "$forwarded $http_x_request_id";
+    }}
     location {path}/large {{ alias {directory}/large; }}
   }}
 }}
@@ -41,27 +50,28 @@ http {{
 
 NGINX = """
 daemon off; pid {directory}/nginx.pid; error_log stderr crit; worker_processes 1;
-events {{ worker_connections 4096; }}
+events {{ worker_connections 8192; }}
 http {{
   access_log off; keepalive_requests 1000000000; keepalive_timeout 1h;
   {temporary}
-  # Beyond the slots of the zone; `burst` takes what a rate per millisecond would deny.
-  limit_req_zone $binary_remote_addr zone=clients:10m rate=2000000r/s;
+  limit_req_zone $binary_remote_addr zone=clients:10m rate={features.nginx_rate}; limit_req_status 429;
   upstream app {{ server {upstream}; keepalive {idle}; keepalive_requests 1000000000; }}
   server {{
-    listen {plain};
+    listen {plain} backlog=4096;
     listen {tls} ssl http2;
     ssl_certificate {directory}/server.pem; ssl_certificate_key {directory}/server.pem; ssl_protocols TLSv1.3;
     server_name {host};
     location {path}/ {{
-      limit_req zone=clients burst=1000000 nodelay;
+      limit_req zone=clients {features.nginx_burst};
+      {features.nginx}
       proxy_pass http://app; proxy_http_version 1.1;
       # Memory only: a spare disk would be measured otherwise.
       proxy_max_temp_file_size 0;
       proxy_set_header Connection ""; proxy_set_header Host $host;
       proxy_set_header X-Forwarded-For $remote_addr; proxy_set_header X-Forwarded-Proto $scheme;
+      proxy_set_header X-Forwarded-Host $host; proxy_set_header X-Real-IP $remote_addr;
       proxy_set_header X-Request-Id $request_id;
-      add_header X-Request-Id $request_id; add_header Via "1.1 nginx";
+      add_header X-Request-Id $request_id always; add_header Via "1.1 nginx" always;
     }}
     location / {{ return 404; }}
   }}
@@ -88,19 +98,22 @@ frontend clients
   bind {tls} ssl crt {directory}/server.pem alpn h2,http/1.1
   unique-id-format %[uuid()]
   unique-id-header X-Request-Id
-  http-request track-sc0 src table limits
-  http-request deny deny_status 429 if {{ sc0_http_req_rate(limits) gt 1000000000 }}
-  http-request set-header X-Forwarded-Proto https if {{ ssl_fc }}
-  http-response set-header Via "1.1 haproxy"
-  http-response set-header X-Request-Id %[unique-id]
+  {features.haproxy}
+  http-request track-sc0 {features.haproxy_key} table limits
+  http-request deny deny_status 429 if {{ sc0_http_req_rate(limits) gt {features.haproxy_limit} }}
+  http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)]
+  http-request set-header X-Forwarded-Host %[req.hdr(host)]
+  http-request set-header X-Real-IP %[src]
+  http-after-response set-header Via "1.1 haproxy"
+  http-after-response set-header X-Request-Id %[unique-id]
   acl api_host hdr(host) -i {host}
   acl api_path path_beg {path}/
   use_backend app if api_host api_path
   default_backend nowhere
 backend limits
-  stick-table type ip size 1m expire 1m store http_req_rate(60s)
+  stick-table type {features.haproxy_key_type} size 1m expire 1m store http_req_rate(60s) {peers}
 backend app
-  server one {upstream} pool-max-conn {idle} pool-purge-delay 1h
+  server one {upstream} pool-purge-delay 1h
 backend nowhere
   http-request deny deny_status 404
 frontend admin
@@ -123,6 +136,12 @@ class Contestant:
     process: Process
     plain: Address
     tls: Address
+    peers: list[Contestant] = field(default_factory=list)
+    """The other nodes of its cluster."""
+
+    @property
+    def nodes(self) -> list[Contestant]:
+        return [self, *self.peers]
 
 
 def text_of(address: Address) -> str:
@@ -164,19 +183,64 @@ def start_upstream(cpu: int | None) -> tuple[Process, Address]:
     return process, address
 
 
-def start_nginx(upstream: Address, cpu: int) -> Contestant:
-    return start_configured("nginx", NGINX, ["/usr/sbin/nginx", "-c"], ["/usr/sbin/nginx", "-v"], upstream, cpu)
+def start_nginx(stack: ExitStack, upstream: Address, cpu: int, features: Features) -> Contestant:
+    node = start_configured("nginx", NGINX, ["/usr/sbin/nginx", "-c"], upstream, cpu, features)
+    stack.enter_context(node.process)
+    return node
 
 
-def start_haproxy(upstream: Address, cpu: int) -> Contestant:
-    return start_configured("HAProxy", HAPROXY, ["/usr/sbin/haproxy", "-f"], ["/usr/sbin/haproxy", "-v"], upstream, cpu)
+def start_haproxy(stack: ExitStack, upstream: Address, cpu: int, features: Features) -> Contestant:
+    """A cluster replicates its stick table through `peers`."""
+    names = [f"node-{number}" for number in range(features.nodes)]
+    peers = "".join(f"\n  peer {name} {text_of(free_address())}" for name in names)
+    peers = f"peers cluster\npeers cluster{peers}" if features.nodes > 1 else ""
+    nodes = []
+    for name in names:
+        command = ["/usr/sbin/haproxy", "-L", name, "-f"]
+        nodes.append(start_configured("HAProxy", HAPROXY, command, upstream, cpu, features, peers=peers))
+        stack.enter_context(nodes[-1].process)
+    return clustered(nodes)
+
+
+def start_weir_nodes(
+    stack: ExitStack, upstream: Address, cpu: int, features: Features, other: Path | None = None
+) -> Contestant:
+    nodes: list[Contestant] = []
+    processes: list[Weir] = []
+    key = gossip_key() if features.nodes > 1 else None
+    for number in range(features.nodes):
+        cluster = {"key_file": str(key), "seeds": [text_of(process.gossip) for process in processes]}
+        sections = {**features.weir, **({"node_id": f"node-{number}", "cluster": cluster} if key else {})}
+        nodes.append(start_weir(upstream, cpu, other=other, rsa=features.rsa_certificate, **sections))
+        process = stack.enter_context(nodes[-1].process)
+        assert isinstance(process, Weir)
+        processes.append(process)
+    await_cluster(processes)
+    return clustered(nodes)
+
+
+def gossip_key() -> Path:
+    key = scratch() / "gossip.key"
+    key.write_bytes(subprocess.run([weir_binary(), "keygen"], capture_output=True, check=True).stdout)
+    key.chmod(0o600)
+    return key
+
+
+def await_cluster(nodes: list[Weir]) -> None:
+    peers = len(nodes) - 1
+    wait_until("the nodes know each other", lambda: all(node.metric("weir_peers_live") == peers for node in nodes))
+
+
+def clustered(nodes: list[Contestant]) -> Contestant:
+    nodes[0].peers = nodes[1:]
+    return nodes[0]
 
 
 def start_configured(
-    name: str, template: str, command: list[str], version: list[str], upstream: Address, cpu: int
+    name: str, template: str, command: list[str], upstream: Address, cpu: int, features: Features, peers: str = ""
 ) -> Contestant:
     directory = scratch()
-    make_certificate(directory, HOST)
+    make_certificate(directory, HOST, rsa=features.rsa_certificate)
     plain, tls, admin = free_address(), free_address(), free_address()
     config = directory / "proxy.conf"
     config.write_text(
@@ -189,12 +253,15 @@ def start_configured(
             admin=text_of(admin),
             host=HOST,
             path=PATH,
-            idle=IDLE_UPSTREAM_CONNECTIONS,
+            idle=NGINX_IDLE_CONNECTIONS,
+            features=features,
+            peers=peers,
         )
     )
-    process = Process(name, [*command, config], cpu=cpu)
+    # The log is in memory, because HAProxy's access log goes there.
+    process = Process(name, [*command, config], cpu=cpu, log=directory / "output.log")
     process.await_listening(plain)
-    return Contestant(name, version_of(*version), process, plain, tls)
+    return Contestant(name, version_of(command[0], "-v"), process, plain, tls)
 
 
 def start_weir(
@@ -203,18 +270,19 @@ def start_weir(
     windows: Sequence[str] = (NEVER_DENIES,),
     under: Sequence[str] = (),
     other: Path | None = None,
+    rsa: bool = False,
     **sections: Any,
 ) -> Contestant:
     """`sections` stand in the place of those that it is compared with; `other` is another binary than `WEIR_BIN`."""
     directory = scratch()
-    certificate = make_certificate(directory, HOST)
+    certificate = make_certificate(directory, HOST, rsa=rsa)
     plain, tls = free_address(), free_address()
     weir = Weir(
         {
             "listen": [text_of(plain), certificate.listener(tls)],
             "rules": [{"name": "per-client", "by": "ip", "windows": list(windows), "mode": "gossip"}],
             "upstreams": [{"name": "app", "targets": [url(upstream)]}],
-            "routes": [{"name": "api", "hosts": [HOST], "path_prefix": PATH, "upstream": "app"}],
+            "routes": [ROUTE],
             "proxy": {"workers": 1},
             **sections,
         },
@@ -224,10 +292,3 @@ def start_weir(
     )
     version = version_of(str(other or weir_binary()), "--version")
     return Contestant(OTHER if other else "Weir", version, weir, plain, tls)
-
-
-STARTERS: dict[str, Callable[[Address, int], Contestant]] = {
-    "weir": start_weir,
-    "nginx": start_nginx,
-    "haproxy": start_haproxy,
-}

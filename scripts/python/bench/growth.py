@@ -7,13 +7,13 @@ import os
 import resource
 import socket
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from statistics import median
 
 from processes import Address, Process, stopped_after, url
 
 from .contestants import HOST, PATH, Contestant, scratch, start_upstream, start_weir
-from .load import CASES, Case, measure
+from .load import Case, measure
 
 # Each request is of one of the clients, and for one of the routes, by chance.
 SCRIPT = """
@@ -108,7 +108,7 @@ def start(load: Load, upstream: Address) -> tuple[Contestant, Case]:
         greet(weir.plain, load.clients)
     script = scratch() / "requests.lua"
     script.write_text(SCRIPT.format(routes=load.routes, clients=load.clients, path=PATH, host=HOST))
-    return weir, replace(CASES[0], connections=load.connections, options=("--script", str(script)))
+    return weir, Case("growth", "HTTP/1.1", load.connections, options=("--script", str(script)))
 
 
 def greet(address: Address, clients: int) -> None:

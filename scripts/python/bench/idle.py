@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import subprocess
 import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from processes import Address, Process, Weir, gateway_config, wait_until, weir_binary
+from processes import Address, Process, Weir, gateway_config
 
-from .contestants import scratch, text_of
+from .contestants import await_cluster, gossip_key, text_of
 
 NODES = 3
 # In percent of one processor.
@@ -20,14 +19,12 @@ SETTLE_SECONDS = 6.0
 
 def start_cluster(stack: ExitStack, upstream: Address) -> list[Weir]:
     """Nodes with sealed gossip that know each other, until `stack` ends."""
-    key = scratch() / "gossip.key"
-    key.write_bytes(subprocess.run([weir_binary(), "keygen"], capture_output=True, check=True).stdout)
-    key.chmod(0o600)
+    key = gossip_key()
     nodes: list[Weir] = []
     for number in range(NODES):
         cluster = {"key_file": str(key), "seeds": [text_of(node.gossip) for node in nodes]}
         nodes.append(stack.enter_context(Weir(gateway_config(upstream, node_id=f"node-{number}", cluster=cluster))))
-    wait_until("the nodes know each other", lambda: all(node.metric("weir_peers_live") == NODES - 1 for node in nodes))
+    await_cluster(nodes)
     return nodes
 
 

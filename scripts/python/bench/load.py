@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import re
 import subprocess
-from dataclasses import dataclass
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from processes import CLOCK_TICKS, CpuTime, Process, url
 
-from .contestants import BODIES, HOST, PATH, Contestant
+from .contestants import HOST, PATH, Contestant
+from .features import Features
 
 
 @dataclass(frozen=True)
@@ -18,26 +21,25 @@ class Case:
 
     name: str
     title: str
-    connections: int
-    streams: int
+    connections: int = 64
+    streams: int = 0
     """Concurrent requests of each connection; 0 for HTTP/1.1."""
-    path: str
-    megabytes: float
+    path: str = f"{PATH}/small"
+    megabytes: float = 0
     """Of the body, if the cost is told per megabyte; otherwise 0."""
-    options: tuple[str, ...] = ()
+    options: tuple[str, ...] = field(default=(), compare=False)
     """More for the load generator."""
+    handshakes: bool = False
+    """Each request has a new TLS connection, without session resumption."""
+    features: Features = field(default_factory=Features, compare=False)
+    denied: tuple[float, float] = (0, 0)
+    """The least and the largest share of responses that are not 2xx."""
+    target: float = 1.0
+    """Weir's cost relative to the cheaper of HAProxy and nginx."""
 
     @property
     def unit(self) -> str:
         return "µs/MB" if self.megabytes else "µs/request"
-
-
-CASES = [
-    Case("h1", "HTTP/1.1, 64 connections, 128 bytes", 64, 0, f"{PATH}/small", 0),
-    Case("h2", "h2 over TLS 1.3, 16 connections of 8 streams, 128 bytes", 16, 8, f"{PATH}/small", 0),
-    Case("h2-medium", "h2 over TLS 1.3, 16 connections of 8 streams, 4,000 bytes", 16, 8, f"{PATH}/medium", 0),
-    Case("large", "HTTP/1.1, 16 connections, 1 MiB", 16, 0, f"{PATH}/large", len(BODIES["large"]) / 1e6),
-]
 
 
 @dataclass(frozen=True)
@@ -65,15 +67,18 @@ class LoadError(Exception):
 
 
 def measure(case: Case, contestant: Contestant, upstream: Process, seconds: float, cpu: int) -> Sample:
-    """One round."""
+    """One round. The nodes of a cluster are loaded at once, and their costs are added."""
     busy, own = machine_busy(), upstream.cpu_time().total
-    before = contestant.process.cpu_time()
-    outcome = run_h2load(case, contestant, seconds, cpu) if case.streams else run_wrk(case, contestant, seconds, cpu)
-    requests, taken, generator = outcome
-    used = contestant.process.cpu_time() - before
-    own = upstream.cpu_time().total - own + used.total + generator
-    others = max(0.0, machine_busy() - busy - own) / taken
-    return Sample(requests, taken, used, contestant.process.resident_bytes() / 2**20, others)
+    nodes = contestant.nodes
+    run = run_handshakes if case.handshakes else run_http2 if case.streams else run_wrk
+    before = [node.process.cpu_time() for node in nodes]
+    with ThreadPoolExecutor(len(nodes)) as pool:
+        requests, durations, generators = zip(*pool.map(lambda node: run(case, node, seconds, cpu), nodes), strict=True)
+    each = [node.process.cpu_time() - earlier for node, earlier in zip(nodes, before, strict=True)]
+    used = CpuTime(sum(one.user for one in each), sum(one.system for one in each))
+    own = upstream.cpu_time().total - own + used.total + sum(generators)
+    others = max(0.0, machine_busy() - busy - own) / max(durations)
+    return Sample(sum(requests), max(durations), used, contestant.process.resident_bytes() / 2**20, others)
 
 
 def run_wrk(case: Case, contestant: Contestant, seconds: float, cpu: int) -> tuple[int, float, float]:
@@ -83,20 +88,34 @@ def run_wrk(case: Case, contestant: Contestant, seconds: float, cpu: int) -> tup
     output, generator = pinned(
         ["wrk", *options, *case.options, "--header", f"Host: {HOST}", "--timeout", "30s", target], cpu
     )
-    if "Non-2xx" in output or "Socket errors" in output:
-        raise LoadError(f"{contestant.name}: {output}")
     total = re.search(r"(\d+) requests in ([\d.]+)(m?s)", output)
-    if not total:
+    if not total or not int(total[1]) or "Socket errors" in output:
+        raise LoadError(f"{contestant.name}: {output}")
+    denied = sum(map(int, re.findall(r"Non-2xx or 3xx responses: (\d+)", output)))
+    if not case.denied[0] <= denied / int(total[1]) <= case.denied[1]:
         raise LoadError(f"{contestant.name}: {output}")
     return int(total[1]), float(total[2]) / (1000 if total[3] == "ms" else 1), generator
 
 
-def run_h2load(case: Case, contestant: Contestant, seconds: float, cpu: int) -> tuple[int, float, float]:
+def run_http2(case: Case, contestant: Contestant, seconds: float, cpu: int) -> tuple[int, float, float]:
+    return h2load(case, contestant, cpu, f"--max-concurrent-streams={case.streams}", f"--duration={seconds:g}")
+
+
+def run_handshakes(case: Case, contestant: Contestant, seconds: float, cpu: int) -> tuple[int, float, float]:
+    """Batches of connections with one request each. wrk would resume its TLS sessions."""
+    began, requests, generator = time.monotonic(), 0, 0.0
+    while time.monotonic() - began < seconds:
+        done, _, used = h2load(case, contestant, cpu, "--h1", f"--requests={case.connections}")
+        requests, generator = requests + done, generator + used
+    return requests, time.monotonic() - began, generator
+
+
+def h2load(case: Case, contestant: Contestant, cpu: int, *more: str) -> tuple[int, float, float]:
     host, port = contestant.tls
-    options = ["--threads=1", f"--clients={case.connections}", f"--max-concurrent-streams={case.streams}"]
+    options = ["--threads=1", f"--clients={case.connections}", *more]
     # The name in the URL is what SNI and :authority say; the address is where to connect.
     target = [f"--connect-to={host}:{port}", f"https://{HOST}{case.path}"]
-    output, generator = pinned(["h2load", *options, *case.options, f"--duration={seconds:g}", *target], cpu)
+    output, generator = pinned(["h2load", *options, *case.options, *target], cpu)
     counts = re.search(r"requests: (\d+) total, .* (\d+) succeeded, (\d+) failed, (\d+) errored", output)
     codes = re.search(r"status codes: (\d+) 2xx, (\d+) 3xx, (\d+) 4xx, (\d+) 5xx", output)
     taken = re.search(r"finished in ([\d.]+)(m?s)", output)

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import subprocess
+import time
 from email.parser import BytesHeaderParser
 
+from processes import wait_until
+
 from .contestants import BODIES, HOST, PATH, Contestant, text_of
+from .features import CLUSTER_LIMIT
 from .load import LoadError
 
 
@@ -24,17 +28,30 @@ def probe(contestant: Contestant) -> None:
             demand(f"the {name} body comes whole", status == [version, "200"] and body == whole)
             remaining.append(fields.get("ratelimit-remaining"))
         _, fields, body = fetch(contestant, scheme, f"{PATH}/told")
-        demand("the upstream knows client and request", body.decode() == f"127.0.0.1 {fields.get('x-request-id')}")
+        forwarded = f"127.0.0.1 127.0.0.1 {scheme} {HOST} {fields.get('x-request-id')}"
+        demand("the upstream gets the forwarding headers", body.decode() == forwarded)
         demand("the response says its way", "via" in fields)
         demand("another path has no route", fetch(contestant, scheme, "/elsewhere")[0][1] == "404")
         demand("the limit counts", contestant.name != "Weir" or len(set(remaining)) > 1)
 
 
-def fetch(contestant: Contestant, scheme: str, path: str) -> tuple[list[str], dict[str, str], bytes]:
+def probe_replication(cluster: Contestant) -> None:
+    """Waits until a limit that was used up on one node is enforced by the others."""
+
+    def is_shared() -> bool:
+        client = f"-HX-Client: {time.monotonic_ns() % 10**15}"
+        for _ in range(CLUSTER_LIMIT):
+            fetch(cluster, "http", f"{PATH}/small", client)
+        return all(fetch(peer, "http", f"{PATH}/small", client)[0][1] == "429" for peer in cluster.peers)
+
+    wait_until(f"{cluster.name} replicates its counts", is_shared)
+
+
+def fetch(contestant: Contestant, scheme: str, path: str, *more: str) -> tuple[list[str], dict[str, str], bytes]:
     """Version and status, the fields, and the body."""
     address = contestant.plain if scheme == "http" else contestant.tls
     options = ["--silent", "--include", "--insecure", "--noproxy", "*", "--connect-to", f"::{text_of(address)}"]
-    answer = subprocess.run(["curl", *options, f"{scheme}://{HOST}{path}"], capture_output=True, check=True).stdout
+    answer = subprocess.check_output(["curl", *options, *more, f"{scheme}://{HOST}{path}"])
     head, _, body = answer.partition(b"\r\n\r\n")
     status, _, lines = head.partition(b"\r\n")
     fields = {name.lower(): value for name, value in BytesHeaderParser().parsebytes(lines).items()}

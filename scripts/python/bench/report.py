@@ -8,9 +8,7 @@ from typing import Any
 
 from .contestants import OTHER
 from .load import Case, Sample
-
-# What Weir is to cost at most, as a multiple of HAProxy's cost.
-AIMS = {"h1": 1.05, "h2": 1.2, "h2-medium": 1.2, "large": 1.0}
+from .memory import MemoryCase
 
 
 @dataclass
@@ -78,21 +76,50 @@ def tables(figures: list[Figures]) -> str:
             spread = f"{row.middle:.1f} ({row.least:.1f} to {max(row.costs()):.1f})"
             rest = f"{row.user:.1f} | {row.rate:,.0f} | {row.resident_mib:.0f} | {row.others:.2f}"
             lines.append(f"| {row.contestant} | {spread} | {rest} |")
-        lines += ["", *verdict(case, rows)]
+        lines += ["", *verdict(rows)]
     return "\n".join(lines)
 
 
-def verdict(case: Case, rows: list[Figures]) -> list[str]:
-    """Weir's cost over that of those it is measured against. What counts is the median of the ratios within each
-    round: a host whose speed drifts is the same for both then."""
-    lines, most = [], AIMS[case.name]
-    by_name = {row.contestant: row for row in rows}
-    for against in ("HAProxy", OTHER):
-        if "Weir" not in by_name or against not in by_name:
-            continue
-        weir, other = by_name["Weir"], by_name[against]
-        paired = median(one / another for one, another in zip(weir.costs(), other.costs(), strict=True))
-        aim = "" if against == OTHER else f"; the aim of {most:g} is {'met' if paired <= most else 'missed'}"
-        others = f"{weir.least / other.least:.2f} by minima, {weir.middle / other.middle:.2f} by medians"
-        lines.append(f"Weir / {against}: {paired:.2f} within a round ({others}){aim}.")
-    return lines
+def ratio(weir: Figures, other: Figures) -> float:
+    """The median of the ratios within each round, which a host's drifting speed affects least."""
+    return median(one / another for one, another in zip(weir.costs(), other.costs(), strict=True))
+
+
+def verdict(rows: list[Figures]) -> list[str]:
+    """Weir's cost relative to each other contestant."""
+    return [
+        f"Weir / {other.contestant}: {ratio(weir, other):.2f} within a round"
+        f" ({weir.least / other.least:.2f} by minima, {weir.middle / other.middle:.2f} by medians)."
+        for weir in rows
+        for other in rows
+        if weir.contestant == "Weir" and other is not weir
+    ]
+
+
+def summary(figures: list[Figures]) -> str:
+    """Weir's cost relative to the cheaper of HAProxy and nginx, for each case."""
+    lines = []
+    for weir in (figure for figure in figures if figure.contestant == "Weir"):
+        rivals = [row for row in figures if row.case == weir.case and row.contestant not in ("Weir", OTHER)]
+        if rivals:
+            best = min(rivals, key=lambda row: row.middle)
+            found, target = ratio(weir, best), weir.case.target
+            lines.append(f"| {weir.case.title} | {best.contestant} | {found:.2f} | {outcome(found, target)} |")
+    return table("| workload | compared with | Weir's relative CPU time | target |", lines)
+
+
+def memory_table(memory: dict[MemoryCase, dict[str, float]]) -> str:
+    lines = [
+        f"| {case.title} | {name} | {kib:.1f} | {outcome(kib, case.target_kib) if name == 'Weir' else ''} |"
+        for case, values in memory.items()
+        for name, kib in values.items()
+    ]
+    return table("| connection | proxy | KiB | target |", lines)
+
+
+def outcome(found: float, target: float) -> str:
+    return f"{target:g}, {'met' if found <= target else 'missed'}"
+
+
+def table(heading: str, lines: list[str]) -> str:
+    return "\n".join(["", heading, "|---|---|---|---|", *lines]) if lines else ""

@@ -10,16 +10,10 @@ from processes import NEVER_DENIES, Address, stopped_after, url
 from .contestants import HOST, PATH, scratch, start_upstream, start_weir, text_of
 from .idle import start_cluster
 from .probe import probe
+from .workloads import BROWSER_HEADERS, headers
 
 REQUESTS = 20_000
-BROWSER = [
-    "--header=user-agent: Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0.0.0",
-    "--header=accept: text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8",
-    "--header=accept-encoding: gzip, deflate, br",
-    "--header=accept-language: en-US,en;q=0.9",
-    "--header=cookie: session=0123456789abcdef0123456789abcdef; theme=dark",
-    "--header=x-forwarded-for: 192.0.2.7",
-]
+BROWSER = headers(*BROWSER_HEADERS, "x-forwarded-for: 192.0.2.7")
 # A gateway behind a balancer, with many routes, that logs, changes fields and denies.
 BUSY = {
     "routes": [
@@ -44,7 +38,7 @@ def main() -> None:
         stack.enter_context(plain.process)
         probe(plain)
         log = {"format": "json", "path": str(scratch() / "access.log")}
-        busy = start_weir(address, None, (), (), None, access_log=log, **BUSY)
+        busy = start_weir(address, None, (), (), None, False, access_log=log, **BUSY)
         stack.enter_context(busy.process)
         for weir, requests in ((plain, REQUESTS), (busy, REQUESTS // 4)):
             for way in (("http", weir.plain, "--h1"), ("https", weir.tls, "--h1"), ("https", weir.tls, "-m8")):

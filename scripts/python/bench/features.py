@@ -1,0 +1,89 @@
+"""The features that a workload needs, configured alike in each proxy."""
+
+from __future__ import annotations
+
+import base64
+import json
+import subprocess
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+ISSUER = "https://id.example/"
+CLUSTER_LIMIT = 20
+
+
+@dataclass(frozen=True)
+class Features:
+    """The default is a limit by client address that is counted and never reached."""
+
+    weir: dict[str, Any] = field(default_factory=dict)
+    """Sections that replace those of the base configuration."""
+    haproxy: str = ""
+    """More lines for the frontend."""
+    haproxy_key: str = "src"
+    haproxy_key_type: str = "ip"
+    haproxy_limit: int = 1_000_000_000
+    nginx: str | None = ""
+    """More directives for the location; `None` if open source nginx lacks the feature."""
+    # `burst` takes what a rate per millisecond would deny.
+    nginx_rate: str = "2000000r/s"
+    nginx_burst: str = "burst=1000000 nodelay"
+    rsa_certificate: bool = False
+    nodes: int = 1
+
+
+def per_minute(limit: int, by: str) -> dict[str, Any]:
+    return {"rules": [{"name": "per-client", "by": by, "windows": [f"{limit}/minute"]}]}
+
+
+DENYING = Features(weir=per_minute(1, "ip"), haproxy_limit=1, nginx_rate="1r/m", nginx_burst="")
+
+CLUSTER = Features(
+    weir=per_minute(CLUSTER_LIMIT, "header:x-client"),
+    haproxy_key="req.hdr(x-client)",
+    haproxy_key_type="string len 16",
+    haproxy_limit=CLUSTER_LIMIT,
+    nginx=None,
+    nodes=3,
+)
+
+
+def access_log(directory: Path) -> Features:
+    """Weir and nginx write a file. HAProxy cannot open one, and writes to its standard output, which is a file."""
+    return Features(
+        weir={"access_log": {"format": "text", "path": str(directory / "weir.log")}},
+        haproxy="log stdout format raw local0\n  option httplog\n"
+        "  capture request header Referer len 256\n  capture request header User-Agent len 256",
+        nginx=f"access_log {directory}/nginx.log combined;",
+    )
+
+
+def jwt(directory: Path, route: dict[str, Any]) -> tuple[Features, str]:
+    """Verification of an RS256 signature, the issuer and the expiry. Also returns a valid token."""
+    private, public = directory / "jwt.key", directory / "jwt.pem"
+    openssl("genrsa", "-out", private, "2048")
+    openssl("rsa", "-in", private, "-pubout", "-out", public)
+    parts = ({"alg": "RS256", "typ": "JWT"}, {"iss": ISSUER, "sub": "user-1", "scope": "read", "exp": 4_102_444_800})
+    message = b".".join(base64url(json.dumps(part).encode()) for part in parts)
+    token = message + b"." + base64url(openssl("dgst", "-sha256", "-sign", private, text=message))
+    deny = "http-request deny deny_status 401 unless"
+    haproxy = [
+        "http-request set-var(txn.now) date()",
+        f"{deny} {{ http_auth_bearer,jwt_payload_query('$.iss') -m str {ISSUER} }}",
+        f"{deny} {{ http_auth_bearer,jwt_payload_query('$.exp','int'),sub(txn.now) -m int gt 0 }}",
+        f'{deny} {{ http_auth_bearer,jwt_verify(RS256,"{public}") -m int 1 }}',
+    ]
+    weir = {
+        "routes": [{**route, "auth": {"from": "jwt"}}],
+        "consumers": [{"name": "app", "tokens": [{"issuer": ISSUER, "public_key": public.read_text()}]}],
+    }
+    return Features(weir=weir, haproxy="\n  ".join(haproxy), nginx=None), token.decode()
+
+
+def base64url(data: bytes) -> bytes:
+    return base64.urlsafe_b64encode(data).rstrip(b"=")
+
+
+def openssl(*args: str | Path, text: bytes = b"") -> bytes:
+    return subprocess.run(["openssl", *args], input=text, capture_output=True, check=True).stdout
