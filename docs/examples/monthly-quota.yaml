@@ -1,10 +1,11 @@
-# A quota per API key and calendar month (UTC). The key is not validated; see consumers.yaml for authentication.
+# A quota per API key and billing month, which starts on the 15th at midnight in New York. For calendar months in UTC,
+# write `10000/month`. The key is not validated; see consumers.yaml for authentication.
 node_id: a
 
 rules:
   - name: monthly-quota
     by: header:x-api-key
-    windows: [10000/month]
+    windows: [10000/month-from-15@America/New_York]
 
 upstreams:
   - name: app

@@ -328,7 +328,7 @@ fn forecast(preview: &PreviewView) -> String {
 
 /// `minute` of `5/minute`.
 fn period_of(window: &str) -> Option<&str> {
-    window.split(['/', ' ']).nth(1)
+    window.split_once(['/', ' '])?.1.split(' ').next()
 }
 
 #[cfg(test)]

@@ -178,7 +178,7 @@ fn saturated(count: u64) -> u32 {
 }
 
 fn unit(period: Period) -> Unit {
-    match period {
+    match period.unqualified() {
         Period::Second => Unit::Second,
         Period::Minute => Unit::Minute,
         Period::Hour => Unit::Hour,

@@ -186,6 +186,7 @@ impl HeaderNames {
 impl WindowNames {
     fn new(period: Period) -> Self {
         let window = match told_as(period) {
+            week if week.is_billing() => week.to_string(),
             Period::Every(millis) if millis.get().is_multiple_of(1000) => (millis.get() / 1000).to_string(),
             period => period.to_string(),
         };
@@ -266,7 +267,7 @@ fn told_as(period: Period) -> Period {
     match period {
         Period::Every(millis) if millis.get() == 30 * DAY_MILLIS => Period::Month,
         Period::Every(millis) if millis.get() == 365 * DAY_MILLIS => Period::Year,
-        _ => period,
+        _ => period.unqualified(),
     }
 }
 

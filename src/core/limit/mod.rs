@@ -13,6 +13,7 @@ mod admission;
 mod amend;
 #[cfg(test)]
 mod bounded_tests;
+mod calendar;
 mod counters;
 mod decision;
 mod denial;
@@ -49,6 +50,7 @@ mod tests;
 mod time;
 mod waiting;
 mod window;
+mod zone;
 
 pub use admission::{Admission, AdmissionEnd, WaitLimits};
 pub use amend::{Amendment, Windows};

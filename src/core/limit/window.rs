@@ -1,16 +1,14 @@
 //! Windows: the stretches of wall-clock time that a limit counts in.
 //!
-//! Owns how time is cut. Calendar units are aligned to UTC as Kong has them, all else to the Unix epoch.
+//! Owns how time is cut. Calendar units are aligned to UTC, as in Kong, unless they name a time zone (see `calendar`).
+//! Other lengths are aligned to the Unix epoch.
 
 use std::fmt;
 use std::num::NonZeroU64;
 use std::str::FromStr;
 use std::time::Duration;
 
-use jiff::Timestamp;
-use jiff::civil::Date;
-use jiff::tz::Offset;
-
+use super::calendar::Calendar;
 use super::rule_error::RuleError;
 use super::time::UnixMillis;
 
@@ -31,6 +29,9 @@ pub enum Period {
     Year,
     /// Any other length in milliseconds, aligned to the Unix epoch. Made by [`Period::try_every`], so
     /// that it never holds the length of a second, minute, hour or day.
+    ///
+    /// A value above [`Period::MAX`] is not a length but an opaque [billing period](Period::is_billing), valid only in this
+    /// process. Use [`Period::nominal`] for the length of any period, and its text to store it.
     Every(NonZeroU64),
 }
 
@@ -88,10 +89,33 @@ impl Period {
             Self::Minute => aligned(at, MINUTE),
             Self::Hour => aligned(at, HOUR),
             Self::Day => aligned(at, DAY),
-            Self::Every(length) => aligned(at, length.get()),
-            Self::Month => calendar(at, Date::first_of_month, Date::last_of_month),
-            Self::Year => calendar(at, Date::first_of_year, Date::last_of_year),
+            Self::Month => Calendar::MONTH.window_at(at),
+            Self::Year => Calendar::YEAR.window_at(at),
+            Self::Every(length) => match Calendar::unpack(self) {
+                Some(calendar) => calendar.window_at(at),
+                None => aligned(at, length.get()),
+            },
         }
+    }
+
+    /// Whether this is a week from Monday, or has a time zone or a start day. Such periods are made by parsing text, such as
+    /// `week`, `day@Asia/Tokyo` or `month-from-15@Europe/Berlin`.
+    #[must_use]
+    pub fn is_billing(self) -> bool {
+        Calendar::unpack(self).is_some()
+    }
+
+    /// This period without its time zone and start day: `month` for `month-from-15@Europe/Berlin`.
+    #[inline]
+    #[must_use]
+    pub fn unqualified(self) -> Self {
+        Calendar::unpack(self).map_or(self, Calendar::unqualified)
+    }
+
+    /// A hash of the time zone's rules, or `None` in UTC. Nodes with different hashes may disagree on window boundaries.
+    #[must_use]
+    pub fn zone_fingerprint(self) -> Option<u64> {
+        Calendar::unpack(self)?.zone_fingerprint()
     }
 
     /// The window that ends where `window`, one of this period, starts. The first of all is its own.
@@ -110,7 +134,10 @@ impl Period {
             Self::Day => DAY,
             Self::Month => 30 * DAY,
             Self::Year => 365 * DAY,
-            Self::Every(length) => length.get(),
+            Self::Every(length) => match Calendar::unpack(self) {
+                Some(calendar) => return calendar.nominal(),
+                None => length.get(),
+            },
         })
     }
 }
@@ -129,6 +156,9 @@ impl fmt::Display for Period {
         if let Some((name, _)) = UNITS.iter().find(|(_, unit)| unit == self) {
             return f.write_str(name);
         }
+        if let Some(calendar) = Calendar::unpack(*self) {
+            return calendar.fmt(f);
+        }
         // Days are the largest unit here: humantime would write 31 days as a month of 30.44 and a rest.
         let mut rest = u64::try_from(self.nominal().as_millis()).unwrap_or(u64::MAX);
         for (length, name) in [(DAY, "d"), (HOUR, "h"), (MINUTE, "m"), (SECOND, "s"), (1, "ms")] {
@@ -145,7 +175,11 @@ impl FromStr for Period {
     type Err = RuleError;
 
     /// Reads a calendar unit (`second` to `year`, or short for one: `s`, `min`, `h`) or a duration (`10s`, `1m30s`, `100ms`).
+    /// `day`, `week`, `month` and `year` take a time zone, and `month` a start day: `month-from-15@Europe/Berlin`.
     fn from_str(text: &str) -> Result<Self, RuleError> {
+        if Calendar::is_qualified(text) {
+            return Calendar::parse(text).map(Calendar::pack);
+        }
         if text.starts_with(|c: char| c.is_ascii_digit()) {
             return duration(text);
         }
@@ -165,27 +199,22 @@ impl FromStr for Period {
                 let problem = format!("ambiguous period `{text}`: use `minute` or `month`");
                 return Err(RuleError(problem));
             }
-            "w" | "week" => {
-                let problem = format!(
-                    "unsupported period `{text}`: use `7d` for seven-day windows, which start on Thursdays"
-                );
-                return Err(RuleError(problem));
-            }
+            "w" | "wk" | "week" => return Ok(Calendar::WEEK.pack()),
             _ => {}
         }
         if let Some((_, unit)) = UNITS.iter().find(|(name, _)| *name == singular) {
             return Ok(*unit);
         }
         let likeness = |name: &str| strsim::jaro_winkler(&lower, name);
-        let names = || UNITS.iter().map(|(name, _)| *name);
+        let names = || UNITS.iter().map(|(name, _)| *name).chain(["week"]);
         let nearest = names()
             .find(|name| !lower.is_empty() && name.starts_with(&lower))
             .or_else(|| names().max_by(|a, b| likeness(a).total_cmp(&likeness(b))))
             .filter(|name| likeness(name) > 0.7);
         let hint = nearest.map_or(String::new(), |name| format!("; did you mean `{name}`?"));
         Err(RuleError(format!(
-            "unknown period `{text}`: expected `second`, `minute`, `hour`, `day`, `month`, `year` or a \
-             duration such as `10s`{hint}"
+            "unknown period `{text}`: expected `second`, `minute`, `hour`, `day`, `week`, `month`, `year` \
+             or a duration such as `10s`{hint}"
         )))
     }
 }
@@ -220,28 +249,9 @@ fn aligned(at: UnixMillis, length: u64) -> Window {
     }
 }
 
-/// The window from the first to the last day (both included) around the day of `at`. Past the year 9999,
-/// where the calendar ends, the rest of time is one window.
-fn calendar(at: UnixMillis, first: fn(Date) -> Date, last: fn(Date) -> Date) -> Window {
-    let today = i64::try_from(at.0)
-        .ok()
-        .and_then(|millis| Timestamp::from_millisecond(millis).ok())
-        .map(|timestamp| Offset::UTC.to_datetime(timestamp).date());
-    let start = today.and_then(|day| midnight(first(day)));
-    let end = today.and_then(|day| last(day).tomorrow().ok()).and_then(midnight);
-    Window {
-        start: start.unwrap_or(UnixMillis(Timestamp::MAX.as_millisecond().unsigned_abs())),
-        end: end.unwrap_or(UnixMillis(u64::MAX)),
-    }
-}
-
-fn midnight(day: Date) -> Option<UnixMillis> {
-    let timestamp = Offset::UTC.to_timestamp(day.at(0, 0, 0, 0)).ok()?;
-    u64::try_from(timestamp.as_millisecond()).ok().map(UnixMillis)
-}
-
 #[cfg(test)]
 mod tests {
+    use jiff::Timestamp;
     use proptest::prelude::*;
 
     use super::*;

@@ -98,6 +98,7 @@ pub(super) fn period_text(period: Period) -> String {
         Period::Day => "day".to_owned(),
         Period::Month => "month".to_owned(),
         Period::Year => "year".to_owned(),
+        Period::Every(_) if period.is_billing() => period.to_string(),
         // Without the spaces that humantime puts between units, so that it can be read back.
         Period::Every(millis) => text(Duration::from_millis(millis.get())).replace(' ', ""),
     }

@@ -121,7 +121,7 @@ spec:
                         enum: [deny, gossip, local]
                         type: string
                       windows:
-                        description: '1 to 12 limits. Periods: `second`, `minute`, `hour`, `day`, `month`, `year` (UTC), or a duration such as `10s`. A request counts in all windows or none. Longer windows cannot have lower limits. Values: list of `HITS/PERIOD`.'
+                        description: '1 to 12 limits. Periods: `second`, `minute`, `hour`, `day`, `week`, `month`, `year`, or a duration such as `10s`. Periods are in UTC unless written like `day@Asia/Tokyo` or `month-from-15@Europe/Berlin`. A request counts in all windows or none. Longer windows cannot have lower limits. Values: list of `HITS/PERIOD`.'
                         x-kubernetes-preserve-unknown-fields: true
                     required: [windows]
                     type: object

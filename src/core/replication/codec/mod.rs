@@ -62,8 +62,8 @@ pub const VERSION_MAX: Version = 1 << 48;
 /// fits every frame, and a node seldom asks more than three peers.
 pub const GRANTS_MAX: usize = 16;
 
-/// Longest window a row may name: a leap year.
-pub const WINDOW_MILLIS_MAX: u64 = 366 * 86_400_000;
+/// Longest window a row may name: a leap year, plus a day for a time zone that changes its offset in that year.
+pub const WINDOW_MILLIS_MAX: u64 = 367 * 86_400_000;
 
 /// A position in a replica's version log. Versions are contiguous and start at 1; 0 means "nothing yet".
 pub type Version = u64;

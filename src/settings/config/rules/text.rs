@@ -32,6 +32,14 @@ pub(in crate::config) fn digest_text(rule: &Rule, who: impl Fn(&Who) -> String) 
     if let Some(Value::Array(windows)) = json.get_mut("windows") {
         windows.sort_unstable_by_key(ToString::to_string);
     }
+    // Versions with different rules for a time zone count in different windows, which must show as a mismatch.
+    let zones = rule
+        .windows
+        .iter()
+        .filter_map(|window| window.period.zone_fingerprint());
+    if let Some(fingerprint) = zones.reduce(u64::wrapping_add) {
+        json["zone_rules"] = fingerprint.into();
+    }
     json.to_string()
 }
 

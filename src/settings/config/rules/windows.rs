@@ -30,13 +30,23 @@ pub(in crate::config) fn check_windows(windows: &Found<Vec<Found<WindowLimit>>>,
         report.wrong(&windows.at, problem, format!("the maximum is {WINDOWS_MAX}"));
     }
     let mut sorted: Vec<_> = windows.value.iter().collect();
-    sorted.sort_by_key(|found| found.value.period.nominal());
+    sorted.sort_by_key(|found| (found.value.period.nominal(), found.value.period.unqualified()));
     for pair in sorted.windows(2) {
         let [shorter, longer] = pair else { continue };
         let (short, long) = (shorter.value, longer.value);
         if short.period == long.period {
             let problem = format!("same period as {}", shorter.at.key);
             report.wrong(&longer.at, problem, "remove one of them");
+        } else if short.period.unqualified() == long.period.unqualified() {
+            let problem = format!(
+                "`{}` and `{}` differ only in time zone or start day",
+                short.period, long.period
+            );
+            report.wrong(
+                &longer.at,
+                problem,
+                "use the same period, or a separate rule for each",
+            );
         } else if long.limit < short.limit && short.period.nominal() < long.period.nominal() {
             let problem = format!(
                 "the limit of {} in this longer window makes the limit of {} in {} unreachable",

@@ -292,11 +292,14 @@ pub(super) static SECRET: Form = Form {
 
 pub(super) static WINDOW: Form = Form {
     says: "`HITS/PERIOD`",
-    pattern: r"^ *[0-9][0-9_,]*[kKM]? *(r|reqs?|requests?|hits?)? *(/| [Pp]er ) *([Ss](ec(ond)?)?s?|[Mm]in(ute)?s?|[Hh](r|our)?s?|[Dd](ay)?s?|[Mm]on(th)?s?|[Yy](r|ear)?s?|[0-9][0-9 a-zµ]*) *$|^[0-9]+r/m$",
+    pattern: r"^ *[0-9][0-9_,]*[kKM]? *(r|reqs?|requests?|hits?)? *(/| [Pp]er ) *([Ss](ec(ond)?)?s?|[Mm]in(ute)?s?|[Hh](r|our)?s?|([Dd](ay)?s?|[Ww](k|eek)?s?|[Mm]on(th)?s?(-from-(0?[1-9]|[12][0-9]|3[01]))?|[Yy](r|ear)?s?)(@[A-Za-z][A-Za-z0-9_/+-]*)?|[0-9][0-9 a-zµ]*) *$|^[0-9]+r/m$",
     fits: &[
         "5/minute",
         "100/10s",
         "1_000_000/month",
+        "100/week",
+        "5 per day@America/New_York",
+        "1k/month-from-31@Etc/GMT+5",
         "5 per hour",
         "10r/s",
         "1k/min",

@@ -57,9 +57,10 @@ pub(super) static RULE: Settings = section(
         IPV6_PREFIX.key,
         key("windows", List(&Text(&WINDOW)))
             .means(
-                "1 to 12 limits. Periods: `second`, `minute`, `hour`, `day`, `month`, `year` (UTC), or a \
-                 duration such as `10s`. A request counts in all windows or none. Longer windows cannot \
-                 have lower limits.",
+                "1 to 12 limits. Periods: `second`, `minute`, `hour`, `day`, `week`, `month`, `year`, or a \
+                 duration such as `10s`. Periods are in UTC unless written like `day@Asia/Tokyo` or \
+                 `month-from-15@Europe/Berlin`. A request counts in all windows or none. Longer windows \
+                 cannot have lower limits.",
             )
             .required(),
         key("algorithm", Words(&["fixed", "sliding"]))

@@ -180,3 +180,31 @@ fn wrong_options_are_refused_with_the_remedy() {
         assert!(errors[0].ends_with(expected), "{errors:?}");
     }
 }
+
+#[test]
+fn billing_periods_read_back_and_are_validated_like_other_windows() {
+    let rule = |keys: &str| with_base(&format!("rules: [{{name: a, {keys}}}]\n"));
+    let text = rule(
+        "windows: [5/day@asia/tokyo, 50/week], \
+         overrides: [{name: b, for: private, windows: 9/month-from-31@Europe/Berlin}]",
+    );
+    let config = Config::from_yaml("w.yaml", &text).unwrap();
+    let json = config.written();
+    assert_eq!(json["rules"][0]["windows"][0], "5/day@Asia/Tokyo");
+    let again = Config::from_yaml("w.yaml", &json.to_string()).unwrap();
+    assert_eq!(again.limits.rules, config.limits.rules);
+    let objection = config.objection_to(SyncMode::Bounded).unwrap();
+    assert!(objection.contains("too long for bounded mode"), "{objection}");
+    for (keys, expected) in [
+        (
+            "windows: [5/month, 5/30d, 9/month@Asia/Tokyo]",
+            "differ only in time zone",
+        ),
+        ("windows: [5/week, 9/day@Asia/Tokyo]", "unreachable"),
+        ("windows: 5/week, mode: bounded", "too long for bounded mode"),
+        ("windows: 5/day@Tokyo", "did you mean `Asia/Tokyo`?"),
+    ] {
+        let error = Config::from_yaml("w.yaml", &rule(keys)).unwrap_err().to_string();
+        assert!(error.contains(expected), "{keys}: {error}");
+    }
+}
