@@ -431,6 +431,7 @@ impl Terms {
                 self.common.push((key, item.clone()));
             }
         }
+        let mut by_name = BTreeMap::new();
         for rule in elements("rules") {
             let Some(key) = key_of(rule.origin()) else {
                 continue;
@@ -455,12 +456,8 @@ impl Terms {
                 item.set("name", rule_name(&key, level, whom.as_deref()));
                 let by = text(&item, "by").unwrap_or_else(|| "ip".to_owned());
                 item.set("by", counted_by(level, &by));
-                let name = text(&item, "name");
-                let same = self
-                    .rules
-                    .iter_mut()
-                    .find(|known| text(&known.item, "name") == name);
-                match same {
+                let index = *by_name.entry(text(&item, "name")).or_insert(self.rules.len());
+                match self.rules.get_mut(index) {
                     Some(known) => known.classes.extend(classes),
                     None => self.rules.push(Rule { item, classes }),
                 }

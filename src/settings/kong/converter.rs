@@ -1,7 +1,7 @@
 //! The parts of a conversion put together: upstreams, rules, and routes with what plugins say of them.
 
 use std::cmp::Reverse;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use super::Policies;
 use super::authentication::{self, auth, deciding};
@@ -70,23 +70,25 @@ impl<'m, 'a> Converter<'m, 'a> {
 
     /// Each of Kong's routes that Weir takes over, with what says something of it.
     pub(super) fn outlines(&self) -> Vec<Outline> {
-        let mut outlines: Vec<(usize, Outline)> = Vec::new();
+        let mut outlines: Vec<Outline> = Vec::new();
+        let mut by_route = HashMap::new();
         for draft in self
             .drafts
             .iter()
             .filter(|draft| !matches!(draft.way, Way::ToHttps(_)))
         {
             let closed_by = self.closure(draft).map(|closure| closure.opener);
-            match outlines.iter_mut().find(|(route, _)| *route == draft.route) {
+            let index = *by_route.entry(draft.route).or_insert(outlines.len());
+            match outlines.get_mut(index) {
                 // One that is closed for some requests is one to look at.
-                Some((_, outline)) => outline.closed_by = outline.closed_by.take().or(closed_by),
+                Some(outline) => outline.closed_by = outline.closed_by.take().or(closed_by),
                 None => {
                     let places = self.places(draft.route);
-                    outlines.push((draft.route, Outline { places, closed_by }));
+                    outlines.push(Outline { places, closed_by });
                 }
             }
         }
-        outlines.into_iter().map(|(_, outline)| outline).collect()
+        outlines
     }
 
     /// The keys of what the file says of the route at `route`.
@@ -187,9 +189,13 @@ impl<'m, 'a> Converter<'m, 'a> {
             plugins.sort_by_key(|plugin| (Reverse(plugin.scope.precedence()), group(plugin.scope)));
         }
         let mut shared: Vec<(Rule, Vec<&Plugin<'a>>)> = Vec::new();
+        let mut first_of = HashMap::new();
         for plugin in plugins {
             let rule = limits::rule(model, plugin, &mut self.names, self.notes);
-            match shared.iter().position(|(first, _)| first.shares_counters(&rule)) {
+            let first = rule
+                .namespace()
+                .map(|name| *first_of.entry(name.to_owned()).or_insert(shared.len()));
+            match first.filter(|at| *at < shared.len()) {
                 Some(at) if shared[at].0.says_the_same(&rule) => shared[at].1.push(plugin),
                 other => {
                     if other.is_some() {
@@ -215,15 +221,16 @@ impl<'m, 'a> Converter<'m, 'a> {
     /// Whether the limit of `plugin` may be the one for requests of `draft`.
     fn holds(&self, plugin: &Plugin<'_>, draft: &Draft) -> bool {
         let scope = plugin.scope;
-        if matches!(draft.way, Way::ToHttps(_)) {
+        // This runs for each pair of a plugin and a route, so the cheap checks come first.
+        if scope.route.is_some_and(|route| route != draft.route)
+            || scope.service.is_some() && scope.service != self.model.routes[draft.route].service
+            || matches!(draft.way, Way::ToHttps(_))
+        {
             return false;
         }
         if scope.is_of_consumers() {
-            let service = self.model.routes[draft.route].service;
             let mut plugins = self.model.plugins_at(draft.route);
-            return plugins.any(|plugin| authentication::KINDS.contains(&plugin.kind))
-                && scope.route.is_none_or(|route| route == draft.route)
-                && scope.service.is_none_or(|of| Some(of) == service);
+            return plugins.any(|plugin| authentication::KINDS.contains(&plugin.kind));
         }
         let found = self.model.plugin_of(plugin.kind, draft.route);
         found.is_some_and(|found| found.at == plugin.at)

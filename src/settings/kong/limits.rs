@@ -1,7 +1,6 @@
 //! Kong's `rate-limiting` and `rate-limiting-advanced` as rules.
 
 use super::Policies;
-use super::authentication;
 use super::document::Item;
 use super::groups;
 use super::model::{Model, Plugin};
@@ -164,16 +163,12 @@ fn put_identity(
 ) -> Option<String> {
     let config = &plugin.config;
     let (header, path) = (config.text("header_name"), config.text("path"));
-    let asks = model
-        .plugins
-        .iter()
-        .any(|plugin| authentication::KINDS.contains(&plugin.kind));
     let said = config.text(key).unwrap_or("consumer");
     // One `for` says whom or which path a rule is for, not both.
     let alone = path.filter(|_| said == "path" && !plugin.scope.is_of_consumers());
     let by = match said {
         // Where nobody is asked who calls, everybody counts by address.
-        by @ ("consumer" | "credential") if asks => by.to_owned(),
+        by @ ("consumer" | "credential") if model.has_authentication => by.to_owned(),
         "ip" | "consumer" | "credential" => "ip".to_owned(),
         "path" if alone.is_some() => "ip".to_owned(),
         "service" => "upstream".to_owned(),
@@ -264,9 +259,9 @@ fn put_denial(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) {
 }
 
 impl Rule {
-    /// Whether Kong counts the requests of both together.
-    pub(super) fn shares_counters(&self, other: &Self) -> bool {
-        self.namespace.is_some() && self.namespace == other.namespace
+    /// Kong counts the requests of all plugins in a namespace together.
+    pub(super) fn namespace(&self) -> Option<&str> {
+        self.namespace.as_deref()
     }
 
     /// Whether they differ in nothing but their names, and what they are for.

@@ -1,6 +1,9 @@
 //! What Kong's file is about: services, routes, upstreams, consumers and plugins, wherever in the file they stand, and
 //! which plugin holds for a route.
 
+use std::collections::HashMap;
+
+use super::authentication;
 use super::plugins::may_bar;
 use super::source::{Defaults, Notes, Record};
 use crate::config::{At, Node, shown};
@@ -144,6 +147,10 @@ pub(super) struct Model<'a> {
     /// Which consumer is in which group, as Kong exports it.
     pub(super) memberships: Vec<Record<'a>>,
     pub(super) plugins: Vec<Plugin<'a>>,
+    /// The indexes of the plugins that are not scoped to consumers, by their route and service.
+    by_scope: HashMap<(Option<usize>, Option<usize>), Vec<usize>>,
+    /// Whether any plugin authenticates clients.
+    pub(super) has_authentication: bool,
 }
 
 /// Something that others refer to by its name or its id.
@@ -284,6 +291,8 @@ impl<'a> Model<'a> {
             acls: root.records("acls"),
             memberships: root.records("consumer_group_consumers"),
             plugins: Vec::new(),
+            by_scope: HashMap::new(),
+            has_authentication: false,
         };
         model.read_routes(&root, &of_routes, notes);
         model.read_targets(&root, &of_targets, notes);
@@ -386,6 +395,15 @@ impl<'a> Model<'a> {
                 advanced.for_each(|plugin| plugin.kind = plain);
             }
         }
+        for (index, Plugin { kind, scope, .. }) in plugins.iter().enumerate() {
+            self.has_authentication |= authentication::KINDS.contains(kind);
+            if !scope.is_of_consumers() {
+                self.by_scope
+                    .entry((scope.route, scope.service))
+                    .or_default()
+                    .push(index);
+            }
+        }
         self.plugins = plugins;
     }
 
@@ -449,11 +467,18 @@ impl<'a> Model<'a> {
     /// All plugins that are for no consumer in particular, and for requests of the route at `route`.
     pub(super) fn plugins_at(&self, route: usize) -> impl Iterator<Item = &Plugin<'a>> {
         let service = self.routes[route].service;
-        self.plugins.iter().filter(move |Plugin { scope, .. }| {
-            !scope.is_of_consumers()
-                && scope.route.is_none_or(|of| of == route)
-                && scope.service.is_none_or(|of| Some(of) == service)
-        })
+        let scopes = [
+            (None, None),
+            (None, service),
+            (Some(route), None),
+            (Some(route), service),
+        ];
+        let found = scopes.iter().filter_map(|scope| self.by_scope.get(scope));
+        let mut indexes: Vec<usize> = found.flatten().copied().collect();
+        indexes.sort_unstable();
+        // Without a service, the scopes coincide.
+        indexes.dedup();
+        indexes.into_iter().map(|index| &self.plugins[index])
     }
 
     /// A plugin that may keep callers out of the route at `route`.
