@@ -50,6 +50,8 @@ pub(super) struct Callers {
     pub(super) rejected: BTreeMap<ObjectKey, Problem>,
     /// Plugin and credential references that have no effect.
     pub(super) unenforced: Vec<(ObjectKey, String)>,
+    /// Consumers and groups that reference a missing plugin, by their type and name in a Kong file.
+    lacking: BTreeSet<(&'static str, String)>,
 }
 
 impl Callers {
@@ -62,42 +64,54 @@ impl Callers {
     ) -> Self {
         let mut callers = Self::default();
         let mut owners = BTreeMap::new();
-        let mut register =
-            |callers: &mut Self, key: &ObjectKey, annotations: &BTreeMap<_, _>, word, name: &str| {
-                let owner: &ObjectKey = owners
-                    .entry((word, name.to_owned()))
-                    .or_insert_with(|| key.clone());
-                if owner != key {
-                    let message = format!(
-                        "the name `{name}` is already used by the older {}",
-                        origin(owner.0, &owner.1)
-                    );
-                    callers
-                        .rejected
-                        .insert(key.clone(), Problem::new("Invalid", message));
-                    return;
-                }
-                for reference in plugins.named_by(key, annotations, grants, &mut Vec::new()) {
-                    let message = match reference {
-                        Ok(plugin) if !plugins.authenticates(&plugin) => {
-                            if plugins.is_scopable(&plugin) {
-                                callers.scopable.insert(plugin.clone());
-                            }
-                            let naming = callers.naming.entry(plugin).or_default();
-                            naming.insert((word, name.to_owned(), key.clone()));
-                            continue;
+        let mut register = |callers: &mut Self,
+                            key: &ObjectKey,
+                            annotations: &BTreeMap<_, _>,
+                            word,
+                            name: &str| {
+            let owner: &ObjectKey = owners
+                .entry((word, name.to_owned()))
+                .or_insert_with(|| key.clone());
+            if owner != key {
+                let message = format!(
+                    "the name `{name}` is already used by the older {}",
+                    origin(owner.0, &owner.1)
+                );
+                callers
+                    .rejected
+                    .insert(key.clone(), Problem::new("Invalid", message));
+                return;
+            }
+            for reference in plugins.named_by(key, annotations, grants, &mut Vec::new()) {
+                let message = match reference {
+                    Ok(plugin) if !plugins.authenticates(&plugin) => {
+                        if plugins.is_scopable(&plugin) {
+                            callers.scopable.insert(plugin.clone());
                         }
-                        // These run before the consumer is known.
-                        Ok(plugin) => format!(
-                            "plugin `{}` cannot be scoped to a consumer; the reference is ignored",
-                            plugin.1
-                        ),
-                        Err(_) => "`konghq.com/plugins` references a plugin that is missing or not permitted"
-                            .to_owned(),
-                    };
-                    callers.unenforced.push((key.clone(), message));
-                }
-            };
+                        let naming = callers.naming.entry(plugin).or_default();
+                        naming.insert((word, name.to_owned(), key.clone()));
+                        continue;
+                    }
+                    // These run before the consumer is known.
+                    Ok(plugin) => format!(
+                        "plugin `{}` cannot be scoped to a consumer; the reference is ignored",
+                        plugin.1
+                    ),
+                    Err(_) => {
+                        callers.lacking.insert((word, name.to_owned()));
+                        let who = if word == "consumer" {
+                            "the consumer"
+                        } else {
+                            "the group's consumers"
+                        };
+                        format!(
+                            "`konghq.com/plugins` references a plugin that is missing or not permitted; it may restrict access, so {who} cannot authenticate"
+                        )
+                    }
+                };
+                callers.unenforced.push((key.clone(), message));
+            }
+        };
         for object in oldest_first::<ConsumerGroup>(objects, Kind::KongConsumerGroup, options, notes) {
             let (key, name) = ((Kind::KongConsumerGroup, object.name.clone()), &object.name.name);
             register(
@@ -253,7 +267,13 @@ fn consumer(
     }
     let mut by_kind = BTreeMap::<_, Vec<_>>::new();
     let key = (Kind::KongConsumer, object.name.clone());
-    let mut may_lack_group = false;
+    let name = if username.is_empty() { custom_id } else { username };
+    let lacks = |word, name: &String| callers.lacking.contains(&(word, name.clone()));
+    // The reasons why it must not authenticate.
+    let mut barriers = Vec::new();
+    if lacks("consumer", name) || groups.iter().any(|group| lacks("consumer_group", group)) {
+        barriers.push("a plugin of the consumer or of one of its groups is missing, so the consumer cannot authenticate".to_owned());
+    }
     for secret in credentials {
         let name = Name::new(&*object.name.namespace, &**secret);
         let texts = objects.read::<Texts>(Kind::Secret, &name);
@@ -267,24 +287,23 @@ fn consumer(
             let message = format!("credential Secret `{name}` is invalid, and is ignored");
             callers.unenforced.push((key.clone(), message));
         } else {
-            may_lack_group = true;
-            let message = format!(
+            barriers.push(format!(
                 "credential Secret `{name}` is missing or invalid; it may hold an ACL group that is denied, so the consumer cannot authenticate"
-            );
-            // Clients need no credentials to become the anonymous consumer.
-            if [username, custom_id, &object.metadata.uid]
-                .iter()
-                .any(|name| plugins.is_anonymous(name))
-            {
-                callers
-                    .rejected
-                    .insert(key.clone(), Problem::new("Invalid", message));
-            } else {
-                callers.unenforced.push((key.clone(), message));
-            }
+            ));
         }
     }
-    if may_lack_group {
+    if let Some(first) = barriers.first() {
+        // Clients need no credentials to become the anonymous consumer.
+        if [username, custom_id, &object.metadata.uid]
+            .iter()
+            .any(|name| plugins.is_anonymous(name))
+        {
+            callers.rejected.insert(key, Problem::new("Invalid", first));
+        } else {
+            callers
+                .unenforced
+                .extend(barriers.into_iter().map(|message| (key.clone(), message)));
+        }
         // The consumer itself remains, so that rules that name it stay valid.
         by_kind.retain(|list, _| *list == ACLS);
     }

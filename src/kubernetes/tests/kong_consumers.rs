@@ -137,3 +137,32 @@ fn an_anonymous_consumer_that_may_have_lost_an_acl_group_admits_nobody() {
     assert!(requires_key || route["respond"]["status"] == 503, "{route}");
     assert_eq!(cluster.document["consumers"], Value::Null);
 }
+
+#[test]
+fn a_consumer_cannot_authenticate_while_a_plugin_of_its_own_or_its_group_is_missing() {
+    let plugin = "
+- {kind: KongPlugin, name: gone, plugin: rate-limiting, config: {minute: 5}}";
+    for (of_consumer, of_group) in [("gone", ""), ("", "gone")] {
+        let objects = format!(
+            "{}
+- {{kind: KongPlugin, name: p, plugin: key-auth}}
+- {{kind: KongConsumerGroup, name: g, annotations: {{konghq.com/plugins: '{of_group}'}}}}
+- {{kind: KongConsumer, name: u, username: u, credentials: [key], consumerGroups: [g], annotations: {{konghq.com/plugins: '{of_consumer}'}}}}
+- {{kind: KongConsumer, name: v, username: v, credentials: [other]}}
+- {{kind: Secret, name: key, labels: {{konghq.com/credential: key-auth}}, data: {{key: c2VjcmV0}}}}
+- {{kind: Secret, name: other, labels: {{konghq.com/credential: key-auth}}, data: {{key: b3RoZXI=}}}}",
+            route("infra")
+        );
+        let with_keys = |cluster: &Cluster| -> Vec<Value> {
+            let consumers = elements(&cluster.document["consumers"]).into_iter();
+            consumers
+                .filter(|one| one.get("keys").is_some())
+                .map(|one| one["name"].clone())
+                .collect()
+        };
+        let cluster = Cluster::new(&objects);
+        assert_eq!(with_keys(&cluster), ["v"]);
+        assert!(cluster.unenforced().contains(&"KongConsumer infra/u".to_owned()));
+        assert_eq!(with_keys(&Cluster::new(&(objects + plugin))), ["u", "v"]);
+    }
+}
