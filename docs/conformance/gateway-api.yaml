@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-25T02:06:24Z"
+date: "2026-12-25T22:07:30Z"
 gatewayAPIChannel: standard
 gatewayAPIVersion: v1.6.3
 implementation:
@@ -8,7 +8,7 @@ implementation:
   organization: weir-gateway
   project: weir
   url: https://github.com/weir-gateway/weir
-  version: 0.1.0
+  version: 0.3.0
 kind: ConformanceReport
 mode: default
 profiles:
@@ -22,11 +22,12 @@ profiles:
     result: success
     statistics:
       Failed: 0
-      Passed: 35
+      Passed: 51
       Skipped: 0
     supportedFeatures:
     - BackendTLSPolicy
     - GatewayAddressEmpty
+    - GatewayBackendClientCertificate
     - GatewayFrontendClientCertificateValidation
     - GatewayHTTPListenerIsolation
     - GatewayPort8080
@@ -37,6 +38,8 @@ profiles:
     - HTTPRouteBackendProtocolWebSocket
     - HTTPRouteBackendRequestHeaderModification
     - HTTPRouteBackendTimeout
+    - HTTPRouteCORS
+    - HTTPRouteDestinationPortMatching
     - HTTPRouteHostRewrite
     - HTTPRouteMethodMatching
     - HTTPRouteNamedRouteRule
@@ -51,19 +54,16 @@ profiles:
     - HTTPRouteRequestTimeout
     - HTTPRouteResponseHeaderModification
     - HTTPRouteSchemeRedirect
+    - ListenerSet
     unsupportedFeatures:
     - BackendTLSPolicySANValidation
-    - GatewayBackendClientCertificate
     - GatewayFrontendClientCertificateValidationInsecureFallback
     - GatewayHTTPSListenerDetectMisdirectedRequests
     - GatewayInfrastructure
     - GatewayStaticAddresses
-    - HTTPRouteCORS
-    - HTTPRouteDestinationPortMatching
     - HTTPRouteRetry
     - HTTPRouteRetryBackendTimeout
     - HTTPRouteRetryConnectionError
-    - ListenerSet
   name: GATEWAY-HTTP
   summary: Core tests succeeded. Extended tests succeeded.
 - core:
@@ -76,19 +76,19 @@ profiles:
     result: success
     statistics:
       Failed: 0
-      Passed: 1
+      Passed: 8
       Skipped: 0
     supportedFeatures:
     - GatewayAddressEmpty
+    - GatewayBackendClientCertificate
     - GatewayFrontendClientCertificateValidation
     - GatewayHTTPListenerIsolation
     - GatewayPort8080
+    - ListenerSet
     unsupportedFeatures:
-    - GatewayBackendClientCertificate
     - GatewayFrontendClientCertificateValidationInsecureFallback
     - GatewayHTTPSListenerDetectMisdirectedRequests
     - GatewayInfrastructure
     - GatewayStaticAddresses
-    - ListenerSet
   name: GATEWAY-GRPC
   summary: Core tests succeeded. Extended tests succeeded.

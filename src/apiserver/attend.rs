@@ -131,6 +131,7 @@ pub struct Handle {
     standing: watch::Receiver<Standing>,
     metrics: Arc<ApiserverMetrics>,
     resigned: Arc<Notify>,
+    stale: Arc<Notify>,
     stop: oneshot::Sender<()>,
     /// Closes when the thread has ended.
     ended: oneshot::Receiver<()>,
@@ -147,6 +148,11 @@ impl Handle {
     #[must_use]
     pub fn metrics(&self) -> &Arc<ApiserverMetrics> {
         &self.metrics
+    }
+
+    /// Hands over the objects again, although they have not changed.
+    pub fn refresh(&self) {
+        self.stale.notify_one();
     }
 
     /// Gives up the lease, so that another node writes at once, and goes on to follow the objects.
@@ -189,6 +195,7 @@ pub fn attend(
     let metrics = Arc::new(ApiserverMetrics::default());
     let (standing_sender, standing) = watch::channel(Standing::default());
     let resigned = Arc::new(Notify::new());
+    let stale = Arc::new(Notify::new());
     let (stop, stopped) = oneshot::channel();
     let (end, ended) = oneshot::channel();
     let thread = Thread {
@@ -199,6 +206,7 @@ pub fn attend(
         metrics: Arc::clone(&metrics),
         standing: standing_sender,
         resigned: Arc::clone(&resigned),
+        stale: Arc::clone(&stale),
     };
     let body = move || {
         let run = AssertUnwindSafe(|| runtime.block_on(thread.run(stopped)));
@@ -217,6 +225,7 @@ pub fn attend(
         standing,
         metrics,
         resigned,
+        stale,
         stop,
         ended,
     })
@@ -231,6 +240,7 @@ struct Thread {
     metrics: Arc<ApiserverMetrics>,
     standing: watch::Sender<Standing>,
     resigned: Arc<Notify>,
+    stale: Arc<Notify>,
 }
 
 impl Thread {
@@ -274,7 +284,7 @@ impl Thread {
         );
         let handing_over = keeper::hand_over(
             known.clone(),
-            self.on_objects,
+            (self.on_objects, self.stale),
             answer_sender,
             self.standing,
             Arc::clone(&self.metrics),

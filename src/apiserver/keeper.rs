@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, sleep_until};
 use weir_io::log::{error, info, warn};
@@ -147,13 +147,17 @@ async fn settle(mirror: &mut Mirror, copy: Option<CopyFile>, references: Referen
 /// Hands over what is `known` whenever it changed, and passes on what is answered.
 pub(crate) async fn hand_over(
     mut known: watch::Receiver<Arc<Known>>,
-    on_objects: OnObjects,
+    (on_objects, stale): (OnObjects, Arc<Notify>),
     answers: watch::Sender<Answered>,
     standing: watch::Sender<Standing>,
     metrics: Arc<ApiserverMetrics>,
 ) {
     let mut edition = None;
-    while known.changed().await.is_ok() {
+    loop {
+        tokio::select! {
+            changed = known.changed() => if changed.is_err() { return },
+            () = stale.notified(), if edition.is_some() => edition = None,
+        }
         let now = Arc::clone(&known.borrow_and_update());
         let footing = now.footing;
         let mut answer = Arc::clone(&answers.borrow().answer);

@@ -53,6 +53,7 @@ impl Source {
             self.kind,
             Kind::GatewayClass
                 | Kind::Gateway
+                | Kind::ListenerSet
                 | Kind::HttpRoute
                 | Kind::GrpcRoute
                 | Kind::ReferenceGrant

@@ -4,6 +4,7 @@
 //! says, and comes into force by a reload. Where pods are is no configuration: the proxy is told of them at once.
 
 mod addresses;
+mod obstacles;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,10 +21,11 @@ use weir_apiserver::{Access, ApiserverMetrics, Handle, Pace, Writing, attend};
 use weir_core::limit::{Limiter, SyncMode};
 use weir_io::clock::wall_clock;
 use weir_kubernetes::{Answer, Name, NginxConfigMap, Objects, ReservedNames, answer, references};
-use weir_proxy::ServiceAddresses;
+use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_settings::config::{Config, ConfigErrors};
 
 use self::addresses::Addresses;
+use self::obstacles::Obstacles;
 use super::reload::Load;
 
 /// What is known of the objects.
@@ -36,6 +38,7 @@ pub(super) struct ClusterObjects {
     loading: ArcSwapOption<(Arc<Config>, bool)>,
     changed: Notify,
     addresses: Addresses,
+    obstacles: Obstacles,
     /// What they ask for has been put in force once.
     is_in_force: AtomicBool,
 }
@@ -117,9 +120,22 @@ impl ClusterObjects {
         }
     }
 
-    fn take(&self, objects: &Objects, options: &weir_kubernetes::Options) -> Answer {
+    fn translate(&self, objects: &Objects, mut options: weir_kubernetes::Options) -> Answer {
+        self.obstacles.put_into(&mut options);
+        let first = answer(objects, &options);
+        if let Some(config) = &first.configuration {
+            options.conflicting_overrides = self.obstacles.conflicting_overrides(config);
+        }
+        if options.conflicting_overrides.is_empty() {
+            return first;
+        }
+        drop(first);
+        answer(objects, &options)
+    }
+
+    fn take(&self, objects: &Objects, options: weir_kubernetes::Options) -> Answer {
         self.addresses.publish(objects);
-        let mut answer = answer(objects, options);
+        let mut answer = self.translate(objects, options);
         for note in &answer.notes {
             weir_io::log::warn!("{note}");
         }
@@ -154,6 +170,7 @@ impl Followed {
             loading: ArcSwapOption::empty(),
             changed: Notify::new(),
             addresses: Addresses::new(),
+            obstacles: Obstacles::new(Arc::clone(&limiter)),
             is_in_force: AtomicBool::new(false),
         });
         let initial = options(config, &namespace);
@@ -179,7 +196,7 @@ impl Followed {
             if limiter.mode() == SyncMode::Bounded {
                 current.mode = SyncMode::Bounded.to_string();
             }
-            known.take(&objects, &current)
+            known.take(&objects, current)
         });
         let handle = handle.context("failed to start the Kubernetes controller (`kubernetes.enabled`)")?;
         Ok(Self { objects, handle })
@@ -199,6 +216,20 @@ impl Followed {
         SeenObjects {
             objects: Arc::clone(&self.objects),
             metrics: Arc::clone(self.handle.metrics()),
+        }
+    }
+
+    /// Translates the objects again if that can avoid the `error` of a reload.
+    pub(super) fn note_refused(&self, error: &ReloadError) {
+        if self.objects.obstacles.note(error) {
+            self.handle.refresh();
+        }
+    }
+
+    /// Translates the objects again if an obstacle is gone.
+    pub(super) fn recheck_obstacles(&self) {
+        if self.objects.obstacles.recheck() {
+            self.handle.refresh();
         }
     }
 
@@ -260,7 +291,7 @@ fn options(whole: &Config, namespace: &str) -> weir_kubernetes::Options {
         address: address.unwrap_or(default.address),
         reserved_names: reserved_names(whole),
         reserved_ports: reserved_ports(whole),
-        now: default.now,
+        ..default
     }
 }
 

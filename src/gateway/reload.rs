@@ -15,6 +15,7 @@ use std::time::Duration;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use thiserror::Error;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::time::MissedTickBehavior;
 
 use super::Gateway;
 use super::files::{FollowedFiles, Look};
@@ -59,7 +60,7 @@ impl Hangups {
 /// counted when the rules change once more, so that none of them finds another rule in its place.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// The wait before Kubernetes resources that could not be applied are tried again, for example because a port was in use.
+/// How often Kubernetes resources that could not be applied as written are tried again, for example because a port was in use.
 const RETRY: Duration = Duration::from_secs(10);
 
 /// How reloads ended.
@@ -134,6 +135,8 @@ impl Gateway {
         };
         let config = Arc::clone(&self.config);
         let mut must_retry = false;
+        let mut retries = tokio::time::interval(RETRY);
+        retries.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             {
                 // It outlives changes of the objects, which may come more often than the files are polled.
@@ -150,7 +153,12 @@ impl Gateway {
                             break;
                         }
                         () = asked_anew(objects.as_deref()) => weir_io::log::info!("Kubernetes resources changed; reloading"),
-                        () = tokio::time::sleep(RETRY), if must_retry => {}
+                        _ = retries.tick(), if objects.is_some() => {
+                            self.objects.iter().for_each(Followed::recheck_obstacles);
+                            if !must_retry {
+                                continue;
+                            }
+                        }
                     }
                     // The file is not read again, so an invalid one cannot block changes of the objects.
                     let Some(objects) = &objects else { continue };
@@ -172,13 +180,16 @@ impl Gateway {
         }
     }
 
-    /// Reloads, and tells `objects` if that succeeded.
+    /// Reloads, and tells `objects` the outcome.
     async fn reload_with(&mut self, objects: Option<&Arc<ClusterObjects>>, load: &Load) -> bool {
-        let is_applied = self.reload(load).await;
-        if let Some(objects) = objects.filter(|_| is_applied) {
-            objects.note_applied();
+        let outcome = self.try_reload(load).await;
+        self.record(&outcome);
+        match (objects.zip(self.objects.as_ref()), &outcome) {
+            (Some((objects, _)), Ok(())) => objects.note_applied(),
+            (Some((_, followed)), Err(NotReloaded::Proxy(error))) => followed.note_refused(error),
+            _ => {}
         }
-        is_applied
+        outcome.is_ok()
     }
 
     fn pause(&self) -> tokio::time::Sleep {
@@ -194,8 +205,11 @@ impl Gateway {
     /// Puts in force what `load` gives, or changes nothing; returns whether it did. The log says so, with every
     /// error, and `weir_config_reloads_total` counts it.
     pub async fn reload(&mut self, load: &Load) -> bool {
-        let outcome = self.try_reload(load).await;
-        let count = match &outcome {
+        self.reload_with(None, load).await
+    }
+
+    fn record(&self, outcome: &Result<(), NotReloaded>) {
+        let count = match outcome {
             Ok(()) => {
                 weir_io::log::info!("configuration reloaded");
                 self.reloads.note_read();
@@ -212,7 +226,6 @@ impl Gateway {
         count.fetch_add(1, Relaxed);
         let reasons = outcome.as_ref().err().into_iter().flat_map(NotReloaded::reasons);
         self.reloads.refusal.store(reasons.map(Arc::new).next());
-        outcome.is_ok()
     }
 
     /// What was changed in the running cluster holds, whatever a file says: nobody should have to find out.

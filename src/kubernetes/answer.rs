@@ -69,8 +69,12 @@ pub struct Options {
     pub address: IpAddr,
     /// Names that the node's configuration file uses.
     pub reserved_names: ReservedNames,
-    /// Ports that the node's configuration file uses.
+    /// Ports that the node's configuration file or another process uses.
     pub reserved_ports: BTreeSet<u16>,
+    /// Whether the node has system CA certificates. Without them, routes to backends that need them are closed.
+    pub has_system_roots: bool,
+    /// Rules whose runtime override conflicts with them. They are enforced as written, under another name.
+    pub conflicting_overrides: BTreeSet<String>,
     /// The time, in RFC 3339: that of conditions that change.
     pub now: String,
 }
@@ -94,6 +98,8 @@ impl Default for Options {
             address: Ipv4Addr::UNSPECIFIED.into(),
             reserved_names: ReservedNames::new(),
             reserved_ports: BTreeSet::new(),
+            has_system_roots: true,
+            conflicting_overrides: BTreeSet::new(),
             now: "1970-01-01T00:00:00Z".to_owned(),
         }
     }
@@ -203,6 +209,7 @@ fn translate(objects: &Objects, options: &Options, source: Option<&mut Item>) ->
         gateways.push(Gateway::of_ingresses(&shared, certificates));
     }
     let entrances = services::entrances(&gateways, objects, options);
+    services::report_blocked(&gateways, &entrances, options, &mut gaps);
     let policies = Policies::read(keychain, &mut notes);
 
     let backends = Backends {
@@ -241,7 +248,7 @@ fn translate(objects: &Objects, options: &Options, source: Option<&mut Item>) ->
     rules.extend(judge::sound(others, &common, |origin, problem| {
         report_rule(origin, problem, &mut told, &mut gaps);
     }));
-    let rules = limits::settled(rules, objects, options);
+    let rules = limits::settled(rules, objects, options, &mut gaps);
     let assemble = || {
         let mut document = table.to_document(&gateways, (&terms, &reached), options);
         let all_routes = terms.common.iter().filter(|(key, _)| *key == "all_routes");
@@ -251,7 +258,7 @@ fn translate(objects: &Objects, options: &Options, source: Option<&mut Item>) ->
         document.put("rules", Item::list(&Origin::Nowhere, rules.iter().cloned()));
         document
     };
-    let validated = isolation::validate(&assemble, &options.reserved_names);
+    let validated = isolation::validate(&assemble, &options.reserved_names, options.has_system_roots);
     if let Some(source) = source {
         *source = validated.repaired.unwrap_or_else(assemble);
     }
@@ -276,7 +283,7 @@ fn translate(objects: &Objects, options: &Options, source: Option<&mut Item>) ->
             continue;
         }
         let attached = attachment::counts(index, gateway, &routes, &attachments);
-        news.extend([statuses::gateway(gateway, entrance, &attached, options)]);
+        news.extend(statuses::gateway(gateway, entrance, &attached, options));
     }
     for (route, parents) in routes.iter().zip(&attachments) {
         if route.kind == Kind::Ingress {
@@ -329,6 +336,11 @@ fn report_rejections(
         match rejection.list {
             "routes" => drop(by_route.entry(rejection.name).or_insert(rejection.message)),
             "rules" => report_rule(&rejection.origin, rejection.message, told, gaps),
+            "upstreams" => {
+                let problem = key_of(&rejection.origin).map(|key| (key, rejection.message));
+                gaps.extend(problem.clone());
+                told.extend(problem);
+            }
             _ => told.extend(key_of(&rejection.origin).map(|key| (key, rejection.message))),
         }
     }

@@ -24,25 +24,26 @@ pub(crate) struct Attachment {
 
 /// For each of `routes`, which are in the order of precedence, what became of those of its parents that are among `gateways`.
 pub(crate) fn all(routes: &[Route<'_>], gateways: &[Gateway<'_>], objects: &Objects) -> Vec<Vec<Attachment>> {
-    let places: BTreeMap<&Name, usize> = gateways
-        .iter()
-        .enumerate()
-        .map(|(place, gateway)| (gateway.object.name, place))
-        .collect();
+    let mut places = BTreeMap::new();
+    for (place, gateway) in gateways.iter().enumerate() {
+        for set in (0..gateway.sets.len()).map(Some).chain([None]) {
+            let (kind, name) = gateway.owner(set);
+            places.insert((kind.resource().kind, name.clone()), (place, set));
+        }
+    }
     let mut hosts = Hosts::default();
     let mut attach = |route: &Route<'_>| {
         let mut attachments = Vec::new();
         for parent in &route.parents {
             let namespace = parent.namespace.as_deref().unwrap_or(&route.name.namespace);
-            let is_gateway = parent.group == GATEWAY_API && parent.kind == "Gateway";
-            let place = places
-                .get(&Name::new(namespace, &*parent.name))
-                .filter(|_| is_gateway);
-            let Some(place) = place.copied() else { continue };
+            let place = places.get(&(&*parent.kind, Name::new(namespace, &*parent.name)));
+            let Some(&(place, set)) = place.filter(|_| parent.group == GATEWAY_API) else {
+                continue;
+            };
             attachments.push(Attachment {
                 parent: parent.clone(),
                 gateway: place,
-                listeners: listeners(route, parent, (place, &gateways[place]), objects, &hosts),
+                listeners: listeners(route, parent, (place, &gateways[place], set), objects, &hosts),
             });
         }
         hosts.note(route, &attachments, gateways);
@@ -51,25 +52,28 @@ pub(crate) fn all(routes: &[Route<'_>], gateways: &[Gateway<'_>], objects: &Obje
     routes.iter().map(&mut attach).collect()
 }
 
-/// The listeners of `gateway` that take `route`. Each step leaves some of those that are left.
+/// The listeners of `gateway`, or of its `set`, that take `route`. Each step leaves some of those that are left.
 fn listeners(
     route: &Route<'_>,
     parent: &ParentRef,
-    (place, gateway): (usize, &Gateway<'_>),
+    (place, gateway, set): (usize, &Gateway<'_>, Option<usize>),
     objects: &Objects,
     hosts: &Hosts,
 ) -> Result<Vec<usize>, Problem> {
     let kind = route.kind.resource().kind;
-    let name = gateway.object.name;
+    let (_, name) = gateway.owner(set);
     let namespace = &route.name.namespace;
-    let mut left: Vec<(usize, &Listener)> = gateway.listeners.iter().enumerate().collect();
+    let mut left: Vec<(usize, &Listener)> = gateway.listeners_of(set).collect();
     let section = parent.section_name.as_ref();
     left.retain(|(_, listener)| {
         section.is_none_or(|section| *section == listener.name)
             && parent.port.is_none_or(|port| port == listener.port)
     });
     some(&left, "NoMatchingParent", || {
-        format!("Gateway `{name}` has no listener that matches the sectionName and port")
+        format!(
+            "{} `{name}` has no listener that matches the sectionName and port",
+            parent.kind
+        )
     })?;
     left.retain(|(_, listener)| {
         listener.kinds.contains(&route.kind) && listener.admits(namespace, name, objects)

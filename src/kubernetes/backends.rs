@@ -4,12 +4,13 @@ use std::net::Ipv4Addr;
 
 use weir_settings::document::Item;
 
-use crate::certificates::Keychain;
+use crate::certificates::{Certificate, Keychain};
 use crate::conditions::Problem;
 use crate::hostname::Hostname;
 use crate::kong::service_annotations::ServiceSettings;
 use crate::objects::{Kind, Name, origin};
 use crate::policies::{BackendTls, Policies};
+use crate::services::hashed;
 use crate::types::core::{Service, ServicePort};
 use crate::types::route::BackendRef;
 
@@ -27,13 +28,15 @@ pub(crate) struct Upstream {
     pub(crate) tuning: Tuning,
 }
 
-/// Upstream settings from the annotations of an Ingress. Each combination is a separate upstream.
+/// Upstream settings from the annotations of an Ingress, or from a Gateway. Each combination is a separate upstream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Tuning {
     pub(crate) connect_seconds: Option<u32>,
     pub(crate) idle_seconds: Option<u32>,
     /// The key of `balance: hash:KEY`.
     pub(crate) hash_by: Option<String>,
+    /// The Gateway whose client certificate is presented. Gateways must not share such connections.
+    pub(crate) gateway: Option<Name>,
 }
 
 impl Tuning {
@@ -45,6 +48,9 @@ impl Tuning {
             self.hash_by
                 .as_ref()
                 .map(|key| format!("_hash-{}", key.replace(':', "-"))),
+            self.gateway
+                .as_ref()
+                .map(|gateway| format!("_{}", hashed("client", &gateway.to_string()))),
         ];
         parts.into_iter().flatten().collect()
     }
@@ -74,6 +80,19 @@ impl Upstream {
             self.port,
             self.tuning.suffix()
         )
+    }
+
+    /// Whether it uses TLS, and the Service specifies no client certificate.
+    pub(crate) fn lacks_client_certificate(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.client.is_none())
+    }
+
+    /// Presents the client `certificate` of `gateway`, if it lacks one.
+    pub(crate) fn present(&mut self, certificate: &Certificate, gateway: &Name) {
+        if let Some(tls) = self.tls.as_mut().filter(|tls| tls.client.is_none()) {
+            tls.client = Some(certificate.clone());
+            self.tuning.gateway = Some(gateway.clone());
+        }
     }
 
     /// As an element of `upstreams`.

@@ -50,8 +50,22 @@ pub(crate) struct Keychain<'o> {
 impl Keychain<'_> {
     /// The certificate that a Gateway in `namespace` refers to.
     pub(crate) fn certificate(self, reference: &Reference, namespace: &str) -> Result<Certificate, Problem> {
-        const INVALID: &str = "InvalidCertificateRef";
-        let texts = self.texts(reference, ("Secret", Kind::Secret), namespace, [INVALID; 2])?;
+        self.certificate_for(reference, (Kind::Gateway, namespace), "InvalidCertificateRef")
+    }
+
+    /// The same for an object of any kind. `invalid` is the reason for all problems except a missing `ReferenceGrant`.
+    pub(crate) fn certificate_for(
+        self,
+        reference: &Reference,
+        (from, namespace): (Kind, &str),
+        invalid: &'static str,
+    ) -> Result<Certificate, Problem> {
+        let texts = self.texts(
+            reference,
+            ("Secret", Kind::Secret),
+            (from, namespace),
+            [invalid; 2],
+        )?;
         let name = reference.target(namespace);
         let text = |key: &str| {
             let encoded = texts
@@ -72,7 +86,7 @@ impl Keychain<'_> {
                 hosts: Vec::new(),
             })
         });
-        certificate.map_err(|why| Problem::new(INVALID, format!("invalid TLS Secret `{name}`: {why}")))
+        certificate.map_err(|why| Problem::new(invalid, format!("invalid TLS Secret `{name}`: {why}")))
     }
 
     /// The authorities that an object of the kind `from` in `namespace` refers to, as PEM. `reasons` are for a reference that
@@ -83,7 +97,12 @@ impl Keychain<'_> {
         namespace: &str,
         reasons: [&'static str; 2],
     ) -> Result<String, Problem> {
-        let texts = self.texts(reference, ("ConfigMap", Kind::ConfigMap), namespace, reasons)?;
+        let texts = self.texts(
+            reference,
+            ("ConfigMap", Kind::ConfigMap),
+            (Kind::Gateway, namespace),
+            reasons,
+        )?;
         let found = texts.data.get("ca.crt");
         let found = found.and_then(|text| pem(text.clone().into_bytes()));
         let found = found.filter(|pem| are_authorities(pem));
@@ -108,7 +127,7 @@ impl Keychain<'_> {
         self,
         reference: &Reference,
         (word, kind): (&'static str, Kind),
-        namespace: &str,
+        (from, namespace): (Kind, &str),
         [missing, unknown]: [&'static str; 2],
     ) -> Result<Texts, Problem> {
         let asked = reference.kind.as_deref().unwrap_or(word);
@@ -120,9 +139,10 @@ impl Keychain<'_> {
             return Err(Problem::new(unknown, message));
         }
         let name = reference.target(namespace);
-        if !self.grants.permit((Kind::Gateway, namespace), kind, &name) {
+        if !self.grants.permit((from, namespace), kind, &name) {
+            let from = from.resource().kind;
             let message = format!(
-                "no ReferenceGrant allows Gateways in namespace `{namespace}` to reference {word} `{name}`"
+                "no ReferenceGrant allows {from}s in namespace `{namespace}` to reference {word} `{name}`"
             );
             return Err(Problem::new("RefNotPermitted", message));
         }

@@ -6,7 +6,8 @@ use crate::answer::Options;
 use crate::certificates::{Certificate, Keychain};
 use crate::conditions::Problem;
 use crate::hostname::Hostname;
-use crate::objects::{GATEWAY_API, Kind, Name, Objects};
+use crate::listener_sets::{self, ListenerSet};
+use crate::objects::{GATEWAY_API, Kind, Name, Objects, origin};
 use crate::types::gateway::{self, ClientValidation, GatewayClassSpec, GatewaySpec, LabelSelector};
 use crate::types::{self, Object, Part};
 
@@ -22,7 +23,11 @@ pub(crate) struct Gateway<'o> {
     pub(crate) object: Object<'o, GatewaySpec>,
     /// The `controllerName` of its class.
     pub(crate) controller: String,
+    /// Its own, followed by those of its `sets`.
     pub(crate) listeners: Vec<Listener>,
+    pub(crate) sets: Vec<ListenerSet<'o>>,
+    /// The certificate that it presents to TLS backends, if it specifies one.
+    pub(crate) client_certificate: Option<Result<Certificate, Problem>>,
     /// What keeps it from being accepted, beside its listeners.
     pub(crate) problem: Option<Problem>,
 }
@@ -31,6 +36,8 @@ pub(crate) struct Gateway<'o> {
 #[derive(Debug)]
 pub(crate) struct Listener {
     pub(crate) name: String,
+    /// The index of its `ListenerSet` in the Gateway; `None` for the Gateway's own.
+    pub(crate) set: Option<usize>,
     pub(crate) port: u16,
     /// `None` is one that Weir does not speak.
     pub(crate) protocol: Option<Protocol>,
@@ -57,11 +64,11 @@ pub(crate) enum Protocol {
     Https,
 }
 
-/// Whose routes a listener takes.
+/// The namespaces from which routes or `ListenerSet`s may attach to an object.
 #[derive(Debug)]
-enum Namespaces {
+pub(crate) enum Namespaces {
     All,
-    /// Those of the Gateway's.
+    /// The object's own.
     Same,
     Selected(LabelSelector),
     None,
@@ -96,28 +103,53 @@ pub(crate) fn read<'o>(
         let class = classes.iter().find(|class| class.name.name == name);
         class.map_or_else(String::new, |class| class.spec.controller_name.clone())
     };
+    let mut sets = listener_sets::by_parent(keychain.objects, notes);
     own.map(|object| {
-        let mut listeners = Vec::new();
-        for part in &object.spec.listeners {
-            match part {
-                Part::Known(spec) => listeners.push(listener(spec, &object, keychain)),
-                Part::Unknown(why) => {
-                    notes.push(format!(
-                        "ignoring an invalid listener of Gateway {}: {why}",
-                        object.name
-                    ));
-                }
-            }
-        }
+        let owner = (Kind::Gateway, object.name);
+        let mut listeners = listeners(&object.spec.listeners, owner, &object, keychain, notes);
         tell_apart(&mut listeners);
-        Gateway {
+        let reference = object.spec.tls.backend.client_certificate_ref.as_ref();
+        let from = (Kind::Gateway, &*object.name.namespace);
+        let sets = sets.remove(object.name).unwrap_or_default();
+        let mut gateway = Gateway {
             problem: problem(&object.spec),
             controller: controller(&object.spec.gateway_class_name),
+            client_certificate: reference
+                .map(|reference| keychain.certificate_for(reference, from, "InvalidClientCertificateRef")),
             listeners,
+            sets: Vec::new(),
             object,
-        }
+        };
+        listener_sets::attach(&mut gateway, sets, keychain, notes);
+        mark_overlaps(&mut gateway.listeners);
+        gateway
     })
     .collect()
+}
+
+/// Reads the listeners of `owner`, which is `gateway` or one of its `ListenerSet`s.
+pub(crate) fn listeners(
+    specs: &[Part<gateway::Listener>],
+    owner: (Kind, &Name),
+    gateway: &Object<'_, GatewaySpec>,
+    keychain: Keychain<'_>,
+    notes: &mut Vec<String>,
+) -> Vec<Listener> {
+    let mut listeners = Vec::new();
+    for part in specs {
+        match part {
+            Part::Known(spec) => {
+                listeners.push(listener(spec, (owner.0, &owner.1.namespace), gateway, keychain));
+            }
+            Part::Unknown(why) => {
+                notes.push(format!(
+                    "ignoring an invalid listener of {}: {why}",
+                    origin(owner.0, owner.1)
+                ));
+            }
+        }
+    }
+    listeners
 }
 
 /// What of a Gateway nothing can be made of.
@@ -135,7 +167,12 @@ fn problem(spec: &GatewaySpec) -> Option<Problem> {
     })
 }
 
-fn listener(spec: &gateway::Listener, of: &Object<'_, GatewaySpec>, keychain: Keychain<'_>) -> Listener {
+fn listener(
+    spec: &gateway::Listener,
+    owner: (Kind, &str),
+    of: &Object<'_, GatewaySpec>,
+    keychain: Keychain<'_>,
+) -> Listener {
     let protocol = match spec.protocol.as_str() {
         "HTTP" => Some(Protocol::Http),
         "HTTPS" => Some(Protocol::Https),
@@ -156,6 +193,7 @@ fn listener(spec: &gateway::Listener, of: &Object<'_, GatewaySpec>, keychain: Ke
     let (kinds, mut unresolved) = kinds(&spec.allowed_routes.kinds, protocol);
     let mut listener = Listener {
         name: spec.name.clone(),
+        set: None,
         port: spec.port,
         protocol,
         hostname: hostname.unwrap_or(Hostname::Any),
@@ -166,11 +204,11 @@ fn listener(spec: &gateway::Listener, of: &Object<'_, GatewaySpec>, keychain: Ke
         unresolved: None,
         conflict: None,
         overlaps: false,
-        namespaces: Namespaces::read(&spec.allowed_routes.namespaces),
+        namespaces: Namespaces::read(&spec.allowed_routes.namespaces, "Same"),
     };
     if protocol == Some(Protocol::Https) {
         let namespace = &of.name.namespace;
-        let found = certificates(&spec.tls, namespace, keychain, &mut unresolved);
+        let found = certificates(&spec.tls, owner, keychain, &mut unresolved);
         listener.certificates = found;
         if spec.tls.mode.as_deref().is_some_and(|mode| mode != "Terminate") {
             let message = "HTTPS listeners require TLS termination; set `tls.mode: Terminate`";
@@ -216,7 +254,7 @@ fn kinds(named: &[gateway::GroupKind], protocol: Option<Protocol>) -> (Vec<Kind>
 
 fn certificates(
     tls: &gateway::ListenerTls,
-    namespace: &str,
+    owner: (Kind, &str),
     keychain: Keychain<'_>,
     unresolved: &mut Option<Problem>,
 ) -> Vec<Certificate> {
@@ -226,7 +264,7 @@ fn certificates(
     }
     let mut certificates = Vec::new();
     for reference in &tls.certificate_refs {
-        match keychain.certificate(reference, namespace) {
+        match keychain.certificate_for(reference, owner, "InvalidCertificateRef") {
             Ok(certificate) => certificates.push(certificate),
             Err(problem) => drop(unresolved.get_or_insert(problem)),
         }
@@ -291,14 +329,7 @@ fn tell_apart(listeners: &mut [Listener]) {
             .entry((listener.port, listener.hostname.clone()))
             .or_default() += 1;
     }
-    let secure: Vec<_> = listeners
-        .iter()
-        .map(|one| (one.protocol, one.port, one.hostname.clone()))
-        .collect();
-    for (index, listener) in listeners.iter_mut().enumerate() {
-        let Some(protocol) = listener.protocol else {
-            continue;
-        };
+    for listener in listeners.iter_mut().filter(|one| one.protocol.is_some()) {
         let (port, hostname) = (listener.port, &listener.hostname);
         if protocols[&port].len() > 1 {
             let message = format!("another listener uses a different protocol on port {port}");
@@ -307,10 +338,20 @@ fn tell_apart(listeners: &mut [Listener]) {
             let message = format!("another listener uses the same hostname on port {port}");
             listener.conflict = Some(Problem::new("HostnameConflict", message));
         }
-        let mut others = secure.iter().enumerate().filter(|(other, _)| *other != index);
-        listener.overlaps = protocol == Protocol::Https
-            && others.any(|(_, (other, other_port, name))| {
-                *other == Some(protocol) && *other_port == port && name.shared(hostname).is_some()
+    }
+}
+
+/// Marks the HTTPS listeners that share a port and some hosts with another one.
+fn mark_overlaps(listeners: &mut [Listener]) {
+    let is_secure = |one: &Listener| one.protocol == Some(Protocol::Https);
+    for index in 0..listeners.len() {
+        let listener = &listeners[index];
+        let mut others = listeners.iter().enumerate().filter(|(other, _)| *other != index);
+        listeners[index].overlaps = is_secure(listener)
+            && others.any(|(_, other)| {
+                is_secure(other)
+                    && other.port == listener.port
+                    && other.hostname.shared(&listener.hostname).is_some()
             });
     }
 }
@@ -320,6 +361,7 @@ impl<'o> Gateway<'o> {
     pub(crate) fn of_ingresses(name: &'o Name, certificates: Vec<Certificate>) -> Self {
         let listener = |name: &str, port, protocol, certificates| Listener {
             name: name.to_owned(),
+            set: None,
             port,
             protocol: Some(protocol),
             hostname: Hostname::Any,
@@ -340,33 +382,42 @@ impl<'o> Gateway<'o> {
             object: Object::new(name, GatewaySpec::default()),
             controller: String::new(),
             listeners,
+            sets: Vec::new(),
+            client_certificate: None,
             problem: None,
         }
+    }
+
+    /// The listeners of one of its sets, or its own, with their indexes.
+    pub(crate) fn listeners_of(&self, set: Option<usize>) -> impl Iterator<Item = (usize, &Listener)> {
+        self.listeners
+            .iter()
+            .enumerate()
+            .filter(move |(_, one)| one.set == set)
+    }
+
+    /// The kind and name of one of its sets, or its own.
+    pub(crate) fn owner(&self, set: Option<usize>) -> (Kind, &'o Name) {
+        set.map_or((Kind::Gateway, self.object.name), |set| {
+            (Kind::ListenerSet, self.sets[set].object.name)
+        })
     }
 }
 
 impl Listener {
+    pub(crate) fn is_accepted(&self) -> bool {
+        self.refused.is_none() && self.conflict.is_none()
+    }
+
     /// Whether Weir serves it.
     pub(crate) fn is_programmed(&self) -> bool {
         let has_certificate = self.protocol != Some(Protocol::Https) || !self.certificates.is_empty();
-        let is_refused = self.refused.is_some() || self.conflict.is_some();
-        !is_refused && has_certificate && !self.kinds.is_empty()
+        self.is_accepted() && has_certificate && !self.kinds.is_empty()
     }
 
-    /// Whether routes of `namespace` may be attached to it, a listener of `gateway`.
-    pub(crate) fn admits(&self, namespace: &str, gateway: &Name, objects: &Objects) -> bool {
-        match &self.namespaces {
-            Namespaces::All => true,
-            Namespaces::Same => gateway.namespace == namespace,
-            Namespaces::Selected(selector) => {
-                // If the Namespace cannot be read, the absence of a label proves nothing.
-                let is_known = objects.get(Kind::Namespace, &Name::new("", namespace)).is_some();
-                let mut expressions = selector.match_expressions.iter();
-                (is_known || expressions.all(|one| one.key == NAME_LABEL))
-                    && selector.selects(&labels(namespace, objects))
-            }
-            Namespaces::None => false,
-        }
+    /// Whether routes of `namespace` may be attached to it, a listener of `owner`.
+    pub(crate) fn admits(&self, namespace: &str, owner: &Name, objects: &Objects) -> bool {
+        self.namespaces.include(namespace, owner, objects)
     }
 }
 
@@ -380,8 +431,24 @@ fn labels(namespace: &str, objects: &Objects) -> BTreeMap<String, String> {
 }
 
 impl Namespaces {
-    fn read(spec: &gateway::RouteNamespaces) -> Self {
-        match (spec.from.as_deref().unwrap_or("Same"), &spec.selector) {
+    /// Whether objects in `namespace` may attach to `owner`.
+    pub(crate) fn include(&self, namespace: &str, owner: &Name, objects: &Objects) -> bool {
+        match self {
+            Self::All => true,
+            Self::Same => owner.namespace == namespace,
+            Self::Selected(selector) => {
+                // If the Namespace cannot be read, the absence of a label proves nothing.
+                let is_known = objects.get(Kind::Namespace, &Name::new("", namespace)).is_some();
+                let mut expressions = selector.match_expressions.iter();
+                (is_known || expressions.all(|one| one.key == NAME_LABEL))
+                    && selector.selects(&labels(namespace, objects))
+            }
+            Self::None => false,
+        }
+    }
+
+    pub(crate) fn read(spec: &gateway::RouteNamespaces, default: &str) -> Self {
+        match (spec.from.as_deref().unwrap_or(default), &spec.selector) {
             ("All", _) => Self::All,
             ("Same", _) => Self::Same,
             ("Selector", Some(selector)) => Self::Selected(selector.clone()),

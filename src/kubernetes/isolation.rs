@@ -47,9 +47,18 @@ pub(crate) struct Validated {
 }
 
 /// Validates the document that `assemble` returns. It is called again if repairs are needed, which saves a copy otherwise.
-pub(crate) fn validate(assemble: &dyn Fn() -> Item, reserved: &ReservedNames) -> Validated {
+pub(crate) fn validate(
+    assemble: &dyn Fn() -> Item,
+    reserved: &ReservedNames,
+    has_system_roots: bool,
+) -> Validated {
     let mut draft = Draft::new(assemble());
     draft.remove_reserved(reserved);
+    if !has_system_roots {
+        let message = "its certificate cannot be verified, so requests are rejected with 503: the Weir image has no system CA \
+            certificates; add them, or specify a CA";
+        draft.remove_where("upstreams", needs_system_roots, message);
+    }
     if draft.rejections.is_empty() {
         if let Ok(config) = resolve(draft.document) {
             return Validated {
@@ -151,19 +160,23 @@ impl Draft {
 
     fn remove_reserved(&mut self, reserved: &ReservedNames) {
         for (list, names) in reserved {
-            let elements = self.list(list).iter().enumerate();
-            let taken = elements.filter(|(_, element)| names.contains(name(element)));
-            let taken: BTreeSet<usize> = taken.map(|(index, _)| index).collect();
-            for index in &taken {
-                let message =
-                    format!("its generated name is already used under `{list}` in the configuration file");
-                self.reject(list, *index, message);
-            }
-            if !taken.is_empty() {
-                self.edit(list, |index, element| {
-                    (!taken.contains(&index)).then(|| element.clone())
-                });
-            }
+            let message =
+                format!("its generated name is already used under `{list}` in the configuration file");
+            self.remove_where(list, |element| names.contains(name(element)), &message);
+        }
+    }
+
+    fn remove_where(&mut self, list: &'static str, is_rejected: impl Fn(&Item) -> bool, message: &str) {
+        let elements = self.list(list).iter().enumerate();
+        let rejected = elements.filter(|(_, element)| is_rejected(element));
+        let rejected: BTreeSet<usize> = rejected.map(|(index, _)| index).collect();
+        for index in &rejected {
+            self.reject(list, *index, message.to_owned());
+        }
+        if !rejected.is_empty() {
+            self.edit(list, |index, element| {
+                (!rejected.contains(&index)).then(|| element.clone())
+            });
         }
     }
 
@@ -285,6 +298,18 @@ fn restricted(element: &Item, key: &str, known: &BTreeSet<String>) -> Option<Ite
     Some(restricted)
 }
 
+fn needs_system_roots(upstream: &Item) -> bool {
+    let has_own_trust = |tls: &Item| {
+        tls.get("ca_file")
+            .or(tls.get("insecure_accept_any_certificate"))
+            .is_some()
+    };
+    match upstream.get("tls") {
+        Some(tls) => !has_own_trust(tls),
+        None => texts(upstream, "targets").any(|target| target.starts_with("https:")),
+    }
+}
+
 fn upstreams_of(route: &Item) -> impl Iterator<Item = &str> {
     let nested = move |list, key| {
         let elements = route.get(list).map_or(&[][..], Item::elements);
@@ -293,6 +318,12 @@ fn upstreams_of(route: &Item) -> impl Iterator<Item = &str> {
     texts(route, "upstream")
         .chain(nested("upstreams", "name"))
         .chain(nested("mirror", "upstream"))
+        .chain(
+            route
+                .get("external_auth")
+                .into_iter()
+                .flat_map(|auth| texts(auth, "upstream")),
+        )
 }
 
 fn texts<'i>(element: &'i Item, key: &str) -> impl Iterator<Item = &'i str> + use<'i> {
@@ -330,7 +361,7 @@ mod tests {
                 .extend(elements.as_array().unwrap().clone());
         }
         let reserved = [("upstreams", ["of-file".to_owned()].into())].into();
-        let outcome = validate(&|| Item::of_json(&Origin::Nowhere, &document), &reserved);
+        let outcome = validate(&|| Item::of_json(&Origin::Nowhere, &document), &reserved, true);
         outcome.config.unwrap();
         let repaired: Value = serde_saphyr::from_str(&outcome.repaired.unwrap().to_yaml()).unwrap();
         for list in ["listen", "upstreams", "routes", "rules"] {

@@ -7,7 +7,7 @@
 //!
 //! - [`objects`]: the objects by kind and name, each a `manifest`; `types`: what is read of them.
 //! - [`answer`](mod@answer): what all of them come to, step by step.
-//! - `gateways`: listeners that can be served, with their `certificates`; `services`: by which clients reach them.
+//! - `gateways`: listeners that can be served, with their `certificates` and `listener_sets`; `services`: by which clients reach them.
 //! - `routes`, of which each `rule` has `matches`, `filters` and `backends`; the configuration's own readers `judge` them.
 //! - `ingress`: the same of Ingresses, with the annotations of others.
 //! - `attachment`: which listener takes which route; `table`: which rule takes which request, as the proxy's configuration.
@@ -34,6 +34,7 @@ mod isolation;
 mod judge;
 mod kong;
 mod limits;
+mod listener_sets;
 mod manifest;
 mod matches;
 pub mod objects;

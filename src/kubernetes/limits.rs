@@ -12,7 +12,7 @@ use weir_settings::document::Item;
 
 use crate::answer::{Options, Status};
 use crate::conditions::{Condition, Problem};
-use crate::gateways::Gateway;
+use crate::gateways::{Gateway, Listener};
 use crate::judge;
 use crate::objects::{Kind, Name, Objects, key_of, origin};
 use crate::routes::Route;
@@ -104,12 +104,11 @@ impl<'o> Limits<'o> {
         Self { policies, attached }
     }
 
-    /// What holds for requests that come by `listener` of `gateway`.
-    pub(crate) fn of_listener(&self, gateway: &Name, listener: &str) -> BTreeSet<Attached> {
+    /// What holds for requests that come by `listener` of `gateway`. A `sectionName` never selects a listener of a `ListenerSet`.
+    pub(crate) fn of_listener(&self, gateway: &Name, listener: &Listener) -> BTreeSet<Attached> {
+        let section = self.at(Kind::Gateway, gateway, Some(&listener.name));
         let whole = self.at(Kind::Gateway, gateway, None);
-        whole
-            .chain(self.at(Kind::Gateway, gateway, Some(listener)))
-            .collect()
+        whole.chain(section.filter(|_| listener.set.is_none())).collect()
     }
 
     fn at(&self, kind: Kind, name: &Name, section: Option<&str>) -> impl Iterator<Item = Attached> + '_ {
@@ -512,8 +511,14 @@ fn ancestor(target: &PolicyTarget, namespace: &str) -> Value {
 }
 
 /// Makes the names of `rules` unique, and removes `one_of` from a rule that is alone in its set. Counters are keyed by rule name,
-/// so the configuration file, and then the older object, keeps a contested name. The other rule gets a suffix.
-pub(crate) fn settled(mut settled: Vec<Item>, objects: &Objects, options: &Options) -> Vec<Item> {
+/// so the configuration file, and then the older object, keeps a contested name. The other rule gets a suffix, and so does one whose
+/// runtime override conflicts with it.
+pub(crate) fn settled(
+    mut settled: Vec<Item>,
+    objects: &Objects,
+    options: &Options,
+    gaps: &mut Gaps,
+) -> Vec<Item> {
     let text = |rule: &Item, key| rule.get(key).and_then(Item::as_text).map(str::to_owned);
     let mut by_name = BTreeMap::<String, Vec<usize>>::new();
     let mut sets = BTreeMap::<String, usize>::new();
@@ -535,7 +540,17 @@ pub(crate) fn settled(mut settled: Vec<Item>, objects: &Objects, options: &Optio
             let (kind, name) = key_of(settled[*index].origin())?;
             Some(types::metadata(objects.get(kind, &name)?)?.creation_timestamp)
         });
-        for index in indexes.into_iter().skip(usize::from(!is_reserved)) {
+        let has_conflict = !is_reserved && options.conflicting_overrides.contains(&name);
+        if has_conflict {
+            let message = format!(
+                "the runtime override of rule `{name}` conflicts with the rule and is not applied; remove it with `weir limits unset {name}`"
+            );
+            gaps.extend(key_of(settled[indexes[0]].origin()).map(|key| (key, message)));
+        }
+        for index in indexes
+            .into_iter()
+            .skip(usize::from(!is_reserved && !has_conflict))
+        {
             let rule = &mut settled[index];
             rule.set("name", hashed(&name, &format!("{} {name}", rule.origin())));
         }

@@ -48,11 +48,13 @@ pub enum Kind {
     KongConsumer,
     /// Several of them.
     KongConsumerGroup,
+    /// Additional listeners of a Gateway.
+    ListenerSet,
 }
 
 impl Kind {
     /// All of them.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::GatewayClass,
         Self::Gateway,
         Self::HttpRoute,
@@ -71,6 +73,7 @@ impl Kind {
         Self::KongClusterPlugin,
         Self::KongConsumer,
         Self::KongConsumerGroup,
+        Self::ListenerSet,
     ];
 
     /// Its resource: the API group, empty for the core, the version, the plural that its address has, and its name in
@@ -80,6 +83,7 @@ impl Kind {
         let (group, version, plural, kind) = match self {
             Self::GatewayClass => (GATEWAY_API, "v1", "gatewayclasses", "GatewayClass"),
             Self::Gateway => (GATEWAY_API, "v1", "gateways", "Gateway"),
+            Self::ListenerSet => (GATEWAY_API, "v1", "listenersets", "ListenerSet"),
             Self::HttpRoute => (GATEWAY_API, "v1", "httproutes", "HTTPRoute"),
             Self::GrpcRoute => (GATEWAY_API, "v1", "grpcroutes", "GRPCRoute"),
             Self::ReferenceGrant => (GATEWAY_API, "v1beta1", "referencegrants", "ReferenceGrant"),

@@ -7,8 +7,9 @@ use crate::gateways;
 use crate::grants::Grants;
 use crate::ingress::Ingresses;
 use crate::kong::service_annotations;
+use crate::listener_sets;
 use crate::objects::{Kind, Name, Objects};
-use crate::types::gateway::{BackendTlsPolicySpec, GatewaySpec};
+use crate::types::gateway::{BackendTlsPolicySpec, GatewaySpec, Listener};
 use crate::types::kong::{Consumer, Plugin};
 use crate::types::{self, Part, Reference};
 use crate::unenforced::Gaps;
@@ -29,7 +30,7 @@ impl Kind {
         !self.is_loaded_by_reference()
             && !matches!(
                 self,
-                Self::EndpointSlice | Self::Namespace | Self::HttpRoute | Self::GrpcRoute | Self::LimitPolicy
+                Self::EndpointSlice | Self::HttpRoute | Self::GrpcRoute | Self::LimitPolicy
             )
     }
 }
@@ -84,6 +85,7 @@ pub fn references(objects: &Objects, options: &Options) -> BTreeSet<(Kind, Name)
 fn of_gateways(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> BTreeSet<(Kind, Name)> {
     let grants = Grants::read(objects, notes);
     let classes = gateways::classes(objects, options, notes);
+    let sets = listener_sets::by_parent(objects, notes);
     let mut found = BTreeSet::new();
     for gateway in types::each::<GatewaySpec>(objects, Kind::Gateway, notes) {
         if classes
@@ -92,17 +94,28 @@ fn of_gateways(objects: &Objects, options: &Options, notes: &mut Vec<String>) ->
         {
             continue;
         }
-        let namespace = &*gateway.name.namespace;
-        let mut add = |kind, references: &[Reference]| {
-            let names = references.iter().map(|one| one.target(namespace));
-            let permitted = names.filter(|name| grants.permit((Kind::Gateway, namespace), kind, name));
+        let own = (Kind::Gateway, &*gateway.name.namespace);
+        let mut add = |from: (Kind, &str), kind, references: &[Reference]| {
+            let names = references.iter().map(|one| one.target(from.1));
+            let permitted = names.filter(|name| grants.permit(from, kind, name));
             found.extend(permitted.map(|name| (kind, name)));
         };
-        for listener in &gateway.spec.listeners {
-            if let Part::Known(listener) = listener {
-                add(Kind::Secret, &listener.tls.certificate_refs);
+        let mut add_certificates = |from, listeners: &[Part<Listener>]| {
+            for listener in listeners.iter().filter_map(Part::known) {
+                add(from, Kind::Secret, &listener.tls.certificate_refs);
+            }
+        };
+        add_certificates(own, &gateway.spec.listeners);
+        for set in sets.get(gateway.name).into_iter().flatten() {
+            if listener_sets::is_allowed(&gateway, &set.name.namespace, objects) {
+                add_certificates((Kind::ListenerSet, &set.name.namespace), &set.spec.listeners);
             }
         }
+        add(
+            own,
+            Kind::Secret,
+            gateway.spec.tls.backend.client_certificate_ref.as_slice(),
+        );
         let frontend = &gateway.spec.tls.frontend;
         let all = frontend
             .per_port
@@ -110,7 +123,7 @@ fn of_gateways(objects: &Objects, options: &Options, notes: &mut Vec<String>) ->
             .map(|one| &one.tls)
             .chain([&frontend.default]);
         for validation in all.filter_map(|tls| tls.validation.as_ref()) {
-            add(Kind::ConfigMap, &validation.ca_certificate_refs);
+            add(own, Kind::ConfigMap, &validation.ca_certificate_refs);
         }
     }
     found

@@ -231,7 +231,13 @@ impl Action {
         backends.chain(mirrors).filter(|_| self.goes_upstream())
     }
 
-    /// The same, with the authentication service, to which a Service's policies and plugins do not attach.
+    /// Its backends and mirrors.
+    pub(crate) fn upstreams_mut(&mut self) -> impl Iterator<Item = &mut Upstream> {
+        let backends = self.backends.iter_mut().filter_map(|one| one.upstream.as_mut());
+        backends.chain(self.mirrors.iter_mut().map(|(upstream, _)| upstream))
+    }
+
+    /// Its upstreams with the authentication service, to which a Service's policies and plugins do not attach.
     pub(crate) fn all_upstreams(&self) -> impl Iterator<Item = &Upstream> {
         self.upstreams()
             .chain(self.external_auth.as_deref().map(|(service, _)| service))

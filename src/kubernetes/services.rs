@@ -12,6 +12,7 @@ use crate::answer::Options;
 use crate::gateways::Gateway;
 use crate::objects::{Kind, Name, Objects};
 use crate::types::core::{Ingress, Service};
+use crate::unenforced::Gaps;
 
 /// The ports of the pods that Gateways can have: above those of Weir itself, and below those that Linux gives to outgoing
 /// connections.
@@ -32,6 +33,8 @@ pub(crate) struct Entrance {
     pub(crate) ingress: Vec<Ingress>,
     /// Whether these are cluster IPs, because the Service has no load balancer.
     pub(crate) is_internal: bool,
+    /// Pod ports that the Service leads to, but that this pod cannot use for the Gateway.
+    pub(crate) blocked: Vec<u16>,
 }
 
 /// The entrance of each of `gateways`, in their order. What a Service says stays so, that no client is led astray while it
@@ -71,8 +74,14 @@ pub(crate) fn entrances(gateways: &[Gateway<'_>], objects: &Objects, options: &O
             let service = known.get(&*service_name(gateway.object.name, options));
             let mut ports = service.map(recorded).unwrap_or_default();
             let wanted = ports_of(gateway);
-            ports.retain(|port, pod_port| wanted.contains(port) && kept.insert(*pod_port));
+            ports.retain(|port, _| wanted.contains(port));
+            let blocked = ports
+                .values()
+                .filter(|port| options.reserved_ports.contains(port));
+            let blocked = blocked.copied().collect();
+            ports.retain(|_, pod_port| kept.insert(*pod_port));
             Entrance {
+                blocked,
                 ports,
                 ingress: service.map(addresses).unwrap_or_default(),
                 is_internal: service.is_some_and(|service| service.spec.r#type != "LoadBalancer"),
@@ -120,6 +129,24 @@ fn ports_of(gateway: &Gateway<'_>) -> BTreeSet<u16> {
         .iter()
         .filter(|listener| listener.protocol.is_some());
     spoken.map(|listener| listener.port).collect()
+}
+
+/// Reports the Gateways whose Service sends clients to a port that this pod cannot use, until the leader moves the port.
+pub(crate) fn report_blocked(
+    gateways: &[Gateway<'_>],
+    entrances: &[Entrance],
+    options: &Options,
+    gaps: &mut Gaps,
+) {
+    for (gateway, entrance) in gateways.iter().zip(entrances) {
+        for port in &entrance.blocked {
+            let service = Name::new(&*options.namespace, service_name(gateway.object.name, options));
+            let message = format!(
+                "its target port {port} is already in use on this pod, so clients do not reach the Gateway's routes here; free the port"
+            );
+            gaps.add((Kind::Service, service), message);
+        }
+    }
 }
 
 /// The Service that `gateway` is to have; `None` without a port to connect to.

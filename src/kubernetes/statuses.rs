@@ -8,6 +8,7 @@ use crate::answer::{Options, Status};
 use crate::attachment::Attachment;
 use crate::conditions::{Condition, Problem, merged};
 use crate::gateways::{Gateway, Listener, Protocol};
+use crate::listener_sets::ListenerSet;
 use crate::objects::{GATEWAY_API, Kind, Name, Objects};
 use crate::policies::Policy;
 use crate::routes::Route;
@@ -19,12 +20,13 @@ use crate::unenforced::Gaps;
 
 /// The features of Gateway API that are built, sorted: the conformance suite tries them all. `GatewayInfrastructure` wants what
 /// is made for a Gateway to be in its namespace, where no Service could select Weir's pods.
-const FEATURES: [&str; 32] = [
+const FEATURES: [&str; 35] = [
     "BackendTLSPolicy",
     "GRPCRoute",
     "GRPCRouteNamedRouteRule",
     "Gateway",
     "GatewayAddressEmpty",
+    "GatewayBackendClientCertificate",
     "GatewayFrontendClientCertificateValidation",
     "GatewayHTTPListenerIsolation",
     "GatewayPort8080",
@@ -37,6 +39,7 @@ const FEATURES: [&str; 32] = [
     "HTTPRouteBackendRequestHeaderModification",
     "HTTPRouteBackendTimeout",
     "HTTPRouteCORS",
+    "HTTPRouteDestinationPortMatching",
     "HTTPRouteHostRewrite",
     "HTTPRouteMethodMatching",
     "HTTPRouteNamedRouteRule",
@@ -51,6 +54,7 @@ const FEATURES: [&str; 32] = [
     "HTTPRouteRequestTimeout",
     "HTTPRouteResponseHeaderModification",
     "HTTPRouteSchemeRedirect",
+    "ListenerSet",
     "ReferenceGrant",
 ];
 
@@ -58,6 +62,8 @@ const FEATURES: [&str; 32] = [
 const ADDRESSES_MAX: usize = 16;
 const PARENTS_MAX: usize = 32;
 const ANCESTORS_MAX: usize = 16;
+
+const ATTACHED_SETS: &str = "attachedListenerSets";
 
 fn status(kind: Kind, object: (&Name, &Metadata), status: Value) -> Status<Value> {
     Status {
@@ -98,13 +104,13 @@ pub(crate) fn class(class: &Object<'_, GatewayClassSpec>, options: &Options) -> 
     status(Kind::GatewayClass, (class.name, &class.metadata), whole)
 }
 
-/// That of a Gateway, whose listeners have as many routes as `attached` says.
+/// Those of a Gateway and its `ListenerSet`s. Its listeners have as many routes as `attached` says.
 pub(crate) fn gateway(
     gateway: &Gateway<'_>,
     entrance: &Entrance,
     attached: &[usize],
     options: &Options,
-) -> Status<Value> {
+) -> Vec<Status<Value>> {
     let Object {
         name,
         metadata,
@@ -113,19 +119,37 @@ pub(crate) fn gateway(
     } = &gateway.object;
     let generation = metadata.generation;
     let known = known.to_value();
-    let no_listeners = Vec::new();
-    let listeners = known["listeners"].as_array().unwrap_or(&no_listeners);
-    let listener = |(listener, attached): (&Listener, &usize)| {
-        let former = listeners.iter().find(|former| former["name"] == *listener.name);
-        let former = former.map_or(&Value::Null, |former| &former["conditions"]);
-        let kind = |kind: &Kind| json!({"group": GATEWAY_API, "kind": kind.resource().kind});
-        json!({
-            "name": listener.name,
-            "supportedKinds": listener.kinds.iter().map(kind).collect::<Value>(),
-            "attachedRoutes": attached,
-            "conditions": merged(former, of_listener(listener, entrance), generation, options),
-        })
+    let listeners = |set, known: &Value, generation| -> Value {
+        let listener = |(index, listener): (usize, &Listener)| {
+            let mut listeners = known["listeners"].as_array().into_iter().flatten();
+            let former = listeners.find(|former| former["name"] == *listener.name);
+            let former = former.map_or(&Value::Null, |former| &former["conditions"]);
+            let kind = |kind: &Kind| json!({"group": GATEWAY_API, "kind": kind.resource().kind});
+            json!({
+                "name": listener.name,
+                "supportedKinds": listener.kinds.iter().map(kind).collect::<Value>(),
+                "attachedRoutes": attached[index],
+                "conditions": merged(former, of_listener(listener, entrance), generation, options),
+            })
+        };
+        gateway.listeners_of(set).map(listener).collect()
     };
+    let mut statuses = Vec::new();
+    let mut accepted_sets = 0;
+    for (index, ListenerSet { object, .. }) in gateway.sets.iter().enumerate() {
+        let (known, generation) = (object.status.to_value(), object.metadata.generation);
+        let (conditions, is_accepted) = of_listener_set(gateway, index, entrance);
+        accepted_sets += usize::from(is_accepted);
+        let new = json!({
+            "conditions": merged(&known["conditions"], conditions, generation, options),
+            "listeners": listeners(Some(index), &known, generation),
+        });
+        statuses.push(status(
+            Kind::ListenerSet,
+            (object.name, &object.metadata),
+            with(known, new),
+        ));
+    }
     let ingress = entrance
         .ingress
         .iter()
@@ -139,23 +163,56 @@ pub(crate) fn gateway(
     // DNS records follow the addresses, so those of a previous controller stay until there are new ones.
     let previous = known["addresses"].as_array().filter(|_| addresses.is_empty());
     let addresses = previous.cloned().unwrap_or(addresses);
-    let new = json!({
+    let mut new = json!({
         "conditions": merged(&known["conditions"], conditions, generation, options),
-        "listeners": gateway.listeners.iter().zip(attached).map(listener).collect::<Value>(),
+        "listeners": listeners(None, &known, generation),
         "addresses": addresses,
     });
-    status(Kind::Gateway, (name, metadata), with(known, new))
+    // Older CRDs prune this field, so the status would be written again and again.
+    if gateway.object.spec.allowed_listeners.is_some() || !known[ATTACHED_SETS].is_null() {
+        new[ATTACHED_SETS] = accepted_sets.into();
+    }
+    statuses.push(status(Kind::Gateway, (name, metadata), with(known, new)));
+    statuses
+}
+
+/// The conditions of the `ListenerSet` of `gateway` with this index, and whether it is accepted.
+fn of_listener_set(gateway: &Gateway<'_>, index: usize, entrance: &Entrance) -> (Vec<Condition>, bool) {
+    let listeners = gateway.listeners_of(Some(index)).map(|(_, listener)| listener);
+    let (served, wrong): (Vec<_>, Vec<_>) = listeners.partition(|listener| is_served(listener, entrance));
+    let invalid = invalid_listeners(&wrong);
+    let refused = gateway.sets[index].refused.as_ref();
+    let refused = refused.or(Some(&invalid).filter(|_| served.is_empty()));
+    let accepted = match refused {
+        None if !wrong.is_empty() => Condition::so("Accepted", invalid.clone()),
+        refused => Condition::of("Accepted", refused),
+    };
+    (
+        vec![accepted, Condition::of("Programmed", refused)],
+        refused.is_none(),
+    )
+}
+
+fn is_served(listener: &Listener, entrance: &Entrance) -> bool {
+    listener.is_programmed() && entrance.ports.contains_key(&listener.port)
+}
+
+fn invalid_listeners(listeners: &[&Listener]) -> Problem {
+    let names: Vec<_> = listeners.iter().map(|listener| &*listener.name).collect();
+    Problem::new(
+        "ListenersNotValid",
+        format!("invalid listeners: {}", names.join(", ")),
+    )
 }
 
 fn of_gateway(gateway: &Gateway<'_>, entrance: &Entrance, addresses: &[Value]) -> Vec<Condition> {
-    let listeners = &gateway.listeners;
-    let is_accepted = |listener: &&Listener| listener.refused.is_none() && listener.conflict.is_none();
-    let wrong: Vec<_> = listeners.iter().filter(|one| !is_accepted(one)).collect();
-    let names: Vec<_> = wrong.iter().map(|listener| &*listener.name).collect();
-    let invalid = || {
-        let message = format!("invalid listeners: {}", names.join(", "));
-        Problem::new("ListenersNotValid", message)
-    };
+    let listeners: Vec<_> = gateway.listeners_of(None).map(|(_, listener)| listener).collect();
+    let wrong: Vec<_> = listeners
+        .iter()
+        .copied()
+        .filter(|one| !one.is_accepted())
+        .collect();
+    let invalid = || invalid_listeners(&wrong);
     let accepted = match &gateway.problem {
         Some(problem) => Condition::of("Accepted", Some(problem)),
         None if wrong.len() == listeners.len() => Condition::of("Accepted", Some(&invalid())),
@@ -167,40 +224,47 @@ fn of_gateway(gateway: &Gateway<'_>, entrance: &Entrance, addresses: &[Value]) -
         let message = format!("listener `{}` has an unresolved reference", listener.name);
         Problem::new("ListenersNotResolved", message)
     });
-    let is_served =
-        |listener: &Listener| listener.is_programmed() && entrance.ports.contains_key(&listener.port);
+    let client = gateway
+        .client_certificate
+        .as_ref()
+        .and_then(|found| found.as_ref().err());
     let mut wanted = gateway.object.spec.addresses.iter().map(|one| &one.value);
     let has = |value: &String| value.is_empty() || addresses.iter().any(|one| one["value"] == **value);
     let missing = wanted.find(|value| !has(value));
-    let programmed = if gateway.problem.is_some() || !listeners.iter().any(is_served) {
-        Some(Problem::new("Invalid", "the Gateway has no valid listener"))
-    } else if let Some(address) = missing {
-        let message = format!("the load balancer has not assigned the requested address {address}");
-        Some(Problem::new("AddressNotUsable", message))
-    } else if addresses.is_empty() {
-        let message = "waiting for an address to be assigned to the Gateway's Service";
-        Some(Problem::new("AddressNotAssigned", message))
-    } else {
-        None
-    };
+    let programmed =
+        if gateway.problem.is_some() || !gateway.listeners.iter().any(|one| is_served(one, entrance)) {
+            Some(Problem::new("Invalid", "the Gateway has no valid listener"))
+        } else if let Some(address) = missing {
+            let message = format!("the load balancer has not assigned the requested address {address}");
+            Some(Problem::new("AddressNotUsable", message))
+        } else if addresses.is_empty() {
+            let message = "waiting for an address to be assigned to the Gateway's Service";
+            Some(Problem::new("AddressNotAssigned", message))
+        } else {
+            None
+        };
     vec![
         accepted,
         Condition::of("Programmed", programmed.as_ref()),
-        Condition::of("ResolvedRefs", unresolved.as_ref()),
+        Condition::of("ResolvedRefs", client.or(unresolved.as_ref())),
     ]
 }
 
 fn of_listener(listener: &Listener, entrance: &Entrance) -> Vec<Condition> {
-    let problem = listener.refused.as_ref().or(listener.conflict.as_ref());
+    let problem = listener.conflict.as_ref().or(listener.refused.as_ref());
     let no_port = || Problem::new("PortUnavailable", "no free port is left on the Weir pods");
     let has_port = listener.protocol.is_none() || entrance.ports.contains_key(&listener.port);
     let unavailable = Some(no_port()).filter(|_| !has_port);
     let accepted = problem.or(unavailable.as_ref());
     let invalid = Problem::new("Invalid", "the listener is invalid; see its other conditions");
-    let is_served = accepted.is_none() && listener.is_programmed();
+    // The conformance suite expects the conflict as the reason, but only in a ListenerSet.
+    let conflict = listener.conflict.as_ref().filter(|_| listener.set.is_some());
     let mut conditions = vec![
         Condition::of("Accepted", accepted),
-        Condition::of("Programmed", Some(&invalid).filter(|_| !is_served)),
+        Condition::of(
+            "Programmed",
+            conflict.or(Some(&invalid).filter(|_| !is_served(listener, entrance))),
+        ),
         Condition::of("ResolvedRefs", listener.unresolved.as_ref()),
         match &listener.conflict {
             Some(conflict) => Condition::so("Conflicted", conflict.clone()),

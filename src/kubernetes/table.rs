@@ -28,7 +28,7 @@ use crate::services::{Entrance, hashed};
 const BOUNDS: [usize; 5] = [10_000, 100_000, 1_000_000, 2_048, 10_000];
 /// The most listeners, and certificates of one.
 const LISTENERS_MAX: usize = 1_000;
-const CERTIFICATES_MAX: usize = 1_000;
+pub(crate) const CERTIFICATES_MAX: usize = 1_000;
 /// The longest name of a listener.
 const LISTENER_NAME_BYTES_MAX: usize = 253;
 /// The highest priority of a match.
@@ -52,6 +52,8 @@ struct Socket {
     pod_port: u16,
     /// The places of its listeners in the Gateway.
     listeners: Vec<usize>,
+    /// Whether the Gateway presents a certificate to TLS backends.
+    has_client_certificate: bool,
 }
 
 /// A route of the proxy: a rule, for the hosts where it comes first.
@@ -88,6 +90,8 @@ struct Piece {
     matches: Vec<usize>,
     port: Option<u16>,
     limits: BTreeSet<Attached>,
+    /// The index of the Gateway whose client certificate the backends get.
+    client: Option<usize>,
 }
 
 /// Builds the table of `routes`, which are in the order of precedence.
@@ -105,7 +109,7 @@ pub(crate) fn build<'r>(
         let covering = listeners.filter(|listener| listener.hostname.covers(host));
         let listener = covering.max_by_key(|listener| listener.hostname.precedence());
         listener.map_or_else(BTreeSet::new, |listener| {
-            limits.of_listener(gateway.object.name, &listener.name)
+            limits.of_listener(gateway.object.name, listener)
         })
     };
     let sockets = sockets(gateways, entrances);
@@ -123,7 +127,7 @@ pub(crate) fn build<'r>(
                 .enumerate()
                 .map(|(number, (piece, listeners))| ProxyRoute {
                     source: Some((place, index)),
-                    ..proxy_route((route, rule), number, piece, listeners)
+                    ..proxy_route((route, rule), number, piece, listeners, gateways)
                 })
                 .collect();
             if room.take(&new) {
@@ -154,6 +158,7 @@ fn sockets(gateways: &[Gateway<'_>], entrances: &[Entrance]) -> Vec<Socket> {
                     gateway: place,
                     port: *port,
                     pod_port: *pod_port,
+                    has_client_certificate: matches!(gateway.client_certificate, Some(Ok(_))),
                     listeners,
                 });
             }
@@ -334,6 +339,7 @@ fn pieces(
 ) -> BTreeMap<Piece, Vec<String>> {
     let redirect = rule.action.filters.redirect.as_ref();
     let needs_port = redirect.is_some_and(|redirect| redirect.has_listeners_port);
+    let needs_client = rule.action.upstreams().any(Upstream::lacks_client_certificate);
     let mut pieces = BTreeMap::<Piece, Vec<String>>::new();
     for (socket, claims) in sockets.iter().zip(claims) {
         for ((priority, _, matches), hosts) in claims.claim(route, rule) {
@@ -348,6 +354,7 @@ fn pieces(
                     matches: matches.clone(),
                     port: needs_port.then_some(socket.port),
                     limits,
+                    client: (needs_client && socket.has_client_certificate).then_some(socket.gateway),
                 };
                 pieces.entry(piece).or_default().push(socket.name.clone());
             }
@@ -361,7 +368,16 @@ fn proxy_route<'r>(
     number: usize,
     piece: Piece,
     listeners: Vec<String>,
+    gateways: &[Gateway<'_>],
 ) -> ProxyRoute<'r> {
+    let mut action = std::borrow::Cow::Borrowed(&rule.action);
+    if let Some(gateway) = piece.client.map(|index| &gateways[index])
+        && let Some(Ok(certificate)) = &gateway.client_certificate
+    {
+        for upstream in action.to_mut().upstreams_mut() {
+            upstream.present(certificate, gateway.object.name);
+        }
+    }
     let kind = match route.kind {
         Kind::GrpcRoute => "grpc",
         Kind::Ingress => "ingress",
@@ -385,7 +401,7 @@ fn proxy_route<'r>(
         limits: piece.limits,
         class: rule.class,
         source: None,
-        action: std::borrow::Cow::Borrowed(&rule.action),
+        action,
     }
 }
 

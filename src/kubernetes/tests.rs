@@ -1,6 +1,7 @@
 //! A cluster in memory: objects are written in short, what is answered is carried out, and requests are routed by the
 //! configuration as `docs/routing.md` says, with code of its own.
 
+mod client_certificates;
 mod definition;
 mod endpoints;
 mod gateways;
@@ -11,8 +12,10 @@ mod kong;
 mod kong_annotations;
 mod kong_consumers;
 mod limits;
+mod listener_sets;
 mod migration;
 mod nginx;
+mod obstacles;
 mod protection;
 mod routes;
 mod services;

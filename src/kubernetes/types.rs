@@ -141,6 +141,15 @@ pub(crate) enum Part<T> {
     Unknown(String),
 }
 
+impl<T> Part<T> {
+    pub(crate) fn known(&self) -> Option<&T> {
+        match self {
+            Self::Known(part) => Some(part),
+            Self::Unknown(_) => None,
+        }
+    }
+}
+
 impl<'de, T: DeserializeOwned> Deserialize<'de> for Part<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let value = Value::deserialize(deserializer)?;

@@ -1,4 +1,4 @@
-//! `GatewayClass`, `Gateway`, `ReferenceGrant` and `BackendTLSPolicy`.
+//! `GatewayClass`, `Gateway`, `ListenerSet`, `ReferenceGrant` and `BackendTLSPolicy`.
 
 use std::collections::BTreeMap;
 
@@ -26,6 +26,21 @@ pub(crate) struct GatewaySpec {
     pub(crate) infrastructure: Infrastructure,
     #[serde(default)]
     pub(crate) tls: GatewayTls,
+    pub(crate) allowed_listeners: Option<AllowedListeners>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct AllowedListeners {
+    pub(crate) namespaces: RouteNamespaces,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ListenerSetSpec {
+    pub(crate) parent_ref: Reference,
+    #[serde(default)]
+    pub(crate) listeners: Vec<Part<Listener>>,
 }
 
 /// An address that the Gateway is to have.
@@ -48,6 +63,13 @@ pub(crate) struct Infrastructure {
 #[serde(default)]
 pub(crate) struct GatewayTls {
     pub(crate) frontend: Frontend,
+    pub(crate) backend: GatewayBackendTls,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct GatewayBackendTls {
+    pub(crate) client_certificate_ref: Option<Reference>,
 }
 
 /// How clients prove who they are.

@@ -52,10 +52,10 @@ metadata:
   labels: {{- $labels | nindent 4 }}
 rules:
   - apiGroups: [gateway.networking.k8s.io]
-    resources: [gateways, httproutes, grpcroutes, referencegrants, backendtlspolicies]
+    resources: [gateways, listenersets, httproutes, grpcroutes, referencegrants, backendtlspolicies]
     verbs: [list, watch]
   - apiGroups: [gateway.networking.k8s.io]
-    resources: [gateways/status, httproutes/status, grpcroutes/status, backendtlspolicies/status]
+    resources: [gateways/status, listenersets/status, httproutes/status, grpcroutes/status, backendtlspolicies/status]
     verbs: [patch]
   - apiGroups: [networking.k8s.io]
     resources: [ingresses]

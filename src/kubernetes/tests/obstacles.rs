@@ -1,0 +1,70 @@
+//! Conditions of a node affect only the resources that depend on them.
+
+use super::{Cluster, assert_resolves, elements, text};
+
+const ROUTE: &str = "
+- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
+    {backendRefs: [{name: one, port: 8080}]},
+    {matches: [{path: {value: /two}}], backendRefs: [{name: two, port: 8080}]}]}}";
+
+#[test]
+fn an_occupied_pod_port_is_reported_until_the_service_has_moved() {
+    let mut cluster = Cluster::new(ROUTE);
+    let addresses = |cluster: &Cluster| {
+        let listeners = elements(&cluster.document["listen"]);
+        listeners
+            .iter()
+            .map(|one| text(&one["address"]))
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        addresses(&cluster),
+        ["0.0.0.0:10000", "0.0.0.0:10001", "0.0.0.0:10002"]
+    );
+    cluster.options.reserved_ports.insert(10_001);
+    let unenforced = cluster.unenforced();
+    assert!(
+        matches!(&unenforced[..], [one] if one.starts_with("Service weir/weir-infra-backend-")),
+        "{unenforced:?}"
+    );
+    cluster.settle();
+    assert_eq!(
+        addresses(&cluster),
+        ["0.0.0.0:10000", "0.0.0.0:10003", "0.0.0.0:10002"]
+    );
+    assert!(cluster.unenforced().is_empty());
+}
+
+#[test]
+fn missing_system_roots_close_only_the_routes_that_need_them() {
+    let mut cluster = Cluster::new(&format!(
+        "{ROUTE}
+- {{kind: BackendTLSPolicy, name: p, spec: {{targetRefs: [{{kind: Service, name: one}}],
+    validation: {{hostname: one.test, wellKnownCACertificates: System}}}}}}"
+    ));
+    assert_eq!(cluster.ask("infra_same_80", "a.test/"), "infra_one_8080");
+    cluster.options.has_system_roots = false;
+    cluster.settle();
+    assert_eq!(cluster.ask("infra_same_80", "a.test/"), "503");
+    assert_eq!(cluster.ask("infra_same_80", "a.test/two"), "infra_two_8080");
+    assert_eq!(cluster.unenforced(), ["Service infra/one"]);
+    assert_resolves(&cluster, "no system roots");
+}
+
+#[test]
+fn a_rule_with_a_conflicting_override_is_enforced_under_another_name() {
+    let mut cluster = Cluster::new(&format!(
+        "{ROUTE}
+- {{kind: LimitPolicy, name: p, spec: {{targetRefs: [{{kind: Service, name: one}}], rules: [{{windows: 5/minute}}]}}}}"
+    ));
+    let written = cluster.document["rules"][0].clone();
+    cluster
+        .options
+        .conflicting_overrides
+        .insert(text(&written["name"]));
+    cluster.settle();
+    let rule = &cluster.document["rules"][0];
+    assert_ne!(rule["name"], written["name"]);
+    assert_eq!(rule["windows"], written["windows"]);
+    assert_eq!(cluster.unenforced(), ["LimitPolicy infra/p"]);
+}
