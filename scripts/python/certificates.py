@@ -23,10 +23,14 @@ class Certificate:
         return {"address": "{}:{}".format(*address), "tls": {"certificates": [files]}}
 
 
-def make_certificate(directory: Path, host: str, days: int = 30, *, rsa: bool = False) -> Certificate:
+def make_certificate(
+    directory: Path, host: str, days: int = 30, *, rsa: bool = False, is_ca: bool = True
+) -> Certificate:
     """An ECDSA or RSA certificate for `host` and the loopback address: cert.pem, key.pem, and both in server.pem."""
     made = Certificate(directory / "cert.pem", directory / "key.pem")
     names = ["-subj", f"/CN={host}", "-addext", f"subjectAltName=DNS:{host},IP:{LOOPBACK}"]
+    # rustls rejects a server certificate that is marked as a CA, which is the default of `openssl req`.
+    names += [] if is_ca else ["-addext", "basicConstraints=critical,CA:FALSE"]
     key = ["rsa:2048"] if rsa else ["ec", "-pkeyopt", "ec_paramgen_curve:prime256v1"]
     files = ["-keyout", str(made.key), "-out", str(made.cert)]
     subprocess.run(

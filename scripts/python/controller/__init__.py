@@ -1,0 +1,1 @@
+"""Tests the Kubernetes controller against a real kube-apiserver and etcd."""
