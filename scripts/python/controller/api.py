@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from processes import Address
+from processes import Address, has_hung_up
 
 Object = dict[str, Any]
 
@@ -35,7 +35,9 @@ class Api:
         self._local = threading.local()
 
     def call(self, method: str, path: str, body: object = None, content_type: str = "application/json") -> bytes:
-        if not getattr(self._local, "connection", None):
+        known = getattr(self._local, "connection", None)
+        # The server closes idle connections.
+        if not known or not known.sock or has_hung_up(known.sock):
             self._local.connection = http.client.HTTPSConnection(*self._address, context=self._context, timeout=120)
         headers = {"Authorization": f"Bearer {self._token}", "Content-Type": content_type}
         try:
