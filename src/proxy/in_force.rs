@@ -18,7 +18,7 @@ use crate::listeners::{Bound, Listening};
 use crate::ticks::Ticks;
 use crate::tls::{Terminator, Watch};
 use weir_io::heavy::Heavy;
-use weir_settings::config::ListenerConfig;
+use weir_settings::config::Config;
 
 /// What connections to one listener begin with.
 pub(super) struct Terms {
@@ -26,15 +26,29 @@ pub(super) struct Terms {
     pub(super) tls: Option<Arc<Terminator>>,
     /// They begin with a PROXY header.
     pub(super) proxy_protocol: bool,
+    /// Some of its routes have `tls_passthrough`.
+    pub(super) has_passthrough: bool,
 }
 
 impl Terms {
-    /// Those of each of `listeners`, whose TLS is that of `certificates`.
-    pub(super) fn of(listeners: &[ListenerConfig], certificates: &Watch) -> Vec<Self> {
-        let with_tls = listeners.iter().zip(certificates.terminators());
+    /// Those of each listener of `config`, whose TLS is that of `certificates`.
+    pub(super) fn of(config: &Config, certificates: &Watch) -> Vec<Self> {
+        let passthrough: Vec<_> = config
+            .routes
+            .iter()
+            .filter(|route| route.terms.tls_passthrough)
+            .collect();
+        let with_tls = config.listen.iter().zip(certificates.terminators());
         let terms = with_tls.map(|(listener, terminator)| Self {
             tls: terminator.cloned(),
             proxy_protocol: listener.proxy_protocol,
+            has_passthrough: passthrough.iter().any(|route| {
+                route.listeners.is_empty()
+                    || listener
+                        .name
+                        .as_ref()
+                        .is_some_and(|name| route.listeners.contains(name))
+            }),
         });
         terms.collect()
     }
@@ -147,7 +161,7 @@ impl Plan {
             let new = || Rc::new(Upstream::new(state, (index, workers), ticks));
             kept.cloned().unwrap_or_else(new)
         });
-        let terms = Terms::of(&shared.config().listen, &edition.certificates);
+        let terms = Terms::of(shared.config(), &edition.certificates);
         Self {
             upstreams: upstreams.collect(),
             listeners: edition.listeners.clone(),

@@ -181,15 +181,15 @@ impl RefusalReason {
     }
 }
 
-/// The result of a subrequest to an external authentication service.
+/// The result of a subrequest to an external authentication service, or of a TLS passthrough connection.
 #[derive(Clone, Copy)]
-pub(super) enum ExternalAuthOutcome {
+pub(super) enum Outcome {
     Allowed,
     Denied,
     Failed,
 }
 
-impl ExternalAuthOutcome {
+impl Outcome {
     /// In declaration order.
     const LABELS: [&str; 3] = ["allowed", "denied", "failed"];
 }
@@ -382,8 +382,18 @@ impl ProxyMetrics {
             &["outcome"],
             "Subrequests to external authentication services: allowed, denied or failed",
             |it, to| {
-                for (index, outcome) in ExternalAuthOutcome::LABELS.into_iter().enumerate() {
+                for (index, outcome) in Outcome::LABELS.into_iter().enumerate() {
                     to.of([outcome], it.sum(|shard| &shard.external_auth[index]));
+                }
+            },
+        ),
+        counter(
+            "tls_passthrough_connections",
+            &["outcome"],
+            "TLS passthrough connections: allowed, denied by address, or failed to reach the upstream",
+            |it, to| {
+                for (index, outcome) in Outcome::LABELS.into_iter().enumerate() {
+                    to.of([outcome], it.sum(|shard| &shard.tls_passthrough[index]));
                 }
             },
         ),
@@ -584,7 +594,8 @@ impl ProxyMetrics {
 #[repr(align(128))]
 pub(super) struct Shard {
     refused: [Count; RefusalReason::ALL.len()],
-    external_auth: [Count; ExternalAuthOutcome::LABELS.len()],
+    external_auth: [Count; Outcome::LABELS.len()],
+    tls_passthrough: [Count; Outcome::LABELS.len()],
     tokens_rejected: [Count; TokenRejection::ALL.len()],
     pub(super) admitted: Count,
     pub(super) denied: Count,
@@ -628,7 +639,11 @@ impl Shard {
         self.tokens_rejected[reason as usize].add(1);
     }
 
-    pub(super) fn external_auth(&self, outcome: ExternalAuthOutcome) {
+    pub(super) fn tls_passthrough(&self, outcome: Outcome) {
+        self.tls_passthrough[outcome as usize].add(1);
+    }
+
+    pub(super) fn external_auth(&self, outcome: Outcome) {
         self.external_auth[outcome as usize].add(1);
     }
 

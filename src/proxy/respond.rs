@@ -38,7 +38,7 @@ pub(super) enum Refusal {
     KeysUnknown,
     /// The node is near its memory budget.
     Overloaded,
-    /// The external authentication service failed, as described.
+    /// Authentication could not be carried out, as described.
     AuthService(&'static str),
     /// The limits refuse it, whatever is left of them.
     Barred(Barred),

@@ -9,6 +9,7 @@ mod http1;
 mod http2;
 mod linger;
 mod listener;
+mod passthrough;
 mod preface;
 pub mod proxy_protocol;
 mod reception;

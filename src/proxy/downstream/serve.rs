@@ -12,8 +12,9 @@ use super::guard::Guard;
 use super::http1;
 use super::http2::{Ended, Http2};
 use super::linger::await_delivery;
+use super::passthrough::relay;
 use super::preface::read_preface;
-use super::transport::establish;
+use super::transport::{Established, establish};
 use crate::connection::worker::Registered;
 use crate::connection::{Connection, Signal};
 use crate::http1::Limits;
@@ -23,12 +24,17 @@ use weir_settings::config::ProxyConfig;
 /// Serves a connection from its first byte to its last.
 pub(super) async fn serve(registered: Registered, stream: TcpStream, terms: Rc<Terms>) {
     let connection = &registered.connection;
-    let Some(stream) = establish(connection, stream, &terms).await else {
+    let Some(established) = establish(connection, stream, &terms).await else {
         return;
     };
     let Some(_slot) = connection.slot() else {
         connection.worker().shard().connections_refused.add(1);
         return;
+    };
+    let stream = match established {
+        Established::Http(stream) => stream,
+        // Boxed, so that other connections carry none of it.
+        Established::Passthrough(passthrough) => return Box::pin(relay(connection, *passthrough)).await,
     };
     let Some(io) = read_preface(connection, stream).await else {
         return;

@@ -12,6 +12,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 
+use super::passthrough::{self, Hello, Passthrough, read_hello};
 use super::proxy_protocol::{self, Progress, V1_BYTES_MAX};
 use crate::connection::{Connection, Signal};
 use crate::forwarding::Peer;
@@ -62,26 +63,32 @@ impl ClientStream {
     }
 }
 
+/// A connection whose PROXY header and TLS have been dealt with.
+pub(super) enum Established {
+    Http(ClientStream),
+    Passthrough(Box<Passthrough>),
+}
+
 /// Brings a connection to where HTTP begins, by the terms of its listener. `None` when it ended before, or took longer
 /// than a client may be silent.
 pub(super) async fn establish(
     connection: &Connection,
     stream: TcpStream,
     terms: &Terms,
-) -> Option<ClientStream> {
-    if terms.tls.is_none() && !terms.proxy_protocol {
-        return Some(ClientStream::Plain(Socket(stream)));
+) -> Option<Established> {
+    if terms.tls.is_none() && !terms.proxy_protocol && !terms.has_passthrough {
+        return Some(Established::Http(ClientStream::Plain(Socket(stream))));
     }
     // Boxed, so that plain connections carry none of it.
     let work = Box::pin(prepare(connection, stream, terms));
     let Some(prepared) = unless_closed(connection, work).await else {
         // It took too long, or the node stops.
-        let silent = if terms.tls.is_some() {
-            TransportFailure::TlsHandshake
-        } else {
-            TransportFailure::ProxyHeader
-        };
-        connection.worker().shard().transport_failed(silent);
+        let shard = connection.worker().shard();
+        if terms.tls.is_some() {
+            shard.transport_failed(TransportFailure::TlsHandshake);
+        } else if terms.proxy_protocol {
+            shard.transport_failed(TransportFailure::ProxyHeader);
+        }
         return None;
     };
     match prepared {
@@ -102,7 +109,7 @@ async fn prepare(
     connection: &Connection,
     mut stream: TcpStream,
     terms: &Terms,
-) -> Result<(ClientStream, Peer), (TransportFailure, io::Error)> {
+) -> Result<(Established, Peer), (TransportFailure, io::Error)> {
     let mut address = connection.peer().address;
     let mut is_named = true;
     if terms.proxy_protocol {
@@ -117,13 +124,30 @@ async fn prepare(
     }
     let peer = Peer::new(address, &connection.plan().shared.config().proxy);
     let peer = if is_named { peer } else { peer.untrusted() };
+    let failed = |error| (TransportFailure::TlsHandshake, error);
+    let mut hello = None;
+    if terms.has_passthrough {
+        hello = read_hello(&mut stream).await.map_err(failed)?;
+    }
+    if let Some(hello) = &mut hello
+        && let Some(target) = passthrough::target(connection, hello, peer.address)
+    {
+        let passthrough = Passthrough {
+            client: stream,
+            hello: std::mem::take(&mut hello.bytes),
+            target,
+        };
+        return Ok((Established::Passthrough(Box::new(passthrough)), peer));
+    }
     match &terms.tls {
-        None => Ok((ClientStream::Plain(Socket(stream)), peer)),
+        None if hello.is_some() => Err(failed(io::Error::other(
+            "no passthrough route has this server name",
+        ))),
+        None => Ok((Established::Http(ClientStream::Plain(Socket(stream))), peer)),
         Some(terminator) => {
-            let accepted = handshake(terminator, stream).await;
-            let (stream, certificate) = accepted.map_err(|error| (TransportFailure::TlsHandshake, error))?;
+            let (stream, certificate) = handshake(terminator, stream, hello).await.map_err(failed)?;
             connection.worker().shard().tls_handshakes.add(1);
-            Ok((stream, peer.over_tls(certificate)))
+            Ok((Established::Http(stream), peer.over_tls(certificate)))
         }
     }
 }
@@ -131,8 +155,10 @@ async fn prepare(
 async fn handshake(
     terminator: &Terminator,
     stream: TcpStream,
+    hello: Option<Hello>,
 ) -> io::Result<(ClientStream, Option<HeaderValue>)> {
-    let Accepted { stream, certificate } = terminator.accept(Socket(stream)).await?;
+    let hello = hello.map(|hello| hello.parsed);
+    let Accepted { stream, certificate } = terminator.accept(Socket(stream), hello).await?;
     Ok((ClientStream::Tls(Box::new(stream)), certificate))
 }
 

@@ -19,7 +19,7 @@ use super::log::Report;
 use super::route::Routed;
 use crate::body::{Inbound, MessageBody, RequestBody};
 use crate::headers::{prepare_request, remove_all};
-use crate::metrics::ExternalAuthOutcome;
+use crate::metrics::Outcome;
 use crate::respond::Refusal;
 use crate::route::{OwnAnswer, authentication};
 use crate::untrusted::drop_with_twins;
@@ -68,7 +68,7 @@ pub(super) async fn check(
     let routed = identified.routed;
     let count = |outcome| routed.received.connection.worker().shard().external_auth(outcome);
     let (status, response) = send(identified, *index, config).await.map_err(|_| {
-        count(ExternalAuthOutcome::Failed);
+        count(Outcome::Failed);
         Refusal::AuthService("the authentication service is unavailable")
     })?;
     let request_id = routed.received.request_id.to_str().unwrap_or_default();
@@ -79,14 +79,14 @@ pub(super) async fn check(
     };
     if !status.is_success() {
         let Some(denial) = denial(status, &response, config, routed) else {
-            count(ExternalAuthOutcome::Failed);
+            count(Outcome::Failed);
             return Err(Refusal::AuthService("unexpected response from the authentication service").into());
         };
-        count(ExternalAuthOutcome::Denied);
+        count(Outcome::Denied);
         report.auth_headers = Some(Box::new(added));
         return Err(denial);
     }
-    count(ExternalAuthOutcome::Allowed);
+    count(Outcome::Allowed);
     for (name, value) in response
         .iter()
         .filter(|(name, _)| config.copy_headers.contains(name))

@@ -74,7 +74,11 @@ impl<'r> Outbound<'r> {
             headers
         });
         let hash = upstream.hash(&Sorted {
-            headers: approved.as_ref().unwrap_or(&parts.headers),
+            headers: report
+                .marks()
+                .new_session()
+                .or(approved.as_ref())
+                .unwrap_or(&parts.headers),
             uri: &parts.uri,
             client,
             consumer: target.caller.as_ref().map(|caller| &*caller.consumer.name),
@@ -97,6 +101,9 @@ impl<'r> Outbound<'r> {
         }
         if let Some(switch) = &switch {
             headers::set_upgrade(&mut parts.headers, switch.clone());
+        }
+        if route.basic_auth.is_some() {
+            parts.headers.remove(header::AUTHORIZATION);
         }
         // After hop-by-hop headers are gone, so that a client cannot remove these with `Connection`.
         if let Some((added, (_, config))) = auth {

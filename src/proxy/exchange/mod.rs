@@ -5,6 +5,7 @@
 //! | [`received`](receive) | over which connection it came, under which configuration, and its name |
 //! | [`routed`](route) | which route takes it, and that it meets the terms of that |
 //! | [`identified`](identify) | whom it is from, where its route asks |
+//! | [`verified`](basic_auth) | that it has the password of an htpasswd user, where its route has any |
 //! | [`checked`](external_auth) | that its authentication service allows it, where its route has one |
 //! | [`admitted`](admit) | that its limits have room, and where it goes |
 //! | [`forwarded`](forward) | what its upstream says |
@@ -31,6 +32,7 @@
 
 mod admit;
 mod answer;
+mod basic_auth;
 mod bill;
 mod body;
 mod events;
@@ -117,6 +119,11 @@ async fn decide<'c>(
     let mut routed = route(received, request, host.as_ref(), report)?;
     received.check_memory(request)?;
     let mut identified = identify(&routed, report).await?;
+    if let Some(users) = &routed.route.basic_auth {
+        let client = received.client_ip(request.headers());
+        // Boxed to keep the future of other requests small.
+        Box::pin(basic_auth::check(users, request.headers(), client)).await?;
+    }
     if let Some(service) = &routed.route.external_auth {
         // Boxed to keep the future of other requests small.
         approved = Box::new(Box::pin(external_auth::check(&identified, service, report)).await?);

@@ -12,7 +12,7 @@ use crate::body::Inbound;
 use crate::forwarding::client_scheme;
 use crate::respond::Refusal;
 use crate::route::{Asked, Destination, RouteState, Step, Visitor, Wanted, make_no_difference};
-use weir_settings::config::{CorrelationId, PathMatch, UrlScheme};
+use weir_settings::config::{IdGenerator, PathMatch, UrlScheme};
 use weir_settings::path::{PathError, RequestPath};
 
 /// A request that has a route.
@@ -61,7 +61,11 @@ pub(super) fn route<'r, 'c>(
     };
     events::routed(received, host, Some(route));
     let marks = report.routed(route);
-    let visitor = Sender { received, request };
+    let visitor = Sender {
+        received,
+        request,
+        scheme,
+    };
     if let Some(answer) = route.admit((request.method(), request.headers()), &visitor, marks)? {
         return Err(OwnReply::Route(Box::new(answer)));
     }
@@ -104,6 +108,7 @@ impl<'c> Routed<'_, 'c> {
 struct Sender<'r, 'c> {
     received: &'r Received<'c>,
     request: &'r Request<Inbound>,
+    scheme: UrlScheme,
 }
 
 impl Visitor for Sender<'_, '_> {
@@ -111,8 +116,12 @@ impl Visitor for Sender<'_, '_> {
         self.received.client_ip(self.request.headers())
     }
 
-    fn new_id(&self, of: &CorrelationId) -> HeaderValue {
-        self.received.connection.worker().new_name(of.generator)
+    fn scheme(&self) -> UrlScheme {
+        self.scheme
+    }
+
+    fn new_id(&self, generator: IdGenerator) -> HeaderValue {
+        self.received.connection.worker().new_name(generator)
     }
 }
 

@@ -12,6 +12,7 @@ mod cors;
 mod destination;
 mod query;
 mod router;
+mod session;
 mod slashes;
 mod table;
 mod terms;
@@ -32,6 +33,7 @@ pub(super) use turns::Turns;
 
 use std::borrow::Cow;
 use std::iter;
+use std::net::IpAddr;
 
 use http::{HeaderMap, Method};
 
@@ -40,7 +42,7 @@ use super::respond::Refusal;
 use action::Action;
 use authentication::Authentication;
 use terms::Terms;
-use weir_settings::config::{ExternalAuth, ResponseChanges, RouteAction, RouteConfig};
+use weir_settings::config::{BasicAuth, ExternalAuth, ResponseChanges, RouteAction, RouteConfig};
 
 /// One route, with what is known of its requests beforehand.
 pub(super) struct RouteState {
@@ -53,6 +55,8 @@ pub(super) struct RouteState {
     pub(super) authentication: Option<Authentication>,
     /// Its external authentication, with the index of that service's upstream.
     pub(super) external_auth: Option<Box<(usize, ExternalAuth)>>,
+    pub(super) basic_auth: Option<Box<BasicAuth>>,
+    pub(super) tls_passthrough: bool,
     /// Where its requests go; of those that several share, where they are before one of these takes them, and where none does.
     pub(super) destination: Destination,
     split: Option<Box<Split>>,
@@ -83,6 +87,8 @@ impl RouteState {
         };
         Self {
             external_auth: config.terms.external_auth.as_ref().map(with_upstream),
+            basic_auth: config.terms.basic_auth.clone().map(Box::new),
+            tls_passthrough: config.terms.tls_passthrough,
             destination: Destination::new(counted(config.upstream()), action),
             split: split.map(Box::new),
             terms: Terms::new(&config.terms),
@@ -122,6 +128,13 @@ impl RouteState {
             Some(terms) => terms.admit(request, visitor, marks),
             None => Ok(None),
         }
+    }
+
+    /// Whether its `ip_restriction` admits `client`.
+    pub(super) fn admits_address(&self, client: IpAddr) -> bool {
+        self.terms
+            .as_ref()
+            .is_none_or(|terms| terms.admits_address(client))
     }
 
     /// The most bytes that the route allows the body of a request.

@@ -3,14 +3,17 @@
 
 use std::net::IpAddr;
 
-use http::header::{CONTENT_LENGTH, ORIGIN, USER_AGENT};
+use http::header::{CONTENT_LENGTH, ORIGIN, SET_COOKIE, USER_AGENT};
 use http::{HeaderMap, HeaderValue, Method};
 
 use super::answer::OwnAnswer;
 use super::cors::{Cors, is_preflight};
+use super::session::NewSession;
 use crate::http1::Violation;
 use crate::respond::Refusal;
-use weir_settings::config::{CorrelationId, IpRestriction, RouteTerms, UserAgents};
+use weir_settings::config::{
+    CorrelationId, IdGenerator, IpRestriction, RouteTerms, SessionCookie, UrlScheme, UserAgents,
+};
 
 /// The terms of a route, ready for its requests.
 pub(super) struct Terms {
@@ -19,6 +22,7 @@ pub(super) struct Terms {
     user_agents: Option<UserAgents>,
     body_bytes_max: Option<u64>,
     correlation_id: Option<CorrelationId>,
+    session_cookie: Option<SessionCookie>,
 }
 
 /// What the response has to know of its request.
@@ -28,14 +32,24 @@ pub(crate) struct Marks {
     /// It is a preflight: who answers it says all there is to say to the browser.
     is_preflight: bool,
     correlation_id: Option<HeaderValue>,
+    session: Option<Box<NewSession>>,
+}
+
+impl Marks {
+    /// The `Cookie` header that the client will send from now on, if this request gets a session cookie.
+    pub(crate) fn new_session(&self) -> Option<&HeaderMap> {
+        self.session.as_ref().map(|session| &session.cookie)
+    }
 }
 
 /// What is asked of the shell, where a route needs it.
 pub(crate) trait Visitor {
     /// Whom the request is from.
     fn client(&self) -> IpAddr;
-    /// A name for it, made as `of` says.
-    fn new_id(&self, of: &CorrelationId) -> HeaderValue;
+    /// The scheme that the client used.
+    fn scheme(&self) -> UrlScheme;
+    /// A new identifier.
+    fn new_id(&self, generator: IdGenerator) -> HeaderValue;
 }
 
 impl Terms {
@@ -48,6 +62,7 @@ impl Terms {
                 user_agents: terms.user_agents.clone(),
                 body_bytes_max: terms.body_bytes_max,
                 correlation_id: terms.correlation_id.clone(),
+                session_cookie: terms.session_cookie.clone(),
             })
         })
     }
@@ -55,6 +70,12 @@ impl Terms {
     /// The most bytes of a request's body.
     pub(super) fn body_bytes_max(&self) -> Option<u64> {
         self.body_bytes_max
+    }
+
+    pub(super) fn admits_address(&self, client: IpAddr) -> bool {
+        self.ip_restriction
+            .as_ref()
+            .is_none_or(|restriction| restriction.admits(client))
     }
 
     /// Notes in `marks` what the response has to know. Answers a preflight, which is nobody's call yet: neither
@@ -70,7 +91,7 @@ impl Terms {
     ) -> Result<Option<OwnAnswer>, Refusal> {
         if let Some(id) = &self.correlation_id {
             let sent = headers.get(&id.header).cloned();
-            marks.correlation_id = Some(sent.unwrap_or_else(|| visitor.new_id(id)));
+            marks.correlation_id = Some(sent.unwrap_or_else(|| visitor.new_id(id.generator)));
         }
         if let Some(agents) = &self.user_agents {
             check_agent(agents, headers)?;
@@ -97,6 +118,9 @@ impl Terms {
         if length > self.body_bytes_max && self.body_bytes_max.is_some() {
             return Err(Refusal::Strict(Violation::BodyTooLarge));
         }
+        if let Some(cookie) = &self.session_cookie {
+            marks.session = NewSession::unless_present(cookie, headers, visitor);
+        }
         Ok(None)
     }
 
@@ -117,6 +141,9 @@ impl Terms {
             && id.echo
         {
             headers.insert(id.header.clone(), value.clone());
+        }
+        if let Some(session) = &marks.session {
+            headers.append(SET_COOKIE, session.set_cookie.clone());
         }
     }
 }

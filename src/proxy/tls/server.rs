@@ -9,10 +9,10 @@ use http::HeaderValue;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::ring::Ticketer;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
-use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use tokio_rustls::rustls::server::{self, NoServerSessionStorage, WebPkiClientVerifier};
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{ServerConfig, SupportedProtocolVersion};
-use tokio_rustls::server::TlsStream;
+use tokio_rustls::server::{StartHandshake, TlsStream};
 
 use super::certificate::{CertificatesByName, ServedCertificate};
 use super::client_cert::header_value;
@@ -89,13 +89,24 @@ impl Terminator {
         Ok(true)
     }
 
-    /// Performs the handshake. A client that fails it is told why by an alert.
+    /// Performs the handshake, whose `hello` may have been read already. A client that fails it is told why by an alert.
     ///
     /// # Errors
     /// What the client sent is no TLS, or nothing that both can agree on, or the connection broke.
-    pub(crate) async fn accept(&self, stream: Socket) -> io::Result<Accepted> {
+    pub(crate) async fn accept(
+        &self,
+        stream: Socket,
+        hello: Option<server::Accepted>,
+    ) -> io::Result<Accepted> {
         let config = Arc::clone(&self.loaded.load().config);
-        let stream = TlsAcceptor::from(config).accept(stream).await?;
+        let stream = match hello {
+            Some(hello) => {
+                StartHandshake::from_parts(hello, stream)
+                    .into_stream(config)
+                    .await?
+            }
+            None => TlsAcceptor::from(config).accept(stream).await?,
+        };
         let forwards = self.section.client_auth.as_ref().is_some_and(|auth| auth.forward);
         let chain = stream.get_ref().1.peer_certificates().filter(|_| forwards);
         Ok(Accepted {

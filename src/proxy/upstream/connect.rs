@@ -73,6 +73,16 @@ impl Ticket {
     }
 }
 
+/// Opens a TCP connection to `address`.
+pub(super) async fn connect(address: SocketAddr) -> Result<TcpStream, UpstreamError> {
+    let connected = TcpStream::connect(address).await.and_then(|stream| {
+        // A small request must not wait for the acknowledgement of the one before it.
+        stream.set_nodelay(true)?;
+        Ok(stream)
+    });
+    connected.map_err(|error| UpstreamError::of_dialling(error).at(address))
+}
+
 /// Connects to `address`, which belongs to the target of that index, and finds out which HTTP it speaks, unless it has to
 /// be `wanted`.
 ///
@@ -84,12 +94,7 @@ pub(super) async fn dial(
     address: SocketAddr,
     wanted: Option<Speaks>,
 ) -> Result<(TokioIo<UpstreamStream>, Speaks), UpstreamError> {
-    let connected = TcpStream::connect(address).await.and_then(|stream| {
-        // A small request must not wait for the acknowledgement of the one before it.
-        stream.set_nodelay(true)?;
-        Ok(Wire::new(Socket(stream)))
-    });
-    let stream = connected.map_err(|error| UpstreamError::of_dialling(error).at(address))?;
+    let stream = Wire::new(Socket(connect(address).await?));
     let speaks = state.targets[target].speaks;
     let config = &state.config.targets[target];
     if !config.tls {

@@ -15,8 +15,10 @@ use std::time::{Duration, Instant};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng};
 use smallvec::SmallVec;
+use tokio::net::TcpStream;
 
 use super::balance::{RoundRobin, lesser_load};
+use super::connect::connect;
 use super::endpoint::Endpoint;
 use super::failure::UpstreamError;
 use super::pool::{Pool, Reserved};
@@ -49,6 +51,9 @@ pub(crate) struct Upstream {
 
 /// How often the log says why requests to one upstream fail, for each worker: the access log has them all.
 const COMPLAINT_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The most endpoints that one passthrough connection tries.
+const TCP_TRIES: usize = 3;
 
 /// The endpoints as of one generation.
 struct View {
@@ -189,6 +194,42 @@ impl Upstream {
         let reserved = Box::pin(self.wait(wish)).await;
         *now = Instant::now();
         reserved
+    }
+
+    /// Opens a TCP connection outside the pools, for TLS passthrough. Nothing is sent yet, so a failure is always safe to retry.
+    ///
+    /// # Errors
+    /// There is no endpoint, or none of those tried accepts the connection.
+    pub(crate) async fn connect_tcp(&self, hash: Option<u64>) -> Result<TcpStream, UpstreamError> {
+        self.wait_for_lookup().await;
+        let mut tried = Tried::new();
+        let mut error = UpstreamError::Unresolved(std::io::ErrorKind::NotFound.into());
+        while tried.len() < TCP_TRIES {
+            let wish = Wish {
+                hash,
+                tried: &tried,
+                is_fresh: true,
+                speaks: None,
+            };
+            let pool = self.choose(&mut self.view.borrow_mut(), &wish);
+            let Some(pool) = pool.filter(|pool| !tried.iter().any(|other| Rc::ptr_eq(other, pool))) else {
+                break;
+            };
+            let address = pool.endpoint.address;
+            let connecting = tokio::time::timeout(self.state.config.connect_timeout, connect(address));
+            error = match connecting.await {
+                Ok(Ok(stream)) => {
+                    pool.endpoint.succeeded();
+                    return Ok(stream);
+                }
+                Ok(Err(error)) => error,
+                Err(_) => UpstreamError::ConnectTimeout,
+            };
+            pool.failed();
+            tried.push(pool);
+        }
+        self.note_failure(&error);
+        Err(error)
     }
 
     async fn wait(&self, wish: &Wish<'_>) -> Result<Reserved, UpstreamError> {

@@ -63,7 +63,7 @@ pub(super) use personal::{Personal, asks_to_sign_in};
 pub(super) use pool::Lease;
 pub use reading::{EndpointReading, UpstreamReading};
 pub use services::ServiceAddresses;
-pub(super) use sorted::Sorted;
+pub(super) use sorted::{Sorted, cookie};
 pub(super) use state::UpstreamState;
 pub(super) use timeouts::Timeouts;
 

@@ -47,7 +47,7 @@ impl Sorted<'_> {
 }
 
 /// The value of the cookie `name` (RFC 6265 §5.4). HTTP/2 may send each cookie in a field of its own.
-fn cookie<'h>(headers: &'h HeaderMap, name: &[u8]) -> Option<&'h [u8]> {
+pub(crate) fn cookie<'h>(headers: &'h HeaderMap, name: &[u8]) -> Option<&'h [u8]> {
     let fields = headers.get_all(header::COOKIE).iter();
     let mut pairs = fields.flat_map(|field| field.as_bytes().split(|&b| b == b';'));
     pairs.find_map(|pair| {

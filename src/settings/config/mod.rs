@@ -61,13 +61,14 @@ pub(crate) use layer::{Entry, Node, Value};
 pub use pem::PemSource;
 pub use reference::{json_schema, rule_object_schema, rule_of_object};
 pub use routes::plain_beginning;
-pub(crate) use routes::refused_header;
+#[doc(hidden)]
+pub use routes::refused_header;
 pub use routes::{
-    AgentPattern, Changes, Circumstances, CorrelationId, CorsConfig, ExternalAuth, FixedResponse, Forward,
-    HeaderChanges, HeaderMatch, HostMatch, IdGenerator, IpRestriction, Mirror, OriginMatch, Origins,
+    AgentPattern, BasicAuth, Changes, Circumstances, CorrelationId, CorsConfig, ExternalAuth, FixedResponse,
+    Forward, HeaderChanges, HeaderMatch, HostMatch, IdGenerator, IpRestriction, Mirror, OriginMatch, Origins,
     PartAction, PathChange, PathMatch, Pattern, PatternError, QueryChanges, QueryMatch, Redirect,
     Replacement, ResponseChanges, RouteAction, RouteConfig, RouteMatch, RoutePart, RouteTerms, RoutingConfig,
-    Template, UpstreamHost, UrlScheme, UserAgents, ValueMatch,
+    SessionCookie, Template, UpstreamHost, UrlScheme, UserAgents, ValueMatch,
 };
 pub(crate) use scalars::shown;
 pub use settings::access_log::{AccessLogConfig, AccessLogFormat, AccessLogPath};

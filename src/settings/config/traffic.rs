@@ -203,12 +203,15 @@ fn route(
     let name = unique_name(&mut section, &mut names.routes, report);
     let listeners = listeners_of(&mut section, names);
     let auth = consumers::auth(&mut section, names, report).unwrap_or_else(|| common.1.auth.clone());
+    let passthrough = section.at_of("tls_passthrough");
     let route = routes::read(section, name, common, &mut names.upstreams_wanted, report);
-    route.map(|route| RouteConfig {
+    let route = RouteConfig {
         listeners,
         auth,
-        ..route
-    })
+        ..route?
+    };
+    routes::check_passthrough(&route, &passthrough, report);
+    Some(route)
 }
 
 /// The listeners that a route is for, each once; none for a route of every listener.

@@ -3,6 +3,7 @@
 //! They are not errors, because each can be intended and earlier versions accepted it.
 
 mod authentication;
+mod connections;
 mod paths;
 mod routes;
 mod rules;
@@ -22,6 +23,7 @@ impl Config {
             found: Vec::new(),
         };
         routes::check(self, &mut warnings);
+        connections::check(self, &mut warnings);
         rules::check(self, &mut warnings);
         authentication::check(self, &mut warnings);
         let kubernetes = &self.kubernetes;

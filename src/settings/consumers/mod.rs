@@ -9,6 +9,7 @@ mod claims;
 mod credential;
 mod directory;
 mod discovery;
+mod htpasswd;
 mod issuers;
 mod jwk;
 mod key_misses;
@@ -26,6 +27,7 @@ pub use credential::{CREDENTIAL_BYTES_MAX, Credential, CredentialHash, Credentia
 pub use directory::{Caller, Directory, FIELDS, Known, Presentation, Unproven};
 pub use discovery::DiscoveryError;
 pub(crate) use discovery::well_known;
+pub use htpasswd::{HtpasswdError, HtpasswdUser};
 pub use published::{FetchOptions, KeysUrl, NoKeys, NoKeysUrl, PublishedKeys};
 pub use rejection::{Rejection, TokenRejection};
 pub use source::{NoSource, Presented, Source};

@@ -1,11 +1,14 @@
 //! Which requests a route takes, and what becomes of them.
 
 mod ambiguous;
+mod basic_auth;
 mod changes;
 mod external_auth;
 mod json;
+mod passthrough;
 mod pattern;
 mod read;
+mod session_cookie;
 mod template;
 mod terms;
 mod user_agents;
@@ -20,15 +23,18 @@ use crate::consumers::AuthConfig;
 use crate::path::EscapedSlashes;
 
 pub(super) use ambiguous::report_ambiguous;
+pub use basic_auth::BasicAuth;
 pub use changes::{Changes, HeaderChanges, QueryChanges, ResponseChanges};
 pub use external_auth::ExternalAuth;
+pub(super) use passthrough::check_passthrough;
 pub use pattern::plain_beginning;
 pub use pattern::{Pattern, PatternError, Replacement};
 pub(super) use read::{AllRoutes, all_routes, read, routing};
+pub use session_cookie::SessionCookie;
 pub use template::{Circumstances, Template};
 pub use terms::{CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms};
 pub use user_agents::{AgentPattern, UserAgents};
-pub(crate) use values::refused_header;
+pub use values::refused_header;
 
 /// How requests are compared with routes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

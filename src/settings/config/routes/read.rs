@@ -87,7 +87,10 @@ pub(in crate::config) fn read(
     let action = reader.action(&mut section, &matches, all, upstreams);
     let response_headers = reader.response_changes(&mut section);
     let response_headers = response_headers.or_else(|| all.response_headers.clone());
-    let terms = reader.terms(&mut section, &all.terms, upstreams);
+    let terms = RouteTerms {
+        tls_passthrough: section.read(&keys::TLS_PASSTHROUGH),
+        ..reader.terms(&mut section, &all.terms, upstreams)
+    };
     section.finish();
     let hosts = hosts.map_or(Vec::new(), |list| list.value);
     let hosts = hosts.into_iter().map(|found| found.value).collect();

@@ -8,7 +8,7 @@ use http::{HeaderName, Method, StatusCode};
 use ipnet::IpNet;
 use serde_json::{Value, json};
 
-use super::{ExternalAuth, Pattern, UserAgents};
+use super::{BasicAuth, ExternalAuth, Pattern, SessionCookie, UserAgents};
 use crate::config::json::text;
 
 /// What a route demands of requests and says of itself beside where they go.
@@ -26,6 +26,12 @@ pub struct RouteTerms {
     pub correlation_id: Option<CorrelationId>,
     /// A service that must approve each request.
     pub external_auth: Option<ExternalAuth>,
+    /// The users that may call it, with their password hashes.
+    pub basic_auth: Option<BasicAuth>,
+    /// A cookie that keeps each client on one endpoint.
+    pub session_cookie: Option<SessionCookie>,
+    /// Whether TLS connections for its hosts go to the upstream without being decrypted.
+    pub tls_passthrough: bool,
 }
 
 /// How browsers are told which pages may call a route (the CORS protocol of the Fetch standard).
@@ -129,6 +135,9 @@ impl RouteTerms {
         json["ip_restriction"] = self.ip_restriction.as_ref().map(IpRestriction::to_json).into();
         json["user_agents"] = self.user_agents.as_ref().map(UserAgents::to_json).into();
         json["external_auth"] = self.external_auth.as_ref().map(ExternalAuth::to_json).into();
+        json["basic_auth"] = self.basic_auth.as_ref().map(BasicAuth::to_json).into();
+        json["session_cookie"] = self.session_cookie.as_ref().map(SessionCookie::to_json).into();
+        json["tls_passthrough"] = self.tls_passthrough.into();
         json["body_bytes_max"] = self.body_bytes_max.into();
         json["correlation_id"] = self.correlation_id.as_ref().map(CorrelationId::to_json).into();
     }

@@ -182,7 +182,8 @@ pub(super) fn changed_request_header(text: &str) -> Result<HeaderName, Wrong> {
 }
 
 /// Why no route can give the header field `name` this `value`; `None` where one can.
-pub(crate) fn refused_header(name: &str, value: &str) -> Option<String> {
+#[must_use]
+pub fn refused_header(name: &str, value: &str) -> Option<String> {
     let wrong = changed_header(name).err().or_else(|| header_value(value).err());
     wrong.map(|wrong| wrong.problem)
 }

@@ -257,6 +257,22 @@ pub(super) static CLAIM_VALUE: Form = Form {
     hides: Hides::Nothing,
 };
 
+pub(super) static HTPASSWD_LINE: Form = Form {
+    says: "`NAME:HASH`",
+    pattern: "^[^:]+:[${]",
+    fits: &["ann:{PLAIN}correct-horse-battery"],
+    misfits: &["", "ann", "ann:password"],
+    hides: Hides::All,
+};
+
+pub(super) static COOKIE_ATTRIBUTES: Form = Form {
+    says: HEADER_VALUE.says,
+    pattern: HEADER_VALUE.pattern,
+    fits: &["Path=/app; Max-Age=3600"],
+    misfits: HEADER_VALUE.misfits,
+    hides: Hides::Nothing,
+};
+
 pub(super) static SIGN_IN_URL: Form = Form {
     says: "URL or path with optional `{scheme}`, `{host}`, `{uri}`",
     pattern: r"^(/|(https?|\{scheme\})://)[^\s$]*$",

@@ -27,6 +27,11 @@ pub(in crate::config) static STRIP_PREFIX: Setting<bool> = key("strip_prefix", B
     .or("false")
     .typed();
 
+pub(in crate::config) static TLS_PASSTHROUGH: Setting<bool> = key("tls_passthrough", Boolean)
+    .means("Relay TLS connections for `hosts` to the upstream [without decrypting them](tls.md#passthrough).")
+    .or("false")
+    .typed();
+
 pub(in crate::config) static FORWARDED_PREFIX: Setting<bool> = key("forwarded_prefix", Boolean)
     .means("Send the [removed prefix](routing.md#rewrite-the-url) as `X-Forwarded-Prefix`.")
     .or("false")
@@ -75,6 +80,7 @@ pub(super) static ROUTE: Settings = section(
         FORWARDED_PREFIX.key,
         key("rewrite", Keys(&REWRITE)).means("Path or `Host` rewrite."),
         PRESERVE_HOST.key,
+        TLS_PASSTHROUGH.key,
         key("redirect", Keys(&REDIRECT)).means("HTTP redirect. Accepts the path keys of `rewrite`."),
         key("respond", Keys(&RESPOND)).means("Fixed response."),
     ],

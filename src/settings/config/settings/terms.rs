@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use super::consumers::AUTH;
 use super::forms::{
-    FIELD, HEADER_NAME, LINE, METHOD, NETWORK, ORIGIN, PATH_AND_QUERY, PATTERN, REFERENCE, SIGN_IN_URL, VALUE,
+    COOKIE_ATTRIBUTES, FIELD, HEADER_NAME, HTPASSWD_LINE, LINE, METHOD, NETWORK, ORIGIN, PATH_AND_QUERY,
+    PATTERN, REFERENCE, SIGN_IN_URL, VALUE,
 };
 use super::setting::{Setting, Settings, key, section};
 use super::values::Values::{Boolean, ByName, Duration as Between, Either, Integer, Keys, List, Text, Words};
@@ -25,6 +26,13 @@ pub(super) static TERMS: Settings = section(
             .or_else("`off`"),
         key("external_auth", Either(&[Words(&["off"]), Keys(&EXTERNAL_AUTH)]))
             .means("[External authentication](authentication.md#external-authentication) (forward auth)."),
+        key("basic_auth", Either(&[Words(&["off"]), Keys(&BASIC_AUTH)]))
+            .means("Basic authentication with [htpasswd hashes](authentication.md#htpasswd)."),
+        key(
+            "session_cookie",
+            Either(&[Words(&["off"]), Keys(&SESSION_COOKIE)]),
+        )
+        .means("Issue a cookie for [session affinity](upstreams.md#session-affinity)."),
         key("request_headers", Either(&[Words(&["off"]), Keys(&CHANGES)]))
             .means("Request [header changes](routing.md#modify-headers-and-query-parameters)."),
         key("request_query", Either(&[Words(&["off"]), Keys(&CHANGES)])).means("Query parameter changes."),
@@ -70,6 +78,30 @@ static EXTERNAL_AUTH: Settings = section(
         key("copy_headers", List(&Text(&HEADER_NAME)))
             .means("Response headers to set on the request. The client's values are removed."),
         key("sign_in", Text(&SIGN_IN_URL)).means("Redirect here instead of returning 401."),
+    ],
+);
+
+static BASIC_AUTH: Settings = section(
+    "basic_auth",
+    &[
+        key("users", List(&Text(&HTPASSWD_LINE)))
+            .means("Lines of an htpasswd file.")
+            .required(),
+        key("realm", Text(&LINE))
+            .means("Realm of the challenge.")
+            .or("weir"),
+    ],
+);
+
+static SESSION_COOKIE: Settings = section(
+    "session_cookie",
+    &[
+        key("name", Text(&HEADER_NAME))
+            .means("The cookie that the upstream's `balance` hashes.")
+            .required(),
+        key("attributes", Text(&COOKIE_ATTRIBUTES))
+            .means("Cookie attributes. `Secure` is added over HTTPS.")
+            .or("Path=/; HttpOnly"),
     ],
 );
 

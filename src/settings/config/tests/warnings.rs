@@ -32,6 +32,20 @@ fn each_ineffective_setting_gets_one_warning_at_its_key() {
             route("path_prefix: /api/*"),
             "w.yaml:3:10: routes[0]: path `/api/*` is compared literally",
         ),
+        (
+            route("session_cookie: {name: s}"),
+            "set its `balance` to `hash:cookie:s`",
+        ),
+        (
+            route("tls_passthrough: true") + "rules: [{name: a, windows: 5/minute}]",
+            "rule `a` does not apply to TLS passthrough",
+        ),
+        (
+            route(
+                "tls_passthrough: true}, {name: s, upstream: app, path: /a, ip_restriction: {allow: 10.0.0.1}",
+            ),
+            "bypass the access rules of route `s`",
+        ),
         (route("path: /users/:id"), "path parameters are not supported"),
         (
             route("path: '/users/%7Bid%7D'"),
@@ -130,4 +144,18 @@ fn https_only_routes_of_kong_share_one_warning() {
         matches!(&found[..], [one] if one.contains("and 1 more require HTTPS")),
         "{found:#?}"
     );
+}
+
+#[test]
+fn passthrough_that_would_bypass_its_own_route_is_an_error() {
+    for (keys, expected) in [
+        ("basic_auth: {users: 'a:{PLAIN}b'}", "would bypass"),
+        ("external_auth: {upstream: app}", "would bypass"),
+        ("path_prefix: /api", "only be matched by host"),
+    ] {
+        let route = route(&format!("tls_passthrough: true, {keys}"));
+        let text = format!("node_id: a\nupstreams: [{{name: app, targets: 'http://a'}}]\n{route}");
+        let errors = Config::from_yaml("w.yaml", &text).unwrap_err().to_string();
+        assert!(errors.contains(expected), "{errors}");
+    }
 }

@@ -9,8 +9,8 @@ use crate::config::routes::values::{
     changed_header, error_status, header_name, method, one_line, origin, pattern,
 };
 use crate::config::routes::{
-    AgentPattern, CorrelationId, CorsConfig, ExternalAuth, IdGenerator, IpRestriction, OriginMatch, Origins,
-    RouteTerms, UserAgents,
+    AgentPattern, BasicAuth, CorrelationId, CorsConfig, ExternalAuth, IdGenerator, IpRestriction,
+    OriginMatch, Origins, RouteTerms, SessionCookie, UserAgents,
 };
 use crate::config::scalars::{Wrong, shown, wrong};
 use crate::config::settings::terms as keys;
@@ -38,6 +38,10 @@ impl Reader<'_> {
         let external_auth = self.unless_off(section, "external_auth", |_, section| {
             ExternalAuth::read(section, upstreams)
         });
+        let basic_auth = self.unless_off(section, "basic_auth", |_, section| BasicAuth::read(section));
+        let cookie = self.unless_off(section, "session_cookie", |_, section| {
+            SessionCookie::read(section)
+        });
         let cors = self.unless_off(section, "cors", Self::cors);
         let restriction = self.unless_off(section, "ip_restriction", Self::ip_restriction);
         let correlation_id = self.unless_off(section, "correlation_id", Self::correlation_id);
@@ -50,6 +54,9 @@ impl Reader<'_> {
             body_bytes_max: bytes_max.map_or(otherwise.body_bytes_max, |found| found.value),
             correlation_id: correlation_id.unwrap_or_else(|| otherwise.correlation_id.clone()),
             external_auth: external_auth.unwrap_or_else(|| otherwise.external_auth.clone()),
+            basic_auth: basic_auth.unwrap_or_else(|| otherwise.basic_auth.clone()),
+            session_cookie: cookie.unwrap_or_else(|| otherwise.session_cookie.clone()),
+            tls_passthrough: false,
         }
     }
 

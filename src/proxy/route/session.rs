@@ -1,0 +1,41 @@
+//! Issues session cookies. They are random, so every node maps them to the same endpoint without sharing any state.
+
+use http::header::COOKIE;
+use http::{HeaderMap, HeaderValue};
+
+use super::terms::Visitor;
+use crate::upstream::cookie;
+use weir_settings::config::{IdGenerator, SessionCookie, UrlScheme};
+
+/// A cookie for a client that has none.
+pub(super) struct NewSession {
+    /// The client's next `Cookie` header, by which this request is already balanced.
+    pub(super) cookie: HeaderMap,
+    pub(super) set_cookie: HeaderValue,
+}
+
+impl NewSession {
+    pub(super) fn unless_present(
+        config: &SessionCookie,
+        headers: &HeaderMap,
+        visitor: &impl Visitor,
+    ) -> Option<Box<Self>> {
+        if cookie(headers, config.name.as_bytes()).is_some() {
+            return None;
+        }
+        let pair = format!(
+            "{}={}",
+            config.name,
+            visitor.new_id(IdGenerator::Uuid).to_str().ok()?
+        );
+        let mut set_cookie = format!("{pair}; {}", config.attributes);
+        let is_secure = |attribute: &str| attribute.trim().eq_ignore_ascii_case("secure");
+        if visitor.scheme() == UrlScheme::Https && !config.attributes.split(';').any(is_secure) {
+            set_cookie.push_str("; Secure");
+        }
+        Some(Box::new(Self {
+            cookie: HeaderMap::from_iter([(COOKIE, pair.try_into().ok()?)]),
+            set_cookie: set_cookie.try_into().ok()?,
+        }))
+    }
+}
