@@ -241,3 +241,79 @@ fn a_file_for_an_access_log_that_is_off_is_warned_of() {
         "{told}"
     );
 }
+
+/// Runs `weir check --manifests` with `input` on standard input.
+fn check_manifests(arguments: &[&str], input: &str) -> Output {
+    let stdin = tempfile::tempfile().expect("a temporary file");
+    std::os::unix::fs::FileExt::write_all_at(&stdin, input.as_bytes(), 0).expect("a writable file");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_weir"));
+    let command = command.args(["check", "--manifests"]).args(arguments);
+    command
+        .env_clear()
+        .stdin(stdin)
+        .output()
+        .expect("the binary was built with this test")
+}
+
+fn ingress(name: &str, annotation: &str) -> String {
+    format!(
+        "apiVersion: networking.k8s.io/v1\nkind: Ingress\n\
+         metadata: {{name: {name}, annotations: {{nginx.ingress.kubernetes.io/{annotation}}}}}\n\
+         spec: {{ingressClassName: nginx, rules: [{{host: {name}.test}}], defaultBackend: {{service: {{name: app, port: {{number: 80}}}}}}}}\n"
+    )
+}
+
+#[test]
+fn manifests_come_from_directories_and_standard_input_and_only_strict_fails_on_closed_ones() {
+    let folder = tempfile::tempdir().unwrap();
+    for (path, text) in [
+        ("apps/shop.YML", ingress("shop", "proxy-body-size: 8m")),
+        ("apps/README.md", "{{".to_owned()),
+        (".github/ci.yaml", "{{".to_owned()),
+    ] {
+        let path = folder.path().join(path);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+    }
+    let (folder, closed) = (
+        folder.path().to_str().unwrap(),
+        ingress("waf", "enable-modsecurity: 'true'"),
+    );
+    let output = check_manifests(&[folder, "-"], &closed);
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    assert!(
+        text.contains("closed     Ingress default/waf (stdin)\n"),
+        "{text}"
+    );
+    assert!(
+        text.ends_with("1 working, 0 different, 1 closed, 0 skipped\n"),
+        "{text}"
+    );
+    let output = check_manifests(&[folder, "-", "--strict", "--json"], &closed);
+    let json: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!((output.status.code(), &json["ok"]), (Some(1), &false.into()));
+    assert_eq!(json["objects"][1]["result"], "closed");
+    assert!(check_manifests(&[folder, "--strict"], "").status.success());
+}
+
+#[test]
+fn unusable_manifests_are_errors() {
+    for (path, input, expected) in [
+        ("-", "", "no Kubernetes objects"),
+        ("-", "NAME   CLASS\nshop   nginx\n", "no Kubernetes objects"),
+        ("-", "a: [", "stdin: invalid YAML"),
+        ("/nonexistent.yaml", "", "file not found"),
+    ] {
+        let output = check_manifests(&[path], input);
+        let errors = String::from_utf8(output.stderr).unwrap();
+        assert!(
+            output.status.code() == Some(1) && errors.contains(expected),
+            "{errors}"
+        );
+    }
+}

@@ -26,6 +26,7 @@ pub(crate) use self::kong::{files as kong_files, read_kong};
 pub use self::limits::{LimitsArgs, LimitsCommand};
 pub use self::load::Loaded;
 pub use self::run::RunArgs;
+pub(crate) use self::text::read_foreign_input;
 pub use self::text::read_text;
 pub use weir_experiments::args::{CompareArgs, DemoArgs, EchoArgs, ReferenceArgs, SimArgs};
 
@@ -43,7 +44,7 @@ pub struct Cli {
 pub enum Command {
     /// Run a gateway node until SIGTERM or Ctrl-C.
     Run(Box<RunArgs>),
-    /// Validate the configuration without starting a node.
+    /// Validate the configuration or Kubernetes manifests without starting a node.
     Check(Box<CheckArgs>),
     /// Convert another gateway's configuration and report unsupported features.
     Convert(ConvertArgs),
@@ -89,9 +90,13 @@ pub struct CheckArgs {
     /// this to validate a configuration for another host.
     #[arg(long)]
     pub skip_files: bool,
-    /// Fail if a Kong route would return 503 because it uses an unsupported plugin.
+    /// Fail if a Kong route or a Kubernetes object would be closed because it uses an unsupported feature.
     #[arg(long)]
     pub strict: bool,
+    /// Report whether each Kubernetes object in these files or directories would be working, different or closed.
+    /// Use `-` for standard input.
+    #[arg(long, value_name = "PATH", num_args = 1.., conflicts_with = "kong")]
+    pub manifests: Vec<PathBuf>,
     /// What `weir run` would be given.
     #[command(flatten)]
     pub run: RunArgs,

@@ -1,5 +1,7 @@
 //! `weir check`: says whether a configuration is valid, and the files that it names, without starting anything.
 
+mod manifests;
+
 use std::process::ExitCode;
 
 use serde_json::{Value, json};
@@ -28,6 +30,9 @@ pub fn run(args: &CheckArgs) -> anyhow::Result<ExitCode> {
         summary,
     } = check(args);
     let config = config.filter(|_| errors.is_empty());
+    if let Some(config) = config.as_ref().filter(|_| !args.manifests.is_empty()) {
+        return manifests::run(args, config);
+    }
     let is_open = !args.strict || summary.as_ref().is_none_or(|summary| summary.closed_count() == 0);
     if args.json {
         let mut report = report(&subject, config.as_ref(), &errors, &warnings);
@@ -84,7 +89,11 @@ fn check(args: &CheckArgs) -> Checked {
             remedy: String::new(),
         })
         .collect();
-    match args.run.load() {
+    let mut run = args.run.clone();
+    if !args.manifests.is_empty() {
+        run.kubernetes = Some(true.to_string());
+    }
+    match run.load() {
         Err(errors) => Checked {
             config: None,
             errors: errors.as_slice().to_vec(),
@@ -96,7 +105,7 @@ fn check(args: &CheckArgs) -> Checked {
             warnings.extend(loaded.findings.iter().cloned());
             warnings.extend(loaded.config.warnings(&loaded.layer));
             let mut errors = Vec::new();
-            if !args.skip_files {
+            if !args.skip_files && args.manifests.is_empty() {
                 let Inspection { faults, notes } = Inspection::of(&loaded);
                 warnings.extend(notes);
                 errors = faults;

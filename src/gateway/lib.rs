@@ -9,6 +9,7 @@ mod greeting;
 mod inspect;
 mod leases;
 mod limits;
+mod manifests;
 mod objects;
 mod observe;
 mod reload;
@@ -49,7 +50,11 @@ use self::snapshots::Snapshots;
 
 pub use self::files::Look;
 pub use self::inspect::inspect;
+#[doc(hidden)]
+pub use self::manifests::check_manifests;
 pub use self::reload::{Hangups, Load, Source};
+#[doc(hidden)]
+pub use weir_kubernetes::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict};
 
 /// Longest wait for peers to acknowledge the last counts of a node that stops, and for an heir to own its rights:
 /// many rounds of repair, and short beside the 30 s that Kubernetes grants.

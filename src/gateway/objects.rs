@@ -245,7 +245,7 @@ impl Followed {
 }
 
 /// What the objects are read with. Gateways listen on the same addresses of the pod as the file's first listener.
-fn options(whole: &Config, namespace: &str) -> weir_kubernetes::Options {
+pub(super) fn options(whole: &Config, namespace: &str) -> weir_kubernetes::Options {
     let config = &whole.kubernetes;
     let address = whole.listen.first().map(|listener| listener.address.ip());
     let service = &config.service;

@@ -106,7 +106,7 @@ impl Default for Options {
 }
 
 /// The controller of Kong's own GatewayClass.
-const KONG_CONTROLLER: &str = "konghq.com/kic-gateway-controller";
+pub(crate) const KONG_CONTROLLER: &str = "konghq.com/kic-gateway-controller";
 
 /// What says whose an object is that has no class in its `spec`.
 pub(crate) const CLASS: &str = "kubernetes.io/ingress.class";
@@ -206,7 +206,11 @@ fn translate(objects: &Objects, options: &Options, source: Option<&mut Item>) ->
     let shared_service = Name::new(&*options.namespace, services::service_name(&shared, options));
     if !ingresses.is_empty() || objects.get(Kind::Service, &shared_service).is_some() {
         let certificates = ingresses.certificates(keychain, options.default_certificate.as_ref(), &mut told);
-        gateways.push(Gateway::of_ingresses(&shared, certificates));
+        gateways.push(Gateway::of_ingresses(
+            &shared,
+            certificates,
+            ingresses.has_passthrough(),
+        ));
     }
     let entrances = services::entrances(&gateways, objects, options);
     services::report_blocked(&gateways, &entrances, options, &mut gaps);
@@ -301,6 +305,7 @@ fn translate(objects: &Objects, options: &Options, source: Option<&mut Item>) ->
     news.extend(statuses::kong(&terms.told, &gaps, objects, options));
     // After the statuses: a missing target does not affect the conditions of the other targets.
     limits.report_targets(objects, &mut gaps);
+    news.advise(ingresses.advice());
     let (statuses, events) = news.finish(told);
     let services = gateways.iter().zip(&entrances);
     let services = services.filter_map(|(gateway, entrance)| services::service(gateway, entrance, options));

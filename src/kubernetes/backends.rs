@@ -178,6 +178,8 @@ impl Backends<'_> {
         }
         let missing = |message| Problem::new("BackendNotFound", message);
         let service = self.keychain.objects.read::<Service>(Kind::Service, &name);
+        let is_assumed = self.keychain.objects.assumes(Kind::Service, &name);
+        let service = service.or_else(|| is_assumed.then(Service::default));
         let service = service.ok_or_else(|| missing(format!("Service `{name}` not found")))?;
         let is_external = service.spec.r#type == "ExternalName";
         let external_name = is_external
@@ -185,7 +187,7 @@ impl Backends<'_> {
             .transpose()?;
         let port = reference.port.unwrap_or_default();
         // An ExternalName Service need not list its ports.
-        let unlisted = (is_external && port > 0).then(|| ServicePort {
+        let unlisted = ((is_external || is_assumed) && port > 0).then(|| ServicePort {
             port,
             ..ServicePort::default()
         });

@@ -60,13 +60,23 @@ impl Keychain<'_> {
         (from, namespace): (Kind, &str),
         invalid: &'static str,
     ) -> Result<Certificate, Problem> {
+        let name = reference.target(namespace);
+        if self.objects.assumes(Kind::Secret, &name)
+            && self.grants.permit((from, namespace), Kind::Secret, &name)
+        {
+            // File names, which `weir check` does not open.
+            return Ok(Certificate {
+                cert: "assumed.crt".to_owned(),
+                key: "assumed.key".to_owned(),
+                hosts: Vec::new(),
+            });
+        }
         let texts = self.texts(
             reference,
             ("Secret", Kind::Secret),
             (from, namespace),
             [invalid; 2],
         )?;
-        let name = reference.target(namespace);
         let text = |key: &str| {
             let encoded = texts
                 .data

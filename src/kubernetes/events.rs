@@ -12,6 +12,9 @@ use crate::types;
 /// Most that are told at once: an API server keeps each for an hour.
 const EVENTS_MAX: usize = 1_000;
 
+/// The reason of Events that report no difference from the previous controller.
+pub(crate) const ADVISORY: &str = "Advisory";
+
 /// Conditions that say what is wrong where they are false, and where they are true.
 const FALSE: [&str; 3] = ["Accepted", "ResolvedRefs", "Programmed"];
 const TRUE: [&str; 2] = ["Conflicted", "PartiallyInvalid"];
@@ -76,12 +79,22 @@ impl<'o> News<'o> {
         }
     }
 
+    pub(crate) fn advise(&mut self, advice: impl Iterator<Item = (ObjectKey, String)>) {
+        advice.for_each(|(key, message)| self.tell(key, ADVISORY, message));
+    }
+
     /// The statuses that objects do not have yet, and all events, with what else is to be `told`.
     pub(crate) fn finish(mut self, told: Vec<(ObjectKey, String)>) -> (Vec<Status>, Vec<Event>) {
         for (key, message) in told {
             self.tell(key, "NoEquivalent", message);
         }
-        (self.statuses, self.events.into_iter().take(EVENTS_MAX).collect())
+        // `weir check` sends them nowhere, and needs all.
+        let most = if self.objects.is_partial() {
+            usize::MAX
+        } else {
+            EVENTS_MAX
+        };
+        (self.statuses, self.events.into_iter().take(most).collect())
     }
 
     fn tell(&mut self, (kind, name): ObjectKey, reason: &str, message: String) {

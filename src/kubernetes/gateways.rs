@@ -358,7 +358,11 @@ fn mark_overlaps(listeners: &mut [Listener]) {
 
 impl<'o> Gateway<'o> {
     /// The one that all Ingresses share, with their `certificates`.
-    pub(crate) fn of_ingresses(name: &'o Name, certificates: Vec<Certificate>) -> Self {
+    pub(crate) fn of_ingresses(
+        name: &'o Name,
+        certificates: Vec<Certificate>,
+        has_passthrough: bool,
+    ) -> Self {
         let listener = |name: &str, port, protocol, certificates| Listener {
             name: name.to_owned(),
             set: None,
@@ -377,6 +381,9 @@ impl<'o> Gateway<'o> {
         let mut listeners = vec![listener("http", 80, Protocol::Http, Vec::new())];
         if !certificates.is_empty() {
             listeners.push(listener("https", 443, Protocol::Https, certificates));
+        } else if has_passthrough {
+            // Passthrough needs the port, but no certificate.
+            listeners.push(listener("https", 443, Protocol::Http, Vec::new()));
         }
         Self {
             object: Object::new(name, GatewaySpec::default()),

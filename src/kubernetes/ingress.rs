@@ -6,9 +6,13 @@
 mod hosts;
 mod kong;
 mod nginx;
+mod passthrough;
 mod path;
+mod redirects;
+mod tls;
 mod ways;
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
@@ -18,7 +22,6 @@ use weir_settings::document::Item;
 
 use crate::answer::{CLASS, Options, Status};
 use crate::backends::Backends;
-use crate::certificates::{Certificate, Keychain};
 use crate::hostname::Hostname;
 use crate::objects::{GATEWAY_API, Kind, Name, ObjectKey, Objects, origin};
 use crate::routes::{Route, judge_rules};
@@ -26,21 +29,22 @@ use crate::services::Entrance;
 use crate::types::core::Service;
 use crate::types::ingress::{IngressClassSpec, IngressService, IngressSpec};
 use crate::types::route::ParentRef;
-use crate::types::{self, Object, Reference};
+use crate::types::{self, Object};
 use crate::unenforced::Gaps;
 use hosts::Hosts;
 pub use nginx::NginxConfigMap;
+pub(crate) use nginx::PREFIX as NGINX_PREFIX;
 use path::PathOf;
 use ways::Ways;
 
 /// Other controllers by the names of their classes, by which Ingresses are known also where nobody keeps these any more.
-const OTHERS: [(&str, &str); 2] = [
+pub(crate) const OTHERS: [(&str, &str); 2] = [
     ("kong", "ingress-controllers.konghq.com/kong"),
     ("nginx", "k8s.io/ingress-nginx"),
 ];
 
 /// Says of a class that Ingresses without one are of it.
-const IS_DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class";
+pub(crate) const IS_DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class";
 
 /// What a request gets whose pods nobody can find.
 const NO_BACKEND: u16 = 503;
@@ -85,7 +89,13 @@ impl<'o> Ingresses<'o> {
             let defaults = ways
                 .is_nginx
                 .then(|| &*defaults.get_or_insert_with(read_defaults));
-            nginx::read(annotations, defaults, &origin, &mut ways);
+            nginx::read(
+                annotations,
+                defaults,
+                (&origin, &object.name.namespace),
+                objects,
+                &mut ways,
+            );
             kong::read(annotations, &mut ways);
             let key = (Kind::Ingress, object.name.clone());
             told.extend(ways.told.drain(..).map(|text| (key.clone(), text)));
@@ -96,7 +106,15 @@ impl<'o> Ingresses<'o> {
             all.push(Ingress { object, origin, ways });
         }
         all.sort_by(|a, b| {
-            let key = |one: &Ingress<'o>| (one.object.metadata.creation_timestamp.clone(), one.object.name);
+            // Among equally old ones, ingress-nginx prefers the last name.
+            let key = |one: &Ingress<'o>| {
+                let reversed = one.ways.is_nginx.then(|| Reverse(one.object.name.to_string()));
+                (
+                    one.object.metadata.creation_timestamp.clone(),
+                    reversed,
+                    one.object.name,
+                )
+            };
             key(a).cmp(&key(b))
         });
         Self(all)
@@ -106,87 +124,29 @@ impl<'o> Ingresses<'o> {
         self.0.is_empty()
     }
 
-    /// The TLS Secrets that they refer to.
+    pub(crate) fn has_passthrough(&self) -> bool {
+        self.0.iter().any(|ingress| ingress.ways.is_passthrough)
+    }
+
+    /// Remarks that are no difference from the previous controller.
+    pub(crate) fn advice(&self) -> impl Iterator<Item = (ObjectKey, String)> {
+        self.0.iter().flat_map(|Ingress { object, ways, .. }| {
+            ways.advice
+                .iter()
+                .map(|text| ((Kind::Ingress, object.name.clone()), text.clone()))
+        })
+    }
+
+    /// The TLS and htpasswd Secrets that they refer to.
     pub(crate) fn secrets(&self) -> impl Iterator<Item = Name> {
-        self.0.iter().flat_map(|Ingress { object, .. }| {
+        self.0.iter().flat_map(|Ingress { object, ways, .. }| {
             object
                 .spec
                 .tls
                 .iter()
                 .map(|tls| Name::new(&*object.name.namespace, &*tls.secret_name))
+                .chain(ways.htpasswd_secret.clone())
         })
-    }
-
-    /// The default certificate, which must come first, and those that they name. Reports TLS hosts that have neither.
-    pub(crate) fn certificates(
-        &self,
-        keychain: Keychain<'_>,
-        default: Option<&Name>,
-        told: &mut Told,
-    ) -> Vec<Certificate> {
-        let mut certificates = self.own_certificates(keychain, told);
-        let default = default.map(|name| {
-            let reference = Reference {
-                name: name.name.clone(),
-                ..Reference::default()
-            };
-            keychain.certificate(&reference, &name.namespace)
-        });
-        let remedy = match default {
-            Some(Ok(default)) => {
-                certificates.insert(0, default);
-                return certificates;
-            }
-            Some(Err(problem)) => format!(
-                "`kubernetes.default_certificate` is unusable: {}",
-                problem.message
-            ),
-            None => "set `secretName` or `kubernetes.default_certificate`".to_owned(),
-        };
-        let served: Vec<_> = certificates.iter().flat_map(|one| &one.hosts).collect();
-        for Ingress { object, .. } in &self.0 {
-            for tls in object.spec.tls.iter().filter(|tls| tls.secret_name.is_empty()) {
-                let is_served = |host: &String| {
-                    Hostname::read(host).is_some_and(|host| served.iter().any(|one| one.covers(&host)))
-                };
-                if tls.hosts.is_empty() || !tls.hosts.iter().all(is_served) {
-                    let message = format!("a `tls` entry has no certificate; {remedy}");
-                    told.push(((Kind::Ingress, object.name.clone()), message));
-                }
-            }
-        }
-        certificates
-    }
-
-    /// The certificates that they name, each for the hosts that no older one has.
-    fn own_certificates(&self, keychain: Keychain<'_>, told: &mut Told) -> Vec<Certificate> {
-        let mut taken = BTreeSet::new();
-        let mut certificates = Vec::new();
-        for ingress in &self.0 {
-            let name = ingress.object.name;
-            for tls in ingress
-                .object
-                .spec
-                .tls
-                .iter()
-                .filter(|tls| !tls.secret_name.is_empty())
-            {
-                let reference = Reference {
-                    name: tls.secret_name.clone(),
-                    ..Reference::default()
-                };
-                let hosts = tls.hosts.iter().filter_map(|host| Hostname::read(host));
-                let hosts: Vec<_> = hosts.filter(|host| taken.insert(host.clone())).collect();
-                if hosts.is_empty() && !tls.hosts.is_empty() {
-                    continue;
-                }
-                match keychain.certificate(&reference, &name.namespace) {
-                    Ok(certificate) => certificates.push(Certificate { hosts, ..certificate }),
-                    Err(problem) => told.push(((Kind::Ingress, name.clone()), problem.message)),
-                }
-            }
-        }
-        certificates
     }
 
     /// Their paths, as routes of the `gateway` that they share. Longer paths come first, as among the patterns of ingress-nginx.
@@ -205,6 +165,7 @@ impl<'o> Ingresses<'o> {
             port: None,
         };
         let hosts = Hosts::new(&self.0);
+        let names = hosts.names();
         let (mut routes, mut canaries_used) = (Vec::new(), BTreeSet::new());
         for ingress in self.0.iter().filter(|ingress| ingress.ways.canary.is_none()) {
             let key = (Kind::Ingress, ingress.object.name.clone());
@@ -219,14 +180,24 @@ impl<'o> Ingresses<'o> {
                     told.push((key.clone(), message.clone()));
                     gaps.add(key.clone(), message);
                 }
+                ingress.report_passthrough(&path, told, gaps);
                 canaries_used.extend(
                     path.path
                         .and_then(|one| path.host.canary(one))
                         .map(|(canary, _)| canary.object.name),
                 );
                 match ingress.route(&path, backends, &parent) {
-                    Ok(route) => routes.push((path.path.map_or(0, |one| one.path.len()), route)),
+                    Ok(route) => routes.push((ingress.rank(&path), route)),
                     Err(problem) => told.push((key.clone(), problem.message)),
+                }
+            }
+            for (number, rule) in ingress.object.spec.rules.iter().enumerate() {
+                if let Some((host, rule)) = ingress.www_redirect(&rule.host, format!("{number}-www"))
+                    && let Some(hostname) = Hostname::read(&host).filter(|_| !names.contains(&*host))
+                {
+                    let mut route = ingress.empty_route(vec![hostname], &parent);
+                    route.rules.push(rule);
+                    routes.push(((0, ""), route));
                 }
             }
         }
@@ -237,7 +208,7 @@ impl<'o> Ingresses<'o> {
             }
         }
         // The sort is stable: of equal paths the older Ingress is first.
-        routes.sort_by_key(|(length, _)| std::cmp::Reverse(*length));
+        routes.sort_by_key(|(rank, _)| Reverse(*rank));
         let mut routes: Vec<_> = routes.into_iter().map(|(_, route)| route).collect();
         judge_rules(&mut routes);
         routes
@@ -318,12 +289,19 @@ impl Ingress<'_> {
             .collect()
     }
 
-    /// Its paths, followed by its default backend for each host.
+    /// Paths with a higher rank come first. Among equally long ones, ingress-nginx starts at the end of the alphabet.
+    fn rank<'p>(&self, of: &PathOf<'p>) -> (usize, &'p str) {
+        let path = of.path.map_or("", |one| &one.path);
+        (path.len(), if self.ways.is_nginx { path } else { "" })
+    }
+
+    /// Its paths, followed by its default backend or a 404 for each host.
     fn paths<'p>(&'p self, hosts: &'p Hosts<'p>) -> Vec<PathOf<'p>> {
         let spec = &self.object.spec;
         let mut paths = Vec::new();
         let mut add = |label, host_name, path, backend| {
-            paths.extend(hosts.get(self, host_name).map(|host| PathOf {
+            let host = hosts.get(self, host_name);
+            paths.extend(host.filter(|host| !host.shadows(self, path)).map(|host| PathOf {
                 label,
                 host_name,
                 host,
@@ -337,13 +315,22 @@ impl Ingress<'_> {
                     format!("{number}-{index}"),
                     &*rule.host,
                     Some(path),
-                    &path.backend,
+                    Some(&path.backend),
                 );
             }
         }
         if let Some(backend) = &spec.default_backend {
             for (label, host_name) in self.default_hosts() {
-                add(label, host_name, None, backend);
+                add(label, host_name, None, Some(backend));
+            }
+        } else {
+            for (label, host_name) in self.default_hosts() {
+                if hosts
+                    .get(self, host_name)
+                    .is_some_and(|host| host.leaves_rest_to(self, host_name))
+                {
+                    add(label, host_name, None, None);
+                }
             }
         }
         paths
@@ -359,6 +346,21 @@ impl Ingress<'_> {
         let mut sections = self.object.spec.tls.iter();
         sections.any(|tls| self.ways.is_nginx || tls.hosts.is_empty() || tls.hosts.iter().any(covers))
     }
+}
+
+/// The Ingresses of Weir's classes, and whether each is a canary.
+pub(crate) fn adopted<'o>(objects: &'o Objects, options: &Options) -> BTreeMap<&'o Name, bool> {
+    let ingresses = Ingresses::read(
+        objects,
+        options,
+        (&mut Told::new(), &mut Gaps::default()),
+        &mut Vec::new(),
+    );
+    ingresses
+        .0
+        .iter()
+        .map(|ingress| (ingress.object.name, ingress.ways.canary.is_some()))
+        .collect()
 }
 
 /// The ports of Services that the Ingresses among `objects` refer to.
@@ -381,7 +383,11 @@ pub(crate) fn backends(objects: &Objects, notes: &mut Vec<String>) -> Vec<(Name,
 /// The port that is meant, by its number or the name that the Service has for it.
 fn port_of(service: &IngressService, namespace: &str, objects: &Objects) -> Option<u16> {
     service.port.number.or_else(|| {
-        let object = objects.read::<Service>(Kind::Service, &Name::new(namespace, &*service.name));
+        let name = Name::new(namespace, &*service.name);
+        if objects.assumes(Kind::Service, &name) && !service.port.name.is_empty() {
+            return Some(80);
+        }
+        let object = objects.read::<Service>(Kind::Service, &name);
         let ports = object?.spec.ports;
         ports
             .iter()

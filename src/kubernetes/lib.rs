@@ -15,6 +15,7 @@
 //! - `isolation`: confines any remaining error to one element; `salvage`: keeps the valid parts of a rule; `unenforced`: reports
 //!   the limits and access rules that are not enforced as written.
 //! - `statuses`, made of `conditions`; `events`: the same for who looks at an object.
+//! - `check`: the same translation for manifests without a cluster, with a verdict for each object.
 //! - [`references`]: the Secrets and `ConfigMap`s that have to be loaded.
 //! - [`endpoints`](mod@endpoints): the pods behind backends, which are no configuration.
 
@@ -22,6 +23,7 @@ pub mod answer;
 mod attachment;
 mod backends;
 mod certificates;
+mod check;
 mod conditions;
 pub mod endpoints;
 mod events;
@@ -52,6 +54,7 @@ mod types;
 mod unenforced;
 
 pub use answer::{Answer, Options, Status, answer};
+pub use check::{CheckedObject, MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict};
 pub use endpoints::{endpoints, endpoints_with};
 pub use events::Event;
 pub use ingress::NginxConfigMap;

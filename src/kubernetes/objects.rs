@@ -185,28 +185,45 @@ pub(crate) fn key_of(origin: &Origin) -> Option<ObjectKey> {
 
 /// All objects that are known. A copy shares them.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Objects(BTreeMap<Kind, BTreeMap<Name, Manifest>>);
+pub struct Objects {
+    by_kind: BTreeMap<Kind, BTreeMap<Name, Manifest>>,
+    /// They are the input of `weir check`, which may lack objects that the cluster has.
+    is_partial: bool,
+}
 
 impl Objects {
     /// Puts an object in the place of the one of that name.
     pub fn insert(&mut self, kind: Kind, name: Name, object: Manifest) {
-        self.0.entry(kind).or_default().insert(name, object);
+        self.by_kind.entry(kind).or_default().insert(name, object);
     }
 
     /// Takes an object out.
     pub fn remove(&mut self, kind: Kind, name: &Name) -> Option<Manifest> {
-        self.0.get_mut(&kind)?.remove(name)
+        self.by_kind.get_mut(&kind)?.remove(name)
     }
 
     /// All of a kind, sorted by name.
     pub fn of(&self, kind: Kind) -> impl Iterator<Item = (&Name, &Manifest)> {
-        self.0.get(&kind).into_iter().flatten()
+        self.by_kind.get(&kind).into_iter().flatten()
     }
 
     /// The one of that kind and name.
     #[must_use]
     pub fn get(&self, kind: Kind, name: &Name) -> Option<&Manifest> {
-        self.0.get(&kind)?.get(name)
+        self.by_kind.get(&kind)?.get(name)
+    }
+
+    pub(crate) fn mark_partial(&mut self) {
+        self.is_partial = true;
+    }
+
+    pub(crate) fn is_partial(&self) -> bool {
+        self.is_partial
+    }
+
+    /// Whether this object is only missing from the input of `weir check`, and counts as valid. Never true in a cluster.
+    pub(crate) fn assumes(&self, kind: Kind, name: &Name) -> bool {
+        self.is_partial && self.get(kind, name).is_none()
     }
 
     /// What `T` reads of the one of that kind and name; `None` also where it cannot.

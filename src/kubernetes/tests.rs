@@ -1,6 +1,7 @@
 //! A cluster in memory: objects are written in short, what is answered is carried out, and requests are routed by the
 //! configuration as `docs/routing.md` says, with code of its own.
 
+mod check;
 mod client_certificates;
 mod definition;
 mod endpoints;

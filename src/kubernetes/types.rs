@@ -118,10 +118,7 @@ fn read<'o, S: DeserializeOwned>(
 ) -> impl Iterator<Item = Object<'o, S>> {
     objects.of(kind).filter_map(move |(name, object)| {
         let note = |error| {
-            notes.push(format!(
-                "ignoring invalid {} {name}: {error}",
-                kind.resource().kind
-            ));
+            notes.push(format!("{}{error}", invalid(kind, name)));
         };
         let Parts { metadata, spec } = parts(object).map_err(note).ok()?;
         Some(Object {
@@ -131,6 +128,11 @@ fn read<'o, S: DeserializeOwned>(
             status: object.status(),
         })
     })
+}
+
+/// The start of the note about an object that cannot be parsed.
+pub(crate) fn invalid(kind: Kind, name: &Name) -> String {
+    format!("ignoring invalid {} {name}: ", kind.resource().kind)
 }
 
 /// A part of an object that may be another than this version knows.

@@ -31,9 +31,22 @@ pub fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String), Conf
 pub(super) fn read_foreign_text(path: &Path, bytes_max: usize) -> Result<(String, String), ConfigErrors> {
     let name = path.display().to_string();
     let bytes = read(path, bytes_max).map_err(|error| refused(&name, &error))?;
-    let text =
-        decoded(&bytes).unwrap_or_else(|| WINDOWS_1252.decode_without_bom_handling(&bytes).0.into_owned());
-    Ok((name, text))
+    Ok((name, decoded_leniently(&bytes)))
+}
+
+/// The same, where `-` is standard input.
+pub(crate) fn read_foreign_input(path: &Path, bytes_max: usize) -> Result<(String, String), ConfigErrors> {
+    if path != "-" {
+        return read_foreign_text(path, bytes_max);
+    }
+    let mut bytes = Vec::new();
+    let read = io::stdin().take(bytes_max as u64 + 1).read_to_end(&mut bytes);
+    read.map_err(|error| refused("stdin", &error))?;
+    Ok(("stdin".to_owned(), decoded_leniently(&bytes)))
+}
+
+fn decoded_leniently(bytes: &[u8]) -> String {
+    decoded(bytes).unwrap_or_else(|| WINDOWS_1252.decode_without_bom_handling(bytes).0.into_owned())
 }
 
 /// One byte above the bound tells a file that is too large from one that just fits.

@@ -1,9 +1,14 @@
 //! What Ingresses with the same host share, because ingress-nginx merges them into one server.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use weir_settings::document::Item;
 
 use super::Ingress;
+use super::passthrough::Passthrough;
+use super::path::is_root;
 use crate::hostname::Hostname;
+use crate::objects::Name;
 use crate::types::ingress::IngressPath;
 
 /// The Ingresses that can affect each other: all those of ingress-nginx (`None`), or else those of one namespace.
@@ -23,6 +28,18 @@ pub(super) struct Host<'i> {
     /// Why all of its paths are closed.
     pub(super) closed: Option<String>,
     pub(super) aliases: Vec<Hostname>,
+    /// The redirect of `app-root`.
+    pub(super) app_root: Option<&'i Item>,
+    pub(super) passthrough: Passthrough<'i>,
+    /// Its paths as they are written.
+    pub(super) paths: BTreeSet<&'i str>,
+    /// The oldest Ingress with each path and path type, and with a default backend.
+    owners: BTreeMap<(&'i str, &'i str), &'i Name>,
+    default_owner: Option<&'i Name>,
+    /// The oldest Ingress, whose annotations apply to requests that match no path.
+    first: Option<&'i Name>,
+    /// Some path or default backend takes all requests, or an Ingress of another class shares the host.
+    is_covered: bool,
     /// The oldest canary by path and path type, and that path in it.
     canaries: BTreeMap<(&'i str, &'i str), (&'i Ingress<'i>, &'i IngressPath)>,
 }
@@ -60,7 +77,20 @@ impl<'i> Hosts<'i> {
                 .entry(key)
                 .and_modify(|host| (host.has_tls, host.may_redirect) = (true, true));
         }
+        let shared: Vec<_> = hosts
+            .keys()
+            .filter(|(group, _)| group.is_some())
+            .map(|(_, name)| (None, *name))
+            .collect();
+        for key in shared {
+            hosts.entry(key).and_modify(|host| host.is_covered = true);
+        }
         Self(hosts)
+    }
+
+    /// The names of all hosts.
+    pub(super) fn names(&self) -> BTreeSet<&'i str> {
+        self.0.keys().map(|(_, name)| *name).collect()
     }
 
     /// The settings of a host that `ingress` has.
@@ -86,12 +116,46 @@ impl<'i> Host<'i> {
             }
             return;
         }
+        for path in paths {
+            self.owners
+                .entry((&path.path, &path.path_type))
+                .or_insert(ingress.object.name);
+        }
+        if ingress.object.spec.default_backend.is_some() {
+            self.default_owner.get_or_insert(ingress.object.name);
+        }
+        self.first = self.first.or(Some(ingress.object.name));
+        self.app_root = self.app_root.or(ways.root.as_ref());
+        self.paths.extend(paths.iter().map(|one| &*one.path));
+        self.is_covered |= ingress.object.spec.default_backend.is_some()
+            || paths.iter().any(|one| is_root(one) && one.path_type != "Exact");
+        self.passthrough.add(ingress, paths);
         self.has_patterns |= ways.has_patterns || paths.iter().any(|path| ways.target_for(path).is_some());
         self.has_tls |= ingress.has_tls_for(name);
         self.may_redirect |= self.has_tls || ways.is_https_forced;
         if self.aliases.is_empty() {
             self.aliases.clone_from(&ways.aliases);
         }
+    }
+
+    /// Whether another Ingress takes all requests of `path`, or of the default backend. ingress-nginx then drops it, along with
+    /// its redirects.
+    pub(super) fn shadows(&self, ingress: &Ingress<'_>, path: Option<&IngressPath>) -> bool {
+        let mut owners = self.owners.iter();
+        let owner = match path {
+            Some(path) => self.owners.get(&(&*path.path, &*path.path_type)),
+            None => {
+                let root = owners.find(|((path, kind), _)| matches!(*path, "" | "/") && *kind != "Exact");
+                root.map(|(_, owner)| owner).or(self.default_owner.as_ref())
+            }
+        };
+        ingress.ways.is_nginx && owner.is_some_and(|owner| *owner != ingress.object.name)
+    }
+
+    /// Whether `ingress` must answer the requests that match no path. nginx never passes them on to a wildcard or catch-all host.
+    pub(super) fn leaves_rest_to(&self, ingress: &Ingress<'_>, name: &str) -> bool {
+        let is_needed = !name.is_empty() || self.app_root.is_some() || ingress.ways.redirect.is_some();
+        ingress.ways.is_nginx && is_needed && !self.is_covered && self.first == Some(ingress.object.name)
     }
 
     /// The canary of `path`, and its own entry for that path.

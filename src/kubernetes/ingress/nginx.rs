@@ -1,8 +1,11 @@
 //! Translates the annotations of ingress-nginx, as [`table`] specifies.
 
 mod access;
+mod affinity;
 mod canary;
 mod config_map;
+mod headers;
+mod htpasswd;
 mod limits;
 mod routing;
 mod snippet;
@@ -14,13 +17,30 @@ use std::collections::BTreeMap;
 use weir_settings::config::Origin;
 
 use super::ways::Ways;
+use crate::objects::Objects;
 pub(super) use access::AuthService;
+pub(super) use affinity::Cookie;
 pub(super) use canary::Canary;
 pub(super) use config_map::Defaults;
 pub use config_map::NginxConfigMap;
+pub(super) use headers::{Headers, Variables, expand};
 use table::{Handling, Row, Scope, TABLE};
 
-const PREFIX: &str = "nginx.ingress.kubernetes.io/";
+pub(crate) const PREFIX: &str = "nginx.ingress.kubernetes.io/";
+
+/// Prefixes that look like that of ingress-nginx: its former one, and those of F5's controller.
+const SIMILAR_PREFIXES: [&str; 3] = ["ingress.kubernetes.io/", "nginx.com/", "nginx.org/"];
+
+/// Parts of the names of annotations that only older versions of ingress-nginx have.
+const RETIRED: [&str; 7] = [
+    "base-url",
+    "global-rate-limit",
+    "grpc-backend",
+    "influxdb",
+    "lua-resty-waf",
+    "opentracing",
+    "secure-backends",
+];
 
 /// The annotations of one Ingress, without their prefix and without empty ones.
 struct Annotations<'a> {
@@ -28,15 +48,27 @@ struct Annotations<'a> {
     /// Only for Ingresses that are taken over from ingress-nginx.
     defaults: Option<&'a Defaults>,
     origin: &'a Origin,
+    namespace: &'a str,
+    objects: &'a Objects,
 }
 
 /// Adds the effects of `annotations` and of the controller's `defaults` to `ways`.
 pub(super) fn read(
     annotations: &BTreeMap<String, String>,
     defaults: Option<&Defaults>,
-    origin: &Origin,
+    (origin, namespace): (&Origin, &str),
+    objects: &Objects,
     ways: &mut Ways,
 ) {
+    let is_similar = |key: &&String| SIMILAR_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
+    for key in annotations
+        .keys()
+        .filter(is_similar)
+        .filter(|_| defaults.is_some())
+    {
+        ways.advice
+            .push(format!("`{key}` is ignored, as in ingress-nginx"));
+    }
     let own = annotations
         .iter()
         .filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?, value.trim())));
@@ -44,6 +76,8 @@ pub(super) fn read(
         own: own.filter(|(_, value)| !value.is_empty()).collect(),
         defaults,
         origin,
+        namespace,
+        objects,
     };
     // ingress-nginx ignores the other annotations of a canary.
     if annotations.flag("canary") == Some(true) {
@@ -56,8 +90,16 @@ pub(super) fn read(
         annotations.apply(row, ways);
     }
     for name in annotations.own.keys() {
-        if !TABLE.iter().any(|row| row.names.contains(name)) {
-            ways.told.push(format!(
+        if TABLE.iter().any(|row| row.names.contains(name)) {
+            continue;
+        }
+        if RETIRED.iter().any(|part| name.contains(part)) {
+            ways.lack(
+                &format!("{PREFIX}{name}"),
+                "current versions of ingress-nginx ignore it too",
+            );
+        } else {
+            ways.advice.push(format!(
                 "`{PREFIX}{name}` is not an annotation of ingress-nginx; it is ignored"
             ));
         }
@@ -82,6 +124,7 @@ impl<'a> Annotations<'a> {
                 Handling::NoEffect => {}
                 Handling::Unenforced => ways.lack_limit(&annotation, note),
                 Handling::Ignored => ways.lack(&annotation, note),
+                Handling::Snippet(Scope::Ingress) if snippet::apply(value, ways) => {}
                 Handling::Snippet(_) if snippet::is_harmless(value) => {
                     ways.lack(&annotation, &format!("it is ignored; {note}"));
                 }

@@ -5,6 +5,7 @@ use weir_settings::document::Item;
 use weir_settings::kong::beginning;
 
 use super::hosts::Host;
+use super::nginx::{Variables, expand};
 use super::{Ingress, NO_BACKEND, port_of};
 use crate::backends::{Backends, Upstream};
 use crate::conditions::Problem;
@@ -19,7 +20,7 @@ use crate::types::ingress::{IngressBackend, IngressPath};
 use crate::types::route::{BackendRef, ParentRef};
 
 /// ingress-nginx neither redirects nor authenticates paths with this prefix.
-const ACME_PREFIX: &str = "/.well-known/acme-challenge";
+pub(super) const ACME_PREFIX: &str = "/.well-known/acme-challenge";
 
 /// One path of an Ingress, or its default backend for one host.
 pub(super) struct PathOf<'p> {
@@ -27,7 +28,8 @@ pub(super) struct PathOf<'p> {
     pub(super) host_name: &'p str,
     pub(super) host: &'p Host<'p>,
     pub(super) path: Option<&'p IngressPath>,
-    pub(super) backend: &'p IngressBackend,
+    /// `None` for the requests of a host that match no path.
+    pub(super) backend: Option<&'p IngressBackend>,
 }
 
 impl<'o> Ingress<'o> {
@@ -52,18 +54,7 @@ impl<'o> Ingress<'o> {
             };
             hostnames.extend(aliases.iter().cloned());
         }
-        let mut route = Route {
-            kind: Kind::Ingress,
-            name: self.object.name,
-            metadata: self.object.metadata.clone(),
-            status: self.object.status,
-            parents: vec![parent.clone()],
-            hostnames,
-            rules: Vec::new(),
-            unresolved: None,
-            services: Default::default(),
-            notes: Vec::new(),
-        };
+        let mut route = self.empty_route(hostnames, parent);
         let (matched, unsupported_pattern) = self.matched(path)?;
         let is_closed = self.ways.closed.is_some() || path.host.closed.is_some();
         let matches = vec![Match {
@@ -86,6 +77,26 @@ impl<'o> Ingress<'o> {
         route.services = upstreams.map(|one| one.service.clone()).collect();
         crate::kong::apply_annotations(&mut route);
         Ok(route)
+    }
+
+    pub(super) fn empty_route(&self, hostnames: Vec<Hostname>, parent: &ParentRef) -> Route<'o> {
+        Route {
+            kind: Kind::Ingress,
+            name: self.object.name,
+            metadata: self.object.metadata.clone(),
+            status: self.object.status,
+            parents: vec![parent.clone()],
+            hostnames,
+            rules: Vec::new(),
+            unresolved: None,
+            services: Default::default(),
+            notes: Vec::new(),
+        }
+    }
+
+    /// Whether the backend of this path gets the TLS connections of its host.
+    pub(super) fn passes_through(&self, of: &PathOf<'_>) -> bool {
+        of.path.is_none_or(is_root) && of.host.passthrough.owner(of.host_name) == Ok(Some(self.object.name))
     }
 
     /// What the path matches. A protected pattern that cannot be compiled is widened to its literal prefix and comes with a
@@ -130,7 +141,7 @@ impl<'o> Ingress<'o> {
         ))
     }
 
-    fn is_acme_challenge(&self, of: &PathOf<'_>, matched: &Path) -> bool {
+    pub(super) fn is_acme_challenge(&self, of: &PathOf<'_>, matched: &Path) -> bool {
         matched.is_acme_challenge()
             || (self.ways.is_nginx && of.path.is_some_and(|one| one.path.starts_with(ACME_PREFIX)))
     }
@@ -148,21 +159,33 @@ impl<'o> Ingress<'o> {
             .redirect
             .clone()
             .or_else(|| super::ways::redirect_of(target?, matched, origin));
-        let mut action = match redirect {
-            Some(redirect) => Action::redirecting(redirect),
-            None => {
+        let service = of.backend.and_then(|backend| backend.service.as_ref());
+        let port = service.map(|one| {
+            one.port
+                .number
+                .map_or(one.port.name.clone(), |number| number.to_string())
+        });
+        let variables = [
+            &*self.object.name.namespace,
+            &self.object.name.name,
+            service.map_or("", |one| &one.name),
+            port.as_deref().unwrap_or_default(),
+        ];
+        let mut action = match (redirect, of.backend) {
+            (Some(redirect), _) => Action::redirecting(redirect),
+            (None, None) => Action::failing(404),
+            (None, Some(backend)) => {
                 let mut action = Action::failing(NO_BACKEND);
                 action.backends.push(Backend {
                     upstream: self
-                        .upstream(self, of.backend, backends)
+                        .upstream(self, backend, backends)
                         .map_err(|problem| *unresolved = Some(problem))
                         .ok(),
                     weight: 1,
                     headers: None,
                 });
                 action.filters.always.clone_from(&ways.always);
-                action.filters.upstream.clone_from(&ways.upstream);
-                ways.rewrite(target, matched, origin, &mut action.filters.upstream);
+                action.filters.upstream = self.forwarding(of, matched, variables);
                 if let Some(auth) = ways
                     .auth
                     .as_ref()
@@ -174,14 +197,63 @@ impl<'o> Ingress<'o> {
                 action
             }
         };
+        let mut headers = ways.response_headers.clone();
         if let Some(hsts) = ways.hsts.as_ref().filter(|_| of.host.has_tls) {
-            let changes = serde_json::json!({ "always": true, "set": { "Strict-Transport-Security": hsts } });
-            action
-                .filters
-                .always
-                .push(("response_headers", Item::of_json(origin, &changes)));
+            headers.set_unless_changed("Strict-Transport-Security", hsts);
+        }
+        if let Some(mut changes) = headers.to_item(variables, origin) {
+            changes.set("always", true);
+            action.filters.always.push(("response_headers", changes));
         }
         Ok(action)
+    }
+
+    /// The route keys for requests that go to the backend.
+    fn forwarding(
+        &self,
+        of: &PathOf<'_>,
+        matched: &Path,
+        variables: Variables<'_>,
+    ) -> Vec<(&'static str, Item)> {
+        let (ways, origin) = (&self.ways, &self.origin);
+        let target = of.path.and_then(|path| ways.target_for(path));
+        let mut keys = ways.upstream.clone();
+        if let Some(host) = &ways.upstream_host {
+            let mut rewrite = Item::section(origin);
+            rewrite.set("host", expand(host, variables));
+            keys.push(("rewrite", rewrite));
+        }
+        ways.rewrite(target, matched, origin, &mut keys);
+        let mut headers = ways.request_headers.clone();
+        if let Some(prefix) = ways
+            .forwarded_prefix
+            .as_ref()
+            .filter(|_| target.is_some() || !ways.is_nginx)
+        {
+            headers.set_unless_changed("X-Forwarded-Prefix", prefix);
+        }
+        keys.extend(
+            headers
+                .to_item(variables, origin)
+                .map(|item| ("request_headers", item)),
+        );
+        if let Some(users) = ways
+            .basic_auth
+            .as_ref()
+            .filter(|_| !self.is_acme_challenge(of, matched))
+        {
+            keys.push(("basic_auth", users.clone()));
+        }
+        if let Some(cookie) = &ways.cookie {
+            // A browser would never send back a cookie whose path is a pattern.
+            let path = of.path.map(|one| &*one.path);
+            let path = path.filter(|path| !path.is_empty() && plain_beginning(path) == *path);
+            keys.push(("session_cookie", cookie.to_item(path.unwrap_or("/"), origin)));
+        }
+        if self.passes_through(of) {
+            keys.push(("tls_passthrough", Item::text(origin, true)));
+        }
+        keys
     }
 
     /// Resolves a backend of `owner`, which is this Ingress or its canary, with the settings of this Ingress.
@@ -206,7 +278,7 @@ impl<'o> Ingress<'o> {
             filters: Vec::new(),
         };
         let backends = Backends {
-            expects_tls: self.ways.is_secure,
+            expects_tls: self.ways.is_secure || self.ways.is_passthrough,
             ..backends
         };
         self.ways
@@ -238,6 +310,17 @@ impl<'o> Ingress<'o> {
             ));
             return Vec::new();
         }
+        if self.passes_through(of) {
+            notes.push(format!(
+                "canary `{name}` is ignored, because the host uses TLS passthrough"
+            ));
+            return Vec::new();
+        }
+        if self.ways.cookie.is_some() && canary.has_weight() {
+            notes.push(format!(
+                "the session cookie does not keep clients on or off canary `{name}`"
+            ));
+        }
         let upstream = self.upstream(ingress, &path.backend, backends);
         let Ok(upstream) = upstream
             .map_err(|problem| notes.push(format!("canary `{name}` is ignored: {}", problem.message)))
@@ -261,43 +344,8 @@ impl<'o> Ingress<'o> {
         canary.split(&mut main.action, backend);
         rules
     }
+}
 
-    /// Puts the redirects to HTTPS and to `app-root` before `rules`.
-    fn add_redirects(&self, rules: &mut Vec<Rule>, of: &PathOf<'_>, matched: &Path) {
-        let ways = &self.ways;
-        let plain = |one: &Match| Match {
-            is_plain: true,
-            ..one.clone()
-        };
-        let is_due = (ways.is_https_forced || of.host.has_tls) && !self.is_acme_challenge(of, matched);
-        if let Some(status) = ways.https_status.filter(|_| is_due) {
-            let mut item = Item::section(&self.origin);
-            item.set("scheme", "https");
-            item.set("status", status);
-            let matches = rules.iter().flat_map(|rule| &rule.matches).map(plain).collect();
-            rules.insert(
-                0,
-                Rule::new(format!("{}-https", of.label), matches, Action::redirecting(item)),
-            );
-        } else if ways.is_nginx && of.host.has_patterns && of.host.may_redirect {
-            // Among regular expressions, the scheme condition of another path's redirect would outrank this path.
-            for rule in rules.iter_mut() {
-                let matches: Vec<_> = rule.matches.iter().map(plain).collect();
-                rule.matches.extend(matches);
-            }
-        }
-        let is_root = of.path.is_none_or(|one| matches!(&*one.path, "" | "/"));
-        if let Some(redirect) = ways.root.as_ref().filter(|_| is_root) {
-            let root = Match {
-                path: Path::Exact("/".to_owned()),
-                ..Match::default()
-            };
-            let redirect = Rule::new(
-                format!("{}-root", of.label),
-                vec![root],
-                Action::redirecting(redirect.clone()),
-            );
-            rules.insert(0, redirect);
-        }
-    }
+pub(super) fn is_root(path: &IngressPath) -> bool {
+    matches!(&*path.path, "" | "/")
 }

@@ -4,12 +4,13 @@ use weir_settings::config::{Origin, Pattern, Replacement};
 use weir_settings::document::Item;
 use weir_settings::kong::redirect_to;
 
-use super::nginx::{AuthService, Canary};
+use super::nginx::{AuthService, Canary, Cookie, Headers};
 use crate::backends::{Tuning, Upstream};
 use crate::conditions::Problem;
 use crate::filters::unsupported;
 use crate::hostname::Hostname;
 use crate::matches::Path;
+use crate::objects::Name;
 use crate::policies::BackendTls;
 use crate::types::ingress::IngressPath;
 
@@ -27,6 +28,20 @@ pub(super) struct Ways {
     /// The `Strict-Transport-Security` value for hosts with TLS.
     pub(super) hsts: Option<String>,
     pub(super) auth: Option<AuthService>,
+    /// The `basic_auth` section, and the Secret that its users come from.
+    pub(super) basic_auth: Option<Item>,
+    pub(super) htpasswd_secret: Option<Name>,
+    /// It asks for TLS passthrough for its hosts.
+    pub(super) is_passthrough: bool,
+    pub(super) cookie: Option<Cookie>,
+    pub(super) request_headers: Headers,
+    pub(super) response_headers: Headers,
+    /// The `Host` that the backend sees.
+    pub(super) upstream_host: Option<String>,
+    /// The `X-Forwarded-Prefix` of rewritten requests.
+    pub(super) forwarded_prefix: Option<String>,
+    /// Each host with or without `www.` redirects to the one that the Ingress has.
+    pub(super) redirects_www: bool,
     /// Set if the Ingress is a canary of another one.
     pub(super) canary: Option<Canary>,
     /// Paths are regular expressions.
@@ -62,6 +77,8 @@ pub(super) struct Ways {
     pub(super) closes_host: Option<String>,
     /// What has no equivalent.
     pub(super) told: Vec<String>,
+    /// Remarks that are no difference from the previous controller.
+    pub(super) advice: Vec<String>,
     /// Limits and access rules that are not enforced as written.
     pub(super) unenforced: Vec<String>,
 }
@@ -88,9 +105,16 @@ impl Ways {
 
     /// Whether it has an access control, or is closed in place of one.
     pub(super) fn is_protected(&self) -> bool {
-        self.closed.is_some()
-            || self.auth.is_some()
-            || self.always.iter().any(|(key, _)| *key == "ip_restriction")
+        self.authenticates() || self.restricts_addresses()
+    }
+
+    /// Whether it has an access control that needs the request, or is closed in place of one.
+    pub(super) fn authenticates(&self) -> bool {
+        self.closed.is_some() || self.auth.is_some() || self.basic_auth.is_some()
+    }
+
+    pub(super) fn restricts_addresses(&self) -> bool {
+        self.always.iter().any(|(key, _)| *key == "ip_restriction")
     }
 
     /// The `rewrite-target` that applies to `path`.

@@ -138,7 +138,7 @@ fn annotations_of_ingress_nginx_do_what_they_did() {
             annotation.replace(", ", ", nginx.ingress.kubernetes.io/")
         );
         let cluster = cluster("nginx", &ingress("nginx", &annotation, &path(written, r#type)));
-        (routes(&cluster).last().cloned().unwrap_or_default(), cluster)
+        (cluster.route("ingress_infra_web_0-0"), cluster)
     };
     for (annotation, path, key, expected) in [
         (
@@ -253,7 +253,7 @@ fn clients_are_sent_to_https_where_there_is_a_certificate_unless_the_ingress_say
     assert!(
         routes(&cluster)
             .iter()
-            .all(|route| route.get("redirect").is_none())
+            .all(|route| route.get("redirect").is_none() || route["matches"][0]["path_prefix"] == "/")
     );
 }
 

@@ -1,5 +1,7 @@
 //! Ingresses that are taken over from ingress-nginx.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use super::{Cluster, assert_resolves, elements, text};
@@ -63,13 +65,13 @@ fn has_route(cluster: &Cluster, name: &str) -> bool {
 #[test]
 fn an_unsupported_access_control_closes_what_it_protects_in_nginx() {
     for (annotation, other_path) in [
-        ("auth-type: basic", "infra_two_8080"),
+        ("auth-type: basic, auth-secret: gone", "infra_two_8080"),
+        ("auth-type: digest, auth-secret: cert", "infra_two_8080"),
         ("enable-modsecurity: 'True'", "infra_two_8080"),
         ("configuration-snippet: 'internal;'", "infra_two_8080"),
         ("allowlist-source-range: ','", "infra_two_8080"),
         ("auth-tls-secret: infra/ca", "503"),
         ("server-snippet: 'location /api/debug { deny all; }'", "503"),
-        ("ssl-passthrough: 'true'", "503"),
     ] {
         let cluster = cluster(&[
             ingress("guarded", annotation, "a.test/ one", ""),
@@ -324,7 +326,7 @@ fn global_authentication_applies_unless_an_ingress_opts_out() {
 #[test]
 fn an_ignored_annotation_is_served_with_an_event() {
     for annotation in [
-        "affinity: cookie",
+        "affinity: cookie, affinity-mode: persistent",
         "custom-http-errors: '404'",
         "enable-access-log: 'false'",
         "proxy-read-timeout: 60s",
@@ -338,4 +340,199 @@ fn an_ignored_annotation_is_served_with_an_event() {
         assert!(route["upstream"].is_string(), "{annotation}: {route}");
         assert_eq!(events(&cluster).lines().count(), 1, "{annotation}");
     }
+}
+
+fn secret(namespace: &str, data: &[(&str, &str)]) -> String {
+    let data: Value = data
+        .iter()
+        .map(|(key, text)| (*key, STANDARD.encode(text)))
+        .collect();
+    format!("- {{kind: Secret, namespace: {namespace}, name: users, data: {data}}}\n")
+}
+
+#[test]
+fn both_kinds_of_htpasswd_secrets_protect_all_paths_but_acme_challenges() {
+    let file = [("auth", "# staff\r\nann:{PLAIN}a\r\n\r\nbob:rqXexS6ZhobKA\r\n")];
+    for (kind, data, event) in [
+        ("auth-file", file, "line 4: unsupported"),
+        ("auth-map", [("ann", "{PLAIN}a\n")], ""),
+    ] {
+        let annotations =
+            format!("auth-type: basic, auth-secret: users, auth-realm: Staff, auth-secret-type: {kind}");
+        let cluster = cluster(&[
+            secret("infra", &data),
+            ingress("web", &annotations, "a.test/ one", ""),
+            ingress(
+                "acme",
+                &annotations,
+                "a.test/.well-known/acme-challenge/t one",
+                "",
+            ),
+        ]);
+        let auth = ["web", "acme"]
+            .map(|name| cluster.route(&format!("ingress_infra_{name}_0-0"))["basic_auth"].clone());
+        assert_eq!(
+            auth,
+            [json!({"users": ["ann:{PLAIN}a"], "realm": "Staff"}), Value::Null]
+        );
+        let events = events(&cluster);
+        assert!(
+            events.contains(event) && events.is_empty() == event.is_empty(),
+            "{events}"
+        );
+    }
+}
+
+#[test]
+fn a_secret_of_another_namespace_needs_the_consent_of_the_config_map() {
+    for (allowed, expected) in [("false", "503"), ("true", "infra_one_8080")] {
+        let cluster = cluster(&[
+            config_map(&format!("allow-cross-namespace-resources: '{allowed}'")),
+            secret("web", &[("auth", "ann:{PLAIN}a")]),
+            ingress(
+                "web",
+                "auth-type: basic, auth-secret: web/users",
+                "a.test/ one",
+                "",
+            ),
+        ]);
+        assert_eq!(cluster.ask(HTTP, "a.test/"), expected);
+    }
+}
+
+#[test]
+fn passthrough_never_bypasses_an_access_control() {
+    let other =
+        |annotations: &str, path: &str| ingress("other", annotations, &format!("a.test{path} one"), "");
+    let allowlist = "allowlist-source-range: 10.0.0.0/8";
+    for (own, other, is_passed, event) in [
+        ("", other("", "/api"), true, ""),
+        ("", other(allowlist, "/.well-known/acme-challenge/t"), true, ""),
+        (allowlist, String::new(), true, "source ranges also apply"),
+        ("limit-rps: '5'", String::new(), true, "limits do not apply"),
+        (
+            "auth-type: basic, auth-secret: users",
+            String::new(),
+            false,
+            "would bypass",
+        ),
+        ("", other(allowlist, "/admin"), false, "would bypass"),
+        (
+            "",
+            other("", "/api").replace("name: other", "namespace: web, name: other"),
+            false,
+            "another namespace",
+        ),
+    ] {
+        let cluster = cluster(&[
+            secret("infra", &[("auth", "ann:{PLAIN}a")]),
+            ingress(
+                "web",
+                &format!("ssl-passthrough: 'true', {own}"),
+                "a.test/ one",
+                "",
+            ),
+            other,
+        ]);
+        let route = cluster.route("ingress_infra_web_0-0");
+        assert_eq!(!route["tls_passthrough"].is_null(), is_passed, "{own} {event}");
+        assert!(elements(&route["listeners"]).contains(&json!("weir_ingress__443")));
+        let events = events(&cluster);
+        assert!(events.contains(event), "{events}");
+        assert_eq!(
+            events.lines().count(),
+            1 + usize::from(!event.is_empty()),
+            "{events}"
+        );
+    }
+}
+
+#[test]
+fn cookie_affinity_issues_the_cookie_that_its_upstream_hashes() {
+    let (cluster, route) = single(
+        "affinity: cookie, session-cookie-name: route, session-cookie-expires: '60', session-cookie-samesite: Lax",
+    );
+    assert_eq!(
+        route["session_cookie"],
+        json!({"name": "route", "attributes": "Path=/; HttpOnly; Max-Age=60; SameSite=Lax"})
+    );
+    assert_eq!(
+        (text(&route["upstream"]), events(&cluster)),
+        ("infra_one_8080_hash-cookie-route".to_owned(), String::new())
+    );
+}
+
+#[test]
+fn a_snippet_that_only_changes_headers_is_applied() {
+    let snippet = r#"more_set_headers "X-Frame-Options: DENY"; proxy_hide_header Link; add_header Link a always; more_clear_headers Server;
+        proxy_set_header Origin ""; proxy_set_header Upgrade $http_upgrade; proxy_set_header l5d-dst-override $service_name.$namespace:$service_port;"#;
+    let (cluster, route) = single(&format!(
+        "configuration-snippet: '{snippet}', upstream-vhost: $service_name.svc"
+    ));
+    assert_eq!(events(&cluster), "");
+    let (request, response) = (&route["request_headers"], &route["response_headers"]);
+    assert_eq!(response["set"], json!({"X-Frame-Options": "DENY", "Link": "a"}));
+    assert_eq!(
+        [&request["remove"][0], &response["remove"][0]],
+        ["Origin", "Server"]
+    );
+    assert_eq!(
+        [&request["set"]["l5d-dst-override"], &route["rewrite"]["host"]],
+        ["one.infra:8080", "one.svc"]
+    );
+    for snippet in [
+        "add_header A b; add_header X-Id $req_id;",
+        "if ($http_a) { add_header A b; }",
+        "more_set_headers -s 404 \"A: b\";",
+    ] {
+        let (cluster, route) = single(&format!("configuration-snippet: '{snippet}'"));
+        assert!(
+            route["response_headers"].is_null() && events(&cluster).contains("ignored"),
+            "{snippet}"
+        );
+    }
+}
+
+#[test]
+fn a_host_answers_all_of_its_requests_as_in_nginx() {
+    let cluster = cluster(&[
+        ingress(
+            "docs",
+            "app-root: /docs/, from-to-www-redirect: 'true'",
+            "a.test/docs/ one",
+            "",
+        ),
+        ingress("any", "", "/ two", ""),
+    ]);
+    assert_eq!(
+        ["a.test/docs/x", "a.test/other", "b.test/other"].map(|url| cluster.ask(HTTP, url)),
+        ["infra_one_8080", "404", "infra_two_8080"]
+    );
+    for (label, matched, key, expected) in [
+        ("0-0-slash", "/matches/0/path", "path", ["/docs", "/docs/"]),
+        ("0-default-root", "/matches/0/path", "path", ["/", "/docs/"]),
+        ("0-www", "/hosts/0", "host", ["www.a.test", "a.test"]),
+    ] {
+        let route = cluster.route(&format!("ingress_infra_docs_{label}"));
+        assert_eq!(
+            [route.pointer(matched).unwrap(), &route["redirect"][key]],
+            expected
+        );
+    }
+}
+
+#[test]
+fn a_forced_redirect_to_a_host_without_a_certificate_is_reported() {
+    let (cluster, _) = single("force-ssl-redirect: 'true'");
+    assert!(events(&cluster).contains("a host has no certificate"));
+}
+
+#[test]
+fn a_duplicate_path_is_dropped_with_its_redirect() {
+    let cluster = cluster(&[
+        ingress("a", "force-ssl-redirect: 'true'", "a.test/ one", ""),
+        ingress("b", "", "a.test/ two", ""),
+    ]);
+    assert_eq!(cluster.ask(HTTP, "a.test/"), "infra_two_8080");
+    assert!(!has_route(&cluster, "a_0-0-https"));
 }

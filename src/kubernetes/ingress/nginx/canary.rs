@@ -77,6 +77,10 @@ impl Canary {
         !self.conditions.is_empty()
     }
 
+    pub(in crate::ingress) fn has_weight(&self) -> bool {
+        self.weight > 0
+    }
+
     /// The rules for requests that select `backend` or the main one by header or cookie. They keep the filters of `main`.
     pub(in crate::ingress) fn conditional_rules(&self, main: &Rule, backend: &Backend) -> Vec<Rule> {
         let rule = |(index, condition): (usize, &Condition)| {

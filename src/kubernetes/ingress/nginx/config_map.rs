@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::headers::Headers;
 use super::{boolean, snippet};
 use crate::ingress::Told;
 use crate::ingress::ways::Ways;
@@ -21,8 +22,11 @@ const INHERITED: &[&str] = &[
     "whitelist-source-range",
 ];
 
-/// Other keys that are translated.
+/// Other keys that are translated, or that only let ingress-nginx accept annotations.
 const SUPPORTED: &[&str] = &[
+    "allow-cross-namespace-resources",
+    "allow-snippet-annotations",
+    "annotations-risk-level",
     "block-cidrs",
     "global-auth-method",
     "global-auth-response-headers",
@@ -87,7 +91,9 @@ impl Defaults {
     pub(in crate::ingress) fn read(objects: &Objects, location: &NginxConfigMap, told: &mut Told) -> Self {
         let name = location.name();
         let found = objects.read::<Texts>(Kind::ConfigMap, &name);
-        let is_missing = found.is_none() && *location != NginxConfigMap::Standard;
+        let is_missing = found.is_none()
+            && *location != NginxConfigMap::Standard
+            && !objects.assumes(Kind::ConfigMap, &name);
         let mut closed =
             is_missing.then(|| format!("ConfigMap `{name}` was not found and may restrict access"));
         let mut data = found.unwrap_or_default().data;
@@ -145,6 +151,7 @@ impl Defaults {
             .filter(|status| matches!(status, 301 | 302 | 307 | 308))
             .or(ways.https_status);
         ways.hsts = self.hsts();
+        ways.request_headers = Headers::forwarded();
     }
 
     fn hsts(&self) -> Option<String> {

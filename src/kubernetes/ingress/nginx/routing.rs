@@ -80,6 +80,10 @@ pub(super) fn app_root(annotations: &Annotations<'_>, ways: &mut Ways) {
     ways.root = Some(root);
 }
 
+pub(super) fn www_redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
+    ways.redirects_www = annotations.flag("from-to-www-redirect") == Some(true);
+}
+
 pub(super) fn aliases(annotations: &Annotations<'_>, ways: &mut Ways) {
     for alias in annotations.get("server-alias").into_iter().flat_map(listed) {
         match Hostname::read(alias) {

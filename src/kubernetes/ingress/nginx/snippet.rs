@@ -1,4 +1,7 @@
-//! Decides whether an nginx snippet can be ignored without opening anything. Unknown directives count as access controls.
+//! Decides whether an nginx snippet can be applied, or ignored without opening anything. Unknown directives count as access controls.
+
+use super::headers::apply_snippet;
+use crate::ingress::ways::Ways;
 
 /// Directives that cannot deny a request or keep it from its backend. A final `*` matches any ending.
 const HARMLESS: &[&str] = &[
@@ -40,6 +43,11 @@ const HARMLESS: &[&str] = &[
     "sub_filter*",
     "underscores_in_headers",
 ];
+
+/// Applies a snippet that only changes headers, and returns whether it is one.
+pub(super) fn apply(snippet: &str, ways: &mut Ways) -> bool {
+    directives(snippet).is_some_and(|directives| apply_snippet(&directives, ways).is_some())
+}
 
 pub(super) fn is_harmless(snippet: &str) -> bool {
     directives(snippet).is_some_and(|directives| directives.iter().all(|words| is_harmless_directive(words)))

@@ -1,7 +1,7 @@
 //! Every annotation of ingress-nginx 1.15, and what Weir does with it. The translation and docs/from-ingress-nginx.md both come
 //! from this table.
 
-use super::{Annotations, access, canary, limits, routing, upstream};
+use super::{Annotations, access, affinity, canary, headers, htpasswd, limits, routing, upstream};
 use crate::ingress::ways::Ways;
 use Handling::{Closes, Ignored, NoEffect, Snippet, Supported, Unenforced};
 
@@ -27,7 +27,7 @@ pub(super) enum Handling {
     Unenforced,
     /// An access control: requests get 503.
     Closes(Scope),
-    /// nginx configuration: ignored with an Event if it cannot restrict access, or else like `Closes`.
+    /// nginx configuration: applied if it only changes headers of one Ingress, ignored with an Event if it cannot restrict access, or else like `Closes`.
     Snippet(Scope),
 }
 
@@ -61,6 +61,9 @@ pub(super) const TABLE: &[Row] = &[
         "an invalid address closes the Ingress"),
     row(&["auth-url", "auth-method", "auth-response-headers", "auth-signin", "auth-signin-redirect-param", "enable-global-auth"],
         Supported(access::external_auth), "see [external authentication](#external-authentication)"),
+    row(&["auth-type", "auth-secret", "auth-secret-type", "auth-realm"], Supported(htpasswd::read),
+        "`basic`, with the [usual hashes](authentication.md#htpasswd); `digest` or a missing Secret closes the Ingress"),
+    row(&["ssl-passthrough"], Supported(upstream::passthrough), "see [TLS passthrough](#tls-passthrough)"),
     row(&["limit-rps", "limit-rpm", "limit-burst-multiplier", "limit-allowlist", "limit-whitelist"], Supported(limits::rates),
         "one cluster-wide limit per client IP and Ingress, returning 429; 10 per second with multiplier 5 becomes the window `50/5s`, which does not refill gradually"),
     row(&["proxy-body-size"], Supported(limits::body_size), "413 above this size"),
@@ -70,7 +73,8 @@ pub(super) const TABLE: &[Row] = &[
         "the only supported variable is a final `$request_uri`"),
     row(&["rewrite-target", "use-regex"], Supported(routing::rewrite),
         "one regex makes all paths of its host regexes; lookaround, backreferences, and a query or named variable in the target are not supported"),
-    row(&["app-root"], Supported(routing::app_root), "needs a path that matches `/`"),
+    row(&["app-root"], Supported(routing::app_root), "applies to all Ingresses of the host"),
+    row(&["from-to-www-redirect"], Supported(routing::www_redirect), "unless an Ingress has the other host"),
     row(&["server-alias"], Supported(routing::aliases), "applies to all Ingresses of the host"),
     row(&["enable-cors", "cors-allow-credentials", "cors-allow-headers", "cors-allow-methods", "cors-allow-origin", "cors-expose-headers", "cors-max-age"],
         Supported(routing::cors), "invalid origins are skipped, with an Event"),
@@ -80,14 +84,14 @@ pub(super) const TABLE: &[Row] = &[
         "`FCGI` closes the Ingress; verification requires a BackendTLSPolicy"),
     row(&["proxy-connect-timeout", "proxy-read-timeout", "proxy-send-timeout"], Supported(upstream::timeouts),
         "the read timeout also applies to sending; WebSockets use `proxy.tunnel_timeout`"),
-    row(&["upstream-vhost", "x-forwarded-prefix"], Supported(upstream::headers), "variables are not supported"),
-    row(&["upstream-hash-by", "affinity"], Supported(upstream::balance),
-        "hashes one client IP, path, header, cookie or query variable; `affinity` hashes the client IP instead of setting a cookie, with an Event"),
+    row(&["upstream-vhost", "x-forwarded-prefix"], Supported(headers::read),
+        "the only variables are `$namespace`, `$ingress_name`, `$service_name` and `$service_port`"),
+    row(&["affinity", "session-cookie-domain", "session-cookie-expires", "session-cookie-max-age", "session-cookie-name", "session-cookie-path",
+          "session-cookie-samesite", "session-cookie-secure", "upstream-hash-by"], Supported(affinity::read),
+        "existing sessions can change pods once, at the move; `upstream-hash-by` takes one client IP, path, header, cookie or query variable"),
 
-    row(&["auth-type", "auth-secret"], Closes(Scope::Ingress), "use `auth-url`, or consumers in the configuration file"),
     row(&["enable-modsecurity", "enable-owasp-core-rules", "modsecurity-snippet"], Closes(Scope::Ingress), "run the firewall in front of Weir").unless(&["false"]),
     row(&["auth-proxy-set-headers", "auth-snippet"], Closes(Scope::Ingress), "pass these values in the query of `auth-url`"),
-    row(&["ssl-passthrough"], Closes(Scope::Host), "terminate TLS at Weir and set `backend-protocol: HTTPS`").unless(&["false"]),
     row(&["auth-tls-secret", "auth-tls-match-cn"], Closes(Scope::Host), "use a Gateway with client certificate validation"),
     row(&["configuration-snippet"], Snippet(Scope::Ingress), "use an HTTPRoute with filters"),
     row(&["server-snippet"], Snippet(Scope::Host), "use an HTTPRoute with filters"),
@@ -99,7 +103,8 @@ pub(super) const TABLE: &[Row] = &[
     row(&["auth-request-redirect"], Ignored, "`X-Auth-Request-Redirect` is the request's path and query"),
     row(&["custom-headers", "connection-proxy-header"], Ignored, "use an HTTPRoute with header filters").unless(&["keep-alive"]),
     row(&["custom-http-errors", "default-backend"], Ignored, "error responses are not replaced"),
-    row(&["from-to-www-redirect"], Ignored, "add an Ingress with `permanent-redirect`").unless(&["false"]),
+    row(&["affinity-mode"], Ignored, "some sessions move when pods are added").unless(&["balanced"]),
+    row(&["session-cookie-conditional-samesite-none"], Ignored, "all browsers get the same cookie").unless(&["false"]),
     row(&["relative-redirects", "use-port-in-redirects"], Ignored, "redirects are absolute, and use port 443 for HTTPS").unless(&["false"]),
     row(&["proxy-cookie-domain", "proxy-cookie-path", "proxy-redirect-from", "proxy-redirect-to"], Ignored, "response headers are not rewritten").unless(&["off"]),
     row(&["proxy-next-upstream", "proxy-next-upstream-timeout", "proxy-next-upstream-tries"], Ignored, "the default retry policy applies"),
@@ -117,11 +122,9 @@ pub(super) const TABLE: &[Row] = &[
           "proxy-max-temp-file-size", "proxy-request-buffering"], NoEffect, "bodies are streamed"),
     row(&["auth-keepalive", "auth-keepalive-requests", "auth-keepalive-share-vars", "auth-keepalive-timeout", "proxy-http-version"],
         NoEffect, "connections are pooled"),
-    row(&["auth-always-set-cookie", "preserve-trailing-slash"], NoEffect, "always on"),
+    row(&["auth-always-set-cookie", "preserve-trailing-slash", "session-cookie-change-on-failure"], NoEffect, "always on"),
     row(&["enable-rewrite-log", "http2-push-preload", "ssl-prefer-server-ciphers"], NoEffect, "specific to nginx"),
-    row(&["affinity-canary-behavior", "affinity-mode", "session-cookie-change-on-failure", "session-cookie-conditional-samesite-none",
-          "session-cookie-domain", "session-cookie-expires", "session-cookie-max-age", "session-cookie-name", "session-cookie-path",
-          "session-cookie-samesite", "session-cookie-secure", "auth-realm", "auth-secret-type", "auth-tls-error-page", "auth-tls-pass-certificate-to-upstream",
+    row(&["affinity-canary-behavior", "auth-tls-error-page", "auth-tls-pass-certificate-to-upstream",
           "auth-tls-verify-client", "auth-tls-verify-depth", "disable-proxy-intercept-errors", "fastcgi-index", "fastcgi-params-configmap",
           "mirror-host", "mirror-request-body", "modsecurity-transaction-id", "opentelemetry-operation-name", "opentelemetry-trust-incoming-span",
           "proxy-ssl-server-name", "proxy-ssl-verify-depth", "upstream-hash-by-subset-size"],
@@ -147,7 +150,7 @@ mod tests {
             Ignored | Unenforced => "Ignored, with an Event",
             Closes(Scope::Ingress) => "Closes the Ingress",
             Closes(Scope::Host) => "Closes the host",
-            Snippet(Scope::Ingress) => "[May close](#snippets) the Ingress",
+            Snippet(Scope::Ingress) => "[Applied, ignored or closes](#snippets) the Ingress",
             Snippet(Scope::Host) => "[May close](#snippets) the host",
         };
         format!("| {} | {result} | {} |\n", names.join(", "), row.note)

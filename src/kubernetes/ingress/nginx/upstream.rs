@@ -1,4 +1,4 @@
-//! How the backend is called: protocol, timeouts, headers and load balancing.
+//! How the backend is called: protocol, TLS passthrough and timeouts.
 
 use weir_settings::document::Item;
 
@@ -8,6 +8,9 @@ use crate::rule::RESPONSE_TIMEOUT_MAX;
 
 /// The default read timeout in seconds, of ingress-nginx and of Weir.
 const READ_TIMEOUT: u32 = 60;
+
+/// The default of `proxy.tunnel_timeout`, in seconds.
+const TUNNEL_TIMEOUT: u32 = 60 * 60;
 
 /// The largest `connect_timeout` and `idle_timeout` of an upstream, in seconds.
 const CONNECT_TIMEOUT_MAX: u32 = 5 * 60;
@@ -33,7 +36,16 @@ pub(super) fn protocol(annotations: &Annotations<'_>, ways: &mut Ways) {
     ways.verifies_backend = annotations.get("proxy-ssl-verify") == Some("on");
     if ways.is_secure && !ways.verifies_backend {
         let note = "backend certificates are not verified, as in ingress-nginx; create a BackendTLSPolicy to verify them";
-        ways.told.push(note.to_owned());
+        ways.advice.push(note.to_owned());
+    }
+}
+
+pub(super) fn passthrough(annotations: &Annotations<'_>, ways: &mut Ways) {
+    ways.is_passthrough = annotations.flag("ssl-passthrough") == Some(true);
+    if ways.is_passthrough {
+        ways.advice.push(format!(
+            "ingress-nginx ignores `{PREFIX}ssl-passthrough` unless it runs with `--enable-ssl-passthrough`; if yours does not, remove the annotation"
+        ));
     }
 }
 
@@ -54,68 +66,15 @@ pub(super) fn timeouts(annotations: &Annotations<'_>, ways: &mut Ways) {
         let response = Item::text(annotations.origin, format!("{}s", response.unwrap_or(0)));
         ways.upstream.push(("response_timeout", response));
     }
+    if read > TUNNEL_TIMEOUT {
+        ways.advice.push(format!(
+            "to keep idle WebSockets open for the {read} seconds of `{PREFIX}proxy-read-timeout`, raise `proxy.tunnel_timeout`"
+        ));
+    }
     if send.is_some_and(|send| send != read) {
         ways.lack(
             &format!("{PREFIX}proxy-send-timeout"),
             "the read timeout also applies to sending",
         );
     }
-}
-
-pub(super) fn headers(annotations: &Annotations<'_>, ways: &mut Ways) {
-    let section = |key: &str, value: Item| {
-        let mut section = Item::section(annotations.origin);
-        section.put(key, value);
-        section
-    };
-    for name in ["upstream-vhost", "x-forwarded-prefix"] {
-        let Some(value) = annotations.get(name) else {
-            continue;
-        };
-        let item = Item::text(annotations.origin, value);
-        match name {
-            _ if value.contains('$') => ways.lack(
-                &format!("{PREFIX}{name}: {value}"),
-                "use a value without variables",
-            ),
-            "upstream-vhost" => ways.upstream.push(("rewrite", section("host", item))),
-            _ => ways.upstream.push((
-                "request_headers",
-                section("set", section("X-Forwarded-Prefix", item)),
-            )),
-        }
-    }
-}
-
-pub(super) fn balance(annotations: &Annotations<'_>, ways: &mut Ways) {
-    if annotations.get("affinity") == Some("cookie") {
-        ways.lack(
-            &format!("{PREFIX}affinity"),
-            "clients stick to a pod by IP address instead of by cookie",
-        );
-        ways.tuning.hash_by = Some("ip".to_owned());
-    } else if let Some(variable) = annotations.get("upstream-hash-by") {
-        ways.tuning.hash_by = hash_key(variable);
-        if ways.tuning.hash_by.is_none() {
-            ways.lack(
-                &format!("{PREFIX}upstream-hash-by: {variable}"),
-                "requests are balanced round robin",
-            );
-        }
-    }
-}
-
-fn hash_key(variable: &str) -> Option<String> {
-    let name = variable.strip_prefix('$')?;
-    if name.len() > 64 || !name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') {
-        return None;
-    }
-    Some(match (name, name.split_once('_')) {
-        ("remote_addr" | "binary_remote_addr", _) => "ip".to_owned(),
-        ("uri" | "request_uri", _) => "path".to_owned(),
-        (_, Some(("http", header))) => format!("header:{}", header.replace('_', "-")),
-        (_, Some(("cookie", cookie))) => format!("cookie:{cookie}"),
-        (_, Some(("arg", parameter))) => format!("query:{parameter}"),
-        _ => return None,
-    })
 }

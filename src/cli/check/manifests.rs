@@ -1,0 +1,150 @@
+//! `weir check --manifests`: reports how Weir would serve Kubernetes objects, without a cluster.
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use serde_json::json;
+
+use crate::cli::args::{CheckArgs, read_foreign_input};
+use crate::config::Config;
+use crate::gateway::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict, check_manifests};
+use weir_client::output::{complain, print, print_json};
+
+/// Far above a repository for one cluster.
+const FILES_MAX: usize = 100_000;
+
+/// The most unchecked objects that the text output names.
+const UNCHECKED_SHOWN: usize = 5;
+
+/// The results, in the order of the output.
+const RESULTS: [(Verdict, &str); 4] = [
+    (Verdict::Working, "working"),
+    (Verdict::Different, "different"),
+    (Verdict::Closed, "closed"),
+    (Verdict::Skipped, "skipped"),
+];
+
+/// Prints the report. Fails if the input has errors, or with `--strict` if an object is closed.
+pub(super) fn run(args: &CheckArgs, config: &Config) -> anyhow::Result<ExitCode> {
+    let (manifests, errors) = read(&args.manifests);
+    let report = check_manifests(manifests, config);
+    let is_ok = errors.is_empty() && !(args.strict && count(&report, Verdict::Closed) > 0);
+    if args.json {
+        let mut json = serde_json::to_value(&report)?;
+        json["ok"] = is_ok.into();
+        json["errors"] = json!(errors);
+        json["summary"] = RESULTS
+            .iter()
+            .map(|(result, word)| (*word, count(&report, *result)))
+            .collect();
+        print_json(json)?;
+    } else {
+        print(format_args!("{}", text(&report)?))?;
+        for warning in &report.warnings {
+            complain(format_args!("warning: {}", printable(warning)));
+        }
+        errors.iter().for_each(|error| complain(printable(error)));
+    }
+    Ok(if is_ok {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
+}
+
+/// The manifests at `paths`, and the errors of the files that cannot be used.
+fn read(paths: &[PathBuf]) -> (Manifests, Vec<String>) {
+    let (mut manifests, mut files, mut errors) = (Manifests::default(), Vec::new(), Vec::new());
+    for path in paths {
+        if !path.is_dir() {
+            files.push(path.clone());
+        } else if let Err(error) = find_files(path, &mut files) {
+            errors.push(format!("{}: {error}", path.display()));
+        }
+    }
+    for file in files {
+        let added = match read_foreign_input(&file, MANIFEST_BYTES_MAX) {
+            Ok((name, text)) => manifests
+                .add(&name, &text)
+                .map_err(|error| format!("{name}: {error}")),
+            Err(error) => Err(error.to_string().trim_end().to_owned()),
+        };
+        errors.extend(added.err());
+    }
+    if manifests.is_empty() && errors.is_empty() {
+        errors.push("the input has no Kubernetes objects; pass YAML or JSON, such as that of `kubectl get ingresses -A -o yaml`".to_owned());
+    }
+    (manifests, errors)
+}
+
+/// Adds the YAML and JSON files below `directory`, in name order. Hidden entries and links to directories are skipped.
+fn find_files(directory: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
+    let mut entries = std::fs::read_dir(directory)?.collect::<Result<Vec<_>, _>>()?;
+    entries.retain(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
+    entries.sort_by_key(std::fs::DirEntry::file_name);
+    for entry in entries {
+        let path = entry.path();
+        let has_extension = |known: &&str| {
+            path.extension()
+                .is_some_and(|own| own.eq_ignore_ascii_case(known))
+        };
+        if entry.file_type()?.is_dir() {
+            find_files(&path, files)?;
+        } else if ["yaml", "yml", "json"].iter().any(has_extension) && path.is_file() {
+            if files.len() == FILES_MAX {
+                return Err(std::io::Error::other(format!("more than {FILES_MAX} files")));
+            }
+            files.push(path);
+        }
+    }
+    Ok(())
+}
+
+fn count(report: &ManifestReport, result: Verdict) -> usize {
+    report
+        .objects
+        .iter()
+        .filter(|object| object.result == result)
+        .count()
+}
+
+fn text(report: &ManifestReport) -> Result<String, std::fmt::Error> {
+    let mut text = String::new();
+    for (result, word) in RESULTS {
+        for object in report.objects.iter().filter(|object| object.result == result) {
+            let title = format!("{} {} ({})", object.kind, object.name, object.source);
+            writeln!(text, "{word:<10} {}", printable(&title))?;
+            for (label, lines) in [("", &object.reasons), ("note: ", &object.notes)] {
+                for line in lines {
+                    writeln!(text, "{:<10}   {label}{}", "", printable(line))?;
+                }
+            }
+        }
+    }
+    for assumption in &report.assumptions {
+        writeln!(text, "Assumed: {}", printable(assumption))?;
+    }
+    if !report.unchecked.is_empty() {
+        let (shown, others) = report
+            .unchecked
+            .split_at(report.unchecked.len().min(UNCHECKED_SHOWN));
+        write!(
+            text,
+            "Not in the input, so not checked: {}",
+            printable(&shown.join(", "))
+        )?;
+        match others.len() {
+            0 => writeln!(text)?,
+            more => writeln!(text, " and {more} more")?,
+        }
+    }
+    let counts = RESULTS.map(|(result, word)| format!("{} {word}", count(report, result)));
+    writeln!(text, "{}", counts.join(", "))?;
+    Ok(text)
+}
+
+/// Messages quote manifests, whose control characters must not reach the terminal.
+fn printable(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}

@@ -1,0 +1,15 @@
+//! Checks Kubernetes manifests with the options that a node derives from its configuration.
+
+use weir_kubernetes::{ManifestReport, Manifests};
+use weir_settings::config::Config;
+
+/// Judges `manifests` as a node with `config` would serve them. Unless `kubernetes.take_over` is set, it adopts the objects of
+/// both ingress-nginx and Kong.
+#[must_use]
+pub fn check_manifests(manifests: Manifests, config: &Config) -> ManifestReport {
+    let mut options = crate::objects::options(config, "weir");
+    if options.take_over.is_empty() {
+        options.take_over = ["kong", "nginx"].map(str::to_owned).into();
+    }
+    manifests.check(&options)
+}

@@ -1,0 +1,184 @@
+//! Reads manifests as `kubectl` writes and accepts them, and applies the API server's defaults.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
+
+use crate::objects::{Kind, Name};
+
+/// The largest input: 10,000 Ingresses with their Services and Secrets take about half of it.
+pub const MANIFEST_BYTES_MAX: usize = 256 << 20;
+
+/// Kinds that route requests for a controller that Weir replaces, but that Weir does not read.
+const UNSUPPORTED: [&str; 7] = [
+    "KongIngress",
+    "KongUpstreamPolicy",
+    "TCPIngress",
+    "TCPRoute",
+    "TLSRoute",
+    "UDPIngress",
+    "UDPRoute",
+];
+
+/// One object of the input that concerns Weir.
+pub(super) struct Document {
+    /// As it was written.
+    pub(super) kind: String,
+    pub(super) name: Name,
+    /// The kind and the object, or why Weir cannot read it.
+    pub(super) content: Result<(Kind, Value), String>,
+}
+
+/// The relevant objects in `text`, and the number of all Kubernetes objects in it.
+///
+/// # Errors
+/// It is neither YAML nor JSON, or a relevant object has no name.
+pub(super) fn read(text: &str) -> Result<(Vec<Document>, usize), String> {
+    if text.len() > MANIFEST_BYTES_MAX {
+        return Err(format!(
+            "larger than {} MiB; check one namespace at a time",
+            MANIFEST_BYTES_MAX >> 20
+        ));
+    }
+    let mut objects = Vec::new();
+    parse(text)?
+        .into_iter()
+        .for_each(|value| flatten(value, None, &mut objects));
+    let count = objects.len();
+    let documents = objects
+        .into_iter()
+        .filter_map(|object| document(object).transpose());
+    Ok((documents.collect::<Result<_, _>>()?, count))
+}
+
+fn parse(text: &str) -> Result<Vec<Value>, String> {
+    // Several JSON values in a row are not YAML.
+    if let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect() {
+        return Ok(values);
+    }
+    // The size bounds everything but aliases, whose limits stay. A snippet could show a Secret.
+    let options = serde_saphyr::options! {
+        with_snippet: false,
+        budget: serde_saphyr::budget! {
+            max_events: usize::MAX,
+            max_documents: usize::MAX,
+            max_nodes: usize::MAX,
+            max_total_scalar_bytes: usize::MAX,
+        },
+    };
+    serde_saphyr::from_multiple_with_options(text, options).map_err(|error| match text.contains("{{") {
+        true => format!("invalid YAML: {error}; if it is a chart, check the output of `helm template`"),
+        false => format!("invalid YAML: {error}"),
+    })
+}
+
+/// Collects the objects in `value`. The items of a typed list, such as `IngressList`, may omit the `list`'s kind and version.
+fn flatten(mut value: Value, list: Option<(&str, &Value)>, objects: &mut Vec<Value>) {
+    if let Value::Array(items) = value {
+        return items.into_iter().for_each(|item| flatten(item, list, objects));
+    }
+    let Some(fields) = value.as_object_mut() else {
+        return;
+    };
+    if let Some((kind, version)) = list.filter(|(kind, _)| !kind.is_empty()) {
+        fields.entry("kind").or_insert_with(|| kind.into());
+        fields.entry("apiVersion").or_insert_with(|| version.clone());
+    }
+    match (fields.remove("items"), value["kind"].as_str()) {
+        (Some(items @ Value::Array(_)), kind) => {
+            let kind = kind.and_then(|kind| kind.strip_suffix("List"));
+            flatten(items, kind.map(|kind| (kind, &value["apiVersion"])), objects);
+        }
+        (_, Some(_)) => objects.push(value),
+        // Not an object, like the values of a chart.
+        (_, None) => {}
+    }
+}
+
+fn document(mut object: Value) -> Result<Option<Document>, String> {
+    let kind = object["kind"].as_str().unwrap_or_default().to_owned();
+    let version = object["apiVersion"].as_str().unwrap_or_default().to_owned();
+    let group = version.split_once('/').map_or("", |(group, _)| group);
+    let known = Kind::ALL.into_iter().find(|known| known.resource().kind == kind);
+    let is_removed = kind == "Ingress" && (group == "extensions" || version == "networking.k8s.io/v1beta1");
+    // Other projects use some of these names in their own groups.
+    let known = known.filter(|known| known.resource().group == group || is_removed || version.is_empty());
+    if known.is_none() && !UNSUPPORTED.contains(&&*kind) && !is_misspelled(&kind) {
+        return Ok(None);
+    }
+    remove_nulls(&mut object);
+    let text = |key: &str| object["metadata"][key].as_str().filter(|text| !text.is_empty());
+    let name = text("name").or(text("generateName"));
+    let name = name.ok_or_else(|| format!("an object of kind {kind} has no string in `metadata.name`"))?;
+    let name = match known.is_none_or(|known| known.resource().is_namespaced) {
+        true => Name::new(text("namespace").unwrap_or("default"), name),
+        false => Name::new("", name),
+    };
+    let content = match known {
+        None => Err(format!("Weir does not support the kind `{kind}`")),
+        Some(_) if is_removed => Err(format!(
+            "`{version}` was removed in Kubernetes 1.22; use `networking.k8s.io/v1`"
+        )),
+        Some(known) => validate(known, &name, &object).map(|()| (known, stored(known, object))),
+    };
+    Ok(Some(Document { kind, name, content }))
+}
+
+/// Whether no API server has this kind, so that it may be a slip for one that Weir reads.
+fn is_misspelled(kind: &str) -> bool {
+    let is_other_case =
+        |known: &Kind| known.resource().kind != kind && known.resource().kind.eq_ignore_ascii_case(kind);
+    !kind.bytes().all(|byte| byte.is_ascii_alphanumeric()) || Kind::ALL.iter().any(is_other_case)
+}
+
+/// The API server's checks that the translation relies on.
+fn validate(kind: Kind, name: &Name, object: &Value) -> Result<(), String> {
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte);
+    if !name.name.bytes().chain(name.namespace.bytes()).all(is_allowed) {
+        return Err("names and namespaces can only have lowercase letters, digits, `-` and `.`".to_owned());
+    }
+    let mut annotations = object["metadata"]["annotations"]
+        .as_object()
+        .into_iter()
+        .flatten();
+    if let Some((key, _)) = annotations.find(|(_, value)| !value.is_string()) {
+        return Err(format!(
+            "the annotation `{key}` is not a string; put its value in quotes"
+        ));
+    }
+    let spec = &object["spec"];
+    if kind == Kind::Ingress && spec["rules"][0].is_null() && spec["defaultBackend"].is_null() {
+        return Err("an Ingress needs `spec.rules` or `spec.defaultBackend`".to_owned());
+    }
+    Ok(())
+}
+
+/// The object as the API server would store it, without the status of its current controller.
+fn stored(kind: Kind, mut object: Value) -> Value {
+    let Some(fields) = object.as_object_mut() else {
+        return object;
+    };
+    fields.remove("status");
+    if let (Kind::Secret, Some(Value::Object(texts))) = (kind, fields.remove("stringData"))
+        && let Value::Object(data) = fields
+            .entry("data")
+            .or_insert_with(|| Value::Object(Default::default()))
+    {
+        for (key, text) in texts {
+            data.insert(key, STANDARD.encode(text.as_str().unwrap_or_default()).into());
+        }
+    }
+    object
+}
+
+/// A key without a value is the same as none.
+fn remove_nulls(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|_, value| !value.is_null());
+            fields.values_mut().for_each(remove_nulls);
+        }
+        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
+        _ => {}
+    }
+}

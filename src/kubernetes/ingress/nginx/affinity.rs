@@ -1,0 +1,98 @@
+//! Session affinity, by cookie or by a hash of the request.
+
+use weir_settings::config::{HashBy, Origin};
+use weir_settings::document::Item;
+
+use super::{Annotations, PREFIX};
+use crate::ingress::ways::Ways;
+
+/// The cookie of `affinity: cookie`.
+pub(in crate::ingress) struct Cookie {
+    name: String,
+    /// Without it, that of the Ingress path applies.
+    path: Option<String>,
+    /// The other attributes.
+    attributes: Vec<String>,
+}
+
+impl Cookie {
+    /// The `session_cookie` section for an Ingress path.
+    pub(in crate::ingress) fn to_item(&self, path: &str, origin: &Origin) -> Item {
+        let path = self.path.as_deref().unwrap_or(path);
+        let mut item = Item::section(origin);
+        item.set("name", &self.name);
+        item.set(
+            "attributes",
+            format!("Path={path}; {}", self.attributes.join("; ")),
+        );
+        item
+    }
+}
+
+pub(super) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
+    if annotations.get("affinity") == Some("cookie") {
+        cookie(annotations, ways);
+    } else if let Some(variable) = annotations.get("upstream-hash-by") {
+        ways.tuning.hash_by = hash_key(variable);
+        if ways.tuning.hash_by.is_none() {
+            ways.lack(
+                &format!("{PREFIX}upstream-hash-by: {variable}"),
+                "requests are balanced round robin",
+            );
+        }
+    }
+}
+
+fn cookie(annotations: &Annotations<'_>, ways: &mut Ways) {
+    let name = annotations.get("session-cookie-name").unwrap_or("INGRESSCOOKIE");
+    let key = format!("cookie:{name}");
+    // The key also becomes part of the upstream's name.
+    if key.parse::<HashBy>().is_err()
+        || !name
+            .bytes()
+            .all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
+    {
+        return ways.lack(
+            &format!("{PREFIX}session-cookie-name: {name}"),
+            "requests are balanced round robin",
+        );
+    }
+    let mut attributes = vec!["HttpOnly".to_owned()];
+    let seconds = annotations.number("session-cookie-max-age", ways);
+    let seconds = seconds.or(annotations.number("session-cookie-expires", ways));
+    attributes.extend(seconds.map(|seconds| format!("Max-Age={seconds}")));
+    for (annotation, attribute) in [
+        ("session-cookie-domain", "Domain"),
+        ("session-cookie-samesite", "SameSite"),
+    ] {
+        attributes.extend(
+            annotations
+                .get(annotation)
+                .map(|value| format!("{attribute}={value}")),
+        );
+    }
+    if annotations.flag("session-cookie-secure") == Some(true) {
+        attributes.push("Secure".to_owned());
+    }
+    ways.tuning.hash_by = Some(key);
+    ways.cookie = Some(Cookie {
+        name: name.to_owned(),
+        path: annotations.get("session-cookie-path").map(str::to_owned),
+        attributes,
+    });
+}
+
+fn hash_key(variable: &str) -> Option<String> {
+    let name = variable.strip_prefix('$')?;
+    if name.len() > 64 || !name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') {
+        return None;
+    }
+    Some(match (name, name.split_once('_')) {
+        ("remote_addr" | "binary_remote_addr", _) => "ip".to_owned(),
+        ("uri" | "request_uri", _) => "path".to_owned(),
+        (_, Some(("http", header))) => format!("header:{}", header.replace('_', "-")),
+        (_, Some(("cookie", cookie))) => format!("cookie:{cookie}"),
+        (_, Some(("arg", parameter))) => format!("query:{parameter}"),
+        _ => return None,
+    })
+}

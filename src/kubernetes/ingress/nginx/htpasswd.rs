@@ -1,0 +1,106 @@
+//! `auth-type: basic`: the users in an htpasswd Secret.
+
+use weir_settings::consumers::HtpasswdUser;
+use weir_settings::document::Item;
+
+use super::{Annotations, PREFIX, boolean};
+use crate::ingress::ways::Ways;
+use crate::objects::{Kind, Name};
+use crate::types::core::Texts;
+
+/// Stands in for the users of a Secret that `weir check` was not given.
+const ASSUMED_USER: &str = "assumed:{PLAIN}";
+
+pub(super) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
+    let users = match annotations.own("auth-type") {
+        Some("basic") => users(annotations, ways),
+        Some(other) => Err(format!(
+            "`{PREFIX}auth-type: {other}` is not supported; use `basic`"
+        )),
+        None if annotations.own("auth-secret").is_none() => return,
+        None => {
+            let advice = format!("without `{PREFIX}auth-type`, no password is required, as in ingress-nginx");
+            return ways.advice.push(advice);
+        }
+    };
+    match users {
+        Ok(users) => {
+            let mut item = Item::section(annotations.origin);
+            item.put("users", Item::texts(annotations.origin, users));
+            if let Some(realm) = annotations.own("auth-realm") {
+                item.set("realm", realm);
+            }
+            ways.basic_auth = Some(item);
+        }
+        Err(reason) => ways.close_because(&reason),
+    }
+}
+
+/// The usable lines of the Secret. The others are reported by position, because they may contain a password.
+fn users(annotations: &Annotations<'_>, ways: &mut Ways) -> Result<Vec<String>, String> {
+    let name = secret_name(annotations)?;
+    ways.htpasswd_secret = Some(name.clone());
+    if annotations.objects.assumes(Kind::Secret, &name) {
+        return Ok(vec![ASSUMED_USER.to_owned()]);
+    }
+    let secret = annotations.objects.read::<Texts>(Kind::Secret, &name);
+    let secret = secret.ok_or_else(|| format!("htpasswd Secret `{name}` not found"))?;
+    let lines: Vec<(String, String)> = match annotations.own("auth-secret-type").unwrap_or("auth-file") {
+        "auth-file" => {
+            let file = secret.decoded("auth");
+            let file =
+                file.ok_or_else(|| format!("Secret `{name}` has no UTF-8 text under the key `auth`"))?;
+            let numbered = |(index, line): (usize, &str)| (format!("line {}", index + 1), line.to_owned());
+            file.lines().enumerate().map(numbered).collect()
+        }
+        "auth-map" => {
+            let line = |user: &String| format!("{user}:{}", secret.decoded(user).unwrap_or_default());
+            secret
+                .data
+                .keys()
+                .map(|user| (format!("key `{user}`"), line(user)))
+                .collect()
+        }
+        other => {
+            return Err(format!(
+                "`{PREFIX}auth-secret-type: {other}` must be `auth-file` or `auth-map`"
+            ));
+        }
+    };
+    let (mut users, mut skipped) = (Vec::new(), Vec::new());
+    for (place, line) in &lines {
+        let line = line.trim_end_matches(['\r', '\n']);
+        match line.parse::<HtpasswdUser>() {
+            _ if line.trim().is_empty() || line.starts_with('#') => {}
+            Ok(_) => users.push(line.to_owned()),
+            Err(error) => skipped.push(format!("{place}: {error}")),
+        }
+    }
+    if let Some(first) = skipped.first() {
+        ways.told.push(format!(
+            "{} of the users in Secret `{name}` cannot log in ({first}); set their passwords with `htpasswd -B`",
+            skipped.len()
+        ));
+    }
+    match users.is_empty() {
+        true => Err(format!("Secret `{name}` has no usable user")),
+        false => Ok(users),
+    }
+}
+
+fn secret_name(annotations: &Annotations<'_>) -> Result<Name, String> {
+    let written = annotations.own("auth-secret");
+    let written = written.ok_or_else(|| format!("`{PREFIX}auth-type` requires `auth-secret`"))?;
+    let (namespace, name) = written
+        .split_once('/')
+        .unwrap_or((annotations.namespace, written));
+    let may_cross = annotations
+        .defaults
+        .and_then(|defaults| defaults.get("allow-cross-namespace-resources"));
+    if namespace != annotations.namespace && may_cross.and_then(boolean) != Some(true) {
+        return Err(format!(
+            "Secret `{written}` is in another namespace, which requires `allow-cross-namespace-resources` in the ConfigMap"
+        ));
+    }
+    Ok(Name::new(namespace, name))
+}

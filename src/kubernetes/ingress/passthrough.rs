@@ -1,0 +1,87 @@
+//! Decides for each host whether `ssl-passthrough` applies. It never does if it would bypass an access control.
+
+use super::path::{ACME_PREFIX, PathOf, is_root};
+use super::{Ingress, Told};
+use crate::objects::{Kind, Name};
+use crate::types::ingress::IngressPath;
+use crate::unenforced::Gaps;
+
+/// What the Ingresses of one host say about TLS passthrough.
+#[derive(Default)]
+pub(super) struct Passthrough<'i> {
+    is_requested: bool,
+    /// The oldest Ingress with the path `/`, whose backend gets the connections.
+    owner: Option<&'i Name>,
+    /// The oldest Ingress with a default backend, which takes its place.
+    fallback: Option<&'i Name>,
+    ingresses: Vec<&'i Ingress<'i>>,
+}
+
+impl<'i> Passthrough<'i> {
+    pub(super) fn add(&mut self, ingress: &'i Ingress<'i>, paths: &[IngressPath]) {
+        // cert-manager's temporary solver must not change who terminates TLS.
+        if !paths.is_empty() && paths.iter().all(|one| one.path.starts_with(ACME_PREFIX)) {
+            return;
+        }
+        let name = ingress.object.name;
+        self.is_requested |= ingress.ways.is_passthrough;
+        self.owner = self.owner.or(paths.iter().any(is_root).then_some(name));
+        self.fallback = self
+            .fallback
+            .or(ingress.object.spec.default_backend.as_ref().map(|_| name));
+        self.ingresses.push(ingress);
+    }
+
+    /// The Ingress whose backend gets the TLS connections of `host`, if passthrough is requested.
+    ///
+    /// # Errors
+    /// Why TLS is terminated anyway.
+    pub(super) fn owner(&self, host: &str) -> Result<Option<&'i Name>, String> {
+        // ingress-nginx compares the server name literally.
+        if !self.is_requested || host.is_empty() || host.starts_with('*') {
+            return Ok(None);
+        }
+        let owner = self.owner.or(self.fallback).ok_or("the host has no path `/`")?;
+        for Ingress { object, ways, .. } in &self.ingresses {
+            let name = object.name;
+            if name.namespace != owner.namespace {
+                return Err(format!("Ingress `{name}` shares the host from another namespace"));
+            }
+            // The owner's address lists are applied to the connection.
+            if ways.authenticates() || (name != owner && ways.is_protected()) {
+                return Err(format!("it would bypass the access control of Ingress `{name}`"));
+            }
+        }
+        Ok(Some(owner))
+    }
+}
+
+impl Ingress<'_> {
+    /// Reports where passthrough for the host of a path differs from ingress-nginx, or defeats a limit.
+    pub(super) fn report_passthrough(&self, of: &PathOf<'_>, told: &mut Told, gaps: &mut Gaps) {
+        let (key, host) = ((Kind::Ingress, self.object.name.clone()), of.host_name);
+        match of.host.passthrough.owner(host) {
+            Err(reason) if self.ways.is_passthrough => {
+                told.push((
+                    key,
+                    format!(
+                        "TLS for `{host}` is not passed through, and so needs a certificate, because {reason}"
+                    ),
+                ));
+            }
+            Ok(Some(owner)) => {
+                if owner == self.object.name && self.ways.restricts_addresses() {
+                    let message = "unlike in ingress-nginx, the source ranges also apply to TLS passthrough connections";
+                    told.push((key.clone(), message.to_owned()));
+                }
+                if !self.ways.limits.is_empty() {
+                    let message =
+                        format!("limits do not apply to the TLS passthrough connections of `{host}`");
+                    told.push((key.clone(), message.clone()));
+                    gaps.add(key, message);
+                }
+            }
+            Ok(None) | Err(_) => {}
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! The redirects that precede a path of an Ingress: to HTTPS, to `app-root`, to a trailing slash, and from or to `www.`.
+
+use weir_settings::document::Item;
+
+use super::Ingress;
+use super::path::{PathOf, is_root};
+use crate::matches::{Match, Path, normal};
+use crate::rule::{Action, Rule};
+
+impl Ingress<'_> {
+    /// Puts the redirects of a path before its `rules`.
+    pub(super) fn add_redirects(&self, rules: &mut Vec<Rule>, of: &PathOf<'_>, matched: &Path) {
+        let ways = &self.ways;
+        let plain = |one: &Match| Match {
+            is_plain: true,
+            ..one.clone()
+        };
+        let is_due = (ways.is_https_forced || of.host.has_tls) && !self.is_acme_challenge(of, matched);
+        if let Some(status) = ways.https_status.filter(|_| is_due) {
+            let mut item = Item::section(&self.origin);
+            item.set("scheme", "https");
+            item.set("status", status);
+            let mut action = Action::redirecting(item);
+            // nginx rejects a large body first, so that it is not uploaded twice.
+            let limit = ways.always.iter().filter(|(key, _)| *key == "body_bytes_max");
+            action.filters.always.extend(limit.cloned());
+            let matches = rules.iter().flat_map(|rule| &rule.matches).map(plain).collect();
+            rules.insert(0, Rule::new(format!("{}-https", of.label), matches, action));
+        } else if ways.is_nginx && of.host.has_patterns && of.host.may_redirect {
+            // Among regular expressions, the scheme condition of another path's redirect would outrank this path.
+            for rule in rules.iter_mut() {
+                let matches: Vec<_> = rule.matches.iter().map(plain).collect();
+                rule.matches.extend(matches);
+            }
+        }
+        rules.extend(self.slash_redirect(of));
+        if let Some(redirect) = of.host.app_root.filter(|_| of.path.is_none_or(is_root)) {
+            let root = Match {
+                path: Path::Exact("/".to_owned()),
+                // Passthrough connections are routed like a request for `/`.
+                is_plain: self.passes_through(of),
+                ..Match::default()
+            };
+            let redirect = Rule::new(
+                format!("{}-root", of.label),
+                vec![root],
+                Action::redirecting(redirect.clone()),
+            );
+            rules.insert(0, redirect);
+        }
+    }
+
+    /// For the path `/a/`, nginx redirects `/a` to it, unless that is a path too.
+    fn slash_redirect(&self, of: &PathOf<'_>) -> Option<Rule> {
+        let written = &of
+            .path
+            .filter(|_| self.ways.is_nginx && !of.host.has_patterns)?
+            .path;
+        let bare = written.strip_suffix('/');
+        let bare = bare.filter(|bare| !bare.is_empty() && !of.host.paths.contains(bare))?;
+        let mut item = Item::section(&self.origin);
+        item.set("status", 301);
+        item.set("path", normal(written).ok()?);
+        let matches = vec![Match {
+            path: Path::Exact(normal(bare).ok()?),
+            ..Match::default()
+        }];
+        Some(Rule::new(
+            format!("{}-slash", of.label),
+            matches,
+            Action::redirecting(item),
+        ))
+    }
+
+    /// The host that `from-to-www-redirect` adds for `host`, and its rule.
+    pub(super) fn www_redirect(&self, host: &str, label: String) -> Option<(String, Rule)> {
+        if !self.ways.redirects_www || host.is_empty() || host.starts_with('*') {
+            return None;
+        }
+        let other = host
+            .strip_prefix("www.")
+            .map_or_else(|| format!("www.{host}"), str::to_owned);
+        let mut item = Item::section(&self.origin);
+        item.set("status", self.ways.https_status.unwrap_or(308));
+        item.set("host", host);
+        Some((
+            other,
+            Rule::new(label, vec![Match::default()], Action::redirecting(item)),
+        ))
+    }
+}

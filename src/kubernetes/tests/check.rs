@@ -1,0 +1,222 @@
+//! Manifests without a cluster.
+
+use serde_json::{Value, json};
+
+use crate::{ManifestReport, Manifests, Options, Verdict};
+
+fn ingress(name: &str, class: Option<&str>, annotations: &Value) -> Value {
+    let prefixed =
+        |(key, value): (&String, &Value)| (format!("nginx.ingress.kubernetes.io/{key}"), value.clone());
+    let annotations: Value = annotations.as_object().unwrap().iter().map(prefixed).collect();
+    let host = format!("{name}.test");
+    json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
+        "metadata": {"name": name, "annotations": annotations, "creationTimestamp": null},
+        "spec": {"ingressClassName": class, "tls": [{"hosts": [host], "secretName": "cert"}], "rules": [{"host": host, "http": {"paths": [
+            {"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "app", "port": {"name": "http"}}}},
+        ]}}]},
+    })
+}
+
+fn check(text: &str) -> ManifestReport {
+    let mut manifests = Manifests::default();
+    manifests.add("a.yaml", text).unwrap();
+    manifests.check(&Options {
+        take_over: ["kong", "nginx"].map(str::to_owned).into(),
+        ..Options::default()
+    })
+}
+
+/// The result of the object `name`, and its reasons.
+fn result(report: &ManifestReport, name: &str) -> (Verdict, String) {
+    let object = report.objects.iter().find(|one| one.name.ends_with(name));
+    let object = object.unwrap_or_else(|| panic!("no {name} in {report:?}"));
+    (object.result, object.reasons.join("; "))
+}
+
+#[test]
+fn each_ingress_gets_a_result_and_a_reason_without_its_services_and_secrets() {
+    let nginx = Some("nginx");
+    for (class, annotations, expected, reason) in [
+        (nginx, json!({}), Verdict::Working, ""),
+        (None, json!({"misspelled": "1"}), Verdict::Working, ""),
+        (
+            Some("nginx-internal"),
+            json!({"auth-type": "basic", "auth-secret": "users"}),
+            Verdict::Working,
+            "",
+        ),
+        (
+            nginx,
+            json!({"custom-http-errors": "404"}),
+            Verdict::Different,
+            "custom-http-errors",
+        ),
+        (
+            nginx,
+            json!({"limit-rate": "1"}),
+            Verdict::Different,
+            "not enforced",
+        ),
+        (
+            nginx,
+            json!({"global-rate-limit": "1"}),
+            Verdict::Different,
+            "global-rate-limit",
+        ),
+        (
+            nginx,
+            json!({"enable-modsecurity": "true"}),
+            Verdict::Closed,
+            "enable-modsecurity",
+        ),
+        (
+            nginx,
+            json!({"ssl-redirect": false}),
+            Verdict::Closed,
+            "put its value in quotes",
+        ),
+        (Some("traefik"), json!({}), Verdict::Skipped, "traefik"),
+    ] {
+        let report = check(&ingress("web", class, &annotations).to_string());
+        let (actual, reasons) = result(&report, "web");
+        assert_eq!(actual, expected, "{annotations}: {reasons}");
+        assert!(
+            reasons.contains(reason) && reasons.is_empty() == reason.is_empty(),
+            "{reasons}"
+        );
+        assert_eq!(report.warnings, [""; 0]);
+    }
+    let report = check(&ingress("web", None, &json!({})).to_string());
+    assert_eq!(report.assumptions, ["`nginx` is the default IngressClass"]);
+    assert_eq!(
+        report.unchecked,
+        [
+            "Service default/app",
+            "Secret default/cert",
+            "ConfigMap ingress-nginx/ingress-nginx-controller"
+        ]
+    );
+}
+
+#[test]
+fn objects_in_the_input_replace_the_assumptions() {
+    let basic = json!({"auth-type": "basic", "auth-secret": "users"});
+    let text = format!(
+        "{}\n---\n{}\n---\n{}\n---\n
+kind: Secret\napiVersion: v1\nmetadata: {{name: users}}\nstringData: {{auth: 'ann:rqXexS6ZhobKA'}}\n---
+kind: IngressClass\napiVersion: networking.k8s.io/v1\nmetadata: {{name: nginx}}\nspec: {{controller: k8s.io/ingress-nginx}}\n---
+kind: Ingress\napiVersion: extensions/v1beta1\nmetadata: {{name: old}}\n---
+kind: TCPIngress\napiVersion: configuration.konghq.com/v1beta1\nmetadata: {{name: tcp}}\n---
+kind: Gateway\napiVersion: networking.istio.io/v1\nmetadata: {{name: istio}}\n---\nreplicas: 3\n",
+        ingress("guarded", Some("nginx"), &basic),
+        ingress("classless", None, &basic),
+        ingress("internal", Some("nginx-internal"), &json!({})),
+    );
+    let report = check(&text);
+    for (name, reason) in [
+        ("guarded", "no usable user"),
+        ("classless", "no class"),
+        ("internal", "does not adopt"),
+        ("old", "removed in Kubernetes 1.22"),
+        ("tcp", "does not support"),
+    ] {
+        let (actual, reasons) = result(&report, name);
+        assert!(
+            actual == Verdict::Closed && reasons.contains(reason),
+            "{name}: {reasons}"
+        );
+        assert!(!reasons.contains("rqXexS6ZhobKA"));
+    }
+    assert_eq!(report.objects.len(), 5);
+}
+
+#[test]
+fn gateway_api_and_kong_objects_are_judged_too() {
+    let route = |name: &str, parent: &str, plugins: &str, rule: &str| {
+        format!(
+            "- {{kind: HTTPRoute, metadata: {{name: {name}, annotations: {{{plugins}}}}}, spec: {{parentRefs: [{{name: {parent}}}], \
+             hostnames: [{name}.test], rules: [{{backendRefs: [{{name: app, port: 80}}], {rule}}}]}}}}\n"
+        )
+    };
+    let text = [
+        "kind: List\nitems:
+- {kind: Gateway, metadata: {name: edge}, spec: {gatewayClassName: kong, listeners: [{name: a, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}}]}}
+- {kind: KongPlugin, metadata: {name: directory}, plugin: ldap-auth}\n".to_owned(),
+        route("plain", "edge", "", ""),
+        route("guarded", "edge", "konghq.com/plugins: directory", ""),
+        route("filtered", "edge", "", "filters: [{type: ExternalAuth}]"),
+        route("foreign", "other", "", ""),
+    ];
+    let report = check(&text.concat());
+    assert_eq!(
+        ["edge", "plain", "guarded", "filtered", "foreign"].map(|name| result(&report, name).0),
+        [
+            Verdict::Working,
+            Verdict::Working,
+            Verdict::Closed,
+            Verdict::Closed,
+            Verdict::Skipped
+        ],
+        "{report:#?}"
+    );
+    assert!(result(&report, "directory").1.contains("ldap-auth"));
+}
+
+#[test]
+fn no_finding_is_lost_among_many_objects_or_to_a_duplicate() {
+    let different = json!({"custom-http-errors": "404"});
+    let mut items: Vec<_> = (0..1100)
+        .map(|number| ingress(&format!("n{number}"), Some("nginx"), &different))
+        .collect();
+    items.insert(0, ingress("n7", Some("nginx"), &json!({})));
+    for item in &mut items {
+        item["spec"]["tls"].take();
+        item.as_object_mut().unwrap().remove("kind");
+    }
+    let report = check(&json!({"kind": "IngressList", "items": items}).to_string());
+    assert_eq!(
+        report
+            .objects
+            .iter()
+            .filter(|one| one.result == Verdict::Different)
+            .count(),
+        1100
+    );
+    assert!(report.warnings[0].contains("default/n7 in a.yaml is not checked"));
+}
+
+#[test]
+fn a_syntax_error_names_its_line_without_quoting_it() {
+    let error = Manifests::default()
+        .add("a.yaml", "kind: Secret\nstringData: [hunter2\nb: {{ .Values }}\n")
+        .unwrap_err();
+    assert!(
+        error.contains("line") && error.contains("helm template") && !error.contains("hunter2"),
+        "{error}"
+    );
+}
+
+#[test]
+fn a_slip_in_a_manifest_is_never_skipped_or_called_working() {
+    let valid = ingress("web", Some("nginx"), &json!({})).to_string();
+    for (right, wrong, reason) in [
+        ("\"Ingress\"", "\"ingress\"", "kind `ingress`"),
+        ("\"Ingress\"", "\"Ingress \"", "kind `Ingress `"),
+        ("\"web\"", "\"my_web\"", "lowercase letters"),
+        ("\"rules\"", "\"rule\"", "needs `spec.rules`"),
+        ("web.test", "${HOST}", "invalid hostname"),
+        ("\"name\":\"http\"", "\"numbr\":80", "has no port"),
+        ("\"name\":\"http\"", "\"number\":\"80\"", "invalid object"),
+    ] {
+        let report = check(&format!(
+            r#"{{"kind": "list", "items": [{}]}}"#,
+            valid.replace(right, wrong)
+        ));
+        let (actual, reasons) = result(&report, "web");
+        assert!(
+            actual == Verdict::Closed && reasons.contains(reason),
+            "{wrong}: {reasons}"
+        );
+    }
+}
