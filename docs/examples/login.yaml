@@ -1,4 +1,5 @@
 # Brute-force protection: five failed logins per IP address in 15 minutes. Successful logins are not counted.
+# The upstream checks the password here. On a route with `auth` or `external_auth`, the same rule counts their failures too.
 node_id: a
 
 rules:

@@ -54,6 +54,11 @@ impl PlannedKey {
         }
     }
 
+    /// The key of the client's IP address.
+    pub(super) fn hash_of_address(&self, subject: &Subject<'_>, hasher: &IdentityHasher) -> KeyHash {
+        hasher.hash(&self.prefixes.identity(subject.client))
+    }
+
     /// Shows `read` who the request is counted as. Nothing is copied for that.
     #[inline]
     pub(super) fn with_identity<R>(

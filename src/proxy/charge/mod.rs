@@ -4,6 +4,7 @@
 //! those that count everybody together. A request that nobody names costs a hash for each rule, and no allocation.
 
 mod key;
+mod login;
 mod who;
 
 use std::collections::HashMap;
@@ -15,6 +16,7 @@ use http::{HeaderMap, HeaderName, Method};
 use smallvec::SmallVec;
 
 use key::{Lacking, PlannedKey};
+pub(super) use login::FAILURES as LOGIN_FAILURES;
 use weir_core::limit::{
     Charge, CountBy, DenialReason, Hits, Identity, IdentityHasher, IpPrefixes, Rule, RuleScope, RuleSet,
     Rules,
@@ -132,6 +134,8 @@ struct Planned {
     gate: Option<Arc<Gate>>,
     /// It refuses nobody.
     is_shadow: bool,
+    /// It counts requests that fail authentication.
+    counts_failed_logins: bool,
     /// The entry that comes next once this one applies: those between exclude it.
     next: usize,
 }
@@ -179,6 +183,7 @@ impl ChargePlan {
                 key: PlannedKey::new(rule, book.prefixes, (route, upstream), hasher),
                 gate: gate.clone(),
                 is_shadow: rule.options.shadow,
+                counts_failed_logins: login::counts_failures(rule),
                 next: 0,
             });
         }

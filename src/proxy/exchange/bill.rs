@@ -179,7 +179,7 @@ impl<'c> Bill<'c> {
     }
 
     /// The rule at the place `rule` would have refused the request, did it not only shadow.
-    fn note_shadowed(&mut self, shared: &ProxyShared, rule: usize) {
+    pub(super) fn note_shadowed(&mut self, shared: &ProxyShared, rule: usize) {
         self.shadowed.push(rule);
         let Some(rule) = shared.rules.get(rule) else {
             return;

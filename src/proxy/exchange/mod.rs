@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`received`](receive) | over which connection it came, under which configuration, and its name |
 //! | [`routed`](route) | which route takes it, and that it meets the terms of that |
+//! | [`attempted`](login) | that its client is under the limits on failed logins, where its route has any |
 //! | [`identified`](identify) | whom it is from, where its route asks |
 //! | [`verified`](basic_auth) | that it has the password of an htpasswd user, where its route has any |
 //! | [`checked`](external_auth) | that its authentication service allows it, where its route has one |
@@ -41,6 +42,7 @@ mod follow_up;
 mod forward;
 mod identify;
 mod log;
+mod login;
 mod mirror;
 mod receive;
 mod route;
@@ -118,21 +120,43 @@ async fn decide<'c>(
     let approved;
     let mut routed = route(received, request, host.as_ref(), report)?;
     received.check_memory(request)?;
-    let mut identified = identify(&routed, report).await?;
+    let mut attempt = None;
+    if login::is_limited(&routed) {
+        // Boxed to keep the future of other requests small.
+        attempt = Box::pin(login::Attempt::begin(&routed, &mut report.bill)).await?;
+    }
+    let mut identified = identify(&routed, report).await.inspect_err(|refusal| {
+        if let Some(attempt) = attempt.take() {
+            attempt.reject(refusal.status(), &routed, &mut report.bill);
+        }
+    })?;
     if let Some(users) = &routed.route.basic_auth {
         let client = received.client_ip(request.headers());
         // Boxed to keep the future of other requests small.
-        Box::pin(basic_auth::check(users, request.headers(), client)).await?;
+        let checked = Box::pin(basic_auth::check(users, request.headers(), client)).await;
+        checked.inspect_err(|refusal| {
+            if let Some(attempt) = attempt.take() {
+                attempt.reject(refusal.status(), &routed, &mut report.bill);
+            }
+        })?;
     }
     if let Some(service) = &routed.route.external_auth {
         // Boxed to keep the future of other requests small.
-        approved = Box::new(Box::pin(external_auth::check(&identified, service, report)).await?);
+        let checked = Box::pin(external_auth::check(&identified, service, report)).await;
+        approved = Box::new(checked.inspect_err(|reply| {
+            if let Some(attempt) = attempt.take() {
+                attempt.reject(login::status_of(reply), &routed, &mut report.bill);
+            }
+        })?);
         let caller = identified.caller;
         routed.request = &approved;
         identified = Identified {
             routed: &routed,
             caller,
         };
+    }
+    if let Some(attempt) = attempt {
+        attempt.release(received.shared());
     }
     let destination = report.bound_for(routed.next_destination());
     let target = admit(&identified, destination, &mut report.bill).await;

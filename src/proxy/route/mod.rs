@@ -109,7 +109,7 @@ impl RouteState {
     }
 
     /// Every place that its requests may go to.
-    fn destinations(&self) -> impl Iterator<Item = &Destination> {
+    pub(super) fn destinations(&self) -> impl Iterator<Item = &Destination> {
         let among = self.split.iter().flat_map(|split| &split.among);
         iter::once(&self.destination).chain(among)
     }

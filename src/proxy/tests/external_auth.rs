@@ -7,7 +7,7 @@ use super::*;
 
 /// A service that responds with the status line and headers in the request's `X-Reply`, separated by `^`. Without that header
 /// it stays silent. The receiver gets every subrequest.
-async fn service() -> (Upstream, UnboundedReceiver<Message>) {
+pub(super) async fn service() -> (Upstream, UnboundedReceiver<Message>) {
     let (seen, requests) = unbounded_channel();
     let service = Upstream::play(move |mut peer, _| {
         let seen = seen.clone();
@@ -27,7 +27,7 @@ async fn service() -> (Upstream, UnboundedReceiver<Message>) {
     (service, requests)
 }
 
-fn gateway(app: &Upstream, service: SocketAddr, keys: &str, more: &str) -> Gateway {
+pub(super) fn gateway(app: &Upstream, service: SocketAddr, keys: &str, more: &str) -> Gateway {
     let yaml = format!(
         "  - {{name: auth, targets: 'http://{service}'}}\n\
          all_routes: {{external_auth: {{upstream: auth, path: '/check?v=1', {keys}}}}}\n\

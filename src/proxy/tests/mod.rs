@@ -4,6 +4,7 @@ mod breaking;
 mod choosing;
 mod examples;
 mod external_auth;
+mod failed_logins;
 mod failing;
 mod forwarded;
 mod grpc;
