@@ -70,6 +70,48 @@ async fn a_quota_outlives_the_death_of_all_nodes_at_once_and_so_does_a_changed_l
 }
 
 #[tokio::test]
+async fn a_billing_period_is_replicated_changed_reset_and_restored() {
+    const LIMIT: &str = "4/year@America/Santiago";
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = keeping(folder.path(), "gossip").await;
+    let limits = async |node: &Node, args: &'static [&'static str]| {
+        let admin = node.admin().to_string();
+        let run = move || binary::run(&[&["limits", "--admin", &admin], args].concat());
+        let output = tokio::task::spawn_blocking(run).await.unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    limits(&cluster.nodes[0], &["set", "default", LIMIT]).await;
+    assert!(limits(&cluster.nodes[1], &["list"]).await.contains(LIMIT));
+    let mut client = Client::new("client");
+    let tally = client.patient_round_robin(&cluster, &cluster.nodes, 3).await;
+    assert_eq!(tally.admitted(), 3);
+    kept(&cluster.nodes).await;
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes.iter_mut().for_each(Node::start);
+    cluster.formed().await;
+    cluster.settled("client").await;
+    let tally = client.patient_round_robin(&cluster, &cluster.nodes, 6).await;
+    assert_eq!(tally.admitted(), 1);
+    let reset = limits(&cluster.nodes[2], &["reset", "default", "client"]).await;
+    assert_eq!(reset, format!("default: reset; 4 of {LIMIT} remaining\n"));
+}
+
+#[tokio::test]
+async fn in_bounded_mode_a_billing_period_admits_exactly_its_limit() {
+    let cluster = Cluster::with_limit(9)
+        .limit(9, "year@Asia/Kathmandu")
+        .mode("bounded")
+        .config("bounded: {allow_long_windows: true}\n")
+        .start()
+        .await;
+    let tally = Client::new("client")
+        .patient_round_robin(&cluster, &cluster.nodes, 15)
+        .await;
+    assert_eq!(tally.admitted(), 9);
+}
+
+#[tokio::test]
 async fn a_stop_in_good_order_keeps_the_last_hit_and_in_local_mode_each_node_its_own() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = keeping(folder.path(), "local").await;
