@@ -155,7 +155,7 @@ fn sweep(limiter: &Limiter, now: UnixMillis, shown: usize, order: Order) -> Swep
     let mut top = BinaryHeap::with_capacity(shown + 1);
     let counters = limiter.counters();
     counters.for_each_live(|row, view| {
-        if view.key.window.end <= now {
+        if view.key.window.end <= now || view.key.rule.is_companion() {
             return;
         }
         if view.key.rule == RuleId::RESETS {

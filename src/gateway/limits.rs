@@ -96,7 +96,7 @@ impl Observed {
     /// Whether a window in progress began before the change holds.
     fn is_pending(&self, rule: &Rule, change: &LimitChange) -> bool {
         let now = self.now();
-        let mut windows = rule.windows.iter().map(|window| window.period.window_at(now));
+        let mut windows = rule.counted_windows().map(|window| window.period.window_at(now));
         windows.any(|window| change.from.is_none_or(|from| window.start <= from))
     }
 
@@ -296,11 +296,7 @@ fn amended(rule: &Rule, windows: Vec<String>) -> Result<Vec<String>, Refused> {
         let window: WindowLimit = text
             .parse()
             .map_err(|error: weir_core::limit::RuleError| Refused::Invalid(error.to_string()))?;
-        match rule
-            .windows
-            .iter()
-            .position(|known| known.period == window.period)
-        {
+        match rule.windows.iter().position(|known| known.replaces(window)) {
             Some(place) => amended[place] = text,
             None => amended.push(text),
         }

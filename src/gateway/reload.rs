@@ -56,8 +56,8 @@ impl Hangups {
     }
 }
 
-/// The pause after a reload, beside the longest wait for rights: a request that was counting by the former rules has
-/// counted when the rules change once more, so that none of them finds another rule in its place.
+/// The pause after a reload. A request that was routed by the former rules reaches the limiter before they change again,
+/// and the limiter keeps those rules for it while it waits.
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// How often Kubernetes resources that could not be applied as written are tried again, for example because a port was in use.
@@ -168,7 +168,7 @@ impl Gateway {
                     if !must_retry {
                         self.reloads.refusal.store(file_refusal.clone());
                     }
-                    self.pause().await;
+                    tokio::time::sleep(PAUSE).await;
                 }
             }
             // Before they are read, so that no later change is missed.
@@ -176,7 +176,7 @@ impl Gateway {
             let before = off_thread(move || Look::at(paths)).await;
             must_retry &= !self.reload_with(objects.as_ref(), &load).await;
             files = self.follow(source, before).await;
-            self.pause().await;
+            tokio::time::sleep(PAUSE).await;
         }
     }
 
@@ -190,10 +190,6 @@ impl Gateway {
             _ => {}
         }
         outcome.is_ok()
-    }
-
-    fn pause(&self) -> tokio::time::Sleep {
-        tokio::time::sleep(self.config.load().bounded.wait + PAUSE)
     }
 
     /// Follows the files that were read last, some of which were looked at before.

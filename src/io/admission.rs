@@ -17,7 +17,9 @@ use std::time::{Duration, Instant};
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use weir_core::limit::{Admission, AdmissionEnd, Charge, Decision, Limiter, Now, Outcome, WaitLimits};
+use weir_core::limit::{
+    Admission, AdmissionEnd, Charge, Decision, Limiter, Now, Outcome, Permit, WaitLimits,
+};
 
 pub use crate::clock::wall_clock;
 
@@ -112,6 +114,8 @@ pub trait WaitLog {
     fn turned_away(&self);
     /// A wait ended after `time`, be it with its client.
     fn ended(&self, end: WaitEnd, time: Duration);
+    /// A request left the queue of a rule after `time`: served, timed out, or with its client.
+    fn left_queue(&self, _end: WaitEnd, _time: Duration) {}
     /// Where waits for leases are counted.
     fn confirmations(&self) -> &ConfirmationWaits;
 }
@@ -157,16 +161,36 @@ pub struct Rights<'a> {
 
 impl Rights<'_> {
     /// Drives the [`Admission`] of a request that `denied` lists as short of a lease or of tokens, and returns the final
-    /// decision.
+    /// decision. The request uses no queue and keeps no concurrency slot.
     pub async fn wait<L: WaitLog + ?Sized>(self, log: &L, charges: &[Charge], denied: Decision) -> Decision {
-        let mut admission =
-            Admission::new(denied, WaitLimits::new(self.patience, self.confirmation_patience));
+        let limits = WaitLimits::new(self.patience, self.confirmation_patience);
+        self.drive(log, charges, Admission::new(denied, limits)).await.0
+    }
+
+    /// Like [`Rights::wait`], but the request also waits in the queues of its rules, and holds its concurrency slots.
+    pub async fn admit<L: WaitLog + ?Sized>(
+        self,
+        log: &L,
+        charges: &[Charge],
+        denied: Decision,
+    ) -> (Decision, Slots) {
+        let limits = WaitLimits::new(self.patience, self.confirmation_patience).with_queues();
+        self.drive(log, charges, Admission::new(denied, limits)).await
+    }
+
+    async fn drive<L: WaitLog + ?Sized>(
+        self,
+        log: &L,
+        charges: &[Charge],
+        mut admission: Admission,
+    ) -> (Decision, Slots) {
         let started = tokio::time::Instant::now();
         let mut record = WaitRecord {
             log,
             started: Instant::now(),
             for_lease: false,
             for_tokens: None,
+            in_queue: None,
         };
         let mut timer = pin!(tokio::time::sleep_until(started));
         let end = poll_fn(|context| {
@@ -194,9 +218,37 @@ impl Rights<'_> {
         if admission.is_unleased() {
             log.confirmations().overdue.fetch_add(1, Relaxed);
         }
+        let mut slots = Slots::default();
+        slots.add(admission.take_permit(), self.on_due);
         let decision = admission.into_decision();
         record.end(end, decision.outcome);
-        decision
+        (decision, slots)
+    }
+}
+
+/// The concurrency slots of a request. Dropping them releases them, and tells the nodes that wait for one.
+#[derive(Default)]
+pub struct Slots(Option<Box<(Permit, OnDue)>>);
+
+impl Slots {
+    /// Adds the slots of `permit`.
+    pub fn add(&mut self, permit: Permit, on_due: &OnDue) {
+        match &mut self.0 {
+            Some(held) => held.0.merge(permit),
+            None if permit.is_empty() => {}
+            None => self.0 = Some(Box::new((permit, Arc::clone(on_due)))),
+        }
+    }
+}
+
+impl Drop for Slots {
+    #[inline]
+    fn drop(&mut self) {
+        if let Some(held) = &mut self.0
+            && held.0.release()
+        {
+            drop((held.1)());
+        }
     }
 }
 
@@ -207,11 +259,17 @@ struct WaitRecord<'l, L: WaitLog + ?Sized> {
     for_lease: bool,
     /// The outcome so far, once the request has waited for tokens.
     for_tokens: Option<WaitEnd>,
+    /// The same for the queue of a rule.
+    in_queue: Option<WaitEnd>,
 }
 
 impl<L: WaitLog + ?Sized> WaitRecord<'_, L> {
     fn observe(&mut self, admission: &Admission) {
-        self.for_lease = admission.has_waited_for_lease();
+        // The time in a queue is no delay of the network.
+        self.for_lease = admission.has_waited_for_lease() && !admission.has_queued();
+        if admission.has_queued() {
+            self.in_queue.get_or_insert(WaitEnd::ClientGone);
+        }
         if admission.has_waited_for_tokens() && self.for_tokens.is_none() {
             self.log.began();
             self.for_tokens = Some(WaitEnd::ClientGone);
@@ -222,6 +280,10 @@ impl<L: WaitLog + ?Sized> WaitRecord<'_, L> {
         if end == AdmissionEnd::QueueFull {
             self.log.turned_away();
         }
+        self.in_queue = self.in_queue.map(|_| match outcome {
+            Outcome::Admitted => WaitEnd::Served,
+            Outcome::Denied { .. } => WaitEnd::TimedOut,
+        });
         self.for_tokens = self.for_tokens.map(|_| match (outcome, end) {
             (Outcome::Admitted, _) => WaitEnd::Served,
             (_, AdmissionEnd::TimedOut) => WaitEnd::TimedOut,
@@ -238,6 +300,9 @@ impl<L: WaitLog + ?Sized> Drop for WaitRecord<'_, L> {
         }
         if let Some(end) = self.for_tokens {
             self.log.ended(end, time);
+        }
+        if let Some(end) = self.in_queue {
+            self.log.left_queue(end, time);
         }
     }
 }

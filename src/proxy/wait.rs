@@ -5,17 +5,17 @@ use std::time::Duration;
 use super::ProxyShared;
 use super::metrics::{Shard, WaitEnd};
 use weir_core::limit::{Charge, Decision};
-use weir_io::admission::{ConfirmationWaits, Rights, WaitLog};
+use weir_io::admission::{ConfirmationWaits, Rights, Slots, WaitLog};
 
 pub(super) use weir_io::admission::wall_clock;
 
-/// See [`Rights::wait`].
+/// See [`Rights::admit`].
 pub(super) async fn wait_for_rights(
     shared: &ProxyShared,
     shard: &Shard,
     charges: &[Charge],
     denied: Decision,
-) -> Decision {
+) -> (Decision, Slots) {
     let rights = Rights {
         limiter: shared.limiter(),
         on_due: shared.on_due(),
@@ -25,7 +25,7 @@ pub(super) async fn wait_for_rights(
             .wait_at(shared.limiter().counters().round_trip()),
         confirmation_patience: shared.config().sync.confirmation_wait,
     };
-    rights.wait(shard, charges, denied).await
+    rights.admit(shard, charges, denied).await
 }
 
 impl WaitLog for Shard {

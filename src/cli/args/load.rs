@@ -93,29 +93,42 @@ impl RunArgs {
 
     /// The rule and the upstream that flags can say. Kong's file says both, even where it has none.
     fn add_traffic(&self, layer: &mut Layer) {
-        let [windows, count_by, targets] = [
+        let [windows, targets, count_by, rate, burst, concurrent] = [
             ("--limit", "WEIR_LIMIT"),
-            ("--limit-by", "WEIR_LIMIT_BY"),
             ("--upstream", "WEIR_UPSTREAM"),
+            ("--limit-by", "WEIR_LIMIT_BY"),
+            ("--rate", "WEIR_RATE"),
+            ("--burst", "WEIR_BURST"),
+            ("--concurrent", "WEIR_CONCURRENT"),
         ]
         .map(|(flag, variable)| (Origin::Flag { flag, variable }, self.given(flag)));
         if self.kong.is_some() {
             let remedy = "edit the Kong file, or convert it with `weir convert kong` and edit the result";
-            for (origin, values) in [windows, count_by, targets] {
+            for (origin, values) in [windows, count_by, rate, burst, concurrent, targets] {
                 if !values.is_empty() {
                     layer.refuse(origin, "cannot be combined with --kong", remedy);
                 }
             }
             return;
         }
-        let windows = (windows.0, rejoined(windows.1));
-        let (count_by_origin, count_by) = count_by;
-        let count_by = count_by.first().map(|text| (count_by_origin, text.as_str()));
-        if !windows.1.is_empty() {
-            layer.set_rule((windows.0, &windows.1), count_by);
-        } else if let Some((origin, _)) = count_by {
+        let keys = [
+            ("rate", &rate),
+            ("burst", &burst),
+            ("concurrent", &concurrent),
+            ("by", &count_by),
+        ];
+        let keys = keys
+            .into_iter()
+            .filter_map(|(key, (origin, values))| Some((key, origin.clone(), values.first()?.as_str())));
+        let keys: Vec<_> = keys.collect();
+        let limit = [&windows, &rate, &burst, &concurrent]
+            .into_iter()
+            .find(|(_, values)| !values.is_empty());
+        if let Some((origin, _)) = limit {
+            layer.set_rule_with((origin.clone(), &rejoined(windows.1.clone())), &keys);
+        } else if !count_by.1.is_empty() {
             layer.refuse(
-                origin,
+                count_by.0,
                 "requires --limit",
                 "add --limit, such as `--limit 5/minute`",
             );

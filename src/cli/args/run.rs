@@ -96,6 +96,9 @@ run_args! {
     }
     "Limits" {
         limits: Vec<String> = "--limit",
+        rate: Option<String> = "--rate",
+        burst: Option<String> = "--burst",
+        concurrent: Option<String> = "--concurrent",
         limit_by: Option<String> = "--limit-by",
         max_keys: Option<String> = "--max-keys",
         snapshot: Option<String> = "--snapshot",
@@ -131,6 +134,9 @@ const IN_SHORT_HELP: [&str; 8] = [
     "--gossip-key-file",
     "--sync-mode",
     "--limit",
+    "--rate",
+    "--burst",
+    "--concurrent",
     "--upstream",
 ];
 
@@ -285,12 +291,27 @@ fn beside_settings(flag: &str) -> Arg {
                 "Rate limit, such as `5/minute`, `1000/hour` or `100/10s`. Repeat to enforce several \
                  windows in one rule [default: none]",
             ),
+        "--rate" => Arg::new("rate")
+            .long("rate")
+            .env("WEIR_RATE")
+            .value_name("HITS/PERIOD")
+            .help("Refill rate of a token bucket, such as `10/second` [default: none]"),
+        "--burst" => Arg::new("burst")
+            .long("burst")
+            .env("WEIR_BURST")
+            .value_name("HITS")
+            .help("Size of the token bucket [default: the number in --rate]"),
+        "--concurrent" => Arg::new("concurrent")
+            .long("concurrent")
+            .env("WEIR_CONCURRENT")
+            .value_name("REQUESTS")
+            .help("Most requests, streams and WebSockets in flight per key [default: none]"),
         "--limit-by" => Arg::new("limit_by")
             .long("limit-by")
             .env("WEIR_LIMIT_BY")
             .value_name("KEY")
             .help(
-                "Key that --limit counts by: ip, path, method, route, upstream, consumer, credential, \
+                "Key that the limits count by: ip, path, method, route, upstream, consumer, credential, \
                  header:NAME, cookie:NAME, query:NAME, claim:NAME, a combination such as ip+path, or all \
                  for one shared counter [default: ip]",
             ),

@@ -1,18 +1,25 @@
 //! The admission state machine: a request that waits for a lease (gossip mode) or for tokens (bounded mode).
+//! `gated` adds the stages for bans, queues, token buckets and concurrency limits.
 //!
 //! The proxy, the rate limit service and the simulator all drive this type. It does no I/O: the driver supplies the time
 //! and a waker, polls again at [`Admission::deadline`], and wakes replication when asked to. Dropping it cancels the wait
 //! and counts nothing.
 
+mod gated;
+
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use super::decision::{Charge, Decision, Outcome};
+use self::gated::{Gated, Request};
+use super::decision::{Charge, Decision, Due, Outcome};
 use super::lead::Lead;
 use super::lease::peer_timeout;
 use super::limiter::Limiter;
-use super::time::Now;
+use super::pool::Permit;
+use super::table::RuleTable;
+use super::time::{Now, UnixMillis};
 use super::waiting::{Waiting, Woken};
 
 /// A request outlasts the timeout of an arbiter, the next arbiter's timeout of the same node, and the round trips.
@@ -28,6 +35,7 @@ const TOKEN_WAIT_ROUND_TRIPS: u32 = 4;
 pub struct WaitLimits {
     tokens: Duration,
     lease: Duration,
+    has_queues: bool,
 }
 
 impl WaitLimits {
@@ -35,10 +43,29 @@ impl WaitLimits {
     /// for 2.5 round trips between any two regions.
     pub const CAP: Duration = Duration::from_secs(2);
 
+    const NONE: Self = Self {
+        tokens: Duration::ZERO,
+        lease: Duration::ZERO,
+        has_queues: false,
+    };
+
     /// Waits up to `tokens` in bounded mode. The wait for a lease follows the round-trip time, up to `lease`.
     #[must_use]
     pub fn new(tokens: Duration, lease: Duration) -> Self {
-        Self { tokens, lease }
+        Self {
+            tokens,
+            lease,
+            has_queues: false,
+        }
+    }
+
+    /// Also lets the request wait in the queues of its rules.
+    #[must_use]
+    pub fn with_queues(self) -> Self {
+        Self {
+            has_queues: true,
+            ..self
+        }
     }
 
     /// Returns a wait for tokens that follows the round-trip time: `base` on a local network.
@@ -86,6 +113,9 @@ pub struct Admission {
     /// The wait for a lease has run out.
     is_unleased: bool,
     wakes_replication: bool,
+    /// The rules at the first poll.
+    first_table: Option<Arc<RuleTable>>,
+    gated: Option<Box<Gated>>,
 }
 
 impl Admission {
@@ -104,7 +134,36 @@ impl Admission {
             has_waited_for_lease: false,
             is_unleased: false,
             wakes_replication: false,
+            first_table: None,
+            gated: None,
         }
+    }
+
+    /// Decides `charges` without waiting.
+    pub(super) fn decide_now(
+        limiter: &Limiter,
+        table: &Arc<RuleTable>,
+        charges: &[Charge],
+        wall: UnixMillis,
+    ) -> (Decision, Permit) {
+        let now = Now {
+            wall,
+            ..Now::default()
+        };
+        let mut admission = Self::new(Decision::undecided(), WaitLimits::NONE);
+        let mut gated = Gated::new(None, now);
+        let request = Request {
+            limiter,
+            table,
+            charges,
+            now,
+        };
+        let progress = gated.poll(&mut admission, request, &mut Context::from_waker(Waker::noop()));
+        debug_assert!(progress.is_ready(), "a request without wait limits never waits");
+        if admission.wakes_replication {
+            admission.decision.due = admission.decision.due.max(Due::Wake);
+        }
+        (admission.decision, gated.permit)
     }
 
     /// Advances the request with the same `charges` as its first decision. Once this is ready, take the result with
@@ -116,6 +175,36 @@ impl Admission {
         now: Now,
         context: &mut Context<'_>,
     ) -> Poll<AdmissionEnd> {
+        let table = &limiter.table_for(self.first_table.as_ref(), charges);
+        self.first_table.get_or_insert_with(|| Arc::clone(table));
+        let request = Request {
+            limiter,
+            table,
+            charges,
+            now,
+        };
+        let new = || {
+            self.decision
+                .is_undecided()
+                .then(|| Box::new(Gated::new(Some(self.limits), now)))
+        };
+        let Some(mut gated) = self.gated.take().or_else(new) else {
+            return self.poll_windows(request, context);
+        };
+        let progress = gated.poll(self, request, context);
+        self.gated = Some(gated);
+        progress
+    }
+
+    /// Decides the windows anew, with fresh deadlines.
+    fn restart_windows(&mut self, request: Request<'_>) {
+        (self.lease_deadline, self.token_deadline, self.token_end) = (None, None, None);
+        self.moves = 0;
+        self.decide(request);
+    }
+
+    fn poll_windows(&mut self, request: Request<'_>, context: &mut Context<'_>) -> Poll<AdmissionEnd> {
+        let Request { limiter, now, .. } = request;
         let mut has_decided = false;
         while !self.decision.short.is_empty() {
             let resource = if limiter.awaits_confirmation(&self.decision.short) {
@@ -128,10 +217,10 @@ impl Admission {
                 _ if now.monotonic >= self.deadline_for(resource, limiter, now) => {
                     self.give_up(resource, limiter)
                 }
-                _ => self.wait(resource, (limiter, charges), has_decided, now, context),
+                _ => self.wait(resource, request, has_decided, context),
             };
             match next {
-                Next::Decide => self.decide(limiter, charges, now),
+                Next::Decide => self.decide(request),
                 Next::Sleep => return Poll::Pending,
                 Next::End(end) => return self.end(end),
             }
@@ -147,6 +236,12 @@ impl Admission {
     /// Returns the monotonic time at which to poll again if the waker is not woken.
     #[must_use]
     pub fn deadline(&self) -> Option<Duration> {
+        self.gated
+            .as_ref()
+            .map_or_else(|| self.window_deadline(), |gated| gated.deadline)
+    }
+
+    fn window_deadline(&self) -> Option<Duration> {
         match self.place.as_ref()?.0 {
             Resource::Lease => self.lease_deadline,
             Resource::Tokens => self.token_deadline,
@@ -176,6 +271,20 @@ impl Admission {
         self.is_unleased
     }
 
+    /// Returns whether the request has waited in the queue of a rule.
+    #[must_use]
+    pub fn has_queued(&self) -> bool {
+        self.gated.as_ref().is_some_and(|gated| gated.has_queued)
+    }
+
+    /// Takes the concurrency slots of an admitted request. They are released with this admission otherwise.
+    pub fn take_permit(&mut self) -> Permit {
+        let gated = self.gated.as_mut();
+        gated
+            .map(|gated| std::mem::take(&mut gated.permit))
+            .unwrap_or_default()
+    }
+
     /// Returns the latest decision.
     #[must_use]
     pub fn into_decision(self) -> Decision {
@@ -187,10 +296,9 @@ impl Admission {
             Resource::Tokens => *self
                 .token_deadline
                 .get_or_insert(now.monotonic.saturating_add(self.limits.tokens)),
-            Resource::Lease => *self.lease_deadline.get_or_insert_with(|| {
-                let wait = peer_timeout(limiter.counters().round_trip()) * LEASE_WAIT_TIMEOUTS;
-                now.monotonic + wait.min(self.limits.lease)
-            }),
+            Resource::Lease => *self
+                .lease_deadline
+                .get_or_insert_with(|| now.monotonic + lease_wait(limiter, self.limits)),
         }
     }
 
@@ -211,9 +319,13 @@ impl Admission {
     fn wait(
         &mut self,
         resource: Resource,
-        (limiter, charges): (&Limiter, &[Charge]),
+        Request {
+            limiter,
+            table,
+            charges,
+            now,
+        }: Request<'_>,
         has_decided: bool,
-        now: Now,
         context: &mut Context<'_>,
     ) -> Next {
         let Some((_, waiting)) = self
@@ -248,7 +360,7 @@ impl Admission {
                 self.place = None;
                 // Another decision could take the lease of a request that came earlier.
                 limiter
-                    .denial_by(charges, row, now.wall)
+                    .denial_by(table, charges, row, now.wall)
                     .map_or(Next::Decide, |denial| {
                         self.replace_decision(denial);
                         Next::End(AdmissionEnd::Exhausted)
@@ -291,7 +403,15 @@ impl Admission {
         limiter.want(&self.decision.short)
     }
 
-    fn decide(&mut self, limiter: &Limiter, charges: &[Charge], now: Now) {
+    fn decide(
+        &mut self,
+        Request {
+            limiter,
+            table,
+            charges,
+            now,
+        }: Request<'_>,
+    ) {
         let lead = if self.is_unleased {
             limiter.counters().note_lease_timeout(now.wall);
             Lead::FREE
@@ -300,7 +420,7 @@ impl Admission {
         };
         let waiting = self.place.as_ref().map(|(_, waiting)| waiting);
         waiting.inspect(|waiting| waiting.set_deciding(true));
-        let decision = limiter.check_with(charges, lead, now.wall);
+        let decision = limiter.check_all(table, charges, lead, now.wall);
         waiting.inspect(|waiting| waiting.set_deciding(decision.short.is_empty()));
         self.replace_decision(decision);
     }
@@ -316,6 +436,11 @@ impl Admission {
         self.place = None;
         Poll::Ready(end)
     }
+}
+
+/// Returns the longest wait for an arbiter.
+fn lease_wait(limiter: &Limiter, limits: WaitLimits) -> Duration {
+    (peer_timeout(limiter.counters().round_trip()) * LEASE_WAIT_TIMEOUTS).min(limits.lease)
 }
 
 /// The next step of [`Admission::poll`].

@@ -2,9 +2,10 @@
 
 use smallvec::SmallVec;
 
-use super::counters::Short;
+use super::counters::{RowRef, Short};
 use super::key::KeyHash;
 use super::rule::Hits;
+use super::time::UnixMillis;
 use super::window::{Period, Window};
 
 /// One rule to charge for a request, and whom.
@@ -84,9 +85,9 @@ impl DenialReason {
 pub struct WindowState {
     /// Place of the rule.
     pub rule: usize,
-    /// The period.
+    /// The period. For a bucket, the time in which it fills.
     pub period: Period,
-    /// The window.
+    /// The window. Unless [`WindowState::is_window`], only its end has a meaning: the time of the reset.
     pub window: Window,
     /// The limit.
     pub limit: u64,
@@ -94,6 +95,62 @@ pub struct WindowState {
     pub remaining: u64,
     /// Whole seconds until the window ends, at least 1.
     pub reset_seconds: u64,
+}
+
+/// The limits other than windows that a [`WindowState`] can describe. The start of its window holds the kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u64)]
+pub(super) enum StateKind {
+    Bucket = u64::MAX - 2,
+    Concurrency,
+    Ban,
+}
+
+impl StateKind {
+    pub(super) fn window(self, reset: UnixMillis) -> Window {
+        Window {
+            start: UnixMillis(self as u64),
+            end: reset,
+        }
+    }
+}
+
+impl WindowState {
+    /// Returns whether it describes a fixed or sliding window.
+    #[inline]
+    #[must_use]
+    pub fn is_window(&self) -> bool {
+        self.window.start.0 < StateKind::Bucket as u64
+    }
+
+    /// Returns whether it describes a token bucket: `limit` is the burst, and `remaining` the tokens.
+    #[must_use]
+    pub fn is_bucket(&self) -> bool {
+        self.window.start.0 == StateKind::Bucket as u64
+    }
+
+    /// Returns whether it describes a concurrency limit.
+    #[must_use]
+    pub fn is_concurrency(&self) -> bool {
+        self.window.start.0 == StateKind::Concurrency as u64
+    }
+
+    /// Returns whether it describes an active ban.
+    #[must_use]
+    pub fn is_ban(&self) -> bool {
+        self.window.start.0 == StateKind::Ban as u64
+    }
+
+    /// Returns its name in headers and logs: the period of a window, `rate`, `concurrent` or `ban`.
+    #[must_use]
+    pub fn label(&self) -> String {
+        match () {
+            () if self.is_bucket() => "rate".to_owned(),
+            () if self.is_concurrency() => "concurrent".to_owned(),
+            () if self.is_ban() => "ban".to_owned(),
+            () => self.period.to_string(),
+        }
+    }
 }
 
 /// What replication has to do with what was counted.
@@ -137,7 +194,56 @@ pub struct Decision {
     pub reason: DenialReason,
 }
 
+/// Listed by a decision that has not begun, because a rule has more than windows.
+const UNDECIDED: Short = Short {
+    row: RowRef {
+        slot: u32::MAX,
+        epoch: 0,
+    },
+    hits: 0,
+};
+
 impl Decision {
+    /// Returns the state of the limit that denied the request.
+    #[must_use]
+    pub fn denier(&self) -> Option<&WindowState> {
+        match self.outcome {
+            Outcome::Admitted => None,
+            Outcome::Denied { window } => self.windows.get(window),
+        }
+    }
+
+    pub(super) fn undecided() -> Self {
+        Self {
+            outcome: Outcome::Denied { window: 0 },
+            short: [UNDECIDED].into(),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn is_undecided(&self) -> bool {
+        self.short.first() == Some(&UNDECIDED)
+    }
+
+    pub(super) fn denied_by(state: WindowState, reason: DenialReason) -> Self {
+        Self {
+            outcome: Outcome::Denied { window: 0 },
+            windows: std::iter::once(state).collect(),
+            reason,
+            ..Self::default()
+        }
+    }
+
+    /// Puts the states into the order of `charges`.
+    pub(super) fn order_by(&mut self, charges: &[Charge]) {
+        let position = |state: &WindowState| charges.iter().position(|charge| charge.rule == state.rule);
+        let denier = self.denier().copied();
+        self.windows.sort_by_key(position);
+        if let Some(window) = self.windows.iter().position(|state| Some(*state) == denier) {
+            self.outcome = Outcome::Denied { window };
+        }
+    }
+
     /// This admission, followed by what was decided of further charges.
     #[must_use]
     pub fn and(mut self, mut next: Self) -> Self {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
+use super::companion::Companion;
 use super::counters::{Counters, Counts, RowRef, Short};
 use super::decision::{Decision, DenialReason, Due, Outcome, WindowState};
 use super::mode::SyncMode;
@@ -16,6 +17,9 @@ use super::window::Window;
 /// The `Retry-After` of a request that was denied while hits remain: they are reserved for requests in flight, or other
 /// nodes hold the tokens.
 const TRANSIENT_RETRY: Duration = Duration::from_secs(1);
+
+/// Hits that are unsettled for longer belong to a node that has crashed or predates holds, and will not be refunded.
+const HOLD_MAX: Duration = Duration::from_secs(60);
 
 /// Whether a step stops the request.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,11 +60,12 @@ pub(super) fn denial(
     for (at, step) in steps.iter().enumerate() {
         let look = Look::at(step, counters, now);
         let mut state = look.state(now);
-        let reason = match look.verdict((at == stopping).then_some(stop)) {
+        let reason = match look.verdict(counters, (at == stopping).then_some(stop)) {
             Verdict::Fits => None,
             Verdict::Short(row) if look.is_leased => {
                 short.push(row);
-                unleased = Some(look.fits_at(counters, DenialReason::Limit, now));
+                let reason = look.reason_of_full(counters);
+                unleased = Some((look.fits_at(counters, reason, now), reason));
                 None
             }
             Verdict::Short(row) => {
@@ -86,7 +91,8 @@ pub(super) fn denial(
         windows.push(state);
     }
     // A window that lacks only a lease is not full. It is named only if no other window denies the request.
-    if let Some(until) = unleased.filter(|_| denier.until == UnixMillis(0)) {
+    if let Some((until, reason)) = unleased.filter(|_| denier.until == UnixMillis(0)) {
+        denier.reason = reason;
         (windows[stopping].remaining, windows[stopping].reset_seconds) = (0, seconds_until(until, now));
     }
     if !rights_help {
@@ -133,10 +139,18 @@ pub(super) fn glance(step: &Step<'_>, counters: &Counters, now: UnixMillis) -> (
     let is_full = step.passes_limit(look.counts, look.terms);
     let mut state = look.state(now);
     if is_full {
-        let until = look.fits_at(counters, DenialReason::Limit, now);
+        let until = look.fits_at(counters, look.reason_of_full(counters), now);
         (state.remaining, state.reset_seconds) = (0, seconds_until(until, now));
     }
     (state, is_full)
+}
+
+/// Returns when the window of `step` has room again, if settled hits fill it.
+pub(super) fn fits_at(step: &Step<'_>, counters: &Counters, now: UnixMillis) -> Option<UnixMillis> {
+    let look = Look::at(step, counters, now);
+    let is_full =
+        step.passes_limit(look.counts, look.terms) && look.reason_of_full(counters) == DenialReason::Limit;
+    is_full.then(|| look.fits_at(counters, DenialReason::Limit, now))
 }
 
 /// The window of one step, looked at without counting in it.
@@ -148,6 +162,7 @@ struct Look<'a> {
     /// Leases apply.
     is_leased: bool,
     counts: Counts,
+    now: UnixMillis,
 }
 
 impl<'a> Look<'a> {
@@ -173,6 +188,7 @@ impl<'a> Look<'a> {
             row,
             is_leased,
             counts: terms.seen(counts),
+            now,
         }
     }
 
@@ -184,9 +200,9 @@ impl<'a> Look<'a> {
 
     /// `stop` is how this step stopped the request, if it did. It did so on what it saw then: rights that
     /// came since do not undo a denial, but asking once more will find them.
-    fn verdict(&self, stop: Option<Stop>) -> Verdict {
+    fn verdict(&self, counters: &Counters, stop: Option<Stop>) -> Verdict {
         if self.step.passes_limit(self.counts, self.terms) {
-            return Verdict::Stops(DenialReason::Limit);
+            return Verdict::Stops(self.reason_of_full(counters));
         }
         let hits = u64::from(self.step.charge.hits.get());
         let was_refused = matches!(stop, Some(Stop::Full(_)));
@@ -201,8 +217,31 @@ impl<'a> Look<'a> {
             (None, Some(Stop::Full(_))) => Verdict::Stops(DenialReason::Overflow),
             (_, Some(Stop::Contended(_))) => Verdict::Stops(DenialReason::InFlight),
             // It was full, and what was found full has changed since.
-            (Some(_), Some(Stop::Full(_))) => Verdict::Stops(DenialReason::Limit),
+            (Some(_), Some(Stop::Full(_))) => Verdict::Stops(self.reason_of_full(counters)),
             (_, None) => Verdict::Fits,
+        }
+    }
+
+    /// Returns why a window without room denies: by hits that count, or by holds that may yet be refunded.
+    fn reason_of_full(&self, counters: &Counters) -> DenialReason {
+        let is_recent = |row| {
+            self.now
+                < self
+                    .window
+                    .start
+                    .plus(Duration::from_millis(counters.last_hit_by(row, self.window)))
+                    .plus(HOLD_MAX)
+        };
+        if !self.step.entry.holds || !self.row.is_some_and(is_recent) {
+            return DenialReason::Limit;
+        }
+        let row = self.step.row_key(counters, self.window);
+        let settled = counters.counts_of(&row.companion(Companion::Settled));
+        let certain = settled.total_in(self.terms.mode) + counters.refunded(&row);
+        if certain + u64::from(self.step.charge.hits.get()) <= self.terms.room {
+            DenialReason::InFlight
+        } else {
+            DenialReason::Limit
         }
     }
 
@@ -226,7 +265,10 @@ impl<'a> Look<'a> {
                 let counted = Counted {
                     previous: step.previous(counters, window, terms.mode),
                     current: Usage {
-                        hits: self.counts.total(),
+                        hits: self
+                            .counts
+                            .total()
+                            .saturating_sub(counters.refunded(&step.row_key(counters, window))),
                         last_hit: self.row.map_or(0, |row| counters.last_hit(row, window)),
                     },
                 };

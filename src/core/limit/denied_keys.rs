@@ -44,8 +44,13 @@ impl DeniedKeys {
             return false;
         };
         set.retain(|known| known.window.end > now);
+        let mut window = by.window;
+        if !by.is_window() {
+            // Other limits have no windows to count in.
+            window.end = Period::Minute.window_at(now).end;
+        }
         let is_same =
-            |known: &&mut DeniedKey| (known.key, known.rule, known.window) == (key, by.rule, by.window);
+            |known: &&mut DeniedKey| (known.key, known.rule, known.window) == (key, by.rule, window);
         if let Some(known) = set.iter_mut().find(is_same) {
             known.count += 1;
             return false;
@@ -54,7 +59,7 @@ impl DeniedKeys {
             key,
             rule: by.rule,
             period: by.period,
-            window: by.window,
+            window,
             count: 1,
         };
         if set.len() < WAYS {

@@ -134,7 +134,7 @@ impl HeaderNames {
     #[must_use]
     pub fn new(rules: &Rules) -> Self {
         let mut windows = Vec::new();
-        for window in rules.iter().flat_map(|(_, rule)| &rule.windows) {
+        for window in rules.iter().flat_map(|(_, rule)| rule.counted_windows()) {
             if !windows.iter().any(|(known, _)| *known == window.period) {
                 windows.push((window.period, WindowNames::new(window.period)));
             }
@@ -223,7 +223,7 @@ pub fn tell(
         let rule = names.rule(stopping.rule);
         headers.set(
             &X_WEIR_DENIED,
-            &explanation(rule, Some(stopping.period), decision.reason),
+            &explain(rule, Some(stopping.label()), decision.reason),
         );
     }
 }
@@ -251,7 +251,11 @@ fn apply_styles(
 /// Why a request was denied, as an Item of RFC 9651: `"per-client";window="minute";reason="limit"`.
 #[must_use]
 pub fn explanation(rule: &str, window: Option<Period>, reason: DenialReason) -> HeaderValue {
-    let window = window.map_or(String::new(), |period| format!(";window=\"{period}\""));
+    explain(rule, window.map(|period| period.to_string()), reason)
+}
+
+fn explain(rule: &str, window: Option<String>, reason: DenialReason) -> HeaderValue {
+    let window = window.map_or(String::new(), |label| format!(";window=\"{label}\""));
     let text = format!(
         "{}{window};reason=\"{}\"",
         structured::string(rule),
@@ -283,9 +287,11 @@ fn apply_kongs(
     let Some(tightest) = told.min_by_key(|w| (w.remaining, Reverse(w.period.nominal()))) else {
         return;
     };
+    // Only windows have headers of their own.
+    let is_told = |window: &WindowState| window.is_window() && is_told(window);
     let told = decision.windows.iter().enumerate();
     for (at, window) in told.filter(|(_, window)| is_told(window)) {
-        if is_tightest_of_period(at, window, &decision.windows, &is_told) {
+        if is_tightest_of_period(at, window, &decision.windows, is_told) {
             let made;
             let names = match names.of(window.period) {
                 Some(names) => names,

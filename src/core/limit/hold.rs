@@ -1,72 +1,101 @@
-//! Requests that are decided before it is known whether they count, and how much.
+//! Holds: requests that are admitted before their cost is known.
 //!
-//! Such a request is let in only if its hits fit beside all that was counted *and* all that is in flight: it holds room
-//! until its response tells what it costs. So however many come at once, no more than the limit of a window can turn
-//! out to count on one node; what its peers have in flight it cannot know.
+//! Such a request is counted like any other, so leases cover it and peers see it. Its response then refunds the hits that
+//! it did not cost, or counts the additional ones. A concurrent burst therefore cannot exceed the limit on any node.
 
 use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use super::counters::{Counters, Counts};
+use super::companion::Companion;
+use super::counters::Counters;
+use super::decision::{Charge, WindowState};
+use super::key::RowKey;
+use super::mode::SyncMode;
+use super::pool::PoolRef;
 use super::rule::Hits;
-use super::step::{Hold, Step, Terms};
+use super::step::Step;
 use super::time::UnixMillis;
-use super::window::Window;
 
-/// Room that a request holds in every window of its charges until its response is known.
+/// The hits that a request holds until its response is known.
 ///
-/// Dropped before it was settled, since the client went away, it counts in full once the request was let in: nobody
-/// saves hits by hanging up. Before that it counts nothing.
+/// If it is dropped unsettled after [`Reservation::let_in`], the hits count in full, so that a client saves nothing by
+/// disconnecting. Before that, dropping it refunds them.
 pub struct Reservation {
     counters: Arc<Counters>,
+    since: UnixMillis,
     is_let_in: bool,
-    rows: SmallVec<[Reserved; 2]>,
+    holds: SmallVec<[Hold; 1]>,
 }
 
-struct Reserved {
-    /// Place of its rule, and of its window in the decision.
+struct Hold {
+    /// The place of its state in the decision.
+    at: usize,
     rule: usize,
-    window: usize,
-    slot: u32,
     hits: Hits,
-    terms: Terms,
-    /// The window, if it slides, and the time of the request.
-    sliding: Option<(Window, UnixMillis)>,
+    limit: u64,
+    mode: SyncMode,
+    place: Place,
 }
 
-/// What a request has cost in one window.
+enum Place {
+    /// `carried` is the weight of the previous window.
+    Window {
+        row: RowKey,
+        carried: u64,
+    },
+    Bucket(PoolRef),
+}
+
+/// The result of settling one hold.
 pub(super) struct Settled {
-    /// Place of the window in the decision.
-    pub(super) window: usize,
+    /// The place of its state in the decision.
+    pub(super) at: usize,
+    pub(super) held: u64,
     pub(super) cost: u64,
-    /// By what it was let in, and what the window has counted now.
-    pub(super) terms: Terms,
-    pub(super) counts: Counts,
+    pub(super) limit: u64,
+    pub(super) mode: SyncMode,
+    /// The usage of a window afterwards; zero for a bucket.
+    pub(super) used: u64,
+    pub(super) changed: SmallVec<[RowKey; 2]>,
+    wakes_replication: bool,
 }
 
 impl Reservation {
-    /// Holds nothing yet.
-    pub(super) fn new(counters: Arc<Counters>) -> Self {
+    pub(super) fn new(counters: Arc<Counters>, since: UnixMillis) -> Self {
         Self {
             counters,
+            since,
             is_let_in: false,
-            rows: SmallVec::new(),
+            holds: SmallVec::new(),
         }
     }
 
-    /// Takes over what `hold` says is reserved for `step`, the one at `window` of the decision.
-    pub(super) fn take_over(&mut self, window: usize, step: &Step<'_>, hold: &Hold, now: UnixMillis) {
-        if let Some(slot) = hold.slot {
-            self.rows.push(Reserved {
-                rule: step.charge.rule,
-                window,
-                slot,
-                hits: step.charge.hits,
-                terms: hold.terms,
-                sliding: step.entry.slides.then_some((hold.window, now)),
-            });
-        }
+    /// Adds the hits of `step`, whose `state` is at the place `at` of the decision.
+    pub(super) fn add_window(&mut self, at: usize, step: &Step<'_>, state: &WindowState) {
+        let terms = step.terms(&self.counters, state.window, None, self.since);
+        self.holds.push(Hold {
+            at,
+            rule: step.charge.rule,
+            hits: step.charge.hits,
+            limit: state.limit,
+            mode: terms.mode,
+            place: Place::Window {
+                row: step.row_key(&self.counters, state.window),
+                carried: step.carried(terms, &self.counters, state.window, self.since),
+            },
+        });
+    }
+
+    pub(super) fn add_bucket(&mut self, at: usize, charge: &Charge, bucket: PoolRef) {
+        self.holds.push(Hold {
+            at,
+            rule: charge.rule,
+            hits: charge.hits,
+            limit: bucket.shape.capacity,
+            mode: bucket.mode,
+            place: Place::Bucket(bucket),
+        });
     }
 
     /// The request goes to its upstream.
@@ -74,40 +103,69 @@ impl Reservation {
         self.is_let_in = true;
     }
 
-    /// Counts in each window what `cost` says for the place of the rule and the hits that were held, and tells `settled`.
-    pub(super) fn settle(mut self, cost: impl Fn(usize, Hits) -> u64, mut settled: impl FnMut(Settled)) {
-        for reserved in self.rows.drain(..) {
-            let cost = cost(reserved.rule, reserved.hits);
-            let counts = reserved.settle(&self.counters, cost);
-            settled(Settled {
-                window: reserved.window,
-                cost,
-                terms: reserved.terms,
-                counts: reserved.terms.seen(counts),
-            });
+    /// Settles each hold at the `cost` for the place of its rule and its hits. Returns whether replication must be woken.
+    pub(super) fn settle(
+        mut self,
+        cost: impl Fn(usize, Hits) -> u64,
+        mut report: impl FnMut(&Settled),
+    ) -> bool {
+        let mut wakes = false;
+        for hold in self.holds.drain(..) {
+            let settled = hold.settle(&self.counters, cost(hold.rule, hold.hits), self.since);
+            wakes |= settled.wakes_replication;
+            report(&settled);
         }
+        wakes
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        for reserved in self.rows.drain(..) {
-            let hits = if self.is_let_in { reserved.hits.get() } else { 0 };
-            reserved.settle(&self.counters, hits.into());
+        for hold in self.holds.drain(..) {
+            let hits = if self.is_let_in { hold.hits.get() } else { 0 };
+            hold.settle(&self.counters, hits.into(), self.since);
         }
     }
 }
 
-impl Reserved {
-    /// Counts `cost` in place of what is held, at most as much as the window admits.
-    fn settle(&self, counters: &Counters, cost: u64) -> Counts {
-        if let Some((window, at)) = self.sliding.filter(|_| cost > 0) {
-            counters.note_hit(self.slot, window, at);
+impl Hold {
+    fn settle(&self, counters: &Counters, cost: u64, since: UnixMillis) -> Settled {
+        let (held, cost) = (u64::from(self.hits.get()), cost.min(self.limit));
+        let mut settled = Settled {
+            at: self.at,
+            held,
+            cost,
+            limit: self.limit,
+            mode: self.mode,
+            used: 0,
+            changed: SmallVec::new(),
+            wakes_replication: false,
+        };
+        match self.place {
+            Place::Bucket(_) if cost == held => {}
+            Place::Bucket(bucket) => {
+                let tokens = cost.cast_signed() - held.cast_signed();
+                settled.wakes_replication = bucket.charge(counters, tokens, since);
+            }
+            Place::Window { row, carried } => {
+                let changes = [
+                    (row, cost.saturating_sub(held)),
+                    (row.companion(Companion::Refunds), held.saturating_sub(cost)),
+                    (row.companion(Companion::Settled), cost),
+                ];
+                for (row, hits) in changes {
+                    if hits > 0 && counters.add(&row, hits, since).is_some() {
+                        settled.changed.push(row);
+                    }
+                }
+                let refunded = counters.refunded(&row);
+                settled.used = carried
+                    + counters
+                        .counts_of(&row)
+                        .total_in(self.mode)
+                        .saturating_sub(refunded);
+            }
         }
-        let counts = counters.settle(self.slot, self.hits, cost.min(self.terms.limit));
-        if cost > 0 {
-            counters.mark_changed(self.slot);
-        }
-        counts
+        settled
     }
 }

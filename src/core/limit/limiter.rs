@@ -4,6 +4,9 @@
 //! over several reserves in each, then counts in all or gives back, so replication and other decisions
 //! see a request in every window or in none.
 
+mod gates;
+mod usage;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicU32, AtomicU64};
@@ -12,25 +15,28 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use arc_swap::ArcSwap;
 use smallvec::SmallVec;
 
+pub use self::gates::{Ban, BanStats, KeyLoad};
+pub use self::usage::{Adjustment, KeyUsage};
+use super::admission::Admission;
 use super::amend::{Amended, Amendment, Windows};
 use super::counters::{Backoff, Counters, Counts, RowRef, Short, Taking};
 use super::decision::{Charge, Decision, Due, Outcome, WindowState};
-use super::denial::{denial, glance};
+use super::denial::{denial, fits_at, glance};
 use super::denied_keys::DeniedKeys;
 use super::failing::Failing;
 use super::headers::HeaderNames;
-use super::hold::Reservation;
 use super::key::{KeyHash, RowKey};
 use super::lead::Lead;
 use super::lease;
 use super::mode::{Overflow, SyncMode, WithoutShare};
 use super::names::KeyNames;
+use super::pool::Permit;
 use super::resets::ResetError;
 use super::rule::{Hits, Rule};
 use super::rules::Rules;
 use super::significance::Significance;
 use super::step::{Answer, Held, Hold, Step, Stop, Terms};
-use super::table::RuleTable;
+use super::table::{RuleTable, WindowEntry};
 use super::time::UnixMillis;
 use super::waiting::WaitingRoom;
 use super::window::Period;
@@ -48,6 +54,8 @@ pub struct Limiter {
     replicas: AtomicU32,
     names: KeyNames,
     denied_keys: DeniedKeys,
+    bans_issued: AtomicU64,
+    bans_dropped: AtomicU64,
 }
 
 /// Names kept for the operator: at 128 bytes each, some 3 MB.
@@ -74,6 +82,8 @@ impl Limiter {
             replicas: AtomicU32::new(1),
             names: KeyNames::new(NAMES_MAX),
             denied_keys: DeniedKeys::default(),
+            bans_issued: AtomicU64::new(0),
+            bans_dropped: AtomicU64::new(0),
         }
     }
 
@@ -96,50 +106,67 @@ impl Limiter {
     /// force counts nothing.
     ///
     /// Exact under concurrency: however many threads call it, no window admits more than its limit on
-    /// this node. Takes no lock.
+    /// this node. Takes no lock for rules with only windows. Never queues, and keeps no concurrency slot.
     #[must_use]
     pub fn check(&self, charges: &[Charge], now: UnixMillis) -> Decision {
-        self.check_with(charges, Lead::FREE, now)
+        let mut decision = Decision::default();
+        self.decide::<false>(charges, Lead::FREE, now, &mut decision);
+        decision
+    }
+
+    /// [`Limiter::check`], which also returns the concurrency slots of an admitted request.
+    #[must_use]
+    pub fn acquire(&self, charges: &[Charge], now: UnixMillis) -> (Decision, Permit) {
+        Admission::decide_now(self, &self.table.load_full(), charges, now)
     }
 
     /// [`Limiter::check`] with burst protection, for a request that can wait: pass [`Counters::lead`]. If the decision lists
-    /// rows in [`Decision::short`], it is not final, and an [`Admission`](super::Admission) continues it.
+    /// rows in [`Decision::short`], it is not final, and an [`Admission`](super::Admission) continues it. That is
+    /// always so for rules with more than windows.
     #[must_use]
     pub fn check_with(&self, charges: &[Charge], lead: Lead, now: UnixMillis) -> Decision {
         let mut decision = Decision::default();
-        self.decide(charges, lead, now, &mut decision);
+        self.decide::<true>(charges, lead, now, &mut decision);
         decision
     }
 
     /// Fills in an admission of nothing: a decision is too large to be moved on its way to the caller.
     #[inline(never)]
-    fn decide(&self, charges: &[Charge], lead: Lead, now: UnixMillis, decision: &mut Decision) {
-        let table = self.table.load();
-        if let [charge] = charges
-            && table.windows(charge.rule).len() == 1
-        {
-            self.check_one(&table, charge, lead, now, decision);
-        } else {
-            *decision = self.check_all(&table, charges, lead, now);
-        }
-    }
-
-    /// The common case: one rule with one window.
-    #[inline]
-    fn check_one(
+    fn decide<const CAN_WAIT: bool>(
         &self,
-        table: &RuleTable,
-        charge: &Charge,
+        charges: &[Charge],
         lead: Lead,
         now: UnixMillis,
         decision: &mut Decision,
     ) {
-        let entry = &table.windows(charge.rule)[0];
+        let table = self.table.load();
+        if let [charge] = charges
+            && let Some(entry) = table.single_window(charge.rule)
+        {
+            self.check_one(&table, (entry, charge), lead, now, decision);
+        } else if charges.iter().all(|charge| table.gate(charge.rule).is_none()) {
+            *decision = self.check_all(&table, charges, lead, now);
+        } else if CAN_WAIT {
+            *decision = Decision::undecided();
+        } else {
+            *decision = self.acquire(charges, now).0;
+        }
+    }
+
+    /// The common case: one rule with one window.
+    #[inline(always)]
+    fn check_one(
+        &self,
+        table: &RuleTable,
+        (entry, charge): (&WindowEntry, &Charge),
+        lead: Lead,
+        now: UnixMillis,
+        decision: &mut Decision,
+    ) {
         let step = Step { entry, charge, lead };
         let mut backoff = Backoff::default();
         for _ in 0..CONTENTION_ROUNDS_MAX {
             let state = match step.offer(&self.counters, Taking::Count, now) {
-                Answer::Contended if entry.holds => break,
                 Answer::Contended => {
                     backoff.wait();
                     continue;
@@ -162,7 +189,7 @@ impl Limiter {
                     terms,
                     created,
                     is_reached: true,
-                } if !entry.slides => {
+                } if !entry.adjusts => {
                     decision.outcome = Outcome::Denied { window: 0 };
                     decision.created = created;
                     step.state(window, terms.limit, 0, now)
@@ -180,7 +207,13 @@ impl Limiter {
 
     /// Reserves in every window; then counts in all, or gives back and denies.
     #[inline(never)]
-    fn check_all(&self, table: &RuleTable, charges: &[Charge], lead: Lead, now: UnixMillis) -> Decision {
+    pub(super) fn check_all(
+        &self,
+        table: &RuleTable,
+        charges: &[Charge],
+        lead: Lead,
+        now: UnixMillis,
+    ) -> Decision {
         let steps = table.steps(charges, lead);
         steps.iter().for_each(|step| step.prefetch(&self.counters, now));
         let mut backoff = Backoff::default();
@@ -190,11 +223,8 @@ impl Limiter {
             match self.reserve(&steps, now, &mut created_any) {
                 Ok(held) => return self.commit(table, &steps, &held, created_any, now),
                 Err(full @ Stop::Full(_)) => return denial(&steps, &self.counters, full, created_any, now),
-                Err(contended @ Stop::Contended(at)) => {
+                Err(contended @ Stop::Contended(_)) => {
                     stop = contended;
-                    if steps[at].entry.holds {
-                        break;
-                    }
                     backoff.wait();
                 }
             }
@@ -324,7 +354,7 @@ impl Limiter {
         let is_due = self.significance.is_due(unsent, remaining, replicas)
             && !self
                 .significance
-                .is_held_back(counts.own, limit - remaining, limit, replicas);
+                .is_held_back(counts.own, limit.saturating_sub(remaining), limit, replicas);
         if is_due { Due::Await } else { Due::No }
     }
 
@@ -333,6 +363,14 @@ impl Limiter {
     #[must_use]
     pub fn peek(&self, charges: &[Charge], now: UnixMillis) -> Decision {
         let table = self.table.load();
+        let mut decision = self.peek_windows(&table, charges, now);
+        if charges.iter().any(|charge| table.gate(charge.rule).is_some()) {
+            self.peek_gates(&table, charges, &mut decision, now);
+        }
+        decision
+    }
+
+    pub(super) fn peek_windows(&self, table: &RuleTable, charges: &[Charge], now: UnixMillis) -> Decision {
         let mut windows = SmallVec::new();
         let mut fullest: Option<(UnixMillis, usize)> = None;
         for charge in charges {
@@ -379,61 +417,6 @@ impl Limiter {
         })
     }
 
-    // Requests whose cost is known only with their response.
-
-    /// Decides as [`Limiter::check`] does, but counts nothing yet: what is admitted has to be settled.
-    #[must_use]
-    pub fn hold(&self, charges: &[Charge], now: UnixMillis) -> (Decision, Reservation) {
-        let table = self.table.load();
-        // A hold lasts as long as the upstream takes, and leases do not cover that.
-        let steps = table.steps(charges, Lead::FREE);
-        let mut reservation = Reservation::new(Arc::clone(&self.counters));
-        let mut created = false;
-        let held = match self.reserve(&steps, now, &mut created) {
-            Ok(held) => held,
-            // Whoever holds the rest waits for a response: nobody waits for that.
-            Err(stop) => {
-                let denied = denial(&steps, &self.counters, stop, created, now);
-                return (denied, reservation);
-            }
-        };
-        let mut windows: SmallVec<[WindowState; 4]> = SmallVec::new();
-        for (hold, step) in held.iter().zip(&steps) {
-            reservation.take_over(windows.len(), step, hold, now);
-            windows.push(step.uncounted(hold.window, hold.terms, now));
-        }
-        let decision = Decision {
-            outcome: Outcome::Admitted,
-            windows,
-            // Whether its rows count their first hits of this node is known only later.
-            created: created || !charges.is_empty(),
-            ..Decision::default()
-        };
-        (decision, reservation)
-    }
-
-    /// Counts what a request has cost by each of its rules, as `cost` tells for the place of a rule and the hits that were
-    /// held, and at most as much as a window admits. Brings the `windows` of its decision up to date. Returns what
-    /// replication has to do.
-    #[must_use]
-    pub fn settle(
-        &self,
-        reservation: Reservation,
-        windows: &mut [WindowState],
-        cost: impl Fn(usize, Hits) -> u64,
-    ) -> Due {
-        let mut due = Due::No;
-        reservation.settle(cost, |settled| {
-            if let Some(state) = windows.get_mut(settled.window) {
-                state.remaining = settled.terms.remaining(settled.counts);
-            }
-            if settled.cost > 0 {
-                due = due.max(self.due(settled.terms, settled.counts));
-            }
-        });
-        due
-    }
-
     // Requests that wait for tokens or for a lease.
 
     /// Returns whether the rows of [`Decision::short`] lack only leases, and no tokens of bounded mode.
@@ -456,9 +439,36 @@ impl Limiter {
         left.is_some_and(|left| self.waiting().is_spoken_for(short.row, too_many(left)))
     }
 
-    /// Returns the denial of `charges` by the exhausted `row`; `None` if they no longer count in it, as in a new window.
-    pub(super) fn denial_by(&self, charges: &[Charge], row: RowRef, now: UnixMillis) -> Option<Decision> {
+    /// Returns when the full windows of `charges` have room again; `None` if that depends on requests in flight or on peers.
+    pub(super) fn fits_at(
+        &self,
+        table: &RuleTable,
+        charges: &[Charge],
+        now: UnixMillis,
+    ) -> Option<UnixMillis> {
+        let steps = table.steps(charges, Lead::FREE);
+        steps
+            .iter()
+            .filter_map(|step| fits_at(step, &self.counters, now))
+            .max()
+    }
+
+    /// Returns the table for a request that has waited since `first` was in force. After two changes of the rules, a
+    /// place in its `charges` can belong to another rule.
+    pub(super) fn table_for(&self, first: Option<&Arc<RuleTable>>, charges: &[Charge]) -> Arc<RuleTable> {
         let table = self.table.load();
+        let kept = first.filter(|first| !Arc::ptr_eq(first, &table) && !table.keeps_places(first, charges));
+        Arc::clone(kept.unwrap_or(&table))
+    }
+
+    /// Returns the denial of `charges` by the exhausted `row`; `None` if they no longer count in it, as in a new window.
+    pub(super) fn denial_by(
+        &self,
+        table: &RuleTable,
+        charges: &[Charge],
+        row: RowRef,
+        now: UnixMillis,
+    ) -> Option<Decision> {
         let steps = table.steps(charges, Lead::FREE);
         let at = steps
             .iter()
@@ -597,8 +607,8 @@ impl Limiter {
 
     // Clients: how one starts anew, and what they are called.
 
-    /// Lets the client of `key` start anew in every window of the rule at `place` that runs at `now`, and returns how
-    /// those windows stand. The caller then wakes replication, and other nodes follow as soon as they hear of it.
+    /// Lets the client of `key` start anew in every window of the rule at `place` that runs at `now`, fills its bucket, lifts
+    /// its ban, and returns how its limits stand. The caller then wakes replication, and other nodes follow as soon as they hear of it.
     ///
     /// # Errors
     /// [`ResetError`]; nothing changed.
@@ -617,11 +627,15 @@ impl Limiter {
             }
             rows.push(entry.id.resets_of(key, window));
         }
-        if rows.is_empty() {
+        let gate = table.gate(place);
+        if rows.is_empty() && gate.is_none() {
             return Err(ResetError::NoRule);
         }
         let reset = self.counters.count_resets(&rows, now);
         reset.map_err(|_| ResetError::TooMany(self.counters.live_resets()))?;
+        if let Some(gate) = gate {
+            self.reset_gate(gate, key, now);
+        }
         let charge = Charge {
             rule: place,
             key,

@@ -2,23 +2,27 @@
 //!
 //! Owns what a node counts and what it decides. Promises to do no I/O, to read no clock and to draw no
 //! randomness, and that no lock which the gossip thread can hold stands on the path of
-//! [`Limiter::check`].
+//! [`Limiter::check`] for a rule with only windows.
 //!
 //! In reading order: `rule` (what is limited) and `window` (how time is cut), `decision` (what is asked, and what is
 //! answered), `limiter` (the order of a decision, and all else that is asked of it), `step` (one window asked for one
 //! charge), `denial` (what a denied request is told), `counters` (what was counted; the admission rule is in `slot`),
-//! `lease` (the share of a node in gossip mode), `admission` (a request that waits for a lease or for tokens).
+//! `lease` (the share of a node in gossip mode), `admission` (a request that waits for a lease or for tokens),
+//! `gate` (the other limits of a rule), `pool` (token buckets and concurrency limits), `companion` and `register` (refunds,
+//! bans and bucket levels as replicated rows).
 
 mod admission;
 mod amend;
 #[cfg(test)]
 mod bounded_tests;
 mod calendar;
+pub(crate) mod companion;
 mod counters;
 mod decision;
 mod denial;
 mod denied_keys;
 mod failing;
+mod gate;
 pub mod headers;
 mod hold;
 mod key;
@@ -31,8 +35,10 @@ mod networks;
 mod options;
 #[cfg(test)]
 mod options_tests;
+pub(crate) mod pool;
 pub(crate) mod pulse;
 mod query_param;
+pub(crate) mod register;
 mod request_hits;
 mod resets;
 mod rule;
@@ -62,16 +68,19 @@ pub use headers::{HeaderNames, HeaderSettings, HeaderStyle};
 pub use hold::Reservation;
 pub use key::{Identity, IdentityHasher, IpPrefixes, KeyHash, RowKey, RuleId};
 pub use lead::Lead;
-pub use limiter::Limiter;
+pub use limiter::{Adjustment, Ban, BanStats, KeyLoad, KeyUsage, Limiter};
 pub use mode::{Overflow, SyncMode, WithoutShare};
 pub use names::KeyNames;
 pub use networks::Networks;
 pub use options::{Algorithm, DeniedAnswer, RuleOptions};
+pub use pool::Permit;
 pub use pulse::Pulse;
 pub use query_param::{FormText, without_parameter};
 pub use request_hits::{RequestHits, Statuses};
 pub use resets::ResetError;
-pub use rule::{Combination, CountBy, Hits, Limit, Missing, Rule, RuleScope, RuleSet, Who, WindowLimit};
+pub use rule::{
+    Combination, CountBy, Hits, Limit, LimitKind, Missing, Rule, RuleScope, RuleSet, Who, WindowLimit,
+};
 pub use rule_error::RuleError;
 pub use rules::Rules;
 pub use schedule::Policy;

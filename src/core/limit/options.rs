@@ -114,7 +114,7 @@ impl Rule {
     /// The hits of a request as it comes; never more than fit its smallest window.
     #[must_use]
     pub fn hits_of(&self, method: &Method, headers: &HeaderMap) -> Hits {
-        let smallest = self.windows.iter().map(|window| window.limit.hits()).min();
+        let smallest = self.windows.iter().filter_map(|window| window.cost_max()).min();
         let most = smallest
             .and_then(|hits| u32::try_from(hits).ok())
             .and_then(Hits::try_new);

@@ -125,8 +125,8 @@ fn who_is_in_flight_holds_room_until_it_is_known_whether_it_counts() {
         let _ = limiter.settle(reservation, &mut decision.windows, |_, _| cost);
         decision.windows[0].remaining
     };
-    assert_eq!(settle(held.pop().unwrap(), 0), 3);
-    assert_eq!(settle(held.pop().unwrap(), 1), 2);
+    assert_eq!(settle(held.pop().unwrap(), 0), 1);
+    assert_eq!(settle(held.pop().unwrap(), 1), 1);
     let (_, mut gone) = held.pop().unwrap();
     gone.let_in();
     drop(gone);
@@ -153,6 +153,66 @@ fn what_a_response_costs_counts_beyond_the_limit_once_and_not_beyond_a_window() 
     let (mut decision, reservation) = limiter.hold(&[charge(0)], at(60));
     let _ = limiter.settle(reservation, &mut decision.windows, |_, _| u64::MAX);
     assert_eq!(remaining(&decision), [0, 0]);
+}
+
+#[test]
+fn hits_that_nobody_settles_stop_counting_as_in_flight() {
+    let limiter = limiter(vec![failures(&["1/hour"])], SyncMode::Gossip);
+    assert!(is_admitted(&limiter.check(&[charge(0)], at(0))));
+    let reasons = [1, 62].map(|seconds| limiter.check(&[charge(0)], at(seconds)).reason);
+    assert_eq!(reasons, [DenialReason::InFlight, DenialReason::Limit]);
+}
+
+#[test]
+fn a_refund_leaves_no_weight_on_the_next_sliding_window() {
+    let mut rule = failures(&["10/minute"]);
+    rule.options.algorithm = Algorithm::Sliding;
+    let limiter = limiter(vec![rule], SyncMode::Gossip);
+    for cost in [0, 1, 0, 0, 1].repeat(2) {
+        let (mut decision, reservation) = limiter.hold(&[charge(0)], at(59));
+        let _ = limiter.settle(reservation, &mut decision.windows, |_, _| cost);
+    }
+    assert_eq!(remaining(&limiter.peek(&[charge(0)], at(60))), [6]);
+}
+
+#[test]
+fn a_response_corrects_the_tokens_that_its_request_took() {
+    let mut rule = rule("a", &["1/second burst 1000"]);
+    rule.options.hits.response_header = Some(http::HeaderName::from_static("x-cost"));
+    let limiter = limiter(vec![rule], SyncMode::Gossip);
+    for (cost, left) in [(0, 1000), (600, 400), (700, 0)] {
+        let (mut decision, reservation) = limiter.hold(&[charge(0)], NOW);
+        let _ = limiter.settle(reservation, &mut decision.windows, |_, _| cost);
+        assert_eq!(remaining(&decision), [left]);
+    }
+    // The debt is repaid first.
+    assert_eq!(limiter.check(&[charge(0)], NOW).windows[0].reset_seconds, 301);
+}
+
+#[test]
+fn concurrent_large_costs_count_in_all_windows_or_none() {
+    let limiter = limiter(
+        vec![rule("a", &["10000000000/minute", "20000000000/hour"])],
+        SyncMode::Gossip,
+    );
+    let admitted = AtomicU64::new(0);
+    thread::scope(|scope| {
+        for cost in [1, 20_000, Hits::MAX, Hits::MAX] {
+            let (limiter, admitted) = (&limiter, &admitted);
+            scope.spawn(move || {
+                let hits = Hits::try_new(cost).unwrap();
+                for _ in 0..200 {
+                    if is_admitted(&limiter.check(&[Charge { hits, ..charge(0) }], NOW)) {
+                        admitted.fetch_add(cost.into(), SeqCst);
+                    }
+                }
+            });
+        }
+    });
+    let admitted = admitted.into_inner();
+    assert!(admitted > 9_000_000_000, "{admitted}");
+    let left = remaining(&limiter.peek(&[charge(0)], NOW));
+    assert_eq!(left, [10_000_000_000 - admitted, 20_000_000_000 - admitted]);
 }
 
 #[test]
@@ -220,7 +280,8 @@ proptest! {
             key: ALICE,
         };
         let view = limiter.counters().view(limiter.counters().find(&key).unwrap()).unwrap();
-        prop_assert_eq!(view.own, failed.load(SeqCst));
-        prop_assert_eq!(view.own, limit, "all of it was used");
+        let used = view.own - limiter.counters().refunded(&key);
+        prop_assert_eq!(used, failed.load(SeqCst));
+        prop_assert_eq!(used, limit, "all of it was used");
     }
 }

@@ -68,6 +68,6 @@ impl Index<usize> for Rules {
 }
 
 /// Whether both have the same counters where they have the same windows.
-fn is_same(former: &Rule, rule: &Rule) -> bool {
+pub(super) fn is_same(former: &Rule, rule: &Rule) -> bool {
     former.name == rule.name && former.count_by == rule.count_by
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
+use super::key::RuleId;
 use super::mode::SyncMode;
 use super::time::UnixMillis;
 use super::window::Period;
@@ -31,6 +32,18 @@ pub(super) struct Schedule {
     earlier: SmallVec<[Earlier; 1]>,
     /// The period, where windows slide: each weighs on the next.
     pub(super) sliding: Option<Period>,
+    pub(super) role: Role,
+}
+
+/// The meaning of the rows of a schedule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    /// Admitted hits.
+    Plain,
+    /// Hits of which some may have been refunded, or counted beyond the limit.
+    Refundable,
+    /// Companions of the rows of this ID.
+    Companion(RuleId),
 }
 
 /// The policy of windows that start at or before `until`, and not at or before that of the one before it.
@@ -71,6 +84,7 @@ impl From<Policy> for Schedule {
             from: UnixMillis(0),
             earlier: SmallVec::new(),
             sliding: None,
+            role: Role::Plain,
         }
     }
 }

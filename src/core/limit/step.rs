@@ -2,9 +2,9 @@
 
 use smallvec::SmallVec;
 
-use super::counters::{Ask, Counters, Counts, Offer, Refusal, RowRef, Taking};
+use super::counters::{Ask, Counters, Counts, OWN_MAX, Offer, Refusal, RowRef, Taking};
 use super::decision::{Charge, WindowState};
-use super::key::KeyHash;
+use super::key::{KeyHash, RowKey};
 use super::lead::Lead;
 use super::mode::{Overflow, SyncMode};
 use super::sliding::{self, Usage};
@@ -29,7 +29,7 @@ pub(super) struct Step<'a> {
 pub(super) struct Terms {
     pub(super) limit: u64,
     pub(super) mode: SyncMode,
-    /// What may be counted in the window itself: the limit, where windows slide less what the one before left.
+    /// What may be counted in the window itself: the limit, plus refunds, less the weight of the previous window.
     pub(super) room: u64,
 }
 
@@ -208,20 +208,54 @@ impl Step<'_> {
     ) -> Terms {
         let policy = self.entry.schedule.at(window.start);
         let mode = mode.unwrap_or(policy.mode);
-        let room = if self.entry.slides {
-            let request = sliding::Request {
-                limit: policy.limit,
-                cost: self.charge.hits.get().into(),
-            };
-            let carried = sliding::carried(self.previous(counters, window, mode), request, window, now);
-            policy.limit.saturating_sub(carried)
-        } else {
-            policy.limit
-        };
-        Terms {
+        let terms = Terms {
             limit: policy.limit,
             mode,
-            room,
+            room: policy.limit,
+        };
+        if self.entry.adjusts {
+            self.adjusted(terms, counters, window, now)
+        } else {
+            terms
+        }
+    }
+
+    /// Applies a stated limit, refunds and the previous window to the `terms` of the rule.
+    #[inline(never)]
+    fn adjusted(&self, mut terms: Terms, counters: &Counters, window: Window, now: UnixMillis) -> Terms {
+        let mut refunded = 0;
+        if self.entry.refunds {
+            let row = self.row_key(counters, window);
+            terms.limit = counters.stated_limit(&row).unwrap_or(terms.limit);
+            refunded = counters.refunded(&row);
+        }
+        let carried = self.carried(terms, counters, window, now);
+        terms.room = terms
+            .limit
+            .saturating_sub(carried)
+            .saturating_add(refunded)
+            .min(OWN_MAX);
+        terms
+    }
+
+    /// Returns the hits of the previous window that still count at `now`.
+    pub(super) fn carried(&self, terms: Terms, counters: &Counters, window: Window, now: UnixMillis) -> u64 {
+        if !self.entry.slides {
+            return 0;
+        }
+        let request = sliding::Request {
+            limit: terms.limit,
+            cost: self.charge.hits.get().into(),
+        };
+        sliding::carried(self.previous(counters, window, terms.mode), request, window, now)
+    }
+
+    /// Returns the row that it counts in during `window`.
+    pub(super) fn row_key(&self, counters: &Counters, window: Window) -> RowKey {
+        RowKey {
+            rule: self.entry.id,
+            window,
+            key: self.key(counters, window),
         }
     }
 
@@ -247,10 +281,10 @@ impl Step<'_> {
         entry.previous(counters, window, key, mode)
     }
 
-    /// Records the time of a hit that was counted in `slot`, if the window slides.
+    /// Records the time of a hit that was counted in `slot`, if the window slides or has holds.
     #[inline]
     pub(super) fn note_hit(&self, counters: &Counters, slot: u32, window: Window, now: UnixMillis) {
-        if self.entry.slides {
+        if self.entry.adjusts {
             counters.note_hit(slot, window, now);
         }
     }
@@ -282,7 +316,10 @@ impl Step<'_> {
 
     /// What is shown of a window that this request alone is known to count in.
     pub(super) fn uncounted(&self, window: Window, terms: Terms, now: UnixMillis) -> WindowState {
-        let remaining = terms.room.saturating_sub(self.charge.hits.get().into());
+        let remaining = terms
+            .room
+            .min(terms.limit)
+            .saturating_sub(self.charge.hits.get().into());
         self.state(window, terms.limit, remaining, now)
     }
 

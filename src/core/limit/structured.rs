@@ -22,7 +22,7 @@ pub(super) fn apply<'w>(
     let (mut available, mut policies) = (String::new(), String::new());
     for window in windows {
         let separator = if available.is_empty() { "" } else { ", " };
-        let name = format!("{}-{}", names.rule(window.rule), window.period);
+        let name = format!("{}-{}", names.rule(window.rule), window.label());
         let name = string(&name);
         let length = window.period.nominal().as_millis().div_ceil(1000);
         // Writing to a string does not fail.
@@ -31,7 +31,15 @@ pub(super) fn apply<'w>(
             "{separator}{name};a={};w={}",
             window.remaining, window.reset_seconds
         );
-        let _ = write!(policies, "{separator}{name};q={};w={length}", window.limit);
+        let _ = if window.is_concurrency() {
+            write!(
+                policies,
+                "{separator}{name};q={};qu=\"concurrent-requests\"",
+                window.limit
+            )
+        } else {
+            write!(policies, "{separator}{name};q={};w={length}", window.limit)
+        };
     }
     for (name, text) in [(RATELIMIT, available), (RATELIMIT_POLICY, policies)] {
         let value = HeaderValue::try_from(text).expect("names are written in visible ASCII");

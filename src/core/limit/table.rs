@@ -1,6 +1,7 @@
 //! The rules as a decision reads them: ids, limits and header names worked out beforehand.
 
 use std::collections::HashMap;
+use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicU64, fence};
@@ -9,17 +10,19 @@ use arc_swap::{ArcSwapOption, Guard};
 use smallvec::SmallVec;
 
 use super::amend::Starts;
+use super::companion::Companion;
 use super::counters::{Claim, Counters, Group};
 use super::decision::Charge;
 use super::failing::Failing;
+use super::gate::Gate;
 use super::headers::HeaderNames;
 use super::key::{KeyHash, RuleId};
 use super::lead::Lead;
 use super::mode::SyncMode;
 use super::options::Algorithm;
-use super::rule::{Rule, WindowLimit};
-use super::rules::Rules;
-use super::schedule::{Policy, Schedule};
+use super::rule::{CountBy, Rule, WindowLimit};
+use super::rules::{Rules, is_same};
+use super::schedule::{Policy, Role, Schedule};
 use super::sliding::Usage;
 use super::step::{Step, Steps};
 use super::time::UnixMillis;
@@ -34,7 +37,16 @@ pub(super) struct RuleTable {
     /// Counts the tables: a decision that began under an older one can tell.
     pub(super) generation: u64,
     pub(super) header_names: Arc<HeaderNames>,
-    entries: Vec<SmallVec<[WindowEntry; 4]>>,
+    entries: Vec<RuleEntry>,
+}
+
+/// The limits of one rule.
+#[derive(Default)]
+struct RuleEntry {
+    windows: SmallVec<[WindowEntry; 4]>,
+    gate: Option<Box<Gate>>,
+    /// It has one window and no gate.
+    is_single: bool,
 }
 
 /// One window of one rule.
@@ -46,6 +58,10 @@ pub(super) struct WindowEntry {
     pub(super) slides: bool,
     /// Requests hold room here until their responses are known.
     pub(super) holds: bool,
+    /// Hits can be refunded.
+    pub(super) refunds: bool,
+    /// The room of a key can differ from the limit: it `slides` or `refunds`.
+    pub(super) adjusts: bool,
     pub(super) failing: Failing,
     /// The group of the window in progress, so that neither calendar nor registry is asked each time.
     current: ArcSwapOption<Group>,
@@ -113,29 +129,37 @@ impl RuleTable {
         let entry = |rule: &Rule, window: &WindowLimit| {
             let policy = Policy {
                 limit: window.limit.hits(),
-                mode: rule.options.mode(rule.mode.unwrap_or(mode)),
+                mode: rule.mode_in(mode),
             };
             let id = rule.id(window.period);
             let slides = rule.options.algorithm == Algorithm::Sliding;
             let mut schedule = schedule(id, policy, window.period);
             schedule.sliding = slides.then_some(window.period);
+            let holds = rule.options.hits.is_known_later();
+            let refunds = holds || rule.count_by == CountBy::Descriptor;
+            schedule.role = if refunds { Role::Refundable } else { Role::Plain };
             WindowEntry {
-                id,
-                period: window.period,
-                schedule,
                 slides,
-                holds: rule.options.hits.is_known_later(),
+                holds,
+                refunds,
+                adjusts: slides || refunds,
                 failing: rule.options.fails.over(failing),
-                current: ArcSwapOption::empty(),
-                recent: Recent::default(),
-                previous: ArcSwapOption::empty(),
+                ..WindowEntry::new(id, window.period, schedule)
             }
         };
-        let entries_of = |rule: &Rule| rule.windows.iter().map(|window| entry(rule, window)).collect();
+        let entry_of = |rule: &Rule| {
+            let windows: SmallVec<_> = rule.counted_windows().map(|window| entry(rule, window)).collect();
+            let gate = Gate::of(rule, rule.mode_in(mode)).map(Box::new);
+            RuleEntry {
+                is_single: windows.len() == 1 && gate.is_none(),
+                windows,
+                gate,
+            }
+        };
         let entries = rules
             .places()
             .iter()
-            .map(|rule| rule.as_ref().map_or_else(SmallVec::new, entries_of))
+            .map(|rule| rule.as_ref().map_or_else(RuleEntry::default, entry_of))
             .collect();
         let header_names = Arc::new(HeaderNames::new(&rules));
         Self {
@@ -151,7 +175,38 @@ impl RuleTable {
     /// The windows of a rule; none where no rule is in force.
     #[inline]
     pub(super) fn windows(&self, rule: usize) -> &[WindowEntry] {
-        self.entries.get(rule).map_or(&[], SmallVec::as_slice)
+        self.entries.get(rule).map_or(&[], |entry| &entry.windows)
+    }
+
+    /// Returns the window of a rule that has no other limit.
+    #[inline]
+    pub(super) fn single_window(&self, rule: usize) -> Option<&WindowEntry> {
+        self.entries
+            .get(rule)
+            .filter(|entry| entry.is_single)?
+            .windows
+            .first()
+    }
+
+    /// Returns the limits of a rule besides its windows.
+    pub(super) fn gate(&self, rule: usize) -> Option<&Gate> {
+        self.entries.get(rule)?.gate.as_deref()
+    }
+
+    pub(super) fn gates(&self) -> impl Iterator<Item = (usize, &Gate)> {
+        (0..self.entries.len()).filter_map(|rule| Some((rule, self.gate(rule)?)))
+    }
+
+    /// Returns whether `charges`, made for the `earlier` table, name no other rules in this one.
+    pub(super) fn keeps_places(&self, earlier: &Self, charges: &[Charge]) -> bool {
+        charges.iter().all(|charge| {
+            let rules = self.rules.get(charge.rule).zip(earlier.rules.get(charge.rule));
+            rules.is_none_or(|(rule, former)| is_same(former, rule))
+        })
+    }
+
+    fn all_windows(&self) -> impl Iterator<Item = &WindowEntry> {
+        self.entries.iter().flat_map(|entry| &entry.windows)
     }
 
     /// Every window that `charges` are to be counted in, in their order.
@@ -164,14 +219,25 @@ impl RuleTable {
     }
 
     pub(super) fn schedules(&self) -> HashMap<RuleId, Schedule> {
-        let entries = self.entries.iter().flatten();
-        entries.map(|entry| (entry.id, entry.schedule.clone())).collect()
+        let mut schedules: HashMap<_, _> = self.gates().flat_map(|(_, gate)| gate.schedules()).collect();
+        for entry in self.all_windows() {
+            schedules.insert(entry.id, entry.schedule.clone());
+            for kind in [Companion::Refunds, Companion::Settled]
+                .into_iter()
+                .filter(|_| entry.refunds)
+            {
+                let mut schedule = entry.schedule.clone();
+                schedule.role = Role::Companion(entry.id);
+                schedules.insert(entry.id.companion(kind), schedule);
+            }
+        }
+        schedules
     }
 
     /// Returns whether leases that were granted under the `previous` table can be too large under this one.
     pub(super) fn invalidates_leases(&self, previous: &Self) -> bool {
         let (previous, latest) = (previous.schedules(), UnixMillis(u64::MAX));
-        self.entries.iter().flatten().any(|entry| {
+        self.all_windows().any(|entry| {
             let (before, now) = (
                 previous.get(&entry.id).map(|schedule| schedule.at(latest)),
                 entry.schedule.at(latest),
@@ -182,8 +248,9 @@ impl RuleTable {
 
     /// The periods with a window that has not ended by `now`, or is to come, in bounded mode; each once.
     pub(super) fn bounded_periods(&self, now: UnixMillis) -> Vec<Period> {
-        let entries = self.entries.iter().flatten();
-        let bounded = entries.filter(|entry| entry.schedule.is_bounded(now, entry.period));
+        let bounded = self
+            .all_windows()
+            .filter(|entry| entry.schedule.is_bounded(now, entry.period));
         let mut periods: Vec<_> = bounded.map(|entry| entry.period).collect();
         periods.sort_unstable();
         periods.dedup();
@@ -191,7 +258,32 @@ impl RuleTable {
     }
 }
 
+impl fmt::Debug for RuleTable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RuleTable")
+            .field("generation", &self.generation)
+            .finish_non_exhaustive()
+    }
+}
+
 impl WindowEntry {
+    /// Returns a fixed window without refunds.
+    pub(super) fn new(id: RuleId, period: Period, schedule: Schedule) -> Self {
+        Self {
+            id,
+            period,
+            schedule,
+            slides: false,
+            holds: false,
+            refunds: false,
+            adjusts: false,
+            failing: Failing::default(),
+            current: ArcSwapOption::empty(),
+            recent: Recent::default(),
+            previous: ArcSwapOption::empty(),
+        }
+    }
+
     /// The group of the window that contains `now`; `None` at the bound of groups.
     #[inline]
     pub(super) fn group_at(&self, counters: &Counters, now: UnixMillis) -> Guard<Option<Arc<Group>>> {

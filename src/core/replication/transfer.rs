@@ -631,6 +631,10 @@ impl Transfers {
     /// counts as admitted: nobody waits for what cannot come.
     pub(super) fn show_peers(&self, known: Known<'_>, row: RowRef) {
         let Some(state) = known.rows.get(row) else { return };
+        if known.counters.is_register(row) {
+            let counts = state.peers().iter().map(|peer| peer.count());
+            return known.counters.store_peers(row, counts.max().unwrap_or(0));
+        }
         let sum = state.peers_sum();
         let transfers = self.rows.get(&row);
         let Some((transfers, view)) = transfers.zip(known.counters.view(row)) else {

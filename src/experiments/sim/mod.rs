@@ -15,12 +15,15 @@ mod node;
 mod operator;
 mod oracle;
 mod plan;
+#[cfg(test)]
+mod pool_tests;
 mod promise;
 mod repairs;
 mod resets;
 mod rumours;
 mod sabotage;
 mod schedule;
+mod slots;
 mod steward;
 mod waits;
 mod watch;

@@ -12,6 +12,7 @@ use weir_core::limit::{Admission, AdmissionEnd, Charge, Decision, Outcome, RowKe
 use super::judge::Touched;
 use super::oracle::Violation;
 use super::promise;
+use super::slots::Slots;
 use super::world::{Event, World};
 
 /// One request.
@@ -89,6 +90,8 @@ struct Waiter {
     node: usize,
     request: Request,
     since: Duration,
+    /// How long it keeps its concurrency slots once admitted.
+    lasts: Duration,
     admission: Admission,
     /// The deadline for which an event is scheduled.
     timer: Option<Duration>,
@@ -103,6 +106,9 @@ pub(super) struct Waits {
     pub(super) report: WaitReport,
     /// Follow admissions near the limit until every node knows of them.
     pub(super) measures_convergence: bool,
+    /// Every final decision with its time and node, if they are kept.
+    pub(super) log: Option<Vec<(Duration, usize, Decision)>>,
+    pub(super) slots: Slots,
 }
 
 /// Says which request was woken.
@@ -133,6 +139,7 @@ impl Waits {
     pub(super) fn abandon(&mut self, node: usize) {
         let before = self.waiters.len();
         self.waiters.retain(|_, waiter| waiter.node != node);
+        self.slots.abandon(node);
         self.report.gone += (before - self.waiters.len()) as u64;
     }
 }
@@ -143,6 +150,16 @@ impl World {
     /// # Errors
     /// The first invariant that does not hold.
     pub fn arrive(&mut self, node: usize, request: Request) -> Result<(), Violation> {
+        self.arrive_for(node, request, Duration::ZERO)
+    }
+
+    /// [`World::arrive`] for a request whose exchange `lasts` this long once it is admitted.
+    pub(super) fn arrive_for(
+        &mut self,
+        node: usize,
+        request: Request,
+        lasts: Duration,
+    ) -> Result<(), Violation> {
         self.oracle.offered += 1;
         let at = &self.nodes[node];
         let lead = at.limiter.counters().lead();
@@ -160,13 +177,14 @@ impl World {
         }
         let admission = Admission::new(
             decision,
-            WaitLimits::new(request.wait, self.confirmation_patience),
+            WaitLimits::new(request.wait, self.confirmation_patience).with_queues(),
         );
         let gives_up_at = self.now.checked_add(request.stays);
         let waiter = self.waits.insert(Waiter {
             node,
             request,
             since: self.now,
+            lasts,
             admission,
             timer: None,
         });
@@ -255,10 +273,13 @@ impl World {
             node,
             request,
             since,
-            admission,
+            lasts,
+            mut admission,
             ..
         } = waiter;
-        let has_waited = admission.has_waited_for_tokens() || admission.has_waited_for_lease();
+        let has_waited =
+            admission.has_waited_for_tokens() || admission.has_waited_for_lease() || admission.has_queued();
+        let permit = admission.take_permit();
         let is_unleased = admission.is_unleased();
         let decision = admission.into_decision();
         let is_admitted = decision.outcome == Outcome::Admitted;
@@ -279,11 +300,12 @@ impl World {
             };
             times.push(self.now - since);
         }
+        self.hold_slots(node, permit, lasts);
         self.record(node, &request.charges, &decision)
     }
 
     /// Wakes the gossip thread of `node`.
-    fn announce(&mut self, node: usize, touched: &[Touched]) -> Result<(), Violation> {
+    pub(super) fn announce(&mut self, node: usize, touched: &[Touched]) -> Result<(), Violation> {
         let now = self.nodes[node].now(self.now);
         self.nodes[node].replication.handle_local_change(now);
         self.settle(node, touched)
@@ -294,7 +316,7 @@ impl World {
         let is_admitted = decision.outcome == Outcome::Admitted;
         self.note(|| format!("n{node} {charges:x?} {decision:?}"));
         let mut rows: SmallVec<[(RowKey, u64); 4]> = SmallVec::new();
-        for state in &decision.windows {
+        for state in decision.windows.iter().filter(|state| state.is_window()) {
             let Some(charge) = charges.iter().find(|charge| charge.rule == state.rule) else {
                 continue;
             };
@@ -315,6 +337,9 @@ impl World {
             }
         }
         self.oracle.total += u64::from(is_admitted);
+        if let Some(log) = &mut self.waits.log {
+            log.push((self.now, node, decision.clone()));
+        }
         for (row, limit) in rows
             .iter()
             .filter(|_| self.config.judge && self.config.bounded.is_some())

@@ -137,6 +137,10 @@ pub(super) enum Event {
         waiter: u64,
         is_given_up: bool,
     },
+    /// The exchange that holds these concurrency slots ends.
+    Release {
+        holder: u64,
+    },
     Flood {
         node: usize,
         flood: Flood,
@@ -366,7 +370,7 @@ impl World {
         let wall = at.now(self.now).wall;
         let decision = at.limiter.check(&[Charge { rule, key, hits }], wall);
         let mut touched = Vec::new();
-        for state in &decision.windows {
+        for state in decision.windows.iter().filter(|state| state.is_window()) {
             let id = at.limiter.rules()[rule].id(state.period);
             let row = RowKey {
                 rule: id,
@@ -632,6 +636,7 @@ impl World {
                     self.membership_changed();
                 }
             }
+            Event::Release { holder } => self.release_slots(holder)?,
             Event::WaitOver { waiter, is_given_up } => self.wait_over(waiter, is_given_up)?,
         }
         Ok(())

@@ -25,6 +25,7 @@ use crate::http1::Violation;
 use crate::in_force::Plan;
 use crate::memory::Pressure;
 use crate::upstream::{FarEnd, Personal};
+use weir_io::admission::Slots;
 
 /// Estimated buffers of a body that is blocked, of incomplete request headers, and of an idle connection. They only rank
 /// connections and size one round of closing; the next sample shows the real effect.
@@ -310,6 +311,8 @@ pub(super) struct InFlight {
     connection: Rc<Connection>,
     /// Counts toward the requests that the worker admits at any memory pressure.
     is_guaranteed: bool,
+    /// Its concurrency slots, which are released when the exchange ends.
+    pub(super) slots: Slots,
 }
 
 impl InFlight {
@@ -331,6 +334,7 @@ impl InFlight {
         Self {
             connection: Rc::clone(connection),
             is_guaranteed,
+            slots: Slots::default(),
         }
     }
 

@@ -71,7 +71,7 @@ pub(super) async fn admit<'c>(
         now = wall_clock();
     }
     let decision = if plan.decides_plainly() {
-        check(received, &charges, now).await
+        check(received, &charges, &mut bill.slots, now).await
     } else {
         // Boxed, so that other requests carry none of it.
         Box::pin(bill.decide_by_options(received, &charges, request)).await

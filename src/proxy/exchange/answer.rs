@@ -162,7 +162,7 @@ impl Answered {
 }
 
 /// Turns an upstream's response into the client's.
-fn pass_back(passed: Passed, received: &Received<'_>, in_flight: InFlight) -> Response<ResponseBody> {
+fn pass_back(passed: Passed, received: &Received<'_>, mut in_flight: InFlight) -> Response<ResponseBody> {
     let Passed {
         answer: Answer { mut response, lease },
         switch,
@@ -191,9 +191,11 @@ fn pass_back(passed: Passed, received: &Received<'_>, in_flight: InFlight) -> Re
     let mut response = match switch {
         None => response.map(|body| ResponseBody::upstream(body, lease, in_flight)),
         Some(protocols) => {
+            let mut open = InFlight::tunnel(received.connection);
+            open.slots = std::mem::take(&mut in_flight.slots);
             let tunnel = Tunnel {
                 upstream: lease.into_tunnel(),
-                _in_flight: InFlight::tunnel(received.connection),
+                _in_flight: open,
             };
             received.connection.become_tunnel(tunnel);
             headers::set_upgrade(response.headers_mut(), chosen.unwrap_or(protocols));

@@ -1,7 +1,7 @@
 //! What limits have to do with a request: what they decided, and what is still to be counted with its response.
 //!
 //! Rules can count in their own way: by what a request or its response says, or only to look. What is known only with the
-//! response holds room until then, and is counted before the response goes on: a client that then asks another node comes
+//! response is counted provisionally, and corrected before the response goes on: a client that then asks another node comes
 //! after its own count. What only shadows is decided last, so that it counts what its clients were served, and each rule by
 //! itself, as if it were the only one.
 
@@ -24,7 +24,7 @@ use weir_core::limit::headers::{FieldSink as _, X_WEIR_DENIED, explanation, tell
 use weir_core::limit::{
     Charge, Decision, DenialReason, Due, Identity, Outcome, Reservation, UnixMillis, WindowState,
 };
-use weir_io::admission::{ANNOUNCE_MAX, Announced};
+use weir_io::admission::{ANNOUNCE_MAX, Announced, Slots};
 use weir_io::announce::announce;
 
 /// Stands for the name of a rule where a list holds for all of them.
@@ -46,17 +46,24 @@ pub(super) struct Bill<'c> {
     /// Somebody is to be told who was counted.
     names_counted: bool,
     counted: Option<Box<Counted>>,
+    /// Its concurrency slots, until the response takes them over.
+    pub(super) slots: Slots,
 }
 
 /// Room that a request holds until its response is known.
 struct Held {
     reservation: Reservation,
-    /// Its windows are the first of the decision. Those of shadows are told to nobody.
+    /// Its windows are in the decision. Those of shadows are told to nobody.
     is_told: bool,
 }
 
-/// Counts all of `charges`, or none; waits for rights where only those are lacking.
-pub(super) async fn check(received: &Received<'_>, charges: &[Charge], now: UnixMillis) -> Decision {
+/// Counts all of `charges`, or none, and puts the concurrency slots into `slots`. Waits for peers and in queues.
+pub(super) async fn check(
+    received: &Received<'_>,
+    charges: &[Charge],
+    slots: &mut Slots,
+    now: UnixMillis,
+) -> Decision {
     let shared = received.shared();
     let limiter = shared.limiter();
     let decision = limiter.check_with(charges, limiter.counters().lead(), now);
@@ -65,7 +72,9 @@ pub(super) async fn check(received: &Received<'_>, charges: &[Charge], now: Unix
     }
     let shard = received.connection.worker().shard();
     // Boxed, so that requests that wait for nothing carry none of it.
-    Box::pin(wait_for_rights(shared, shard, charges, decision)).await
+    let (decision, held) = Box::pin(wait_for_rights(shared, shard, charges, decision)).await;
+    *slots = held;
+    decision
 }
 
 impl<'c> Bill<'c> {
@@ -110,7 +119,7 @@ impl<'c> Bill<'c> {
         charges: &[Charge],
         request: &Request<Inbound>,
     ) -> Decision {
-        let (mut now, mut later, mut shadows) = (Charges::new(), Charges::new(), Charges::new());
+        let (mut enforced, mut later, mut shadows) = (Charges::new(), Charges::new(), Charges::new());
         let shared = received.shared();
         // As they were last changed, be it live: no request costs more than its rule admits now.
         let rules = shared.limiter().rules();
@@ -118,38 +127,34 @@ impl<'c> Bill<'c> {
             let Some(rule) = rules.get(charge.rule) else {
                 continue;
             };
-            let part = if rule.options.shadow {
-                &mut shadows
-            } else if rule.options.hits.is_known_later() {
-                &mut later
-            } else {
-                &mut now
-            };
             let hits = rule.hits_of(request.method(), request.headers());
-            part.push(Charge { hits, ..*charge });
+            let charge = Charge { hits, ..*charge };
+            if rule.options.shadow {
+                shadows.push(charge);
+                continue;
+            }
+            enforced.push(charge);
+            if rule.options.hits.is_known_later() {
+                later.push(charge);
+            }
         }
-        let (held, mut reservation) = shared.limiter().hold(&later, wall_clock());
-        if held.outcome != Outcome::Admitted {
-            return held;
-        }
-        // Should its client go away while it waits for rights, it has cost nothing yet.
-        let mut decision = held.and(check(received, &now, wall_clock()).await);
+        let mut decision = check(received, &enforced, &mut self.slots, wall_clock()).await;
         if decision.outcome == Outcome::Admitted {
-            reservation.let_in();
-            self.held.push(Held {
-                reservation,
-                is_told: true,
-            });
+            self.hold(shared, &later, &decision, true);
             for charge in &shadows {
                 decision.created |= self.shadow(shared, charge);
             }
-        } else {
-            // It costs nothing, and is told what is left without it.
-            let _ = shared
-                .limiter()
-                .settle(reservation, &mut decision.windows, |_, _| 0);
         }
         decision
+    }
+
+    /// Keeps the hits that `decision` has counted for `charges` open until the response is known.
+    fn hold(&mut self, shared: &ProxyShared, charges: &[Charge], decision: &Decision, is_told: bool) {
+        if !charges.is_empty() {
+            let mut reservation = shared.limiter().reserve_counted(charges, decision, wall_clock());
+            reservation.let_in();
+            self.held.push(Held { reservation, is_told });
+        }
     }
 
     /// Counts what denies nobody, and notes what it would have denied. Returns whether a row was made for it.
@@ -157,18 +162,11 @@ impl<'c> Bill<'c> {
         let Some(rule) = shared.rules.get(charge.rule) else {
             return false;
         };
-        let (limiter, now) = (shared.limiter(), wall_clock());
-        let decision = if rule.options.hits.is_known_later() {
-            let (decision, mut reservation) = limiter.hold(&[*charge], now);
-            reservation.let_in();
-            self.held.push(Held {
-                reservation,
-                is_told: false,
-            });
-            decision
-        } else {
-            limiter.check(&[*charge], now)
-        };
+        let (decision, permit) = shared.limiter().acquire(&[*charge], wall_clock());
+        self.slots.add(permit, shared.on_due());
+        if rule.options.hits.is_known_later() {
+            self.hold(shared, &[*charge], &decision, false);
+        }
         let mut is_new = false;
         // What denies nobody holds nobody up.
         drop(follow_up(&decision, shared.on_due(), || is_new = true));
@@ -301,7 +299,7 @@ impl<'c> Bill<'c> {
             rule: denying
                 .map(|state| rule_name(shared, state.rule))
                 .unwrap_or_default(),
-            window: denying.map(|state| state.period.to_string()),
+            window: denying.map(WindowState::label),
             reason: decision.reason.label(),
         }))
     }

@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use http::{HeaderMap, StatusCode};
 
 use super::answer::OwnReply;
-use super::bill::Bill;
+use super::bill::{Bill, check};
 use super::route::Routed;
 use crate::ProxyShared;
 use crate::charge::{Charges, LOGIN_FAILURES, Subject};
@@ -18,7 +18,8 @@ use crate::route::{Destination, host_name};
 use crate::untrusted::drop_with_twins;
 use crate::wait::wall_clock;
 use weir_core::limit::{Charge, Decision, Due, Outcome, Reservation, WindowState};
-use weir_io::admission::get_in_touch;
+use weir_io::admission::{Slots, get_in_touch};
+use weir_io::announce::announce;
 
 /// A request whose credentials are being checked. If it is dropped because the client disconnected, it counts as failed.
 pub(super) struct Attempt<'c> {
@@ -74,7 +75,9 @@ impl<'c> Attempt<'c> {
                 .is_some_and(|rule| rule.options.shadow)
         };
         let (shadows, charges): (Charges, Charges) = all.into_iter().partition(is_shadow);
-        let (decision, mut reservation) = limiter.hold(&charges, wall_clock());
+        // `admit` takes the concurrency slots once the caller is known.
+        let decision = check(routed.received, &charges, &mut Slots::default(), wall_clock()).await;
+        let mut reservation = limiter.reserve_counted(&charges, &decision, wall_clock());
         if decision.outcome != Outcome::Admitted {
             return record(routed, destination, decision, &charges, bill).map(|()| None);
         }
@@ -98,7 +101,8 @@ impl<'c> Attempt<'c> {
     /// Releases the reservations without counting anything.
     pub(super) fn release(self, shared: &ProxyShared) {
         for reservation in self.shadows.into_iter().flatten().chain([self.reservation]) {
-            let _ = shared.limiter().settle(reservation, &mut [], |_, _| 0);
+            let due = shared.limiter().settle(reservation, &mut [], |_, _| 0);
+            drop(announce(due, shared.on_due()));
         }
     }
 

@@ -81,7 +81,7 @@ pub(super) fn serve(
         if validate::is_malformed(&request) {
             return Err(h2::Reason::PROTOCOL_ERROR.into());
         }
-        let in_flight = InFlight::new(&connection);
+        let mut in_flight = InFlight::new(&connection);
         let plan = connection.plan();
         let received = Received::new(&connection, &plan, &mut request);
         events::received(&received, &request);
@@ -99,6 +99,7 @@ pub(super) fn serve(
         };
         // What is left of its body stands in the way of the next request.
         let is_last = received.has_body && reply.is_err() && !is_read;
+        in_flight.slots = std::mem::take(&mut report.bill.slots);
         let mut answered = Answered::new(reply, &received, in_flight);
         report.bill.settle(&received, &answered).await;
         answered.finish(&received, &report, is_last);

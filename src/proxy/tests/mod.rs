@@ -14,6 +14,7 @@ mod identities;
 mod identity_providers;
 mod idle_upstreams;
 mod interim;
+mod limit_kinds;
 mod limiting;
 mod listeners;
 mod logging;

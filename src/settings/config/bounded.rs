@@ -56,7 +56,7 @@ impl Config {
     #[must_use]
     pub fn objection_to(&self, mode: SyncMode) -> Option<String> {
         let following = || self.limits.rules.iter().filter(|rule| rule.mode.is_none());
-        let mut objections = following().filter_map(|rule| Some((rule, rule.options.objection_to(mode)?)));
+        let mut objections = following().filter_map(|rule| Some((rule, rule.objection_to(mode)?)));
         if let Some((rule, (_, objection))) = objections.next() {
             return Some(format!(
                 "rule `{}`: {objection}; set `mode: gossip` on the rule",
@@ -66,7 +66,7 @@ impl Config {
         if mode != SyncMode::Bounded || self.bounded.allow_long_windows {
             return None;
         }
-        let windows = following().flat_map(|rule| rule.windows.iter().map(move |window| (rule, window)));
+        let windows = following().flat_map(|rule| rule.counted_windows().map(move |window| (rule, window)));
         let long = windows
             .into_iter()
             .find(|(_, window)| window.period.nominal() > LONG_WINDOW);

@@ -96,12 +96,20 @@ impl Layer {
 
     /// Sets the one rule that `--limit` and `--limit-by` stand for: `default`, for every request.
     pub fn set_rule(&mut self, windows: (Origin, &[String]), count_by: Option<(Origin, &str)>) {
+        let by = count_by.map(|(origin, text)| ("by", origin, text));
+        self.set_rule_with(windows, by.as_slice());
+    }
+
+    /// Like [`Layer::set_rule`], with any `keys` of a rule. `windows` may be empty if one of those is a limit.
+    pub fn set_rule_with(&mut self, windows: (Origin, &[String]), keys: &[(&str, Origin, &str)]) {
         let (origin, texts) = windows;
         let mut rule = Node::map(origin.clone());
         rule.put(&["name"], Node::scalar(origin.clone(), "default"));
-        rule.put(&["windows"], Node::scalars(&origin, texts));
-        if let Some((by_origin, text)) = count_by {
-            rule.put(&["by"], Node::scalar(by_origin, text));
+        if !texts.is_empty() || keys.iter().all(|(key, ..)| *key == "by") {
+            rule.put(&["windows"], Node::scalars(&origin, texts));
+        }
+        for (key, origin, text) in keys {
+            rule.put(&[key], Node::scalar(origin.clone(), text));
         }
         self.root.put(&["rules"], Node::list(origin, vec![rule]));
     }

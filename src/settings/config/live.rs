@@ -29,7 +29,7 @@ impl Config {
         })
     }
 
-    /// Reads the `windows` that `rule` is to have while the cluster is in `mode`.
+    /// Reads the `windows` that `rule` is to have while the cluster is in `mode`. It keeps its queue and its ban.
     ///
     /// # Errors
     /// Everything that a check of the configuration would say of the rule with these windows, in a sentence.
@@ -44,6 +44,9 @@ impl Config {
         let own = without_nulls(rules::all_to_json(std::slice::from_ref(rule)));
         let mut own = own.get(0).cloned().unwrap_or_else(synthetic);
         own["windows"] = windows.into();
+        if let Some(keys) = own.as_object_mut() {
+            keys.retain(|key, _| !rules::kinds::KEYS.contains(&key.as_str()));
+        }
         if own["mode"].is_null() {
             own["mode"] = json!(mode);
         }
@@ -65,9 +68,11 @@ impl Config {
             return Err(of_rule.join(". ").replace("rules[0].", ""));
         }
         let windows = windows.iter().map(|text| text.parse());
-        windows
+        let mut limits = windows
             .collect::<Result<_, weir_core::limit::RuleError>>()
-            .map_err(|error| error.to_string())
+            .map_err(|error| error.to_string())?;
+        rules::kinds::inherit(&mut limits, &rule.windows);
+        Ok(limits.into())
     }
 }
 

@@ -21,7 +21,14 @@ const RULE_TEXT_BYTES_MAX: usize = 256;
 
 /// Reads a limit over a window, such as `5/minute` or `100/10s`.
 pub(super) fn window_limit(text: &str) -> Result<WindowLimit, Wrong> {
-    rule_text(text)
+    let limit: WindowLimit = rule_text(text)?;
+    if !limit.is_window() {
+        return wrong(
+            format!("`{}` is not allowed here", shown(text)),
+            "use HITS/PERIOD, such as `5/minute`",
+        );
+    }
+    Ok(limit)
 }
 
 /// Reads what a rule counts by.

@@ -2,6 +2,7 @@
 
 mod bounded;
 mod identities;
+mod kinds;
 mod listeners;
 mod messages;
 mod options;

@@ -10,6 +10,7 @@ use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use crossbeam_queue::SegQueue;
 
 use super::slot::Counts;
+use crate::limit::companion::Companion;
 use crate::limit::key::{KeyHash, RuleId};
 use crate::limit::time::UnixMillis;
 use crate::limit::window::Window;
@@ -83,6 +84,10 @@ impl Group {
     }
 
     pub(super) fn raise_floor(&self, evicted: Counts) {
+        // A new key must not inherit the refunds or the ban of another.
+        if self.rule.is_companion() {
+            return;
+        }
         self.floor_own.fetch_max(evicted.own, SeqCst);
         self.floor_total.fetch_max(evicted.total(), SeqCst);
     }
@@ -113,6 +118,23 @@ impl Group {
     /// Closes a group without rows for ever, so that its index can serve another.
     fn close(&self) -> bool {
         self.rows.compare_exchange(0, CLOSED, AcqRel, Acquire).is_ok()
+    }
+
+    /// Returns the number of its rows.
+    pub(super) fn len(&self) -> u32 {
+        Some(self.rows.load(Acquire))
+            .filter(|rows| *rows != CLOSED)
+            .unwrap_or(0)
+    }
+
+    /// Returns the value of a row for eviction: the lowest goes first.
+    pub(super) fn worth(&self, counts: Counts) -> u64 {
+        match self.rule.companion_kind() {
+            Some(Companion::Ban | Companion::Lift) => u64::MAX,
+            // It holds a time, not hits.
+            Some(Companion::Level) => 1,
+            _ => counts.total(),
+        }
     }
 
     /// Whether its rows count resets.

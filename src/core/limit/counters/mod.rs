@@ -10,6 +10,7 @@
 //! from, `leases` what rows may spend in gossip mode.
 
 mod changed;
+mod companions;
 mod group;
 mod index;
 mod leases;
@@ -32,6 +33,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
+use self::companions::CompanionUse;
 pub(super) use self::group::{Claim, Group};
 use self::leases::LeaseTerms;
 use self::policies::Policies;
@@ -39,14 +41,16 @@ pub use self::rights::Short;
 use self::rights::{FirstShare, Rights};
 pub(super) use self::rows::{Backoff, Located, Refusal};
 use self::rows::{Made, Newborn, Reading, Rows};
-pub(super) use self::slot::{Ask, Counts, LAST_HIT_MAX, Offer, Taking};
+pub(super) use self::slot::{Ask, Counts, LAST_HIT_MAX, OWN_MAX, Offer, Taking};
 pub use self::view::{CounterStats, RowRef, RowView, TableFull};
+use super::companion::Companion;
 use super::key::{KeyHash, RowKey, RuleId};
 use super::lead::Lead;
 use super::mode::SyncMode;
+use super::pool::Pools;
 use super::pulse::Pulse;
 use super::rule::{Hits, Limit};
-use super::schedule::{Policy, Schedule};
+use super::schedule::{Policy, Role, Schedule};
 use super::shares::Shares;
 use super::sliding::{self, Usage};
 use super::time::UnixMillis;
@@ -65,6 +69,8 @@ pub struct Counters {
     audits_local: AtomicBool,
     lease_terms: LeaseTerms,
     overflowed: AtomicU64,
+    companions: CompanionUse,
+    pools: Pools,
 }
 
 /// Times that a row may vanish under a thread that looks for it before the thread gives up.
@@ -93,6 +99,8 @@ impl Counters {
             audits_local: AtomicBool::new(false),
             lease_terms: LeaseTerms::default(),
             overflowed: AtomicU64::new(0),
+            companions: CompanionUse::default(),
+            pools: Pools::new(rows),
         }
     }
 
@@ -165,11 +173,6 @@ impl Counters {
         self.rows.slot(slot).commit(hits)
     }
 
-    /// Counts `cost` in `slot` in place of the `hits` that [`Taking::Reserve`] reserved.
-    pub(super) fn settle(&self, slot: u32, hits: Hits, cost: u64) -> Counts {
-        self.rows.slot(slot).settle(hits, cost)
-    }
-
     /// Gives back what [`Taking::Reserve`] reserved in `slot`.
     #[inline]
     pub(super) fn release(&self, slot: u32, hits: Hits) {
@@ -194,12 +197,14 @@ impl Counters {
     /// would: it may be denied a little early, never late.
     pub(super) fn counted(&self, group: &Group, key: KeyHash, mode: SyncMode) -> Usage {
         let (row, counts) = self.peek(group, group.fingerprint(key));
+        let (rule, window) = (group.rule, group.window);
+        let hits = if mode == SyncMode::Local {
+            counts.own
+        } else {
+            counts.total()
+        };
         Usage {
-            hits: if mode == SyncMode::Local {
-                counts.own
-            } else {
-                counts.total()
-            },
+            hits: hits.saturating_sub(self.refunded(&RowKey { rule, window, key })),
             last_hit: row.map_or(0, |row| self.last_hit(row, group.window)),
         }
     }
@@ -231,6 +236,9 @@ impl Counters {
         }
         // A change that follows at once still finds that this window had begun.
         self.note_time(now);
+        if rule.companion_kind() == Some(Companion::Ban) {
+            self.ban_classes().note(window);
+        }
         let window = (window, self.until(rule, window));
         if claim == Claim::Peer {
             return groups.find_or_insert(rule, window, claim, now);
@@ -327,18 +335,19 @@ impl Counters {
     pub fn view(&self, row: RowRef) -> Option<RowView> {
         let Reading { group, key, counts } = self.rows.read(row)?;
         let policy = self.policies.of(group.rule, group.window);
+        let key = RowKey {
+            rule: group.rule,
+            window: group.window,
+            key,
+        };
         Some(RowView {
-            key: RowKey {
-                rule: group.rule,
-                window: group.window,
-                key,
-            },
+            key,
             until: group.until,
             own: counts.own,
             peers: u64::try_from(counts.peers).unwrap_or(0),
             outstanding: u64::try_from(-counts.peers).unwrap_or(0),
             published: counts.published,
-            limit: policy.map(|policy| policy.limit),
+            limit: policy.map(|policy| self.stated_limit(&key).unwrap_or(policy.limit)),
             mode: policy.map(|policy| policy.mode),
             replicated: policy.is_none_or(|policy| policy.mode != SyncMode::Local) || self.audits_local(),
             bounded: policy.is_some_and(|policy| policy.mode == SyncMode::Bounded),
@@ -502,6 +511,7 @@ impl Counters {
     #[must_use]
     pub fn weight(&self, view: &RowView, now: UnixMillis) -> u64 {
         let total = view.own.saturating_add(view.peers);
+        let total = total.saturating_sub(self.refunded(&view.key));
         if !view.slides() {
             return total;
         }
@@ -543,6 +553,11 @@ impl Counters {
         self.rows
             .slot_of(row)
             .map_or(0, |slot| slot.last_hit() * last_hit_unit(window))
+    }
+
+    /// [`Counters::last_hit`], rounded up.
+    pub(super) fn last_hit_by(&self, row: RowRef, window: Window) -> u64 {
+        self.last_hit(row, window) + last_hit_unit(window)
     }
 
     // Rights of bounded rows, as the roster and peers give them and requests want them.
@@ -665,6 +680,11 @@ impl Counters {
         self.rights.waiting()
     }
 
+    /// Returns the token buckets and concurrency limits.
+    pub(crate) fn pools(&self) -> &Pools {
+        &self.pools
+    }
+
     // Resets: see `limit/resets.rs` for what they are.
 
     /// How often the client of `key` is known to have been reset in `window` of `rule`.
@@ -718,6 +738,8 @@ impl Counters {
 
     /// Puts `next` in force. Called by one thread at a time.
     pub(super) fn set_schedules(&self, next: HashMap<RuleId, Schedule>) {
+        let has_refunds = next.values().any(|schedule| schedule.role == Role::Refundable);
+        self.companions.has_refunds.store(has_refunds, Relaxed);
         self.policies.replace(next, UnixMillis(self.told.load(Relaxed)));
     }
 

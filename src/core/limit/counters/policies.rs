@@ -10,7 +10,7 @@ use arc_swap::ArcSwap;
 use smallvec::SmallVec;
 
 use crate::limit::key::RuleId;
-use crate::limit::schedule::{Policy, Schedule};
+use crate::limit::schedule::{Policy, Role, Schedule};
 use crate::limit::time::UnixMillis;
 use crate::limit::window::{Period, Window};
 
@@ -51,6 +51,10 @@ impl Policies {
     pub(super) fn of(&self, rule: RuleId, window: Window) -> Option<Policy> {
         let present = self.present.load();
         present.get(&rule).map(|schedule| schedule.at(window.start))
+    }
+
+    pub(super) fn role(&self, rule: RuleId) -> Option<Role> {
+        self.present.load().get(&rule).map(|schedule| schedule.role)
     }
 
     /// What `window` of `rule` was decided by; where that changed meanwhile, the highest limit and the loosest mode that

@@ -50,16 +50,19 @@ const EPOCH_MASK: u32 = 0x1ff;
 const LIVE: u64 = 1;
 /// Most that a row can consume. Rights that go back and forth between replicas add to `own` each time, so
 /// that it may pass the limit; beyond this they are of no use any more.
-const OWN_MAX: u64 = (1 << (64 - OWN_SHIFT)) - 1;
+pub(in crate::limit) const OWN_MAX: u64 = (1 << (64 - OWN_SHIFT)) - 1;
 
 const _: () = assert!(
     Limit::MAX <= OWN_MAX,
     "a limit and an allowance fit; what is counted beyond them stops at the most that does"
 );
-const _: () = assert!(
-    Hits::MAX as u64 * 2 < PENDING_MAX,
-    "a reservation fits beside another"
-);
+
+/// Returns what `hits` add to `pending`. More than fits there reserves the whole row, which excludes all other decisions
+/// for as long as this one takes.
+#[inline]
+fn reserved(hits: Hits) -> u64 {
+    u64::from(hits.get()).min(PENDING_MAX)
+}
 
 impl State {
     fn new(own: u64, epoch: u32) -> Self {
@@ -355,7 +358,7 @@ impl Slot {
             };
             let pending = state.pending();
             // None of them comes near 2^63.
-            if used + hits + pending > most || pending + hits > PENDING_MAX {
+            if used + hits + pending > most || pending + hits > PENDING_MAX && pending > 0 {
                 return if used + hits <= most {
                     Offer::Contended
                 } else if self.still(state) {
@@ -380,14 +383,14 @@ impl Slot {
                     };
                 }
             }
-            let shift = if taking == Taking::Count {
-                OWN_SHIFT
+            let added = if taking == Taking::Count {
+                hits << OWN_SHIFT
             } else {
-                PENDING_SHIFT
+                reserved(ask.hits) << PENDING_SHIFT
             };
             match self
                 .state
-                .compare_exchange_weak(state.0, state.0 + (hits << shift), SeqCst, Acquire)
+                .compare_exchange_weak(state.0, state.0 + added, SeqCst, Acquire)
             {
                 Ok(_) => {
                     counts.own += hits;
@@ -402,39 +405,21 @@ impl Slot {
     /// Counts what was reserved by [`Taking::Reserve`]. The reservation kept the tenancy from ending.
     #[inline]
     pub(super) fn commit(&self, hits: Hits) -> Counts {
-        let hits = u64::from(hits.get());
+        let (pending, hits) = (reserved(hits), u64::from(hits.get()));
         // One addition moves the hits from `pending` to `own`, so nobody ever sees them twice or not.
         let before = State(
             self.state
-                .fetch_add((hits << OWN_SHIFT) - (hits << PENDING_SHIFT), SeqCst),
+                .fetch_add((hits << OWN_SHIFT) - (pending << PENDING_SHIFT), SeqCst),
         );
         let mut counts = self.counts(before);
         counts.own += hits;
         counts
     }
 
-    /// Counts `cost` in place of the `hits` that were reserved: more or less than those, and beyond the limit too.
-    pub(super) fn settle(&self, hits: Hits, cost: u64) -> Counts {
-        let reserved = u64::from(hits.get()) << PENDING_SHIFT;
-        let settled = |state: State| {
-            let cost = cost.min(OWN_MAX - state.own());
-            state.0 - reserved + (cost << OWN_SHIFT)
-        };
-        let mut state = self.state();
-        while let Err(now) = self
-            .state
-            .compare_exchange_weak(state.0, settled(state), SeqCst, Acquire)
-        {
-            state = State(now);
-        }
-        self.counts(State(settled(state)))
-    }
-
     /// Gives back what was reserved.
     #[inline]
     pub(super) fn release(&self, hits: Hits) {
-        self.state
-            .fetch_sub(u64::from(hits.get()) << PENDING_SHIFT, SeqCst);
+        self.state.fetch_sub(reserved(hits) << PENDING_SHIFT, SeqCst);
     }
 
     /// Gives away up to `want` of the rights that are left to the tenant of `epoch`, and returns how much;
@@ -445,7 +430,10 @@ impl Slot {
             return None;
         }
         loop {
-            let consumed = state.own() + state.pending();
+            let consumed = match state.pending() {
+                PENDING_MAX => u64::MAX,
+                pending => state.own() + pending,
+            };
             let allowance = self.counts(state).allowance;
             let given = allowance.saturating_sub(consumed).min(want);
             if given == 0 {

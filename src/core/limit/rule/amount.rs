@@ -1,14 +1,17 @@
 //! How much: limits over periods, and what a request costs.
 
-use std::fmt;
 use std::str::FromStr;
 
+use super::kind::LimitKind;
 use crate::limit::rule_error::RuleError;
 use crate::limit::window::Period;
 
 /// The most hits a window admits: 1 to [`Limit::MAX`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Limit(u64);
+pub struct Limit {
+    hits: u64,
+    pub(super) kind: LimitKind,
+}
 
 impl Limit {
     /// A trillion: what the packed counter of a row can hold with room to spare.
@@ -17,13 +20,14 @@ impl Limit {
     /// A limit of `hits`, or `None` when it is zero or above [`Limit::MAX`].
     #[must_use]
     pub fn try_new(hits: u64) -> Option<Self> {
-        (1..=Self::MAX).contains(&hits).then_some(Self(hits))
+        let kind = LimitKind::Window;
+        (1..=Self::MAX).contains(&hits).then_some(Self { hits, kind })
     }
 
     /// The number of hits.
     #[must_use]
     pub fn hits(self) -> u64 {
-        self.0
+        self.hits
     }
 }
 
@@ -34,8 +38,8 @@ pub struct Hits(u32);
 impl Hits {
     /// One hit, what a request costs unless a rule says otherwise.
     pub const ONE: Self = Self(1);
-    /// The most hits one request may cost; keeps the packed reservation of a row from overflowing.
-    pub const MAX: u32 = 4096;
+    /// The most hits one request may cost.
+    pub const MAX: u32 = 1_000_000_000;
 
     /// `hits`, or `None` when it is zero or above [`Hits::MAX`].
     #[must_use]
@@ -50,7 +54,7 @@ impl Hits {
     }
 }
 
-/// One limit over one period, such as `5/minute`.
+/// One limit of a rule: hits per period, such as `5/minute`, or another [`LimitKind`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct WindowLimit {
     /// Most hits in a window.
@@ -62,8 +66,14 @@ pub struct WindowLimit {
 impl FromStr for WindowLimit {
     type Err = RuleError;
     /// Reads `5/minute`, `100/10s`, `1_000_000/hour`, `20/1m30s`, and what else people write: `5 per minute`, `5r/s`, `1k/h`,
-    /// `1,000/day`.
+    /// `1,000/day`. Also reads the forms in [`LimitKind`].
     fn from_str(text: &str) -> Result<Self, RuleError> {
+        Self::parse_any(text)
+    }
+}
+
+impl WindowLimit {
+    pub(super) fn parse_window(text: &str) -> Result<Self, RuleError> {
         let is_per = |word: &str| word.eq_ignore_ascii_case("per");
         let per = || {
             let word = text.split_whitespace().find(|word| is_per(word))?;
@@ -109,7 +119,7 @@ fn split_unit(hits: &str) -> (&str, &str) {
 }
 
 /// Reads a whole number. `_` may group its digits, and `,` those of thousands; `k` and `M` stand for thousands and millions.
-fn number_of(text: &str) -> Option<u64> {
+pub(super) fn number_of(text: &str) -> Option<u64> {
     let (digits, factor) = match text.strip_suffix(['k', 'K']) {
         Some(digits) => (digits, 1000),
         None => text
@@ -121,13 +131,6 @@ fn number_of(text: &str) -> Option<u64> {
     let is_number = digits.split('_').all(is_group) || digits.split(',').enumerate().all(is_thousands);
     let number = is_number.then(|| digits.replace(['_', ','], "").parse::<u64>().ok());
     number.flatten()?.checked_mul(factor)
-}
-
-/// As [`WindowLimit::from_str`] reads it.
-impl fmt::Display for WindowLimit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.limit.hits(), self.period)
-    }
 }
 
 #[cfg(test)]

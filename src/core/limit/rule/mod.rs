@@ -2,6 +2,7 @@
 
 mod amount;
 mod count_by;
+mod kind;
 mod who;
 
 use smallvec::SmallVec;
@@ -13,6 +14,7 @@ use super::window::Period;
 
 pub use amount::{Hits, Limit, WindowLimit};
 pub use count_by::{Combination, CountBy};
+pub use kind::LimitKind;
 pub use who::Who;
 
 /// Which requests a rule applies to.
@@ -66,7 +68,7 @@ pub struct Rule {
     pub ipv4_prefix: Option<u8>,
     /// How many bits of an IPv6 address do.
     pub ipv6_prefix: Option<u8>,
-    /// Its windows, decided together: a request counts in all of them or in none. Never empty.
+    /// Its windows and its other limits ([`LimitKind`]), decided together: a request counts in all or in none. Never empty.
     pub windows: SmallVec<[WindowLimit; 4]>,
     /// Hits per request.
     pub hits: Hits,
@@ -103,7 +105,37 @@ impl Rule {
     /// The identity of this rule's counters over `period`.
     #[must_use]
     pub fn id(&self, period: Period) -> RuleId {
-        RuleId::new(&self.name, &self.count_by.to_string(), &period.to_string())
+        self.id_of(&period.to_string())
+    }
+
+    pub(super) fn id_of(&self, limit: &str) -> RuleId {
+        RuleId::new(&self.name, &self.count_by.to_string(), limit)
+    }
+
+    /// Returns its fixed or sliding windows, without the other kinds of limits.
+    pub fn counted_windows(&self) -> impl Iterator<Item = &WindowLimit> {
+        self.windows.iter().filter(|window| window.is_window())
+    }
+
+    /// Returns whether requests are decided by windows alone, at the rule's number of hits, and need no further attention.
+    #[must_use]
+    pub fn decides_plainly(&self) -> bool {
+        self.options.decides_plainly() && self.windows.iter().all(|window| window.is_window())
+    }
+
+    /// Returns the key of the setting that `mode` cannot honor, and the reason.
+    #[must_use]
+    pub fn objection_to(&self, mode: SyncMode) -> Option<(&'static str, &'static str)> {
+        let mut limits = self.windows.iter();
+        let of_limit = limits.find_map(|limit| limit.objection_to(mode));
+        of_limit.or_else(|| self.options.objection_to(mode))
+    }
+
+    /// Returns the mode that decides it where the cluster's is `mode`. Gossip mode stands in where bounded mode objects.
+    #[must_use]
+    pub fn mode_in(&self, mode: SyncMode) -> SyncMode {
+        let mode = self.mode.unwrap_or(mode);
+        self.objection_to(mode).map_or(mode, |_| SyncMode::Gossip)
     }
 }
 

@@ -2,11 +2,12 @@
 
 use bincode::{Decode, Encode};
 
+use crate::limit::pool::{PoolGrant, PoolRecall, PoolReport, Shape};
 use crate::limit::{KeyHash, RowKey, RuleId, UnixMillis};
 use crate::replica::ReplicaId;
 
 use super::wire::{self, WireReplica};
-use super::{COUNT_MAX, FrameError};
+use super::{COUNT_MAX, FrameError, WINDOW_MILLIS_MAX};
 
 /// The version of frames that carry leases.
 pub const FRAME_VERSION_LEASES: u8 = 5;
@@ -74,11 +75,17 @@ pub(in crate::replication) enum Verdict {
 pub(in crate::replication) enum LeaseMessage {
     Report(Report),
     Grant(LeaseGrant),
+    PoolReport(PoolReport),
+    PoolGrant(PoolGrant),
+    PoolRecall(PoolRecall),
 }
 
 impl LeaseMessage {
     pub(in crate::replication) fn is_request(&self) -> bool {
-        matches!(self, Self::Report(report) if report.is_request)
+        matches!(
+            self,
+            Self::Report(Report { is_request: true, .. }) | Self::PoolReport(_)
+        )
     }
 
     pub(in crate::replication) fn is_recall(&self) -> bool {
@@ -87,7 +94,7 @@ impl LeaseMessage {
             Self::Grant(LeaseGrant {
                 verdict: Verdict::Recall { .. },
                 ..
-            })
+            }) | Self::PoolRecall(_)
         )
     }
 }
@@ -156,6 +163,18 @@ impl WireMessage {
                 };
                 grant.lease.max(grant.others).max(amount) <= COUNT_MAX
             }
+            LeaseMessage::PoolReport(report) => {
+                let used_max = if report.shape.is_bucket() {
+                    u64::MAX
+                } else {
+                    COUNT_MAX
+                };
+                is_valid_shape(report.shape)
+                    && report.used.cast_unsigned() <= used_max
+                    && report.unused.max(report.wanted).max(report.next_cost) <= POOL_AMOUNT_MAX
+            }
+            LeaseMessage::PoolGrant(_) => true,
+            LeaseMessage::PoolRecall(recall) => is_valid_shape(recall.shape),
         };
         if !is_valid {
             return Err(FrameError::Bounds("lease"));
@@ -167,6 +186,20 @@ impl WireMessage {
         };
         Ok((row, self.message))
     }
+}
+
+/// The cost of all requests that can wait for one pool.
+const POOL_AMOUNT_MAX: u64 = 1 << 46;
+
+fn is_valid_shape(shape: Shape) -> bool {
+    let periods = if shape.is_bucket() {
+        1..=WINDOW_MILLIS_MAX
+    } else {
+        0..=0
+    };
+    (1..=COUNT_MAX).contains(&shape.capacity)
+        && shape.rate <= COUNT_MAX
+        && periods.contains(&shape.period_millis)
 }
 
 /// Returns whether `bytes` are a frame of version 5.

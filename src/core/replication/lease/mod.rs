@@ -4,7 +4,8 @@
 //!
 //! In reading order: `account` and `ledger` (the rules of a holder and of an arbiter, which `model` checks), `holder`
 //! (accounts applied to rows and waiting requests), `link` and `peers` (probes, arbiters and batching), `health` (reports
-//! for operators). The sizes of leases are in `limit/lease.rs`.
+//! for operators), `pools` and `pool_ledger` (token buckets and concurrency limits).
+//! The sizes of leases are in `limit/lease.rs`.
 
 mod account;
 mod health;
@@ -14,11 +15,14 @@ mod link;
 #[cfg(test)]
 mod model;
 mod peers;
+mod pool_ledger;
+mod pools;
 mod table;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::limit::pool::PoolKey;
 use crate::limit::{Lead, Now, RowKey, RowRef};
 use crate::replica::ReplicaId;
 
@@ -27,6 +31,7 @@ pub use self::health::{LeaseHealth, LinkHealth, LinkState};
 use self::holder::{Holding, Trigger};
 use self::ledger::{Cluster, Ledger};
 use self::peers::Peers;
+use self::pools::PoolLeases;
 use self::table::Table;
 use super::codec::{LeaseFrame, LeaseMessage};
 use super::log::OriginIndex;
@@ -68,6 +73,7 @@ pub(super) struct Leases {
     ledgers: Table<RowKey, Ledger>,
     /// Ledgers that have changed since their last allocation.
     unallocated: BTreeSet<RowKey>,
+    pools: PoolLeases,
     /// Messages between the holder and the arbiter in this node.
     local: Vec<(RowKey, LeaseMessage)>,
     load: Pacer,
@@ -89,6 +95,7 @@ impl Leases {
             holdings: Table::default(),
             ledgers: Table::default(),
             unallocated: BTreeSet::new(),
+            pools: PoolLeases::default(),
             local: Vec::new(),
             load: Pacer::new(LOAD_INTERVAL, LOAD_BURST),
             is_busy_until: Duration::ZERO,
@@ -119,6 +126,7 @@ impl Leases {
         self.has_legacy_peers = members.len() < known.origins.everybody().len();
         for gone in self.peers.set_members(&members, known.origins) {
             self.ledgers.values_mut().for_each(|ledger| ledger.forget(gone));
+            self.pools.forget(gone);
         }
         let me = known.origins.me();
         let rank = members
@@ -166,7 +174,18 @@ impl Leases {
         message: LeaseMessage,
         now: Now,
     ) {
+        let pool = PoolKey {
+            rule: key.rule,
+            key: key.key,
+        };
         match message {
+            LeaseMessage::PoolReport(report) => {
+                self.handle_pool_report(known.counters, from, pool, &report, now)
+            }
+            LeaseMessage::PoolGrant(grant) => self.handle_pool_grant(known.counters, pool, &grant, now),
+            LeaseMessage::PoolRecall(recall) => {
+                self.handle_pool_recall(known.counters, from, pool, recall, now)
+            }
             LeaseMessage::Grant(grant) => self.handle_grant(known.counters, from, key, grant, now),
             LeaseMessage::Report(report) => {
                 // As many ledgers as rows: beyond that the requests time out, and their node reports it.
@@ -222,12 +241,14 @@ impl Leases {
             self.review(known.counters, row, Trigger::Retry, now);
         }
         self.unallocated.extend(self.ledgers.due(now.monotonic));
+        self.handle_pool_timeout(known.counters, now);
     }
 
     /// Probes peers and drops idle state.
     pub(super) fn handle_tick(&mut self, known: Known<'_>, now: Now) {
         self.peers.handle_tick(now.monotonic);
         self.close_idle_accounts(known.counters, now);
+        self.handle_pool_tick(known.counters, now);
         let timeout = self.peers.timeout();
         let idle = |ledgers: usize| {
             if ledgers > LEDGERS_MAX {
@@ -249,6 +270,7 @@ impl Leases {
             self.holdings.poll_timeout(),
             self.ledgers.poll_timeout(),
             self.peers.poll_timeout(),
+            self.pools.poll_timeout(),
         ];
         timers.into_iter().flatten().min()
     }
@@ -260,6 +282,7 @@ impl Leases {
                 self.review(known.counters, row, Trigger::Demand, now);
             }
             self.unallocated.extend(self.ledgers.due(Duration::MAX));
+            self.review_pools(known.counters, now);
         }
         for _ in 0..LOCAL_ROUNDS_MAX {
             for (key, message) in std::mem::take(&mut self.local) {
@@ -268,6 +291,7 @@ impl Leases {
             while let Some(key) = self.unallocated.pop_first() {
                 self.allocate(known, key, now);
             }
+            self.allocate_pools(known.counters, now);
             if self.local.is_empty() {
                 break;
             }

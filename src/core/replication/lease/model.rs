@@ -140,6 +140,9 @@ impl Leasing {
     fn deliver(&self, state: &mut State, from: usize, to: usize, message: LeaseMessage) {
         let node = &mut state.nodes[to];
         match message {
+            LeaseMessage::PoolReport(_) | LeaseMessage::PoolGrant(_) | LeaseMessage::PoolRecall(_) => {
+                unreachable!("the model has no pools")
+            }
             LeaseMessage::Report(report) => {
                 let sees = |peer: &usize| match self.fault {
                     Fault::Crash => *peer != 0 || to == 0,

@@ -130,6 +130,20 @@ impl Peers {
         &self.reachable
     }
 
+    /// Returns the peers that are suspected, and have been silent for less than `limit`.
+    pub(super) fn suspects(&self, limit: Duration, now: Duration) -> Vec<OriginIndex> {
+        if self.reachable.len() > self.links.len() {
+            return Vec::new();
+        }
+        let is_recent = |link: &Link| link.suspected_for(now).is_some_and(|silence| silence < limit);
+        let recent = self.links.iter().filter(|(_, link)| is_recent(link));
+        recent.map(|(peer, _)| *peer).collect()
+    }
+
+    pub(super) fn arbiters(&self) -> Vec<OriginIndex> {
+        self.arbiters.iter().map(|(node, _)| *node).collect()
+    }
+
     pub(super) fn link(&self, peer: OriginIndex) -> Option<&Link> {
         self.links.get(&peer)
     }

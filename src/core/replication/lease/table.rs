@@ -55,6 +55,30 @@ impl<K: Copy + Ord + Hash, V> Table<K, V> {
         &mut tracked.value
     }
 
+    /// Returns the value of `key`, creating it if necessary. It stays until [`Table::remove`], however idle.
+    pub(super) fn get_or_insert(&mut self, key: K, create: impl FnOnce() -> V) -> &mut V {
+        let tracked = self.entries.entry(key).or_insert_with(|| {
+            Box::new(Tracked {
+                value: create(),
+                used_at: Duration::ZERO,
+                timer: None,
+            })
+        });
+        &mut tracked.value
+    }
+
+    /// Removes an entry of [`Table::get_or_insert`].
+    pub(super) fn remove(&mut self, key: &K) {
+        self.set_timer(*key, None);
+        self.entries.remove(key);
+    }
+
+    pub(super) fn keys(&self) -> Vec<K> {
+        let mut keys: Vec<_> = self.entries.keys().copied().collect();
+        keys.sort_unstable();
+        keys
+    }
+
     pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
         self.entries.values_mut().map(|tracked| &mut tracked.value)
     }

@@ -1,6 +1,7 @@
 //! Takes in the rows that request threads changed or wait for.
 
-use crate::limit::{Now, RowRef, RowView, UnixMillis};
+use crate::limit::companion::Companion;
+use crate::limit::{Now, RowRef, RowView, SyncMode, UnixMillis};
 
 use crate::replication::row::RowState;
 use crate::replication::unsent::{Stakes, Urgency};
@@ -48,6 +49,7 @@ impl Replication {
             }
             self.leases.handle_demand(&self.counters, row, now);
         }
+        self.leases.handle_pool_changes(&self.counters, now);
         let mut rows = Vec::new();
         for _ in 0..WANTED_MAX {
             let Some(short) = self.counters.take_wanted() else {
@@ -78,6 +80,10 @@ impl Replication {
         if !view.replicated || view.own <= view.published {
             return;
         }
+        if let Some(kind) = view.key.rule.companion_kind() {
+            let urgency = self.companion_urgency(kind, view, now);
+            return self.unsent.list(row, urgency, &mut self.rows);
+        }
         let stakes = Stakes {
             total: self.counters.weight(view, now.wall),
             replicas: self.replicas(),
@@ -90,11 +96,42 @@ impl Replication {
                     .counters
                     .is_batched(view.own, limit, || self.counters.lease(row))
         };
+        // Denied hits count under some rules. Peers that already deny the key can wait for those.
+        let known_to_peers = stakes.total.saturating_sub(view.own - view.published);
+        let can_wait = |limit| {
+            is_batched(limit) || known_to_peers >= limit && self.counters.is_refundable(view.key.rule)
+        };
         let urgency = match self.unsent.urgency(view, stakes, now.wall) {
-            Urgency::Due if !self.leaving && view.limit.is_some_and(is_batched) => Urgency::Dirty,
+            Urgency::Due if !self.leaving && view.limit.is_some_and(can_wait) => Urgency::Dirty,
             urgency => urgency,
         };
         self.unsent.list(row, urgency, &mut self.rows);
+    }
+
+    /// Returns when a companion row is sent. It is never held back.
+    fn companion_urgency(&self, kind: Companion, view: &RowView, now: Now) -> Urgency {
+        let is_significant = || {
+            let parent = self.counters.find(&self.counters.parent(&view.key)?)?;
+            let parent = self.counters.view(parent)?;
+            let unsent = view.own - view.published;
+            let used = self.counters.weight(&parent, now.wall).saturating_add(unsent);
+            let remaining = parent.limit?.saturating_sub(used);
+            Some(
+                self.config
+                    .significance
+                    .is_due(unsent, remaining, self.replicas()),
+            )
+        };
+        let is_due = match kind {
+            Companion::Refunds | Companion::Settled => is_significant().unwrap_or(false),
+            Companion::Denials | Companion::Ban | Companion::Lift => true,
+            Companion::Level | Companion::StatedLimit => false,
+        };
+        if self.leaving || is_due && self.origins.has_peers() && view.mode != Some(SyncMode::Local) {
+            Urgency::Due
+        } else {
+            Urgency::Dirty
+        }
     }
 
     /// What was held back of a window, since its client was far from the limit, is released once the next one brings

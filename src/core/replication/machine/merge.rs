@@ -117,7 +117,7 @@ impl Replication {
             transfers.show_peers(known, row);
             if let Some(view) = self.counters.view(row) {
                 // Frames carry no times. The time of arrival is close enough, unless this node is catching up.
-                if view.slides() && self.is_caught_up() {
+                if (view.slides() || self.counters.is_refundable(view.key.rule)) && self.is_caught_up() {
                     self.counters.note_hit(row.slot, view.key.window, now.wall);
                 }
                 self.note_unsent(row, &view, now);

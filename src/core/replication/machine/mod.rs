@@ -267,7 +267,8 @@ impl Replication {
         let sooner = [
             self.unsent.poll_timeout(),
             self.logs.poll_timeout(),
-            (self.backlog || self.counters.waiting().has_announced()).then_some(Duration::ZERO),
+            (self.backlog || self.counters.waiting().has_announced() || self.counters.pools().has_urgent())
+                .then_some(Duration::ZERO),
             self.transfers.poll_timeout(),
             self.watch.poll_timeout(),
             self.leases.poll_timeout(),

@@ -12,9 +12,15 @@ limits: {snapshot: {path: a}}
 rules:
   - name: app
     by: header:x-a
-    windows: [5000/minute]
+    windows: [1000M/minute]
+    queue: {wait: 1s}
+    ban: {after: 20/minute, for: 10m}
     hits: {response_header: x-cost}
-    overrides: [{name: some, for: 10.0.0.0/8, windows: 5000/minute}]
+    overrides: [{name: some, for: 10.0.0.0/8, windows: 1000M/minute}]
+  - name: bucket
+    rate: 1000/second
+    burst: 1000
+    overrides: [{name: some, for: 10.0.0.0/8, rate: 1000/second, burst: 1000}]
   - {name: first, for: 10.0.0.0/8, windows: 5/minute, one_of: app}
   - {name: second, windows: 5/minute, one_of: app}
 consumers: [{name: app, tokens: [{issuer: app, secret: a, jwks: "https://id.test/keys"}]}]

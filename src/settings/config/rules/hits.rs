@@ -74,7 +74,7 @@ impl WrittenHits {
 
     /// What a request costs has to fit each of the windows.
     pub(super) fn check(&self, windows: &[Found<WindowLimit>], report: &Report) {
-        let Some(limit) = windows.iter().map(|found| found.value.limit.hits()).min() else {
+        let Some(limit) = windows.iter().filter_map(|found| found.value.cost_max()).min() else {
             return;
         };
         for hits in self

@@ -6,6 +6,7 @@
 mod count_by;
 mod denied;
 mod hits;
+pub(super) mod kinds;
 mod options;
 mod overrides;
 mod reach;
@@ -72,6 +73,12 @@ pub(super) fn read(
     let hits = hits::read(&mut section, report);
     hits.check(windows.as_deref().unwrap_or_default(), report);
     let options = options::read(&mut section, modes.0, hits.sources.clone(), report);
+    options::check_limits(
+        &section,
+        (&options, hits.all),
+        windows.as_deref().unwrap_or_default(),
+        report,
+    );
 
     let overrides = overrides::read(&mut section, names, (modes, &hits), report);
     let places = Places::of(&section);

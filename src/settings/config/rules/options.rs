@@ -5,11 +5,11 @@ use serde_json::{Map, Value, json};
 
 use super::{denied, hits};
 use crate::config::error::Report;
-use crate::config::read::Section;
+use crate::config::read::{Found, Section};
 use crate::config::settings::bounded::without_share;
 use crate::config::settings::rules as keys;
 use crate::config::syntax::{overflow, rule_text};
-use weir_core::limit::{Algorithm, FailPolicy, RequestHits, Rule, RuleOptions, SyncMode};
+use weir_core::limit::{Algorithm, FailPolicy, Hits, RequestHits, Rule, RuleOptions, SyncMode, WindowLimit};
 
 /// Reads the options of a rule that is decided by `mode`.
 pub(super) fn read(
@@ -35,6 +35,35 @@ pub(super) fn read(
         report.wrong(&section.at_of(key), objection, "set `mode: gossip` on the rule");
     }
     options
+}
+
+/// Reports the options that would have no effect on these `limits`.
+pub(super) fn check_limits(
+    section: &Section<'_>,
+    (options, hits): (&RuleOptions, Hits),
+    limits: &[Found<WindowLimit>],
+    report: &Report,
+) {
+    // Overrides can have limits that the rule lacks.
+    if limits.is_empty() || section.has("overrides") {
+        return;
+    }
+    if options.algorithm == Algorithm::Sliding && limits.iter().all(|found| !found.value.is_window()) {
+        report.wrong(
+            &section.at_of("algorithm"),
+            "applies only to `windows`",
+            "remove this key",
+        );
+    }
+    let has_costs = options.hits != RequestHits::default() || hits != Hits::ONE;
+    if has_costs && limits.iter().all(|found| found.value.cost_max().is_none()) {
+        let problem = "a request takes one `concurrent` slot whatever its cost";
+        report.wrong(
+            &section.at_of("hits"),
+            problem,
+            "remove this key, or add `windows` or `rate`",
+        );
+    }
 }
 
 /// Adds to `json` what a file would say of `rule`.

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::hits::WrittenHits;
-use super::{Places, Written, whom, windows};
+use super::{Places, Written, kinds, whom, windows};
 use crate::config::BoundedConfig;
 use crate::config::error::Report;
 use crate::config::read::{Found, Section};
@@ -21,12 +21,14 @@ pub(super) struct Override {
 impl Override {
     /// The rule that takes the place of `rule`. It says the same but for its name, its windows and whom it applies to.
     pub(super) fn of(self, rule: &Rule) -> Written {
+        let mut limits = self.windows.into_iter().map(|found| found.value).collect();
+        kinds::inherit(&mut limits, &rule.windows);
         let rule = Rule {
             name: format!("{}/{}", rule.name, self.name),
             only: self.only,
             within: rule.only.clone(),
             overrides: Some(rule.name.clone()),
-            windows: self.windows.into_iter().map(|found| found.value).collect(),
+            windows: limits.into(),
             ..rule.clone()
         };
         Written {

@@ -2,8 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::options;
-use crate::config::json::period_text;
+use super::{kinds, options};
 use weir_core::limit::{CountBy, Missing, Rule, RuleScope, Who};
 
 /// The rules of a file, as it would say them.
@@ -63,9 +62,9 @@ fn to_json(rule: &Rule, who: impl Fn(&Who) -> String) -> Value {
         "exempt": listed_by(&rule.exempt, &who),
         "deny": listed_by(&rule.deny, &who),
         "one_of": rule.one_of,
-        "windows": windows(rule),
         "mode": rule.mode,
     });
+    kinds::add_json(&rule.windows, &mut json);
     options::add_json(rule, &mut json);
     match &rule.scope {
         RuleScope::Everything => {}
@@ -80,14 +79,9 @@ fn to_json(rule: &Rule, who: impl Fn(&Who) -> String) -> Value {
 
 fn override_to_json(rule: &Rule) -> Value {
     let name = rule.name.rsplit('/').next().unwrap_or_default();
-    json!({ "name": name, "for": listed(&rule.only), "windows": windows(rule) })
-}
-
-fn windows(rule: &Rule) -> Value {
-    let text = |window: &weir_core::limit::WindowLimit| {
-        format!("{}/{}", window.limit.hits(), period_text(window.period))
-    };
-    rule.windows.iter().map(text).collect()
+    let mut json = json!({ "name": name, "for": listed(&rule.only) });
+    kinds::add_json(&rule.windows, &mut json);
+    json
 }
 
 fn listed_by(named: &[Who], who: impl Fn(&Who) -> String) -> Value {

@@ -1,12 +1,16 @@
 //! The keys of `rules`, which `config/rules` reads.
 
+use std::time::Duration;
+
+use weir_core::limit::Hits;
+
 use super::bounded::WITHOUT_SHARE_WORDS;
 use super::forms::{
     COUNT_BY, COUNTED_STATUSES, HEADER_NAME, HEADER_VALUE, MEDIA_TYPE, NAME, REFERENCE, VALUE, WHO, WINDOW,
 };
-use super::setting::{Setting, Settings, key, section};
+use super::setting::{Key, Setting, Settings, key, section};
 use super::sync::MODES;
-use super::values::Values::{Boolean, ByName, Either, Integer, Keys, List, ListOfKeys, Text, Words};
+use super::values::Values::{self, Boolean, ByName, Either, Integer, Keys, List, ListOfKeys, Text, Words};
 
 pub(in crate::config) static IPV4_PREFIX: Setting<u8> = key("ipv4_prefix", Integer(1, 32))
     .means("IPv4 prefix length override.")
@@ -22,6 +26,48 @@ pub(in crate::config) static SHADOW: Setting<bool> = key("shadow", Boolean)
     .means("[Shadow mode](limits.md#shadow-mode) (dry run): count without denying.")
     .or("false")
     .typed();
+
+const COST_MAX: u64 = Hits::MAX as u64;
+/// Two requests of the largest cost.
+pub(in crate::config) const BURST_MAX: u64 = 2 * COST_MAX;
+/// More requests than a cluster has connections.
+pub(in crate::config) const CONCURRENT_MAX: u64 = 100_000_000;
+
+const RATE: Key = key("rate", Text(&WINDOW))
+    .means("Refill rate of a [token bucket](algorithms.md#token-bucket). Not in bounded mode.")
+    .or_else("none");
+
+const BURST: Key = key("burst", Integer(1, BURST_MAX))
+    .means("Size of the token bucket: at most the tokens of 31 days.")
+    .or_else("the number in `rate`");
+
+const CONCURRENT: Key = key("concurrent", Integer(1, CONCURRENT_MAX))
+    .means("[Requests, streams and WebSockets in flight](algorithms.md#concurrency-limit) per key. Not in bounded mode.")
+    .or_else("none");
+
+pub(in crate::config) static QUEUE_WAIT: Setting<Duration> = key("wait", Values::Duration("100ms", "5m"))
+    .means("Longest time in the queue.")
+    .required()
+    .typed();
+
+pub(in crate::config) static QUEUE_REQUESTS_MAX: Setting<u64> = key("requests_max", Integer(1, 65_536))
+    .means("Queue length per key on each node.")
+    .or("1000")
+    .typed();
+
+static QUEUE: Settings = section("queue", &[QUEUE_WAIT.key, QUEUE_REQUESTS_MAX.key]);
+
+static BAN: Settings = section(
+    "ban",
+    &[
+        key("after", Text(&WINDOW))
+            .means("Denials by this rule, on all nodes together, that ban a key.")
+            .required(),
+        key("for", Values::Duration("1s", "31d"))
+            .means("Length of a ban.")
+            .required(),
+    ],
+);
 
 pub(super) static RULE: Settings = section(
     "rule",
@@ -62,11 +108,18 @@ pub(super) static RULE: Settings = section(
                  `month-from-15@Europe/Berlin`. A request counts in all windows or none. Longer windows \
                  cannot have lower limits.",
             )
-            .required(),
+            .or_else("required without `rate` or `concurrent`"),
+        RATE,
+        BURST,
+        CONCURRENT,
+        key("queue", Keys(&QUEUE))
+            .means("[Delay requests](limits.md#queue-requests) instead of denying them."),
+        key("ban", Keys(&BAN))
+            .means("[Ban keys](limits.md#ban-repeat-offenders) that are denied repeatedly."),
         key("algorithm", Words(&["fixed", "sliding"]))
             .means("Fixed or [sliding window](algorithms.md#sliding-window). Bounded mode requires `fixed`.")
             .or("fixed"),
-        key("hits", Either(&[Integer(1, 4096), Keys(&HITS)]))
+        key("hits", Either(&[Integer(1, COST_MAX), Keys(&HITS)]))
             .means("[Request cost](limits.md#request-cost), at most the smallest limit.")
             .or("1"),
         SHADOW.key,
@@ -100,7 +153,7 @@ pub(super) static RULE: Settings = section(
             .or_else("none"),
         key("one_of", Text(&REFERENCE)).means("Rule group: only its first matching rule applies."),
         key("overrides", ListOfKeys(&OVERRIDE))
-            .means("Per-client limits (tiers). The first match replaces the rule's windows."),
+            .means("Per-client limits (tiers). The first match replaces the rule's limits."),
     ],
 );
 
@@ -112,8 +165,8 @@ pub(in crate::config) static HIDE_RESPONSE_HEADER: Setting<bool> = key("hide_res
 static HITS: Settings = section(
     "hits",
     &[
-        key("all", Integer(1, 4096)).means("Default cost.").or("1"),
-        key("by_method", ByName(&Integer(1, 4096))).means("Cost per HTTP method."),
+        key("all", Integer(1, COST_MAX)).means("Default cost.").or("1"),
+        key("by_method", ByName(&Integer(1, COST_MAX))).means("Cost per HTTP method."),
         key("request_header", Text(&HEADER_NAME)).means("Request header with the cost. Can only raise it."),
         key("response_header", Text(&HEADER_NAME)).means("Upstream response header with the cost."),
         HIDE_RESPONSE_HEADER.key,
@@ -150,6 +203,11 @@ static OVERRIDE: Settings = section(
             .required(),
         key("windows", List(&Text(&WINDOW)))
             .means("Limits, as in rules.")
-            .required(),
+            .or_else("required without `rate` or `concurrent`"),
+        RATE,
+        BURST,
+        CONCURRENT,
+        key("queue", Keys(&QUEUE)).means("Replaces the rule's queue."),
+        key("ban", Keys(&BAN)).means("Replaces the rule's ban."),
     ],
 );

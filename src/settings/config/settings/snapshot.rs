@@ -73,7 +73,7 @@ pub(in crate::config) fn check(at: &At, limits: &LimitsConfig, sync: &SyncConfig
         return;
     }
     let is_lost = limits.rules.iter().find(|rule| {
-        let mut windows = rule.windows.iter();
+        let mut windows = rule.counted_windows();
         rule.mode.unwrap_or(sync.mode) == SyncMode::Local
             && windows.any(|window| window.period.nominal() >= KEPT_WINDOW_MIN)
     });

@@ -226,7 +226,7 @@ fn each_wrong_rule_upstream_and_route_is_reported() {
         ),
         (
             "rules: [{name: r, windows: []}]",
-            "w.yaml:3:28: rules[0].windows: must not be empty; add at least one window, such as `5/minute`",
+            "w.yaml:3:28: rules[0].windows: must not be empty; add at least one window, such as `5/minute`, or set `rate` or `concurrent`",
         ),
         (
             "rules: [{name: r, windows: [10/second, 5/minute]}]",

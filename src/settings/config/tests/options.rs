@@ -111,7 +111,7 @@ fn wrong_options_are_refused_with_the_remedy() {
         ),
         (
             "hits: {all: 0}",
-            "rules[0].hits.all: `0` is out of range; use 1 to 4096",
+            "rules[0].hits.all: `0` is out of range; use 1 to 1000000000",
         ),
         (
             "hits: {by_method: {POST: 6}}",

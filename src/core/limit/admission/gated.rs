@@ -1,0 +1,437 @@
+//! The stages of a request whose rules have a ban, a queue, a bucket or a concurrency limit.
+//!
+//! The order is: bans, the queues of windows, pools, windows. Slots and tokens are given back if a later stage denies the
+//! request or its client disconnects, so it counts under all limits or none.
+
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use smallvec::SmallVec;
+
+use super::{Admission, AdmissionEnd, WaitLimits, lease_wait};
+use crate::limit::decision::{Charge, Decision, DenialReason, Outcome, WindowState};
+use crate::limit::gate::PoolEntry;
+use crate::limit::lead::Lead;
+use crate::limit::limiter::Limiter;
+use crate::limit::pool::{Claim, Permit, Progress, Queue, Wait};
+use crate::limit::table::RuleTable;
+use crate::limit::time::Now;
+
+/// A queued request retries this often while a window's room depends on other requests or nodes.
+const TRANSIENT_RETRY: Duration = Duration::from_millis(20);
+/// Queued requests retry at a random time within this many round trips. Otherwise the arbiter's own would always win.
+const JITTER_ROUND_TRIPS: u32 = 4;
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Gated {
+    stage: Stage,
+    /// `None` if the request cannot wait at all.
+    limits: Option<WaitLimits>,
+    /// The monotonic time of the first poll.
+    started: Duration,
+    /// The pools to ask, in order.
+    pools: SmallVec<[Planned; 2]>,
+    /// The states of the pools that have granted it.
+    states: SmallVec<[WindowState; 2]>,
+    pub(super) permit: Permit,
+    /// Held while it is the first in the queue of the rule at this place.
+    turn: Option<(usize, Claim)>,
+    pub(super) deadline: Option<Duration>,
+    pub(super) has_queued: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Planned {
+    charge: Charge,
+    pool: PoolEntry,
+    queue: Option<Queue>,
+}
+
+#[derive(Debug)]
+enum Stage {
+    Start,
+    /// Waits behind other requests for a window of the rule of `charge`.
+    Turn {
+        charge: Charge,
+        claim: Claim,
+        until: Duration,
+    },
+    /// Is the first in that queue, and waits for the window to have room.
+    Sleep(Duration),
+    Attempt,
+    /// Waits for the pool at `states.len()`, in the rule's queue or for the arbiter.
+    Pool {
+        claim: Claim,
+        until: Duration,
+        is_queued: bool,
+    },
+    /// [`Admission`] decides the windows.
+    Windows,
+    Done(AdmissionEnd),
+}
+
+/// The arguments of one poll.
+#[derive(Clone, Copy)]
+pub(super) struct Request<'a> {
+    pub(super) limiter: &'a Limiter,
+    pub(super) table: &'a Arc<RuleTable>,
+    pub(super) charges: &'a [Charge],
+    pub(super) now: Now,
+}
+
+impl Gated {
+    pub(super) fn new(limits: Option<WaitLimits>, now: Now) -> Self {
+        Self {
+            stage: Stage::Start,
+            limits,
+            started: now.monotonic,
+            pools: SmallVec::new(),
+            states: SmallVec::new(),
+            permit: Permit::default(),
+            turn: None,
+            deadline: None,
+            has_queued: false,
+        }
+    }
+
+    pub(super) fn poll(
+        &mut self,
+        admission: &mut Admission,
+        request: Request<'_>,
+        context: &mut Context<'_>,
+    ) -> Poll<AdmissionEnd> {
+        loop {
+            self.deadline = None;
+            self.stage = match std::mem::replace(&mut self.stage, Stage::Start) {
+                Stage::Start => self.start(admission, request),
+                Stage::Turn { charge, claim, until } => {
+                    self.poll_turn(admission, request, (charge, claim, until), context.waker())
+                }
+                Stage::Sleep(until) if request.now.monotonic < until => self.wait(until, Stage::Sleep(until)),
+                Stage::Sleep(_) | Stage::Attempt => self.attempt(admission, request),
+                Stage::Pool {
+                    claim,
+                    until,
+                    is_queued,
+                } => self.poll_pool(admission, request, (claim, until, is_queued), context.waker()),
+                Stage::Windows => match admission.poll_windows(request, context) {
+                    Poll::Ready(end) => self.after_windows(admission, request, end),
+                    Poll::Pending => {
+                        self.deadline = admission.window_deadline();
+                        self.stage = Stage::Windows;
+                        return Poll::Pending;
+                    }
+                },
+                Stage::Done(end) => {
+                    self.stage = Stage::Done(end);
+                    return Poll::Ready(end);
+                }
+            };
+            if self.deadline.is_some() {
+                return Poll::Pending;
+            }
+        }
+    }
+
+    /// Stays in `stage` until woken, or until `deadline`.
+    fn wait(&mut self, deadline: Duration, stage: Stage) -> Stage {
+        self.deadline = Some(deadline);
+        stage
+    }
+
+    fn start(&mut self, admission: &mut Admission, request: Request<'_>) -> Stage {
+        let (counters, now) = (request.limiter.counters(), request.now.wall);
+        let mut busy = None;
+        for charge in request.charges {
+            let Some(gate) = request.table.gate(charge.rule) else {
+                continue;
+            };
+            if let Some(state) = gate.banned(counters, charge, now) {
+                admission.replace_decision(Decision::denied_by(state, DenialReason::DenyList));
+                return Stage::Done(AdmissionEnd::Exhausted);
+            }
+            let (charge, queue) = (*charge, self.queue_of(request, charge.rule));
+            self.pools
+                .extend(gate.pools.iter().map(|&pool| Planned { charge, pool, queue }));
+            let has_windows = !request.table.windows(charge.rule).is_empty();
+            if queue.is_some() && has_windows && gate.turn(charge.key).read(counters, 1, now).held > 0 {
+                busy = busy.or(Some(charge));
+            }
+        }
+        // A request holds nothing else while it is in its first queue. All requests take slots in the same order.
+        self.pools
+            .sort_by_key(|next| (next.queue.is_none(), !next.pool.shape.is_bucket(), next.pool.id));
+        match busy {
+            Some(charge) => self.join_queue(admission, request, charge),
+            None => Stage::Attempt,
+        }
+    }
+
+    /// Returns the queue of the rule at `place` with the wait that is left, if this request may use it.
+    fn queue_of(&self, request: Request<'_>, place: usize) -> Option<Queue> {
+        let queue = request.table.gate(place)?.queue;
+        let queue = queue.filter(|_| self.limits.is_some_and(|limits| limits.has_queues))?;
+        let wait = queue.wait.saturating_sub(request.now.monotonic - self.started);
+        (!wait.is_zero()).then_some(Queue { wait, ..queue })
+    }
+
+    /// Enters the queue for the windows of the rule of `charge`.
+    fn join_queue(&mut self, admission: &mut Admission, request: Request<'_>, charge: Charge) -> Stage {
+        self.turn = None;
+        let joined = self.queue_of(request, charge.rule).and_then(|queue| {
+            let turn = request.table.gate(charge.rule)?.turn(charge.key);
+            let behind_first = Wait::InQueue(Queue {
+                requests_max: queue.requests_max - 1,
+                ..queue
+            });
+            let claim = Claim::new(
+                request.limiter.counters(),
+                turn,
+                1,
+                behind_first,
+                request.now.wall,
+            )?;
+            let until = request.now.monotonic + queue.wait;
+            Some(Stage::Turn { charge, claim, until })
+        });
+        joined.unwrap_or_else(|| self.deny_queued(admission, request, &charge))
+    }
+
+    fn poll_turn(
+        &mut self,
+        admission: &mut Admission,
+        request: Request<'_>,
+        (charge, mut claim, until): (Charge, Claim, Duration),
+        waker: &Waker,
+    ) -> Stage {
+        match claim.poll(waker, request.now.wall) {
+            Progress::Granted => {
+                self.turn = Some((charge.rule, claim));
+                Stage::Attempt
+            }
+            Progress::Waiting(_) if request.now.monotonic < until => {
+                self.has_queued = true;
+                self.wait(until, Stage::Turn { charge, claim, until })
+            }
+            _ => self.deny_queued(admission, request, &charge),
+        }
+    }
+
+    /// Denies a request that has found no place, or no end, in the queue for the windows of `charge`.
+    fn deny_queued(&mut self, admission: &mut Admission, request: Request<'_>, charge: &Charge) -> Stage {
+        let mut decision = request.peek_windows();
+        if decision.outcome == Outcome::Admitted
+            && let Some(window) = decision
+                .windows
+                .iter()
+                .position(|state| state.rule == charge.rule)
+        {
+            // The room is for the requests in the queue.
+            decision.outcome = Outcome::Denied { window };
+            (
+                decision.windows[window].remaining,
+                decision.windows[window].reset_seconds,
+            ) = (0, 1);
+        }
+        admission.replace_decision(decision);
+        self.finish(admission, request, AdmissionEnd::Exhausted)
+    }
+
+    fn attempt(&mut self, admission: &mut Admission, request: Request<'_>) -> Stage {
+        if !self.pools.is_empty() {
+            // A request that a window denies must not take tokens from others, even briefly.
+            let decision = request.peek_windows();
+            if decision.outcome != Outcome::Admitted {
+                admission.replace_decision(decision);
+                return self.after_windows(admission, request, AdmissionEnd::Exhausted);
+            }
+        }
+        self.ask_next(admission, request)
+    }
+
+    /// Asks the next pool, and after the last one the windows.
+    fn ask_next(&mut self, admission: &mut Admission, request: Request<'_>) -> Stage {
+        let Some(&Planned { charge, pool, .. }) = self.pools.get(self.states.len()) else {
+            return self.ask_windows(admission, request);
+        };
+        let (counters, now) = (request.limiter.counters(), request.now);
+        let queue = self.queue_of(request, charge.rule);
+        let (wait, time) = match (queue, self.limits) {
+            (Some(queue), _) => (Wait::InQueue(queue), queue.wait),
+            (None, Some(limits)) if !limits.lease.is_zero() => {
+                (Wait::ForArbiter, lease_wait(request.limiter, limits))
+            }
+            (None, _) => (Wait::Never, Duration::ZERO),
+        };
+        match Claim::new(counters, pool.of(charge.key), pool.cost(&charge), wait, now.wall) {
+            Some(claim) => Stage::Pool {
+                claim,
+                until: now.monotonic + time,
+                is_queued: queue.is_some(),
+            },
+            None => {
+                let reading = pool.of(charge.key).read(counters, 0, now.wall);
+                let state = pool.state(charge.rule, reading, true, now.wall);
+                self.deny_by_pool(admission, request, state, DenialReason::Overflow)
+            }
+        }
+    }
+
+    fn poll_pool(
+        &mut self,
+        admission: &mut Admission,
+        request: Request<'_>,
+        (mut claim, mut until, mut is_queued): (Claim, Duration, bool),
+        waker: &Waker,
+    ) -> Stage {
+        let (Planned { charge, pool, .. }, now) = (self.pools[self.states.len()], request.now);
+        let progress = loop {
+            let progress = claim.poll(waker, now.wall);
+            if now.monotonic < until || !matches!(progress, Progress::Waiting(_)) {
+                break progress;
+            }
+            if std::mem::take(&mut is_queued) {
+                claim.unqueue(now.wall);
+                let limits = self.limits.unwrap_or(WaitLimits::NONE);
+                until = now.monotonic + lease_wait(request.limiter, limits);
+            } else {
+                claim.decide_unleased(now.wall);
+                admission.is_unleased = true;
+                request.limiter.counters().note_lease_timeout(now.wall);
+            }
+        };
+        admission.wakes_replication |= claim.take_wake();
+        let state = pool.state(
+            charge.rule,
+            claim.reading(),
+            progress == Progress::Denied,
+            now.wall,
+        );
+        match progress {
+            Progress::Granted => {
+                self.states.push(state);
+                self.permit.push(claim);
+                self.ask_next(admission, request)
+            }
+            Progress::Denied => self.deny_by_pool(admission, request, state, pool.reason()),
+            Progress::Waiting(retry) => {
+                self.has_queued |= is_queued;
+                admission.has_waited_for_lease |= !is_queued;
+                let deadline = retry.map_or(until, |retry| until.min(now.monotonic + retry));
+                self.wait(
+                    deadline,
+                    Stage::Pool {
+                        claim,
+                        until,
+                        is_queued,
+                    },
+                )
+            }
+        }
+    }
+
+    fn deny_by_pool(
+        &mut self,
+        admission: &mut Admission,
+        request: Request<'_>,
+        state: WindowState,
+        reason: DenialReason,
+    ) -> Stage {
+        let windows = Decision {
+            outcome: Outcome::Admitted,
+            ..request.peek_windows()
+        };
+        admission.replace_decision(windows.and(Decision::denied_by(state, reason)));
+        self.finish(admission, request, AdmissionEnd::Exhausted)
+    }
+
+    fn ask_windows(&mut self, admission: &mut Admission, request: Request<'_>) -> Stage {
+        if self.limits.is_some() {
+            admission.restart_windows(request);
+            return Stage::Windows;
+        }
+        let Request {
+            limiter,
+            table,
+            charges,
+            now,
+        } = request;
+        admission.replace_decision(limiter.check_all(table, charges, Lead::FREE, now.wall));
+        self.finish(admission, request, AdmissionEnd::Exhausted)
+    }
+
+    /// Queues a request that a window has denied, if that window has room again in time.
+    fn after_windows(&mut self, admission: &mut Admission, request: Request<'_>, end: AdmissionEnd) -> Stage {
+        let Some((charge, wait)) = self.retry_for(&admission.decision, request) else {
+            return self.finish(admission, request, end);
+        };
+        admission.wakes_replication |= self.permit.release();
+        self.states.clear();
+        if self.turn.as_ref().is_none_or(|(place, _)| *place != charge.rule) {
+            return self.join_queue(admission, request, charge);
+        }
+        self.has_queued = true;
+        Stage::Sleep(request.now.monotonic + wait)
+    }
+
+    /// Returns the charge whose queue a denied request uses, and the time until its next attempt.
+    fn retry_for(&self, decision: &Decision, request: Request<'_>) -> Option<(Charge, Duration)> {
+        let Request {
+            limiter,
+            table,
+            charges,
+            now,
+        } = request;
+        let rule = decision.denier()?.rule;
+        let queue = self.queue_of(request, rule)?;
+        let charge = charges.iter().find(|charge| charge.rule == rule)?;
+        let wait = limiter
+            .fits_at(table, charges, now.wall)
+            .map_or(TRANSIENT_RETRY, |at| {
+                at.since(now.wall).max(Duration::from_millis(1))
+            });
+        let spread = limiter.counters().round_trip() * JITTER_ROUND_TRIPS;
+        let jitter = spread.mul_f64(fraction(now, limiter.counters().lead()));
+        (wait < queue.wait).then(|| (*charge, (wait + jitter).min(queue.wait)))
+    }
+
+    /// Completes the decision in `admission`. `end` applies if it is a denial.
+    fn finish(&mut self, admission: &mut Admission, request: Request<'_>, end: AdmissionEnd) -> Stage {
+        self.turn = None;
+        let decision = &mut admission.decision;
+        if decision.outcome != Outcome::Admitted {
+            admission.wakes_replication |= self.permit.release();
+            request
+                .limiter
+                .count_denial(request.table, request.charges, decision, request.now.wall);
+            decision.order_by(request.charges);
+            return Stage::Done(end);
+        }
+        self.permit.commit();
+        decision.windows.extend(self.states.drain(..));
+        decision.order_by(request.charges);
+        // The first request of a key in a full bucket or an empty pool names it for operators.
+        let is_first = |state: &WindowState| !state.is_window() && state.remaining + 1 >= state.limit;
+        decision.created |= decision.windows.iter().any(is_first);
+        Stage::Done(if admission.is_unleased {
+            AdmissionEnd::TimedOut
+        } else {
+            AdmissionEnd::Served
+        })
+    }
+}
+
+impl Request<'_> {
+    fn peek_windows(self) -> Decision {
+        self.limiter.peek_windows(self.table, self.charges, self.now.wall)
+    }
+}
+
+/// Returns a number in `0..1` that differs between nodes and attempts.
+fn fraction(now: Now, lead: Lead) -> f64 {
+    let seed = [now.wall.0, lead.to_bits()].map(u64::to_le_bytes);
+    let hash = siphasher::sip::SipHasher13::new().hash(seed.as_flattened());
+    f64::from(hash as u32) / f64::from(u32::MAX)
+}

@@ -1,0 +1,91 @@
+//! Companion rows: ordinary G-Counter rows under derived rule IDs that store more about the key of a limit.
+//!
+//! They need no frame or snapshot format of their own, and nodes that do not know them relay them like the rows of an
+//! unknown rule.
+
+use super::key::{RowKey, RuleId};
+
+/// The contents of a companion row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub(crate) enum Companion {
+    /// Hits that were returned. Usage is the count minus the refunds.
+    Refunds = b'f',
+    /// Hits whose responses have confirmed them. The rest of the usage belongs to requests in flight.
+    Settled = b's',
+    /// The limit that the last request stated. Never replicated.
+    StatedLimit = b'l',
+    /// The level of a token bucket.
+    Level = b't',
+    /// Denials that count toward a ban.
+    Denials = b'd',
+    /// The end of a ban.
+    Ban = b'b',
+    /// The end of the last ban that was lifted.
+    Lift = b'u',
+}
+
+/// A companion's ID is `w:`, its kind, and the low 40 bits of the ID of its limit.
+const PREFIX: u64 = u16::from_be_bytes(*b"w:") as u64;
+const KIND_SHIFT: u32 = 40;
+
+impl Companion {
+    const ALL: [Self; 7] = [
+        Self::Refunds,
+        Self::Settled,
+        Self::StatedLimit,
+        Self::Level,
+        Self::Denials,
+        Self::Ban,
+        Self::Lift,
+    ];
+
+    /// Returns whether the value of a row is the maximum of the replicas' counts instead of their sum.
+    pub(crate) fn is_register(self) -> bool {
+        matches!(self, Self::Level | Self::Ban | Self::Lift)
+    }
+}
+
+impl RuleId {
+    pub(crate) fn companion(self, kind: Companion) -> Self {
+        Self((PREFIX << 8 | kind as u64) << KIND_SHIFT | self.0 & ((1 << KIND_SHIFT) - 1))
+    }
+
+    pub(crate) fn companion_kind(self) -> Option<Companion> {
+        let tag = self.0 >> KIND_SHIFT;
+        if tag >> 8 != PREFIX {
+            return None;
+        }
+        Companion::ALL.into_iter().find(|kind| *kind as u64 == tag & 0xff)
+    }
+
+    /// Returns whether its rows hold refunds, bans or bucket levels instead of the hits of a window.
+    #[must_use]
+    pub fn is_companion(self) -> bool {
+        self.companion_kind().is_some()
+    }
+}
+
+impl RowKey {
+    pub(crate) fn companion(&self, kind: Companion) -> Self {
+        Self {
+            rule: self.rule.companion(kind),
+            ..*self
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn companion_ids_are_the_same_in_every_build() {
+        let id = RuleId(0x0102_0304_0506_0708);
+        assert_eq!(id.companion(Companion::Refunds).to_string(), "773a660405060708");
+        for kind in Companion::ALL {
+            assert_eq!(id.companion(kind).companion_kind(), Some(kind));
+        }
+        assert!(!id.is_companion() && !RuleId::RESETS.is_companion());
+    }
+}

@@ -1,0 +1,150 @@
+//! Reads and writes companion rows (`limit/companion.rs`), and counts hits regardless of a limit.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::{Claim, Counters, Counts, RowRef, RowView};
+use crate::limit::companion::Companion;
+use crate::limit::key::{RowKey, RuleId};
+use crate::limit::mode::SyncMode;
+use crate::limit::register::BanClasses;
+use crate::limit::schedule::{Policy, Role};
+use crate::limit::time::UnixMillis;
+
+/// The companions that may exist. A node without any skips the lookups.
+#[derive(Default)]
+pub(super) struct CompanionUse {
+    pub(super) has_refunds: AtomicBool,
+    has_stated_limits: AtomicBool,
+    pub(super) ban_classes: BanClasses,
+}
+
+impl Counts {
+    /// Returns the hits that count in `mode`.
+    pub(in crate::limit) fn total_in(self, mode: SyncMode) -> u64 {
+        match mode {
+            SyncMode::Local => self.own,
+            SyncMode::Gossip => self.with_reported().total(),
+            SyncMode::Bounded => self.total(),
+        }
+    }
+}
+
+impl Counters {
+    /// Returns the counts of a row, or those that it would start with.
+    pub(in crate::limit) fn counts_of(&self, key: &RowKey) -> Counts {
+        self.find_group(key.rule, key.window)
+            .map_or_else(Counts::default, |group| {
+                self.peek(&group, group.fingerprint(key.key)).1
+            })
+    }
+
+    /// Returns the part of the hits of a row that was refunded.
+    #[must_use]
+    pub fn refunded(&self, key: &RowKey) -> u64 {
+        if !self.companions.has_refunds.load(Relaxed) {
+            return 0;
+        }
+        let refunds = self.counts_of(&key.companion(Companion::Refunds));
+        match self.policies.of(key.rule, key.window) {
+            Some(Policy { mode, .. }) if mode != SyncMode::Bounded && refunds.total() > 0 => {
+                // A refund can arrive before the hits that it returns.
+                refunds.total_in(mode).min(self.counts_of(key).total_in(mode))
+            }
+            _ => 0,
+        }
+    }
+
+    /// Returns whether the rows of `rule` have refunds, and can count beyond their limit.
+    pub(crate) fn is_refundable(&self, rule: RuleId) -> bool {
+        self.companions.has_refunds.load(Relaxed) && self.policies.role(rule) == Some(Role::Refundable)
+    }
+
+    /// Returns the row that a companion row belongs to.
+    pub(crate) fn parent(&self, companion: &RowKey) -> Option<RowKey> {
+        match self.policies.role(companion.rule)? {
+            Role::Companion(rule) => Some(RowKey { rule, ..*companion }),
+            Role::Plain | Role::Refundable => None,
+        }
+    }
+
+    /// Returns the admitted hits that `view` stands for and their policy; `None` if it holds other numbers.
+    pub(crate) fn for_audit(&self, view: RowView) -> Option<(RowView, Policy)> {
+        let key = match view.key.rule.companion_kind() {
+            Some(Companion::Settled) => self.parent(&view.key)?,
+            None if !self.is_refundable(view.key.rule) => view.key,
+            _ => return None,
+        };
+        Some((RowView { key, ..view }, self.decided_by(key.rule, key.window)?))
+    }
+
+    pub(in crate::limit) fn has_stated_limits(&self) -> bool {
+        self.companions.has_stated_limits.load(Relaxed)
+    }
+
+    /// Returns the limit that the last request stated for a row.
+    pub(in crate::limit) fn stated_limit(&self, key: &RowKey) -> Option<u64> {
+        if !self.has_stated_limits() {
+            return None;
+        }
+        let stated = self.counts_of(&key.companion(Companion::StatedLimit));
+        stated.total().checked_sub(1)
+    }
+
+    pub(in crate::limit) fn set_stated_limit(&self, key: &RowKey, limit: Option<u64>, now: UnixMillis) {
+        if self.stated_limit(key) == limit {
+            return;
+        }
+        self.companions.has_stated_limits.store(true, Relaxed);
+        if let Some(row) = self.local_row(&key.companion(Companion::StatedLimit), now) {
+            // The peers' word can fall, and is not replicated.
+            self.replace_peers(row, limit.map_or(0, |limit| limit.saturating_add(1)));
+        }
+    }
+
+    /// Adds `hits` to a row regardless of its limit. Returns the row, unless the table has no room for it.
+    pub(in crate::limit) fn add(&self, key: &RowKey, hits: u64, now: UnixMillis) -> Option<RowRef> {
+        let row = self.local_row(key, now)?;
+        self.consume(row, hits);
+        Some(row)
+    }
+
+    /// Returns whether the value of `row` is the maximum of the replicas' counts.
+    pub(crate) fn is_register(&self, row: RowRef) -> bool {
+        let kind = self
+            .rows
+            .group_of(row)
+            .and_then(|group| group.rule.companion_kind());
+        kind.is_some_and(Companion::is_register)
+    }
+
+    /// Returns the value of a register; zero if it has none.
+    pub(in crate::limit) fn register(&self, key: &RowKey, mode: SyncMode) -> u64 {
+        let counts = self.counts_of(key);
+        let peers = if mode == SyncMode::Local { 0 } else { counts.peers };
+        counts.own.max(u64::try_from(peers).unwrap_or(0))
+    }
+
+    /// Raises a register. Returns false if the table has no room for it.
+    pub(in crate::limit) fn raise_register(&self, key: &RowKey, value: u64, now: UnixMillis) -> bool {
+        let row = self.local_row(key, now);
+        row.inspect(|row| self.restore_own(*row, value)).is_some()
+    }
+
+    /// Returns the number of rows that share the rule and the window of `key`.
+    pub(in crate::limit) fn rows_like(&self, key: &RowKey) -> u32 {
+        self.find_group(key.rule, key.window)
+            .map_or(0, |group| group.len())
+    }
+
+    pub(in crate::limit) fn ban_classes(&self) -> &BanClasses {
+        &self.companions.ban_classes
+    }
+
+    /// Returns the row of `key`, creating it if necessary. `now` may be the start of a long request.
+    fn local_row(&self, key: &RowKey, now: UnixMillis) -> Option<RowRef> {
+        let now = now.max(UnixMillis(self.told.load(Relaxed)).min(key.window.end));
+        let group = self.group(key.rule, key.window, Claim::Request, now)?;
+        self.row_for(&group, group.fingerprint(key.key), now)
+    }
+}

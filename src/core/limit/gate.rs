@@ -1,0 +1,214 @@
+//! The limits of a rule besides its windows, as a decision reads them: bucket, concurrency, queue and ban.
+
+use std::num::NonZeroU64;
+use std::time::Duration;
+
+use smallvec::SmallVec;
+
+use super::companion::Companion;
+use super::counters::Counters;
+use super::decision::{Charge, DenialReason, StateKind, WindowState};
+use super::key::{KeyHash, RuleId};
+use super::mode::SyncMode;
+use super::pool::{PoolKey, PoolRef, Queue, Reading, Shape};
+use super::register::Registers;
+use super::rule::{LimitKind, Rule};
+use super::schedule::{Policy, Role, Schedule};
+use super::step::seconds_until;
+use super::table::WindowEntry;
+use super::time::UnixMillis;
+use super::window::Period;
+
+/// The `Retry-After` for a concurrency limit. The end of a request in flight cannot be predicted.
+const SLOT_RETRY: Duration = Duration::from_secs(1);
+
+/// See the module.
+pub(super) struct Gate {
+    pub(super) pools: SmallVec<[PoolEntry; 2]>,
+    pub(super) queue: Option<Queue>,
+    pub(super) ban: Option<BanEntry>,
+    /// Of the pool that orders the requests that are queued for a window.
+    turn: RuleId,
+    /// Never bounded: a ban on a bounded rule is replicated by gossip.
+    mode: SyncMode,
+}
+
+/// A token bucket or a concurrency limit.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PoolEntry {
+    pub(super) id: RuleId,
+    pub(super) shape: Shape,
+    mode: SyncMode,
+}
+
+pub(super) struct BanEntry {
+    pub(super) id: RuleId,
+    pub(super) duration: Duration,
+    /// Counts the denials.
+    pub(super) denials: WindowEntry,
+}
+
+impl Gate {
+    /// Returns the gate of `rule` in `mode`; `None` if it has only windows.
+    pub(super) fn of(rule: &Rule, mode: SyncMode) -> Option<Self> {
+        let mode = mode.min(SyncMode::Gossip);
+        let mut gate = Self {
+            pools: SmallVec::new(),
+            queue: None,
+            ban: None,
+            turn: rule.id_of("queue"),
+            mode,
+        };
+        for limit in &rule.windows {
+            let (hits, period) = (limit.limit.hits(), limit.period);
+            let mut add_pool = |name: &str, shape| {
+                let id = rule.id_of(name);
+                gate.pools.push(PoolEntry { id, shape, mode });
+            };
+            match limit.kind() {
+                LimitKind::Window => {}
+                LimitKind::Bucket { burst } => {
+                    let shape = Shape {
+                        capacity: burst,
+                        rate: hits,
+                        period_millis: u64::try_from(period.nominal().as_millis()).unwrap_or(u64::MAX),
+                    };
+                    // The period is the unit of the level.
+                    add_pool(&format!("rate/{period}"), shape);
+                }
+                LimitKind::Concurrency => add_pool("concurrent", Shape::slots(hits)),
+                LimitKind::Queue => {
+                    gate.queue = Some(Queue {
+                        wait: period.nominal(),
+                        requests_max: hits,
+                    });
+                }
+                LimitKind::Ban { duration } => {
+                    let id = rule.id_of("ban");
+                    let mut schedule = Schedule::from(Policy { limit: hits, mode });
+                    schedule.role = Role::Companion(id);
+                    let denials = WindowEntry::new(id.companion(Companion::Denials), period, schedule);
+                    gate.ban = Some(BanEntry {
+                        id,
+                        duration,
+                        denials,
+                    });
+                }
+            }
+        }
+        rule.windows
+            .iter()
+            .any(|limit| !limit.is_window())
+            .then_some(gate)
+    }
+
+    /// Returns the schedules of its companion rows, which say whether those are replicated.
+    pub(super) fn schedules(&self) -> impl Iterator<Item = (RuleId, Schedule)> {
+        let levels = self.pools.iter().map(|pool| (pool.id, Companion::Level));
+        let bans = self.ban.iter();
+        let bans = bans
+            .flat_map(|ban| [Companion::Denials, Companion::Ban, Companion::Lift].map(|kind| (ban.id, kind)));
+        levels.chain(bans).map(|(id, kind)| {
+            let mode = self.mode;
+            let mut schedule = Schedule::from(Policy { limit: 1, mode });
+            schedule.role = Role::Companion(id);
+            (id.companion(kind), schedule)
+        })
+    }
+
+    /// Returns the single local slot that the first request in the queue for a window holds.
+    pub(super) fn turn(&self, key: KeyHash) -> PoolRef {
+        PoolRef {
+            key: PoolKey { rule: self.turn, key },
+            shape: Shape::slots(1),
+            mode: SyncMode::Local,
+        }
+    }
+
+    pub(super) fn turn_id(&self) -> RuleId {
+        self.turn
+    }
+
+    /// Returns the ban registers of `key`, if the rule bans.
+    pub(super) fn bans<'a>(&self, counters: &'a Counters, key: KeyHash) -> Option<Registers<'a>> {
+        Some(Registers {
+            counters,
+            rule: self.ban.as_ref()?.id,
+            key,
+            mode: self.mode,
+        })
+    }
+
+    /// Returns the state that denies `charge`, if its key is banned.
+    pub(super) fn banned(
+        &self,
+        counters: &Counters,
+        charge: &Charge,
+        now: UnixMillis,
+    ) -> Option<WindowState> {
+        let until = self.bans(counters, charge.key)?.banned_until(now)?;
+        Some(WindowState {
+            rule: charge.rule,
+            period: period_of(self.ban.as_ref()?.duration),
+            window: StateKind::Ban.window(until),
+            limit: 0,
+            remaining: 0,
+            reset_seconds: seconds_until(until, now),
+        })
+    }
+}
+
+impl PoolEntry {
+    pub(super) fn of(self, key: KeyHash) -> PoolRef {
+        PoolRef {
+            key: PoolKey { rule: self.id, key },
+            shape: self.shape,
+            mode: self.mode,
+        }
+    }
+
+    /// A request takes one slot, whatever its cost.
+    pub(super) fn cost(self, charge: &Charge) -> u64 {
+        if self.shape.is_bucket() {
+            charge.hits.get().into()
+        } else {
+            1
+        }
+    }
+
+    pub(super) fn reason(self) -> DenialReason {
+        if self.shape.is_bucket() {
+            DenialReason::Limit
+        } else {
+            DenialReason::InFlight
+        }
+    }
+
+    /// Returns the state for the response headers of a request under the rule at `rule`.
+    pub(super) fn state(
+        self,
+        rule: usize,
+        reading: Reading,
+        is_denied: bool,
+        now: UnixMillis,
+    ) -> WindowState {
+        let (kind, period, reset) = match (self.shape.is_bucket(), is_denied) {
+            (true, true) => (StateKind::Bucket, self.shape.fill_time(), reading.fits_at),
+            (true, false) => (StateKind::Bucket, self.shape.fill_time(), reading.full_at),
+            (false, _) => (StateKind::Concurrency, SLOT_RETRY, now.plus(SLOT_RETRY)),
+        };
+        WindowState {
+            rule,
+            period: period_of(period),
+            window: kind.window(reset.max(now)),
+            limit: self.shape.capacity,
+            remaining: if is_denied { 0 } else { reading.available },
+            reset_seconds: seconds_until(reset, now),
+        }
+    }
+}
+
+fn period_of(length: Duration) -> Period {
+    let millis = NonZeroU64::new(u64::try_from(length.as_millis()).unwrap_or(u64::MAX));
+    Period::try_every(length).unwrap_or(Period::Every(millis.unwrap_or(NonZeroU64::MIN)))
+}

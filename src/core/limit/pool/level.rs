@@ -1,0 +1,172 @@
+//! The size of a pool, and the arithmetic of a token bucket. Pure, in integers.
+
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+
+use crate::limit::time::UnixMillis;
+
+/// Threads read the clock at slightly different times. A clock that is further behind was set back.
+const CLOCK_JITTER: Duration = Duration::from_secs(1);
+
+/// The parameters of a token bucket or a concurrency limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
+pub(crate) struct Shape {
+    /// The burst, or the number of slots.
+    pub(crate) capacity: u64,
+    /// Tokens per period; zero for slots.
+    pub(crate) rate: u64,
+    pub(crate) period_millis: u64,
+}
+
+impl Shape {
+    pub(crate) fn slots(capacity: u64) -> Self {
+        Self {
+            capacity,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn is_bucket(self) -> bool {
+        self.rate > 0
+    }
+
+    /// Returns the time in which an empty bucket fills.
+    pub(crate) fn fill_time(self) -> Duration {
+        self.time_for(self.units(self.capacity))
+    }
+
+    /// A level is kept in units of which a token has `period_millis`, so that each millisecond adds exactly `rate`.
+    fn units(self, tokens: u64) -> u128 {
+        u128::from(tokens) * u128::from(self.period_millis)
+    }
+
+    fn time_for(self, units: u128) -> Duration {
+        let millis = units.div_ceil(self.rate.max(1).into());
+        Duration::from_millis(u64::try_from(millis).unwrap_or(u64::MAX))
+    }
+}
+
+/// The tokens that a bucket lacks. The default is a full bucket.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Level {
+    missing: u128,
+    at: UnixMillis,
+}
+
+impl Level {
+    /// Returns the level of a bucket that is full `nanos` after `now`.
+    pub(crate) fn full_in(shape: Shape, nanos: u64, now: UnixMillis) -> Self {
+        let missing = u128::from(nanos) * u128::from(shape.rate) / 1_000_000;
+        Self {
+            missing: missing.min(Self::debt_max(shape)),
+            at: now,
+        }
+    }
+
+    /// Returns the level at `now` of a bucket that is full at `full_at`.
+    pub(crate) fn until(shape: Shape, full_at: UnixMillis, now: UnixMillis) -> Self {
+        Self::full_in(
+            shape,
+            full_at.0.saturating_sub(now.0).saturating_mul(1_000_000),
+            now,
+        )
+    }
+
+    /// Returns the nanoseconds until it is full, rounded down.
+    pub(crate) fn nanos_to_full(self, shape: Shape) -> u64 {
+        u64::try_from(self.missing * 1_000_000 / u128::from(shape.rate.max(1))).unwrap_or(u64::MAX)
+    }
+
+    pub(crate) fn full_at(self, shape: Shape) -> UnixMillis {
+        self.at.plus(shape.time_for(self.missing))
+    }
+
+    pub(crate) fn refill(&mut self, shape: Shape, now: UnixMillis) {
+        let refilled = u128::from(now.0.saturating_sub(self.at.0)) * u128::from(shape.rate);
+        self.missing = self.missing.saturating_sub(refilled);
+        if now > self.at || self.at.since(now) > CLOCK_JITTER {
+            self.at = now;
+        }
+    }
+
+    /// Like [`Level::refill`], for a time that may precede the last one by any amount.
+    pub(crate) fn refill_until(&mut self, shape: Shape, then: UnixMillis) {
+        self.refill(shape, then.max(self.at));
+    }
+
+    /// Takes `tokens` out, even if the bucket lacks them, or returns them if negative.
+    pub(crate) fn spend(&mut self, shape: Shape, tokens: i64) {
+        let units = shape.units(tokens.unsigned_abs());
+        self.missing = if tokens < 0 {
+            self.missing.saturating_sub(units)
+        } else {
+            (self.missing + units).min(Self::debt_max(shape))
+        };
+    }
+
+    /// Keeps the lower of two levels of the same time.
+    pub(crate) fn lower_to(&mut self, other: Self) {
+        self.missing = self.missing.max(other.missing);
+    }
+
+    /// Returns the whole tokens in the bucket.
+    pub(crate) fn tokens(self, shape: Shape) -> u64 {
+        let missing = self.missing.div_ceil(shape.period_millis.max(1).into());
+        shape
+            .capacity
+            .saturating_sub(u64::try_from(missing).unwrap_or(u64::MAX))
+    }
+
+    pub(crate) fn is_half_full(self, shape: Shape) -> bool {
+        2 * self.missing <= shape.units(shape.capacity)
+    }
+
+    /// Returns the time until requests that cost `tokens` in all can have been served.
+    pub(crate) fn wait_for(self, shape: Shape, tokens: u64) -> Duration {
+        shape.time_for((self.missing + shape.units(tokens)).saturating_sub(shape.units(shape.capacity)))
+    }
+
+    /// Excess admissions are repaid, but block a key for at most one more fill time.
+    fn debt_max(shape: Shape) -> u128 {
+        2 * shape.units(shape.capacity)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn a_bucket_has_the_tokens_exactly_when_it_says(
+            capacity in 1..1_000_u64, rate in 1..10_000_u64, period_millis in 100..100_000_u64,
+            spent in 0..3_000_i64, cost in 1..1_000_u64,
+        ) {
+            let (shape, cost) = (Shape { capacity, rate, period_millis }, cost.min(capacity));
+            let mut level = Level::default();
+            level.spend(shape, spent);
+            let wait = u64::try_from(level.wait_for(shape, cost).as_millis()).unwrap();
+            level.refill(shape, UnixMillis(wait.saturating_sub(1)));
+            prop_assert_eq!(level.tokens(shape) >= cost, wait == 0);
+            level.refill(shape, UnixMillis(wait));
+            prop_assert!(level.tokens(shape) >= cost);
+        }
+    }
+
+    #[test]
+    fn a_clock_that_is_set_back_neither_refills_nor_stops_the_bucket() {
+        let shape = Shape {
+            capacity: 10,
+            rate: 1,
+            period_millis: 1_000,
+        };
+        let mut level = Level::until(shape, UnixMillis(3_610_000), UnixMillis(3_600_000));
+        for (now, tokens) in [(3_599_500, 0), (3_600_999, 0), (1_000, 0), (1_001, 1), (3_001, 3)] {
+            level.refill(shape, UnixMillis(now));
+            assert_eq!(level.tokens(shape), tokens, "at {now}");
+        }
+    }
+}

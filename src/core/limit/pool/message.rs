@@ -1,0 +1,70 @@
+//! The messages between the holders of a pool and its arbiter (docs/internals/protocol.md, §15).
+//!
+//! A report is a complete snapshot, and grants are cumulative, so loss, duplication and reordering are harmless.
+
+use bincode::{Decode, Encode};
+
+use super::level::Shape;
+
+/// The state of a pool on one node. The newest report replaces all earlier ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
+pub(crate) struct PoolReport {
+    pub(crate) shape: Shape,
+    /// Increases with every report and every request of the node.
+    pub(crate) serial: u64,
+    /// Identifies the account. Zero in the answer to a node that is not the sender's arbiter.
+    pub(crate) term: u64,
+    /// Of the last recall that the node received.
+    pub(crate) round: u64,
+    /// Slots in use, or tokens spent so far.
+    pub(crate) used: i64,
+    /// The tokens that an arbiter has already taken from the bucket for this node.
+    pub(crate) charged: i64,
+    /// Slots or tokens that the node may use without asking.
+    pub(crate) unused: u64,
+    /// The highest [`PoolGrant::granted`] that it has received in this term.
+    pub(crate) granted: u64,
+    /// The cost of all waiting requests, and of the first.
+    pub(crate) wanted: u64,
+    pub(crate) next_cost: u64,
+    /// Its estimate of the time until the bucket is full.
+    pub(crate) nanos_to_full: u64,
+    /// The time since it last spent a token.
+    pub(crate) idle_millis: u64,
+    pub(crate) has_mixed_costs: bool,
+    /// Some waiting requests are in the rule's queue.
+    pub(crate) has_queued: bool,
+    /// Some are not, and need a decision now.
+    pub(crate) needs_decision: bool,
+    /// The node wants to return to its implicit lease.
+    pub(crate) is_closing: bool,
+}
+
+/// The answer of an arbiter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
+pub(crate) struct PoolGrant {
+    /// Of the newest report that the arbiter has.
+    pub(crate) serial: u64,
+    pub(crate) term: u64,
+    /// All slots or tokens granted in this term.
+    pub(crate) granted: u64,
+    /// The tokens taken from the bucket for this node.
+    pub(crate) charged: i64,
+    pub(crate) nanos_to_full: u64,
+    /// The slots in use on other nodes.
+    pub(crate) others: u64,
+    /// Requests older than this serial number are denied if they cost more than `available`.
+    pub(crate) denied_before: u64,
+    pub(crate) available: u64,
+    /// The node may keep unused slots and tokens. Otherwise it returns them at once.
+    pub(crate) may_keep: bool,
+    /// The node holds exactly an implicit lease.
+    pub(crate) is_closed: bool,
+}
+
+/// An arbiter's request to return all unused slots or tokens, and to report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
+pub(crate) struct PoolRecall {
+    pub(crate) shape: Shape,
+    pub(crate) round: u64,
+}

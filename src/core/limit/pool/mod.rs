@@ -1,0 +1,233 @@
+//! Pools: the token buckets and concurrency limits of all keys on this node (docs/internals/adr/0043).
+//!
+//! In reading order: `level` (bucket arithmetic), `state` (one key), `claim` (one request), `message` (the lease protocol,
+//! whose arbiter is in `replication/lease`). This file has the bounded table. Request threads and the gossip thread lock
+//! one of its shards for the update of a single key.
+
+mod claim;
+mod level;
+mod message;
+mod state;
+mod waiters;
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crossbeam_queue::SegQueue;
+
+pub use self::claim::Permit;
+pub(crate) use self::claim::SAVED_FROM;
+pub(super) use self::claim::{Claim, PoolRef, Reading, Wait};
+pub(crate) use self::level::{Level, Shape};
+pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport};
+use self::state::Urgency;
+pub(crate) use self::state::{Pool, Sharing};
+pub(super) use self::state::{Progress, Queue};
+use super::key::{KeyHash, RuleId};
+use super::time::UnixMillis;
+
+const SHARDS: usize = 64;
+/// A pool takes about four times the memory of a counter row.
+const ROWS_PER_POOL: u32 = 4;
+/// A small `limits.max_keys` must not limit the number of keys with requests in flight.
+const POOLS_PER_SHARD_MIN: usize = 1 << 10;
+/// Old pools that each new one checks for removal: normally, and in a full shard.
+const SWEPT_PER_INSERT: usize = 2;
+const SWEPT_WHEN_FULL: usize = 32;
+
+/// One key of one limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) struct PoolKey {
+    pub(crate) rule: RuleId,
+    pub(crate) key: KeyHash,
+}
+
+/// See the module.
+pub(crate) struct Pools {
+    shards: Box<[Mutex<Shard>]>,
+    shard_max: usize,
+    /// The source of tickets and of the serial numbers of reports.
+    serials: AtomicU64,
+    nodes: AtomicU64,
+    has_implicit: AtomicBool,
+    urgent: SegQueue<PoolKey>,
+    lazy: SegQueue<PoolKey>,
+}
+
+#[derive(Default)]
+struct Shard {
+    pools: HashMap<PoolKey, Box<Entry>>,
+    /// Every key once, in the order of removal checks.
+    order: VecDeque<PoolKey>,
+}
+
+struct Entry {
+    pool: Pool,
+    /// Its limit was last in gossip mode.
+    is_gossip: bool,
+    /// The requests that refer to it.
+    claims: u32,
+    /// The most urgent list that it is in.
+    listed: Urgency,
+}
+
+impl Pools {
+    /// Returns a table that matches a counter table of `rows`.
+    pub(super) fn new(rows: u32) -> Self {
+        Self {
+            shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
+            shard_max: ((rows / ROWS_PER_POOL) as usize / SHARDS).max(POOLS_PER_SHARD_MIN),
+            serials: AtomicU64::new(1),
+            nodes: AtomicU64::new(0),
+            has_implicit: AtomicBool::new(false),
+            urgent: SegQueue::new(),
+            lazy: SegQueue::new(),
+        }
+    }
+
+    /// Returns the most pools that the table holds.
+    pub(crate) fn capacity(&self) -> usize {
+        self.shard_max * SHARDS
+    }
+
+    /// Returns the next serial number. Call it under the lock of a pool, so that its requests and reports are in order.
+    pub(crate) fn next_serial(&self) -> u64 {
+        self.serials.fetch_add(1, Relaxed)
+    }
+
+    /// Sets the number of nodes that share pools, and whether implicit leases apply.
+    pub(crate) fn set_sharing(&self, nodes: u64, has_implicit: bool) {
+        self.has_implicit.store(has_implicit, Relaxed);
+        if self.nodes.swap(nodes, Relaxed) == nodes {
+            return;
+        }
+        for shard in &self.shards {
+            for (key, entry) in &mut lock(shard).pools {
+                entry.pool.handle_membership(self.sharing(entry.is_gossip));
+                self.list(*key, entry);
+            }
+        }
+    }
+
+    pub(crate) fn has_urgent(&self) -> bool {
+        !self.urgent.is_empty()
+    }
+
+    /// Returns the pools that the arbiter must hear of now, or by this tick, in key order.
+    pub(crate) fn take_unreported(&self, is_tick: bool) -> Vec<PoolKey> {
+        let list = if is_tick { &self.lazy } else { &self.urgent };
+        let mut keys: Vec<_> = (0..list.len()).filter_map(|_| list.pop()).collect();
+        keys.sort_unstable();
+        keys.dedup();
+        keys
+    }
+
+    /// Calls `work` on a pool for the gossip thread. `new` creates a missing pool.
+    pub(crate) fn with<T>(
+        &self,
+        key: PoolKey,
+        new: Option<(Shape, UnixMillis)>,
+        work: impl FnOnce(&mut Pool, Sharing) -> T,
+    ) -> Option<T> {
+        let mut shard = self.shard(key);
+        let entry = match new {
+            Some((shape, now)) => self.entry(&mut shard, key, now, || Pool::new(shape, Level::default()))?,
+            None => shard.pools.get_mut(&key)?,
+        };
+        let result = work(&mut entry.pool, self.sharing(entry.is_gossip));
+        if entry.pool.unreported() < entry.listed {
+            entry.listed = Urgency::Never;
+        }
+        self.list(key, entry);
+        Some(result)
+    }
+
+    /// Calls `visit` for every pool with the slots in use, and the requests in the rule's queue.
+    pub(super) fn for_each(&self, mut visit: impl FnMut(PoolKey, u64, usize)) {
+        for shard in &self.shards {
+            for (key, entry) in &lock(shard).pools {
+                visit(*key, entry.pool.held(), entry.pool.queued());
+            }
+        }
+    }
+
+    fn sharing(&self, is_gossip: bool) -> Sharing {
+        Sharing {
+            nodes: if is_gossip { self.nodes.load(Relaxed) } else { 0 },
+            has_implicit: self.has_implicit.load(Relaxed),
+            ..Sharing::default()
+        }
+    }
+
+    /// Lists a pool for the gossip thread if necessary. Returns whether that thread must be woken.
+    fn list(&self, key: PoolKey, entry: &mut Entry) -> bool {
+        let urgency = entry.pool.unreported();
+        if urgency <= entry.listed {
+            return false;
+        }
+        entry.listed = urgency;
+        let is_urgent = urgency == Urgency::Now;
+        if is_urgent { &self.urgent } else { &self.lazy }.push(key);
+        is_urgent
+    }
+
+    /// Returns the entry of `key`, creating it if the shard has room.
+    fn entry<'s>(
+        &self,
+        shard: &'s mut Shard,
+        key: PoolKey,
+        now: UnixMillis,
+        new: impl FnOnce() -> Pool,
+    ) -> Option<&'s mut Entry> {
+        if !shard.pools.contains_key(&key) {
+            (0..SWEPT_PER_INSERT).for_each(|_| shard.sweep(|pool| pool.is_idle(now)));
+            for _ in 0..SWEPT_WHEN_FULL {
+                if shard.pools.len() < self.shard_max {
+                    break;
+                }
+                // The level of a bucket is in its register, and the arbiter polls the holders of slots.
+                shard.sweep(|_| true);
+            }
+            if shard.pools.len() >= self.shard_max {
+                return None;
+            }
+            shard.order.push_back(key);
+        }
+        let entry = shard.pools.entry(key).or_insert_with(|| {
+            Box::new(Entry {
+                pool: new(),
+                is_gossip: true,
+                claims: 0,
+                listed: Urgency::Never,
+            })
+        });
+        Some(entry)
+    }
+
+    fn shard(&self, key: PoolKey) -> MutexGuard<'_, Shard> {
+        lock(&self.shards[key.key.0 as usize % SHARDS])
+    }
+}
+
+impl Shard {
+    /// Removes the next pool in order if no request refers to it and it `may_go`.
+    fn sweep(&mut self, may_go: impl Fn(&Pool) -> bool) {
+        let Some(key) = self.order.pop_front() else { return };
+        let is_removable = self
+            .pools
+            .get(&key)
+            .is_none_or(|entry| entry.claims == 0 && may_go(&entry.pool));
+        if is_removable {
+            self.pools.remove(&key);
+        } else {
+            self.order.push_back(key);
+        }
+    }
+}
+
+fn lock(shard: &Mutex<Shard>) -> MutexGuard<'_, Shard> {
+    // No update panics halfway.
+    shard.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,351 @@
+//! One key of a token bucket or a concurrency limit on this node. Pure.
+//!
+//! Without peers it runs the exact single-node algorithm. With peers it spends only the slots or tokens that it has leased
+//! from the arbiter of the key; `account.rs` has that side.
+
+mod account;
+
+use std::task::Waker;
+use std::time::Duration;
+
+use self::account::Account;
+use super::level::{Level, Shape};
+use super::waiters::{Waiter, Waiters};
+use crate::limit::lease;
+use crate::limit::time::UnixMillis;
+
+/// A node denies requests by the arbiter's last word on a bucket for this long. Then it asks again, because other nodes
+/// may have returned tokens.
+const ESTIMATE_LASTS: Duration = Duration::from_millis(250);
+/// Requests that wait for the arbiter of one key: as many as a node has connections.
+const WAITERS_MAX: usize = 1 << 16;
+
+/// How the nodes share a pool.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Sharing {
+    /// Less than two if this node decides alone.
+    pub(crate) nodes: u64,
+    /// False shortly after a change of membership, until the arbiter has accounted for the new implicit leases.
+    pub(crate) has_implicit: bool,
+    pub(crate) round_trip: Duration,
+}
+
+impl Sharing {
+    pub(crate) fn is_shared(self) -> bool {
+        self.nodes > 1
+    }
+}
+
+/// The queue of a rule.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::limit) struct Queue {
+    pub(in crate::limit) wait: Duration,
+    pub(in crate::limit) requests_max: u64,
+}
+
+/// The state of a request for slots or tokens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::limit) enum Progress {
+    Granted,
+    Denied,
+    /// It is woken when that changes, or must be polled again after the duration.
+    Waiting(Option<Duration>),
+}
+
+/// When the arbiter must hear of a pool.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Urgency {
+    #[default]
+    Never,
+    NextTick,
+    Now,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Pool {
+    shape: Shape,
+    /// Slots in use, or tokens spent so far.
+    used: i64,
+    /// The part of the spent tokens that no arbiter still has to learn of.
+    charged: i64,
+    spent_at: UnixMillis,
+    /// With peers, the arbiter's last word less the tokens spent here since.
+    level: Level,
+    /// The slots in use on other nodes, by the arbiter's last word.
+    others: u64,
+    answered_at: Option<UnixMillis>,
+    /// `None` under an implicit lease.
+    account: Option<Account>,
+    waiters: Waiters,
+    unreported: Urgency,
+}
+
+impl Pool {
+    pub(super) fn new(shape: Shape, level: Level) -> Self {
+        Self {
+            shape,
+            level,
+            ..Self::default()
+        }
+    }
+
+    /// Brings the pool up to `now` under the current parameters of its limit.
+    pub(super) fn update(&mut self, shape: Shape, now: UnixMillis) {
+        self.level.refill(self.shape, now);
+        if std::mem::replace(&mut self.shape, shape) != shape {
+            self.surrender();
+        }
+    }
+
+    /// Returns whether the level of the bucket is recent enough to deny by.
+    pub(super) fn knows_level(&self, sharing: Sharing, now: UnixMillis) -> bool {
+        let is_recent = |at: UnixMillis| at <= now && now.since(at) < ESTIMATE_LASTS + sharing.round_trip;
+        !sharing.is_shared() || self.answered_at.is_some_and(is_recent)
+    }
+
+    pub(super) fn lower_level(&mut self, level: Level) {
+        self.level.lower_to(level);
+    }
+
+    /// Takes `cost` if no other request waits and no answer of the arbiter is needed.
+    pub(super) fn try_take(&mut self, cost: u64, sharing: Sharing, now: UnixMillis) -> bool {
+        self.serve(sharing, now);
+        self.waiters.len() == 0 && self.take(cost, sharing, now)
+    }
+
+    /// Takes `cost` if it fits by the last word of the arbiter, which learns of it afterwards.
+    pub(super) fn take_unleased(&mut self, cost: u64, sharing: Sharing, now: UnixMillis) -> bool {
+        let fits = sharing.is_shared() && cost <= self.available(sharing);
+        if fits {
+            self.spend(cost, sharing, now);
+        }
+        if sharing.is_shared() {
+            self.open(sharing).consume(if fits { cost } else { 0 });
+            self.report_by(if fits { Urgency::Now } else { Urgency::NextTick });
+        }
+        fits
+    }
+
+    /// Lets a request wait, unless it is certain to be denied.
+    pub(super) fn enqueue(
+        &mut self,
+        (ticket, cost): (u64, u64),
+        queue: Option<Queue>,
+        sharing: Sharing,
+        now: UnixMillis,
+    ) -> bool {
+        let patience = queue.map_or(Duration::ZERO, |queue| queue.wait) + sharing.round_trip;
+        let is_hopeless = cost > self.shape.capacity
+            || self.shape.is_bucket() && self.knows_level(sharing, now) && self.retry_after(cost) > patience;
+        let has_room = match queue {
+            // Requests that the pool has room for only wait for the arbiter's answer.
+            Some(queue) => {
+                let is_covered = sharing.is_shared() && self.waiters.cost() + cost <= self.available(sharing);
+                is_covered || (self.waiters.queued() as u64) < queue.requests_max
+            }
+            None => sharing.is_shared(),
+        };
+        if is_hopeless || !has_room || self.waiters.len() >= WAITERS_MAX {
+            return false;
+        }
+        self.waiters.push(Waiter {
+            ticket,
+            cost,
+            is_queued: queue.is_some(),
+            waker: None,
+        });
+        self.report_demand(sharing);
+        true
+    }
+
+    pub(super) fn poll(&mut self, ticket: u64, waker: &Waker, sharing: Sharing, now: UnixMillis) -> Progress {
+        self.serve(sharing, now);
+        if !sharing.is_shared() {
+            // The peers have gone while requests waited for the arbiter.
+            self.waiters.deny(u64::MAX, 0);
+        }
+        if self.waiters.take_denial(ticket) {
+            return Progress::Denied;
+        }
+        if !self.waiters.set_waker(ticket, waker) {
+            return Progress::Granted;
+        }
+        // Without an arbiter the first request waits for the refill, and then wakes the next.
+        let first = self.waiters.first().filter(|first| first.ticket == ticket);
+        let first = first.filter(|_| self.shape.is_bucket() && !sharing.is_shared());
+        Progress::Waiting(first.map(|first| self.level.wait_for(self.shape, first.cost)))
+    }
+
+    /// The time of a request in the rule's queue is over.
+    pub(super) fn unqueue(&mut self, ticket: u64, sharing: Sharing) {
+        self.waiters.unqueue(ticket);
+        self.report_demand(sharing);
+    }
+
+    /// Ends the wait of a request. Returns whether it has been granted meanwhile.
+    pub(super) fn cancel(&mut self, ticket: u64, sharing: Sharing) -> bool {
+        let was_waiting = self.waiters.remove(ticket).is_some();
+        if was_waiting {
+            self.waiters.wake_first();
+            self.report_demand(sharing);
+        }
+        !was_waiting && !self.waiters.take_denial(ticket)
+    }
+
+    /// Releases slots, or returns tokens.
+    pub(super) fn give_back(&mut self, amount: u64, sharing: Sharing) {
+        if self.shape.is_bucket() {
+            self.charge(-amount.cast_signed(), sharing);
+            return self.waiters.wake_first();
+        }
+        self.used -= amount.cast_signed();
+        let is_idle = self.used == 0;
+        if let Some(account) = &mut self.account {
+            if !account.release(amount) {
+                self.report_by(Urgency::Now);
+            } else if is_idle {
+                self.report_by(Urgency::NextTick);
+            }
+        }
+        self.serve(sharing, self.spent_at);
+    }
+
+    /// Takes `tokens` from the bucket regardless of its level, or returns them if negative.
+    pub(super) fn charge(&mut self, tokens: i64, sharing: Sharing) {
+        self.used = self.used.wrapping_add(tokens);
+        self.level.spend(self.shape, tokens);
+        if sharing.is_shared() {
+            self.open(sharing).consume(u64::try_from(tokens).unwrap_or(0));
+            self.report_by(Urgency::Now);
+        } else {
+            self.charged = self.used;
+        }
+    }
+
+    /// Returns the free slots or the tokens, as far as this node knows.
+    pub(super) fn available(&self, sharing: Sharing) -> u64 {
+        if self.shape.is_bucket() {
+            return self.level.tokens(self.shape);
+        }
+        let others = if sharing.is_shared() { self.others } else { 0 };
+        self.shape
+            .capacity
+            .saturating_sub(self.held().saturating_add(others))
+    }
+
+    /// Returns the time until the bucket has `cost` tokens after serving the waiting requests.
+    pub(super) fn retry_after(&self, cost: u64) -> Duration {
+        self.level.wait_for(self.shape, self.waiters.cost() + cost)
+    }
+
+    pub(super) fn level(&self) -> Level {
+        self.level
+    }
+
+    pub(super) fn shape(&self) -> Shape {
+        self.shape
+    }
+
+    /// Returns the slots in use on this node.
+    pub(super) fn held(&self) -> u64 {
+        if self.shape.is_bucket() {
+            0
+        } else {
+            self.used.cast_unsigned()
+        }
+    }
+
+    pub(super) fn queued(&self) -> usize {
+        self.waiters.queued()
+    }
+
+    pub(super) fn unreported(&self) -> Urgency {
+        self.unreported
+    }
+
+    /// Returns whether a new pool would be in the same state.
+    pub(super) fn is_idle(&self, now: UnixMillis) -> bool {
+        self.account.is_none() && self.level.full_at(self.shape) <= now
+    }
+
+    /// Grants the waiting requests that fit, in order.
+    fn serve(&mut self, sharing: Sharing, now: UnixMillis) {
+        let mut has_served = false;
+        while let Some(&Waiter { ticket, cost, .. }) = self.waiters.first()
+            && self.take(cost, sharing, now)
+        {
+            self.waiters.remove(ticket);
+            has_served = true;
+        }
+        if has_served && !sharing.is_shared() {
+            self.waiters.wake_first();
+        }
+    }
+
+    fn take(&mut self, cost: u64, sharing: Sharing, now: UnixMillis) -> bool {
+        let fits = if !sharing.is_shared() {
+            cost <= self.available(sharing)
+        } else if self.account.is_none()
+            && !self.shape.is_bucket()
+            && self.held() + cost <= self.implicit(sharing)
+        {
+            true
+        } else {
+            let (implicit, account) = (self.implicit(sharing), self.open(sharing));
+            let fits = account.unused() >= cost;
+            if fits {
+                account.consume(cost);
+                let is_low = 2 * account.unused() <= implicit;
+                if is_low && implicit > 0 && account.may_keep() {
+                    self.report_by(Urgency::Now);
+                } else if self.shape.is_bucket() {
+                    self.report_by(Urgency::NextTick);
+                }
+            }
+            fits
+        };
+        if fits {
+            self.spend(cost, sharing, now);
+        }
+        fits
+    }
+
+    fn spend(&mut self, cost: u64, sharing: Sharing, now: UnixMillis) {
+        self.used = self.used.wrapping_add(cost.cast_signed());
+        self.level.spend(self.shape, cost.cast_signed());
+        self.spent_at = now;
+        if !sharing.is_shared() {
+            self.charged = self.used;
+        }
+    }
+
+    /// Returns the slots or tokens that this node holds without an account.
+    fn implicit(&self, sharing: Sharing) -> u64 {
+        if sharing.has_implicit && self.level.is_half_full(self.shape) {
+            lease::implicit(self.shape.capacity, sharing.nodes)
+        } else {
+            0
+        }
+    }
+
+    /// Returns the account, opening it with the rest of the implicit lease if necessary.
+    fn open(&mut self, sharing: Sharing) -> &mut Account {
+        if self.account.is_none() {
+            self.report_by(Urgency::NextTick);
+        }
+        let unused = self.implicit(sharing).saturating_sub(self.held());
+        self.account.get_or_insert_with(|| Account::new(unused))
+    }
+
+    fn report_demand(&mut self, sharing: Sharing) {
+        if sharing.is_shared() {
+            self.open(sharing);
+            self.report_by(Urgency::Now);
+        }
+    }
+
+    fn report_by(&mut self, urgency: Urgency) {
+        self.unreported = self.unreported.max(urgency);
+    }
+}

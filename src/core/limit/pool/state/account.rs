@@ -1,0 +1,230 @@
+//! The holder's side of the lease of a pool: reports, grants and recalls. Pure.
+
+use std::time::Duration;
+
+use super::{Pool, Sharing, Urgency};
+use crate::limit::lease;
+use crate::limit::pool::level::Level;
+use crate::limit::pool::message::{PoolGrant, PoolReport};
+use crate::limit::time::UnixMillis;
+
+/// An idle node asks to return to its implicit lease at most this often while the pool stays exhausted.
+const CLOSE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// An explicit lease.
+#[derive(Debug)]
+pub(super) struct Account {
+    /// The serial number of its first report; zero before that.
+    term: u64,
+    unused: u64,
+    granted: u64,
+    may_keep: bool,
+    round: u64,
+    /// The serial numbers of the newest report, and of the newest that was answered.
+    sent: u64,
+    acknowledged: u64,
+}
+
+impl Account {
+    pub(super) fn new(unused: u64) -> Self {
+        Self {
+            term: 0,
+            unused,
+            granted: 0,
+            may_keep: true,
+            round: 0,
+            sent: 0,
+            acknowledged: 0,
+        }
+    }
+
+    pub(super) fn unused(&self) -> u64 {
+        self.unused
+    }
+
+    pub(super) fn may_keep(&self) -> bool {
+        self.may_keep
+    }
+
+    pub(super) fn consume(&mut self, amount: u64) {
+        self.unused = self.unused.saturating_sub(amount);
+    }
+
+    /// Takes back slots that requests have released. Returns false if they go to the arbiter instead.
+    pub(super) fn release(&mut self, slots: u64) -> bool {
+        self.unused += if self.may_keep { slots } else { 0 };
+        self.may_keep
+    }
+}
+
+impl Pool {
+    pub(crate) fn has_account(&self) -> bool {
+        self.account.is_some()
+    }
+
+    /// Returns whether the arbiter must hear of the pool now, or by the next tick if this `is_tick`.
+    pub(crate) fn needs_report(&self, is_tick: bool) -> bool {
+        self.unreported >= if is_tick { Urgency::NextTick } else { Urgency::Now }
+    }
+
+    /// Returns whether a report is unacknowledged or requests wait, so that reports must be repeated.
+    pub(crate) fn awaits_answer(&self) -> bool {
+        self.waiters.len() > 0 || !self.is_acknowledged()
+    }
+
+    pub(crate) fn is_acknowledged(&self) -> bool {
+        self.account
+            .as_ref()
+            .is_none_or(|account| account.acknowledged >= account.sent)
+    }
+
+    /// Returns when to ask for the implicit lease again; `None` while slots are in use.
+    pub(crate) fn close_after(&self) -> Option<Duration> {
+        let half_full = self.level.wait_for(self.shape, self.shape.capacity.div_ceil(2));
+        (self.held() == 0).then(|| half_full.max(CLOSE_INTERVAL))
+    }
+
+    /// Returns the next report. If it `may_close`, it asks for the implicit lease where nothing speaks against it.
+    pub(crate) fn report(
+        &mut self,
+        serial: u64,
+        may_close: bool,
+        sharing: Sharing,
+        now: UnixMillis,
+    ) -> PoolReport {
+        self.level.refill(self.shape, now);
+        let (has_waiters, is_bucket) = (self.waiters.len() > 0, self.shape.is_bucket());
+        let is_closing = may_close && !has_waiters && self.held() == 0;
+        let implicit = lease::implicit(self.shape.capacity, sharing.nodes);
+        let account = self.open(sharing);
+        if has_waiters {
+            // The rest is too small for the first of them.
+            account.unused = 0;
+        } else if is_closing || is_bucket {
+            account.unused = account.unused.min(implicit);
+        }
+        if account.term == 0 {
+            account.term = serial;
+        }
+        account.sent = serial;
+        let (term, round, unused, granted) = (account.term, account.round, account.unused, account.granted);
+        self.unreported = Urgency::Never;
+        PoolReport {
+            shape: self.shape,
+            serial,
+            term,
+            round,
+            used: self.used,
+            charged: self.charged,
+            unused,
+            granted,
+            wanted: self.waiters.cost(),
+            next_cost: self.waiters.first().map_or(0, |first| first.cost),
+            nanos_to_full: self.level.nanos_to_full(self.shape),
+            idle_millis: now.0.saturating_sub(self.spent_at.0).min(1_000),
+            has_mixed_costs: has_waiters && self.waiters.has_mixed_costs(),
+            has_queued: self.waiters.queued() > 0,
+            needs_decision: self.waiters.queued() < self.waiters.len(),
+            is_closing,
+        }
+    }
+
+    /// Returns the answer to a recall from a node that is not this node's arbiter.
+    pub(crate) fn report_to_other(&self, serial: u64, round: u64) -> PoolReport {
+        PoolReport {
+            shape: self.shape,
+            serial,
+            round,
+            used: self.held().cast_signed(),
+            ..PoolReport::default()
+        }
+    }
+
+    /// Applies a grant, and serves or denies waiting requests. Returns false if it belongs to another term.
+    pub(crate) fn handle_grant(&mut self, grant: &PoolGrant, sharing: Sharing, now: UnixMillis) -> bool {
+        let Some(account) = self
+            .account
+            .as_mut()
+            .filter(|account| account.term == grant.term && grant.term > 0)
+        else {
+            return false;
+        };
+        let is_newest = grant.serial >= account.acknowledged && grant.granted >= account.granted;
+        let gained = grant.granted.saturating_sub(account.granted);
+        account.unused = account.unused.saturating_add(gained);
+        account.granted += gained;
+        if is_newest {
+            (account.acknowledged, account.may_keep) = (grant.serial, grant.may_keep);
+            (self.charged, self.others, self.answered_at) = (grant.charged, grant.others, Some(now));
+        }
+        // The ledger of a bucket expires by itself, and an implicit lease of zero needs no permission.
+        let needs_no_lease =
+            self.shape.is_bucket() && lease::implicit(self.shape.capacity, sharing.nodes) == 0;
+        let is_closed = (grant.is_closed || needs_no_lease) && grant.serial == account.sent;
+        let unreported = self.unreported;
+        self.serve(sharing, now);
+        // The arbiter has accounted for the requests that were served.
+        self.unreported = unreported;
+        let has_denied = self.waiters.deny(grant.denied_before, grant.available);
+        if has_denied {
+            self.serve(sharing, now);
+        }
+        if is_newest {
+            self.level = Level::full_in(self.shape, grant.nanos_to_full, now);
+            self.level.spend(self.shape, self.used.wrapping_sub(self.charged));
+        }
+        if self.shape.is_bucket() && self.used != self.charged {
+            self.report_by(Urgency::NextTick);
+        }
+        let has_new_head = gained > 0 && self.waiters.has_mixed_costs();
+        if self.waiters.len() > 0 && (has_new_head || has_denied || grant.denied_before > 0) {
+            self.report_by(Urgency::Now);
+        }
+        if self.account.as_ref().is_some_and(|account| !account.may_keep) {
+            self.surrender();
+        }
+        if is_closed && self.unreported == Urgency::Never && self.waiters.len() == 0 && self.held() == 0 {
+            (self.account, self.others) = (None, 0);
+        }
+        true
+    }
+
+    /// Returns all unused slots and tokens, now and until a grant says otherwise. `round` is that of this node's arbiter.
+    pub(crate) fn handle_recall(&mut self, round: Option<u64>, sharing: Sharing) {
+        let account = self.open(sharing);
+        account.may_keep = false;
+        if let Some(round) = round {
+            account.round = round;
+            self.report_by(Urgency::Now);
+        }
+        self.surrender();
+    }
+
+    /// The arbiter has changed. Grants of the previous one no longer apply.
+    pub(crate) fn restart(&mut self) {
+        if let Some(account) = &mut self.account {
+            *account = Account::new(0);
+            self.report_by(Urgency::Now);
+        }
+    }
+
+    /// The number of nodes has changed, and with it the implicit lease.
+    pub(in crate::limit::pool) fn handle_membership(&mut self, sharing: Sharing) {
+        if !sharing.is_shared() {
+            (self.account, self.unreported, self.charged) = (None, Urgency::Never, self.used);
+            self.waiters.wake_first();
+        } else if self.waiters.len() > 0
+            || self.account.is_none() && self.held() > lease::implicit(self.shape.capacity, sharing.nodes)
+        {
+            self.report_demand(sharing);
+        }
+    }
+
+    pub(super) fn surrender(&mut self) {
+        if let Some(account) = &mut self.account
+            && std::mem::take(&mut account.unused) > 0
+        {
+            self.report_by(Urgency::Now);
+        }
+    }
+}

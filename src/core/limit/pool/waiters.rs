@@ -1,0 +1,116 @@
+//! The requests that wait for one pool on this node, in the order of arrival.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::task::Waker;
+
+/// See the module. A request that is neither waiting nor denied has been served.
+#[derive(Debug, Default)]
+pub(super) struct Waiters {
+    waiting: VecDeque<Waiter>,
+    denied: BTreeSet<u64>,
+    cost: u64,
+    queued: usize,
+    has_mixed_costs: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Waiter {
+    /// Increases with the time of arrival.
+    pub(super) ticket: u64,
+    pub(super) cost: u64,
+    /// It waits in the rule's queue, and is not denied when the pool is exhausted.
+    pub(super) is_queued: bool,
+    pub(super) waker: Option<Waker>,
+}
+
+impl Waiter {
+    fn wake(&self) {
+        self.waker.iter().for_each(Waker::wake_by_ref);
+    }
+}
+
+impl Waiters {
+    pub(super) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+
+    pub(super) fn first(&self) -> Option<&Waiter> {
+        self.waiting.front()
+    }
+
+    /// Returns the cost of all waiting requests.
+    pub(super) fn cost(&self) -> u64 {
+        self.cost
+    }
+
+    pub(super) fn queued(&self) -> usize {
+        self.queued
+    }
+
+    pub(super) fn has_mixed_costs(&self) -> bool {
+        self.has_mixed_costs
+    }
+
+    pub(super) fn push(&mut self, waiter: Waiter) {
+        let last = self.waiting.back();
+        self.has_mixed_costs = last.is_some_and(|last| self.has_mixed_costs || last.cost != waiter.cost);
+        self.cost += waiter.cost;
+        self.queued += usize::from(waiter.is_queued);
+        self.waiting.push_back(waiter);
+    }
+
+    /// Stores the waker of a request. Returns false if it no longer waits.
+    pub(super) fn set_waker(&mut self, ticket: u64, waker: &Waker) -> bool {
+        let at = self.position(ticket);
+        at.inspect(|at| self.waiting[*at].waker = Some(waker.clone()))
+            .is_some()
+    }
+
+    /// Takes a request out of the rule's queue, so that the next answer decides it.
+    pub(super) fn unqueue(&mut self, ticket: u64) {
+        if let Some(at) = self.position(ticket) {
+            self.queued -= usize::from(std::mem::take(&mut self.waiting[at].is_queued));
+        }
+    }
+
+    /// Removes a request that has been served or gives up, and wakes it.
+    pub(super) fn remove(&mut self, ticket: u64) -> Option<Waiter> {
+        let waiter = self.waiting.remove(self.position(ticket)?)?;
+        self.cost -= waiter.cost;
+        self.queued -= usize::from(waiter.is_queued);
+        waiter.wake();
+        Some(waiter)
+    }
+
+    pub(super) fn wake_first(&self) {
+        self.first().into_iter().for_each(Waiter::wake);
+    }
+
+    /// Denies the requests before `ticket` that are not queued and cost more than `available`. Returns whether there were any.
+    pub(super) fn deny(&mut self, ticket: u64, available: u64) -> bool {
+        let before = self.waiting.len();
+        if self.queued < before && self.first().is_some_and(|first| first.ticket < ticket) {
+            self.waiting.retain(|waiter| {
+                let stays = waiter.ticket >= ticket || waiter.is_queued || waiter.cost <= available;
+                if !stays {
+                    self.cost -= waiter.cost;
+                    self.denied.insert(waiter.ticket);
+                    waiter.wake();
+                }
+                stays
+            });
+        }
+        self.waiting.len() < before
+    }
+
+    /// Returns whether a request was denied, and forgets that.
+    pub(super) fn take_denial(&mut self, ticket: u64) -> bool {
+        self.denied.remove(&ticket)
+    }
+
+    fn position(&self, ticket: u64) -> Option<usize> {
+        self.waiting
+            .binary_search_by_key(&ticket, |waiter| waiter.ticket)
+            .ok()
+    }
+}

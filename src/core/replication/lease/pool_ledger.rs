@@ -1,0 +1,509 @@
+//! The arbiter's side of one token bucket or concurrency limit. Pure.
+//!
+//! It runs the single-node algorithm. Invariant: it grants only what is left after the leases of all nodes, and a node
+//! without an entry counts with an implicit lease. Before it denies, it recalls those leases in a round.
+//!
+//! Slots can be released at any time, so a denial needs a round that began after the request arrived. In the first round
+//! of a busy period a client can finish on one node and reuse a leased slot of another, and be counted twice. From then on
+//! nodes return every slot, so later rounds are conclusive.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use crate::limit::pool::{Level, PoolGrant, PoolRecall, PoolReport, Shape};
+use crate::limit::{Now, UnixMillis, lease};
+use crate::replication::codec::LeaseMessage;
+use crate::replication::log::OriginIndex;
+
+use super::ledger::Cluster;
+
+/// Nodes return unused slots and tokens for this long after a request last had to wait for them.
+const CONTENTION_LASTS: Duration = Duration::from_secs(1);
+/// Bounds the messages that a flood of denied requests causes on a fast network.
+const ROUND_INTERVAL: Duration = Duration::from_millis(4);
+/// The holders of an idle concurrency limit are polled this often, in case they have moved to another arbiter.
+const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The messages to send.
+pub(super) type Messages = Vec<(OriginIndex, LeaseMessage)>;
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct PoolLedger {
+    shape: Shape,
+    /// Includes the leased tokens that are not known to be spent.
+    level: Level,
+    /// Sorted by node.
+    entries: Vec<Entry>,
+    /// The nodes with waiting requests, which are served in turn.
+    queue: VecDeque<OriginIndex>,
+    /// Another arbiter may have served this key recently.
+    is_successor: bool,
+    round: Option<Round>,
+    next_round_at: Duration,
+    contended_until: Duration,
+    /// A round has ended in this busy period.
+    has_recalled: bool,
+    audit_at: Duration,
+}
+
+#[derive(Debug)]
+struct Entry {
+    node: OriginIndex,
+    report: PoolReport,
+    granted: u64,
+    charged: i64,
+    /// The unmet demand that preceded the current round, and the report that it was in.
+    overdue: u64,
+    overdue_serial: u64,
+    /// See [`PoolGrant::denied_before`]; zero once it has been sent.
+    denied_before: u64,
+    needs_answer: bool,
+    /// The node may have returned to its implicit lease.
+    is_closed: bool,
+}
+
+#[derive(Debug)]
+struct Round {
+    id: u64,
+    pending: Vec<OriginIndex>,
+    attempts: u32,
+    retry_at: Duration,
+}
+
+/// The cluster as the arbiter of a pool sees it.
+#[derive(Clone, Copy)]
+pub(super) struct PoolCluster<'a> {
+    pub(super) cluster: Cluster<'a>,
+    /// The nodes that do not answer, but whose requests may still hold slots.
+    pub(super) suspects: &'a [OriginIndex],
+}
+
+impl PoolLedger {
+    pub(super) fn new(shape: Shape, level: Level, is_successor: bool) -> Self {
+        Self {
+            shape,
+            level,
+            entries: Vec::new(),
+            queue: VecDeque::new(),
+            is_successor,
+            round: None,
+            next_round_at: Duration::ZERO,
+            contended_until: Duration::ZERO,
+            has_recalled: false,
+            audit_at: Duration::MAX,
+        }
+    }
+
+    pub(super) fn shape(&self) -> Shape {
+        self.shape
+    }
+
+    pub(super) fn full_at(&self) -> UnixMillis {
+        self.level.full_at(self.shape)
+    }
+
+    pub(super) fn handle_report(&mut self, node: OriginIndex, report: &PoolReport, now: Now) {
+        let at = self.position(node).unwrap_or_else(|at| {
+            self.entries.insert(at, Entry::new(node));
+            at
+        });
+        let entry = &mut self.entries[at];
+        if report.serial <= entry.report.serial {
+            return;
+        }
+        let is_new_term = report.term != entry.report.term || report.term == 0;
+        if is_new_term {
+            (entry.granted, entry.charged, entry.overdue) = (0, report.charged, 0);
+        }
+        entry.report = *report;
+        entry.granted = entry.granted.max(report.granted);
+        entry.overdue = entry.overdue.min(entry.unmet());
+        (entry.needs_answer, entry.is_closed) = (report.term > 0, false);
+        // Tokens that were spent a while ago have partly been refilled.
+        let spent_at = now.wall.minus(Duration::from_millis(report.idle_millis));
+        self.level
+            .refill_until(self.shape, if report.wanted > 0 { now.wall } else { spent_at });
+        self.shape = report.shape;
+        entry.settle(&mut self.level, self.shape);
+        if is_new_term && self.is_successor {
+            self.level.refill(self.shape, now.wall);
+            self.level
+                .lower_to(Level::full_in(self.shape, report.nanos_to_full, now.wall));
+        }
+        if entry.unmet() > 0 && !self.queue.contains(&node) {
+            self.queue.push_back(node);
+        }
+        self.audit_at = now.monotonic + AUDIT_INTERVAL;
+    }
+
+    /// `node` is gone, with its slots.
+    pub(super) fn forget(&mut self, node: OriginIndex) {
+        self.entries.retain(|entry| entry.node != node);
+        self.queue.retain(|queued| *queued != node);
+    }
+
+    /// Grants, recalls and denies. Returns when it must run again.
+    pub(super) fn allocate(
+        &mut self,
+        view: PoolCluster<'_>,
+        now: Now,
+        messages: &mut Messages,
+    ) -> Option<Duration> {
+        self.level.refill(self.shape, now.wall);
+        let is_round_over = self.continue_round(view.cluster, now.monotonic, messages);
+        let (mut free, is_overcommitted) = self.free(view);
+        self.serve(&mut free, view.cluster);
+        if !self.queue.is_empty() || is_overcommitted {
+            self.contended_until = now.monotonic + CONTENTION_LASTS;
+        }
+        let is_contended = now.monotonic < self.contended_until;
+        if is_round_over {
+            let is_conclusive = self.has_recalled || self.shape.is_bucket();
+            self.has_recalled = true;
+            for entry in &mut self.entries {
+                let overdue = std::mem::take(&mut entry.overdue);
+                if is_conclusive {
+                    entry.deny(overdue, entry.overdue_serial);
+                }
+            }
+            if !is_conclusive {
+                self.next_round_at = now.monotonic;
+            }
+        }
+        self.has_recalled &= is_contended;
+        self.deny_without_round(view.cluster);
+        let wants_round = self.wants_round(view.cluster, is_overcommitted, now.monotonic);
+        if wants_round && now.monotonic >= self.next_round_at {
+            self.start_round(view.cluster, now.monotonic, messages);
+        }
+        self.answer(free, is_contended, view.cluster, messages);
+        self.next_timeout(wants_round, view, now.monotonic)
+    }
+
+    /// Returns the slots or tokens that no node has leased, and whether the leases exceed the pool.
+    fn free(&self, view: PoolCluster<'_>) -> (u64, bool) {
+        let size = if self.shape.is_bucket() {
+            self.level.tokens(self.shape)
+        } else {
+            self.shape.capacity
+        };
+        let leased = self.leased(view);
+        let is_unknown = view.cluster.reachable.iter().any(|node| self.is_unknown(*node));
+        (
+            if is_unknown {
+                0
+            } else {
+                size.saturating_sub(leased)
+            },
+            leased > size,
+        )
+    }
+
+    fn leased(&self, view: PoolCluster<'_>) -> u64 {
+        let suspects = if self.shape.is_bucket() {
+            &[]
+        } else {
+            view.suspects
+        };
+        let nodes = view.cluster.reachable.iter().chain(suspects);
+        nodes.fold(0, |sum: u64, node| {
+            sum.saturating_add(self.lease_of(*node, view.cluster))
+        })
+    }
+
+    /// Returns whether `node` may hold any number of slots from another arbiter.
+    fn is_unknown(&self, node: OriginIndex) -> bool {
+        self.is_successor && !self.shape.is_bucket() && self.entry(node).is_none()
+    }
+
+    /// Returns the slots that `node` may be using, or the tokens that it may still spend.
+    fn lease_of(&self, node: OriginIndex, cluster: Cluster<'_>) -> u64 {
+        let held = self.entry(node).map_or(0, |entry| entry.held(self.shape));
+        held.saturating_add(self.unused_of(node, cluster))
+    }
+
+    fn unused_of(&self, node: OriginIndex, cluster: Cluster<'_>) -> u64 {
+        let implicit = lease::implicit(self.shape.capacity, cluster.nodes);
+        match self.entry(node) {
+            Some(entry) if entry.is_closed => entry.unused().max(implicit),
+            Some(entry) => entry.unused(),
+            None => implicit,
+        }
+    }
+
+    /// Serves the waiting requests from `free`: those that preceded the round first, and the nodes in turn.
+    fn serve(&mut self, free: &mut u64, cluster: Cluster<'_>) {
+        for is_overdue in [true, false] {
+            let mut skipped = 0;
+            while skipped < self.queue.len() {
+                let (node, nodes) = (self.queue[skipped], self.queue.len() as u64);
+                let at = self.position(node).ok();
+                let at = at.filter(|at| {
+                    self.entries[*at].unmet() > 0 && cluster.reachable.binary_search(&node).is_ok()
+                });
+                let Some(entry) = at.map(|at| &mut self.entries[at]) else {
+                    self.queue.remove(skipped);
+                    continue;
+                };
+                let wanted = if is_overdue { entry.overdue } else { entry.unmet() };
+                let amount = entry.share(wanted, *free, nodes);
+                if amount > 0 {
+                    *free -= amount;
+                    entry.grant(amount, &mut self.level, self.shape);
+                    self.queue.remove(skipped);
+                    self.queue.push_back(node);
+                } else if !is_overdue && entry.report.has_queued && entry.is_servable() {
+                    // Cheaper requests must not starve an expensive one.
+                    *free = 0;
+                    skipped += 1;
+                } else {
+                    skipped += 1;
+                }
+            }
+        }
+    }
+
+    /// Denies the requests for tokens that no recall can serve.
+    fn deny_without_round(&mut self, cluster: Cluster<'_>) {
+        if !self.shape.is_bucket() || self.queue.is_empty() {
+            return;
+        }
+        let (tokens, has_holders) = (self.level.tokens(self.shape), self.has_unused(cluster));
+        for entry in &mut self.entries {
+            if !has_holders || tokens < entry.report.next_cost && !entry.report.has_mixed_costs {
+                entry.deny(entry.unmet(), entry.report.serial);
+            }
+        }
+    }
+
+    fn has_unused(&self, cluster: Cluster<'_>) -> bool {
+        cluster
+            .reachable
+            .iter()
+            .any(|node| self.unused_of(*node, cluster) > 0)
+    }
+
+    fn wants_round(&self, cluster: Cluster<'_>, is_overcommitted: bool, now: Duration) -> bool {
+        let is_short = !self.queue.is_empty() || is_overcommitted;
+        let has_stale_slots = !self.shape.is_bucket()
+            && (is_short && !self.has_recalled
+                || now >= self.audit_at
+                || self.entries.iter().any(Entry::needs_decision));
+        let is_unknown = || cluster.reachable.iter().any(|node| self.is_unknown(*node));
+        self.round.is_none() && (has_stale_slots || is_short && (self.has_unused(cluster) || is_unknown()))
+    }
+
+    fn start_round(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) {
+        for entry in &mut self.entries {
+            entry.overdue = if entry.needs_decision() { entry.unmet() } else { 0 };
+            entry.overdue_serial = entry.report.serial;
+        }
+        let holds = |node: &OriginIndex| self.lease_of(*node, cluster) > 0 || self.is_unknown(*node);
+        self.round = Some(Round {
+            id: u64::try_from(now.as_micros())
+                .unwrap_or(u64::MAX)
+                .max(self.last_round() + 1),
+            pending: cluster.reachable.iter().copied().filter(holds).collect(),
+            attempts: 0,
+            retry_at: now,
+        });
+        (self.next_round_at, self.audit_at) = (now + ROUND_INTERVAL, now + AUDIT_INTERVAL);
+        self.send_recalls(cluster, now, messages);
+    }
+
+    /// Two rounds can start within a microsecond.
+    fn last_round(&self) -> u64 {
+        let rounds = self.entries.iter().map(|entry| entry.report.round);
+        rounds.max().unwrap_or(0).min(u64::MAX - 1)
+    }
+
+    /// Repeats the recalls that are due. Returns whether the round has just ended.
+    fn continue_round(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) -> bool {
+        let Some(mut round) = self.round.take() else {
+            return false;
+        };
+        round.pending.retain(|node| {
+            let has_answered = self
+                .entry(*node)
+                .is_some_and(|entry| entry.report.round == round.id);
+            !has_answered && cluster.reachable.binary_search(node).is_ok()
+        });
+        let is_over = round.pending.is_empty();
+        if !is_over {
+            self.round = Some(round);
+            self.send_recalls(cluster, now, messages);
+        }
+        is_over
+    }
+
+    fn send_recalls(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) {
+        let Some(round) = self.round.as_mut().filter(|round| round.retry_at <= now) else {
+            return;
+        };
+        let recall = LeaseMessage::PoolRecall(PoolRecall {
+            shape: self.shape,
+            round: round.id,
+        });
+        messages.extend(round.pending.iter().map(|node| (*node, recall)));
+        let intervals = round.pending.iter().map(|node| (cluster.retry_interval)(*node));
+        round.retry_at = now + super::backoff(intervals.max().unwrap_or_default(), round.attempts);
+        round.attempts += 1;
+    }
+
+    /// Answers the reports, and tops up the leases of those nodes while the pool has plenty.
+    fn answer(&mut self, mut free: u64, is_contended: bool, cluster: Cluster<'_>, messages: &mut Messages) {
+        let (shape, available) = (self.shape, free);
+        let implicit = lease::implicit(shape.capacity, cluster.nodes);
+        let may_keep = !is_contended && self.round.is_none() && self.level.is_half_full(shape);
+        let held = self.entries.iter().map(|entry| entry.held(shape));
+        let held = held.fold(0, u64::saturating_add);
+        for entry in self.entries.iter_mut().filter(|entry| entry.needs_answer) {
+            let lacking = implicit.saturating_sub(entry.unused());
+            if may_keep && lacking <= free {
+                free -= lacking;
+                entry.grant(lacking, &mut self.level, shape);
+            }
+            entry.needs_answer = false;
+            entry.is_closed =
+                entry.report.is_closing && (implicit == 0 || may_keep && entry.unused() >= implicit);
+            let grant = PoolGrant {
+                serial: entry.report.serial,
+                term: entry.report.term,
+                granted: entry.granted,
+                charged: entry.charged,
+                nanos_to_full: self.level.nanos_to_full(shape),
+                others: held.saturating_sub(entry.held(shape)),
+                denied_before: std::mem::take(&mut entry.denied_before),
+                available,
+                may_keep,
+                is_closed: entry.is_closed,
+            };
+            messages.push((entry.node, LeaseMessage::PoolGrant(grant)));
+        }
+    }
+
+    fn next_timeout(&self, wants_round: bool, view: PoolCluster<'_>, now: Duration) -> Option<Duration> {
+        let round = match &self.round {
+            Some(round) => Some(round.retry_at),
+            None => wants_round.then_some(self.next_round_at),
+        };
+        let other = if self.shape.is_bucket() {
+            let waiting = self.queue.iter().filter_map(|node| self.entry(*node));
+            let mut queued = waiting.filter(|entry| entry.report.has_queued && entry.is_servable());
+            queued.next().map(|first| {
+                let tokens = self.leased(view).saturating_add(first.report.next_cost);
+                now + self
+                    .level
+                    .wait_for(self.shape, tokens)
+                    .max(Duration::from_millis(1))
+            })
+        } else {
+            let is_open = |entry: &Entry| !entry.is_closed && entry.report.term > 0;
+            self.entries.iter().any(is_open).then_some(self.audit_at)
+        };
+        round.into_iter().chain(other).min()
+    }
+
+    fn position(&self, node: OriginIndex) -> Result<usize, usize> {
+        self.entries.binary_search_by_key(&node, |entry| entry.node)
+    }
+
+    fn entry(&self, node: OriginIndex) -> Option<&Entry> {
+        self.position(node).ok().map(|at| &self.entries[at])
+    }
+}
+
+impl Entry {
+    fn new(node: OriginIndex) -> Self {
+        Self {
+            node,
+            report: PoolReport::default(),
+            granted: 0,
+            charged: 0,
+            overdue: 0,
+            overdue_serial: 0,
+            denied_before: 0,
+            needs_answer: false,
+            is_closed: false,
+        }
+    }
+
+    /// Returns the grants that the node had not received when it reported.
+    fn in_transit(&self) -> u64 {
+        self.granted - self.report.granted
+    }
+
+    /// Returns the part of those that waiting requests will use.
+    fn covered(&self) -> u64 {
+        self.in_transit().min(self.report.wanted)
+    }
+
+    fn unmet(&self) -> u64 {
+        self.report.wanted - self.covered()
+    }
+
+    fn unused(&self) -> u64 {
+        self.report
+            .unused
+            .saturating_add(self.in_transit() - self.covered())
+    }
+
+    fn held(&self, shape: Shape) -> u64 {
+        if shape.is_bucket() {
+            return 0;
+        }
+        u64::try_from(self.report.used).unwrap_or(0) + self.covered()
+    }
+
+    /// Returns whether the cost of the next request is known. If not, the node reports again after the grant.
+    fn is_servable(&self) -> bool {
+        self.unmet() > 0 && (!self.report.has_mixed_costs || self.in_transit() == 0)
+    }
+
+    fn needs_decision(&self) -> bool {
+        self.report.needs_decision && self.is_servable()
+    }
+
+    /// Returns the part of `wanted` to grant in one turn of `nodes`: whole requests, and at least one if it fits `free`.
+    fn share(&self, wanted: u64, free: u64, nodes: u64) -> u64 {
+        let cost = self.report.next_cost.max(1);
+        let fair = free / nodes;
+        if wanted <= fair {
+            wanted
+        } else if !self.is_servable() || cost > free {
+            0
+        } else if self.report.has_mixed_costs {
+            cost.min(wanted)
+        } else {
+            (fair - fair % cost).max(cost).min(wanted)
+        }
+    }
+
+    fn grant(&mut self, amount: u64, level: &mut Level, shape: Shape) {
+        self.granted = self.granted.saturating_add(amount);
+        self.overdue = self.overdue.saturating_sub(amount);
+        self.needs_answer = true;
+        self.settle(level, shape);
+    }
+
+    /// Takes from the bucket the tokens that the node has spent or is about to, or returns those that it did not.
+    fn settle(&mut self, level: &mut Level, shape: Shape) {
+        let charged = self.report.used.wrapping_add(self.covered().cast_signed());
+        level.spend(shape, charged.wrapping_sub(self.charged));
+        self.charged = charged;
+    }
+
+    /// Denies `amount` of the demand, up to the report `serial`.
+    fn deny(&mut self, amount: u64, serial: u64) {
+        if amount == 0 || !self.needs_decision() {
+            return;
+        }
+        (self.denied_before, self.needs_answer) = (serial, true);
+        if !self.report.has_queued {
+            self.report.wanted -= amount.min(self.unmet());
+        }
+        self.report.needs_decision &= serial < self.report.serial;
+        self.overdue = 0;
+    }
+}

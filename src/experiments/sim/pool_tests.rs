@@ -1,0 +1,537 @@
+//! Token buckets, concurrency limits, queues, bans and holds on a cluster, against exact central limiters.
+
+use std::time::Duration;
+
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+
+use weir_core::limit::{
+    Adjustment, Algorithm, Charge, CountBy, Decision, Hits, KeyHash, Outcome, Rule, SyncMode, UnixMillis,
+    WaitLimits,
+};
+
+use super::fault::Fault;
+use super::network::Link;
+use super::waits::Request;
+use super::world::{World, WorldConfig};
+
+const MS: Duration = Duration::from_millis(1);
+const SECOND: Duration = Duration::from_secs(1);
+const KEY: KeyHash = KeyHash(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
+/// Nodes, and the round-trip time in milliseconds.
+const CLUSTERS: [(usize, u32); 6] = [(1, 0), (3, 1), (3, 40), (10, 1), (10, 40), (40, 4)];
+
+struct Cluster {
+    world: World,
+    rng: SmallRng,
+}
+
+fn rule(limits: &[&str]) -> Rule {
+    Rule::new("r", limits.iter().map(|text| text.parse().unwrap()))
+}
+
+fn charge(cost: u32) -> Charge {
+    Charge {
+        rule: 0,
+        key: KEY,
+        hits: Hits::try_new(cost).unwrap(),
+    }
+}
+
+impl Cluster {
+    fn new(size: (usize, u32), limits: &[&str]) -> Self {
+        Self::with(size, rule(limits), 0.0, 1)
+    }
+
+    fn with((nodes, round_trip): (usize, u32), rule: Rule, loss: f64, seed: u64) -> Self {
+        let config = WorldConfig {
+            link: Link {
+                delay: round_trip * MS / 2,
+                jitter: round_trip * MS / 20,
+                loss,
+                ..Link::default()
+            },
+            judge: false,
+            detection: (3 * SECOND, 3_500 * MS),
+            ..WorldConfig::quiet(nodes, vec![rule], SyncMode::Gossip)
+        };
+        let mut world = World::new(config, seed);
+        world.set_confirmation_patience(WaitLimits::CAP);
+        world.waits.log = Some(Vec::new());
+        let rng = SmallRng::seed_from_u64(seed);
+        let mut cluster = Self { world, rng };
+        cluster.run(6 * SECOND);
+        cluster
+    }
+
+    fn run(&mut self, time: Duration) {
+        self.world.run_until(self.world.now() + time).unwrap();
+    }
+
+    fn send(&mut self, node: usize, cost: u32, lasts: Duration) {
+        let request = Request::of(charge(cost), Duration::ZERO);
+        self.world.arrive_for(node, request, lasts).unwrap();
+    }
+
+    fn drain(&mut self) {
+        let deadline = self.world.now() + 10 * SECOND;
+        while self.world.waiting() > 0 {
+            assert!(self.world.now() < deadline, "a request is never decided");
+            self.run(MS / 4);
+        }
+    }
+
+    /// Sends `requests` at once to all nodes in turn. Returns how many were admitted.
+    fn burst(&mut self, requests: usize, cost: u32, lasts: Duration) -> u64 {
+        let before = self.admitted();
+        for node in self.world.alive().into_iter().cycle().take(requests) {
+            self.send(node, cost, lasts);
+        }
+        self.drain();
+        self.admitted() - before
+    }
+
+    /// Sends Poisson traffic, `skew` of it to the last node. Returns the arrival times.
+    fn load(&mut self, per_second: f64, time: Duration, skew: f64, lasts: Duration) -> Vec<Duration> {
+        let (end, mut arrivals) = (self.world.now() + time, Vec::new());
+        while self.world.now() < end {
+            let nodes = self.world.alive();
+            let is_skewed = self.rng.random_bool(skew);
+            let at = if is_skewed {
+                nodes.len() - 1
+            } else {
+                self.rng.random_range(0..nodes.len())
+            };
+            arrivals.push(self.world.now());
+            self.send(nodes[at], 1, lasts);
+            let gap = -self.rng.random::<f64>().max(1e-9).ln() / per_second;
+            self.run(Duration::from_secs_f64(gap));
+        }
+        self.drain();
+        arrivals
+    }
+
+    fn ask(&mut self, node: usize) -> Decision {
+        self.send(node, 1, Duration::ZERO);
+        self.drain();
+        self.log().last().unwrap().2.clone()
+    }
+
+    fn admitted(&self) -> u64 {
+        self.world.oracle.total
+    }
+
+    fn log(&self) -> &[(Duration, usize, Decision)] {
+        self.world.waits.log.as_deref().unwrap()
+    }
+
+    fn admissions(&self) -> impl Iterator<Item = (Duration, usize)> {
+        let admitted = self
+            .log()
+            .iter()
+            .filter(|(.., decision)| decision.outcome == Outcome::Admitted);
+        admitted.map(|(at, node, _)| (*at, *node))
+    }
+
+    fn wall(&self) -> UnixMillis {
+        self.world.nodes[0].now(self.world.now()).wall
+    }
+
+    fn inject(&mut self, fault: &Fault) {
+        self.world.inject(fault);
+    }
+
+    /// Replaces every node, the oldest first.
+    fn roll(&mut self) {
+        for node in self.world.alive() {
+            self.inject(&Fault::Join);
+            self.run(4 * SECOND);
+            self.inject(&Fault::Leave { node });
+            self.run(4 * SECOND);
+        }
+    }
+}
+
+/// Returns the requests that one central bucket admits, if each may wait for `patience`.
+fn exact_bucket(arrivals: &[Duration], rate: f64, burst: f64, patience: Duration) -> f64 {
+    let mut full_at = 0.0_f64;
+    let admits = |at: &&Duration| {
+        let next = full_at.max(at.as_secs_f64()) + 1.0 / rate;
+        let fits = next - (**at + patience).as_secs_f64() <= burst / rate + 1e-9;
+        full_at = if fits { next } else { full_at };
+        fits
+    };
+    arrivals.iter().filter(admits).count() as f64
+}
+
+#[test]
+fn a_simultaneous_burst_gets_exactly_the_tokens_or_slots() {
+    for size in CLUSTERS {
+        for (limit, cost, expected) in [
+            ("1/minute burst 1", 1, 1),
+            ("1/minute burst 5", 1, 5),
+            ("1/minute burst 200", 1, 200),
+            ("1/minute burst 100", 30, 3),
+            ("1000/second burst 2000000000", 900_000_000, 2),
+            ("1 concurrent", 1, 1),
+            ("20 concurrent", 1, 20),
+            ("200 concurrent", 1, 200),
+        ] {
+            let mut cluster = Cluster::new(size, &[limit]);
+            let admitted = cluster.burst(size.0.max(3 * expected), cost, 60 * SECOND);
+            assert_eq!(admitted, expected as u64, "{limit} on {size:?}");
+            assert_eq!(cluster.world.waits().timed_out, 0, "{limit} on {size:?}");
+        }
+    }
+}
+
+#[test]
+fn a_bucket_admits_what_a_central_one_does() {
+    for size in CLUSTERS {
+        for (rate, burst, load, skew, loss) in [
+            (50_u32, 50_u32, 3.0, 0.0, 0.0),
+            (50, 50, 3.0, 0.9, 0.0),
+            (50, 10, 3.0, 0.0, 0.05),
+            (50, 50, 0.95, 0.9, 0.0),
+            (500, 100, 1.5, 0.0, 0.0),
+        ] {
+            let limit = format!("{rate}/second burst {burst}");
+            let mut cluster = Cluster::with(size, rule(&[&limit]), loss, 2);
+            let arrivals = cluster.load(load * f64::from(rate), 8 * SECOND, skew, Duration::ZERO);
+            let exact = exact_bucket(&arrivals, rate.into(), burst.into(), Duration::ZERO);
+            let ratio = cluster.admitted() as f64 / exact;
+            assert!(
+                (0.98..=1.02).contains(&ratio),
+                "{limit} at {load}, {skew} on {size:?}: {ratio}"
+            );
+        }
+    }
+}
+
+#[test]
+fn traffic_far_below_a_limit_does_not_wait() {
+    for limit in ["1000/second burst 1000", "200 concurrent"] {
+        let mut cluster = Cluster::new((10, 40), &[limit]);
+        let arrivals = cluster.load(100.0, 5 * SECOND, 0.5, 20 * MS);
+        assert_eq!(cluster.admitted(), arrivals.len() as u64);
+        assert_eq!(cluster.world.waits().waits.len(), 0, "{limit}");
+    }
+}
+
+#[test]
+fn retry_after_names_the_second_in_which_the_next_token_is_there() {
+    for size in [(1, 0), (3, 1), (10, 40)] {
+        let mut cluster = Cluster::new(size, &["6/minute burst 3"]);
+        assert_eq!(cluster.burst(9, 1, Duration::ZERO), 3);
+        // Long enough for the arbiter to forget the key.
+        cluster.run(3_500 * MS);
+        let denial = cluster.ask(size.0 - 1);
+        assert_eq!(denial.denier().unwrap().reset_seconds, 7, "{size:?}");
+        cluster.run(6 * SECOND);
+        assert_ne!(cluster.ask(0).outcome, Outcome::Admitted);
+        cluster.run(SECOND);
+        assert_eq!(cluster.burst(9, 1, Duration::ZERO), 1);
+    }
+}
+
+#[test]
+fn a_flood_of_denied_requests_sends_few_datagrams() {
+    let mut cluster = Cluster::new((3, 1), &["1/minute burst 5"]);
+    let before = cluster.world.datagrams_sent();
+    let requests = cluster.load(5_000.0, 2 * SECOND, 0.0, Duration::ZERO).len() as u64;
+    assert_eq!(cluster.admitted(), 5);
+    let datagrams = cluster.world.datagrams_sent() - before;
+    assert!(datagrams < requests / 20, "{datagrams} for {requests}");
+}
+
+#[test]
+fn an_empty_bucket_stays_empty_when_all_nodes_are_replaced_or_the_arbiter_crashes() {
+    let mut cluster = Cluster::new((3, 1), &["1/hour burst 30"]);
+    (0..20).for_each(|_| cluster.send(0, 1, Duration::ZERO));
+    cluster.run(SECOND);
+    cluster.inject(&Fault::Crash { node: 0 });
+    cluster.run(5 * SECOND);
+    assert_eq!(cluster.burst(4, 1, Duration::ZERO), 4);
+    cluster.roll();
+    assert_eq!(cluster.burst(30, 1, Duration::ZERO), 6);
+}
+
+#[test]
+fn concurrency_never_exceeds_the_limit_and_no_node_starves() {
+    for size in CLUSTERS {
+        for (limit, skew, loss) in [(2, 0.0, 0.0), (20, 0.0, 0.0), (20, 0.9, 0.0), (100, 0.0, 0.05)] {
+            let mut cluster = Cluster::with(size, rule(&[&format!("{limit} concurrent")]), loss, 3);
+            cluster.load(6.0 * limit as f64, 6 * SECOND, skew, 500 * MS);
+            let case = format!("{limit} at {skew} on {size:?}");
+            assert_eq!(cluster.world.waits.slots.peak, limit, "{case}");
+            // A central limiter admits 1.9 requests per slot and second at this load, and 1.6 with two slots.
+            let per_slot = cluster.admitted() as f64 / limit as f64 / 6.0;
+            assert!(
+                per_slot > if limit == 2 { 1.2 } else { 1.7 },
+                "{case}: {per_slot}"
+            );
+            let mut nodes = (0..size.0).filter(|_| skew == 0.0 && limit >= 2 * size.0);
+            assert!(
+                nodes.all(|node| cluster.admissions().any(|(_, at)| at == node)),
+                "{case}"
+            );
+            cluster.run(SECOND);
+            assert_eq!(cluster.burst(2 * limit, 1, SECOND), limit as u64, "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_client_with_exactly_as_many_workers_as_slots_is_never_denied() {
+    for (size, limit) in [((3, 1), 1), ((3, 1), 20), ((10, 4), 3), ((10, 40), 20)] {
+        let mut cluster = Cluster::new(size, &[&format!("{limit} concurrent")]);
+        // Each worker sends its next request to any node as soon as the previous one has ended.
+        let (lasts, mut ends, mut seen) = (7 * MS, vec![cluster.world.now(); limit], 0);
+        for _ in 0..30_000 {
+            let now = cluster.world.now();
+            for _ in ends.extract_if(.., |end| *end <= now).collect::<Vec<_>>() {
+                let node = cluster.rng.random_range(0..size.0);
+                cluster.send(node, 1, lasts);
+            }
+            cluster.run(MS / 10);
+            for (at, _, decision) in &cluster.log()[seen..] {
+                assert_eq!(
+                    decision.outcome,
+                    Outcome::Admitted,
+                    "{limit} on {size:?} at {at:?}"
+                );
+                ends.push(*at + lasts);
+            }
+            seen = cluster.log().len();
+        }
+        assert!(seen > 20 * limit, "{seen}");
+    }
+}
+
+#[test]
+fn the_slots_of_a_crashed_node_return_within_five_seconds_and_the_others_stay_taken() {
+    // Node 0 is the arbiter.
+    for crashed in [0, 2] {
+        let mut cluster = Cluster::new((3, 1), &["12 concurrent"]);
+        for node in [0, 1, 2].repeat(4) {
+            cluster.send(node, 1, 600 * SECOND);
+        }
+        cluster.run(40 * SECOND);
+        assert_eq!(cluster.burst(3, 1, SECOND), 0);
+        cluster.inject(&Fault::Crash { node: crashed });
+        cluster.run(4_900 * MS);
+        assert_eq!(
+            cluster.burst(12, 1, 600 * SECOND),
+            4,
+            "after the crash of {crashed}"
+        );
+        assert_eq!(cluster.world.waits.slots.peak, 12);
+    }
+}
+
+#[test]
+fn a_node_that_joins_gets_no_slots_that_are_in_use() {
+    for nodes in [1, 3] {
+        let mut cluster = Cluster::new((nodes, 1), &["30 concurrent"]);
+        assert_eq!(cluster.burst(60, 1, 600 * SECOND), 30);
+        cluster.inject(&Fault::Join);
+        cluster.run(3_600 * MS);
+        cluster.load(50.0, 8 * SECOND, 0.9, SECOND);
+        assert_eq!(cluster.admitted(), 30, "{nodes} nodes");
+    }
+}
+
+#[test]
+fn no_slot_leaks_under_random_disconnects_crashes_and_partitions() {
+    for seed in 0..6 {
+        let limits = ["15 concurrent", "queue 20 for 300ms"];
+        let mut cluster = Cluster::with((5, 4), rule(&limits[..1 + seed as usize % 2]), 0.05, seed);
+        let mut crashed = None;
+        for step in 0..8_000 {
+            let alive = cluster.world.alive();
+            let node = alive[cluster.rng.random_range(0..alive.len())];
+            let request = Request {
+                stays: cluster.rng.random_range(0..100) * MS,
+                ..Request::of(charge(1), Duration::ZERO)
+            };
+            let lasts = cluster.rng.random_range(0..200) * MS;
+            cluster.world.arrive_for(node, request, lasts).unwrap();
+            cluster.run(3 * MS);
+            match (step % 2_000, crashed) {
+                (100, _) => cluster.inject(&Fault::Crash {
+                    node: *crashed.insert(node),
+                }),
+                (900, Some(node)) => cluster.inject(&Fault::Restart { node }),
+                (1_500, _) => cluster.inject(&Fault::Partition {
+                    side: vec![node],
+                    one_way: step > 4_000,
+                    lasts: 1_500 * MS,
+                }),
+                _ => {}
+            }
+        }
+        assert!(cluster.world.waits().gone > 100 && cluster.world.faults().lost > 0);
+        cluster.run(6 * SECOND);
+        assert_eq!(cluster.burst(45, 1, 60 * SECOND), 15, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_queue_paces_a_bucket_and_serves_every_node() {
+    for size in CLUSTERS {
+        for skew in [0.0, 0.9] {
+            let mut cluster = Cluster::new(size, &["50/second burst 10", "queue 200 for 1s"]);
+            let arrivals = cluster.load(150.0, 10 * SECOND, skew, Duration::ZERO);
+            let ratio = cluster.admitted() as f64 / exact_bucket(&arrivals, 50.0, 10.0, SECOND);
+            assert!((0.98..=1.02).contains(&ratio), "{skew} on {size:?}: {ratio}");
+            let times: Vec<_> = cluster.admissions().map(|(at, _)| at).collect();
+            let quickest = times.windows(64).map(|run| run[63] - run[0]).min().unwrap();
+            assert!(
+                quickest > SECOND,
+                "more than rate and burst in {quickest:?} on {size:?}"
+            );
+            let longest = cluster.world.waits().percentile(100).unwrap();
+            assert!(
+                longest <= SECOND + 3 * size.1 * MS + 10 * MS,
+                "{longest:?} on {size:?}"
+            );
+            let mut nodes = (0..size.0).filter(|_| skew == 0.0 || size.0 <= 10);
+            assert!(nodes.all(|node| cluster.admissions().any(|(_, at)| at == node)));
+        }
+    }
+}
+
+#[test]
+fn a_queue_is_bounded_and_charges_nothing_to_clients_that_disconnect() {
+    for size in [(1, 0), (3, 1), (10, 40)] {
+        for limit in ["1/2s burst 1", "1 concurrent", "1/2s"] {
+            let mut cluster = Cluster::new(size, &[limit, "queue 3 for 30s"]);
+            let node = size.0 - 1;
+            cluster.send(node, 1, 2 * SECOND);
+            cluster.run(300 * MS);
+            for _ in 0..5 {
+                let request = Request {
+                    stays: 500 * MS,
+                    ..Request::of(charge(1), Duration::ZERO)
+                };
+                cluster.world.arrive(node, request).unwrap();
+            }
+            cluster.run(400 * MS);
+            assert_eq!(cluster.world.waiting(), 3, "{limit} on {size:?}");
+            cluster.run(200 * MS);
+            cluster.send(0, 1, SECOND);
+            cluster.run(1_500 * MS);
+            assert_eq!(
+                (cluster.admitted(), cluster.world.waiting()),
+                (2, 0),
+                "{limit} on {size:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_queue_for_a_window_uses_every_window_and_serves_every_node() {
+    for (size, algorithm) in [
+        ((3, 1), Algorithm::Fixed),
+        ((3, 20), Algorithm::Sliding),
+        ((10, 4), Algorithm::Fixed),
+    ] {
+        let mut queued = rule(&["5/second", "queue 50 for 3s"]);
+        queued.options.algorithm = algorithm;
+        let mut cluster = Cluster::with(size, queued, 0.0, 4);
+        cluster.load(30.0, 30 * SECOND, 0.0, Duration::ZERO);
+        let admitted = cluster.admitted();
+        assert!(
+            (150..=170).contains(&admitted),
+            "{algorithm} on {size:?}: {admitted}"
+        );
+        let share = |node| cluster.admissions().filter(|(_, at)| *at == node).count();
+        let shares: Vec<_> = (0..size.0).map(share).collect();
+        assert!(shares.iter().all(|share| share * size.0 * 5 >= 150), "{shares:?}");
+    }
+}
+
+#[test]
+fn a_request_that_one_limit_denies_costs_nothing_under_the_others() {
+    for size in [(1, 0), (3, 1), (10, 40)] {
+        let mut cluster = Cluster::new(size, &["20/year", "1/hour burst 12", "5 concurrent"]);
+        let mut admitted = Vec::new();
+        for _ in 0..4 {
+            admitted.push(cluster.burst(10, 1, SECOND));
+            cluster.run(3 * SECOND);
+        }
+        assert_eq!(admitted, [5, 5, 2, 0], "{size:?}");
+        assert_eq!(cluster.ask(0).windows[0].remaining, 8);
+    }
+}
+
+#[test]
+fn a_ban_reaches_all_nodes_outlives_them_and_can_be_lifted() {
+    for size in [(3, 1), (10, 40)] {
+        let mut cluster = Cluster::new(size, &["1/second burst 1", "ban 10m after 5/hour"]);
+        for node in (0..size.0).cycle().take(6) {
+            assert!(cluster.world.nodes[node].limiter.bans(cluster.wall()).is_empty());
+            cluster.ask(node);
+            cluster.run(size.1 * MS);
+        }
+        let until = cluster.world.nodes[0].limiter.bans(cluster.wall())[0].until;
+        let is_banned =
+            |cluster: &mut Cluster, node| cluster.ask(node).denier().is_some_and(|state| state.is_ban());
+        assert!((0..size.0).all(|node| is_banned(&mut cluster, node)));
+        cluster.roll();
+        let nodes = cluster.world.alive();
+        assert!(nodes.iter().all(|node| is_banned(&mut cluster, *node)));
+        let (limiter, now) = (&cluster.world.nodes[nodes[0]].limiter, cluster.wall());
+        assert_eq!(
+            limiter.bans(now)[0].until,
+            until,
+            "denials under a ban do not extend it"
+        );
+        assert!(limiter.lift_ban(0, KEY, now));
+        cluster.run(200 * MS);
+        assert_eq!(cluster.ask(nodes[1]).outcome, Outcome::Admitted);
+        // The denials start anew.
+        let bans: Vec<_> = (0..6).map(|_| is_banned(&mut cluster, nodes[2])).collect();
+        assert_eq!(bans, [false, false, false, false, false, true]);
+        cluster.run(601 * SECOND);
+        assert_eq!(cluster.ask(nodes[0]).outcome, Outcome::Admitted);
+    }
+}
+
+#[test]
+fn hits_refunded_on_another_node_can_be_spent_again_exactly_once() {
+    for size in [(3, 1), (10, 40)] {
+        let service = Rule {
+            count_by: CountBy::Descriptor,
+            ..rule(&["100000/year"])
+        };
+        let mut cluster = Cluster::with(size, service, 0.0, 5);
+        assert_eq!(cluster.burst(30, 10_000, Duration::ZERO), 10);
+        cluster.run(SECOND);
+        for (refund, used, admitted) in [(35_000, 65_000, 3), (1_000_000, 0, 10)] {
+            let limiter = &cluster.world.nodes[1].limiter;
+            let usage = limiter.adjust(0, KEY, Adjustment::Refund(refund), cluster.wall());
+            assert_eq!(usage.used[..], [used]);
+            cluster.run(SECOND);
+            assert_eq!(cluster.burst(30, 10_000, Duration::ZERO), admitted, "{size:?}");
+            cluster.run(SECOND);
+        }
+    }
+}
+
+#[test]
+fn leases_follow_a_limit_that_requests_state() {
+    let service = Rule {
+        count_by: CountBy::Descriptor,
+        ..rule(&["1/year"])
+    };
+    let mut cluster = Cluster::with((10, 4), service, 0.0, 6);
+    for (limit, admitted) in [(0, 0), (25, 25), (40, 15), (30, 0)] {
+        for node in &cluster.world.nodes {
+            node.limiter.state_limit(0, KEY, Some(limit), cluster.wall());
+        }
+        assert_eq!(cluster.burst(100, 1, Duration::ZERO), admitted, "limit {limit}");
+        cluster.run(SECOND);
+    }
+}
