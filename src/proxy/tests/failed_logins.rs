@@ -54,7 +54,7 @@ async fn rules_apply_as_to_a_request_without_a_consumer() {
     let app = Upstream::mirror().await;
     let (limited, unlimited) = ([401, 401, 429, 429], [401, 401, 401, 200]);
     let split = "  - {name: other, targets: 'http://127.0.0.1:9'}\n\
-        routes: [{name: all, upstreams: [{upstream: up, weight: 1}, {upstream: other, weight: 1}]}]\n";
+        routes: [{name: all, upstreams: [{name: up, weight: 1}, {name: other, weight: 1}]}]\n";
     for (config, expected) in [
         (rule("by: consumer"), limited),
         (rule("by: consumer, missing: deny"), limited),
