@@ -134,9 +134,6 @@ const IN_SHORT_HELP: [&str; 8] = [
     "--gossip-key-file",
     "--sync-mode",
     "--limit",
-    "--rate",
-    "--burst",
-    "--concurrent",
     "--upstream",
 ];
 
