@@ -146,6 +146,10 @@ impl Dice {
         let mut parent =
             json!({"name": self.one_of(&["same", "all", "hosts", "hosts", "missing"]), "namespace": "infra"});
         if self.is(0.2) {
+            parent["kind"] = "ListenerSet".into();
+            parent["name"] = self.one_of(&["s0", "s1"]).into();
+        }
+        if self.is(0.2) {
             parent["sectionName"] = self.one_of(&["http", "l0", "l1"]).into();
         }
         parent
@@ -385,8 +389,18 @@ impl Dice {
         let listeners: Value = (0..self.0.random_range(1..6))
             .map(|index| self.listener(index))
             .collect();
-        let gateway = json!({"spec": {"gatewayClassName": "weir", "listeners": listeners}});
+        let gateway = json!({"spec": {
+            "gatewayClassName": "weir",
+            "listeners": listeners,
+            "allowedListeners": {"namespaces": {"from": self.one_of(&["All", "Same", "None"])}},
+            "tls": {"backend": {"clientCertificateRef": {"name": self.one_of(&["cert", "missing"])}}},
+        }});
         put(Kind::Gateway, "infra", "hosts", gateway);
+        for name in ["s0", "s1"] {
+            let listeners = [self.listener(0), self.listener(1)];
+            let set = json!({"spec": {"parentRef": {"name": "hosts"}, "listeners": listeners}});
+            put(Kind::ListenerSet, "infra", name, set);
+        }
         for index in 0..self.0.random_range(1..8) {
             let created = self.one_of(&["2025-01-01T00:00:00Z", "2026-01-01T00:00:00Z"]);
             let spec = json!({
@@ -413,6 +427,10 @@ impl Dice {
             consumer["consumerGroups"] = self.some(1, |dice| dice.one_of(&["g", "h"]).into());
             put(Kind::KongConsumer, "infra", &format!("c{index}"), consumer);
         }
+        let validation = json!({"hostname": "a.test", "wellKnownCACertificates": "System"});
+        let policy =
+            json!({"spec": {"targetRefs": [{"kind": "Service", "name": "two"}], "validation": validation}});
+        put(Kind::BackendTlsPolicy, "infra", "tls", policy);
         put(Kind::KongConsumerGroup, "infra", "g", json!({}));
         let mut everywhere = self.plugin();
         everywhere["metadata"] = json!({"labels": {"global": self.one_of(&["true", "false"])}});
@@ -435,6 +453,7 @@ fn any_objects_come_to_a_configuration_that_a_node_takes_up() {
         let options = Options {
             take_over: ["kong", "nginx"].map(str::to_owned).into(),
             mode: ["gossip", "bounded"][usize::from(seed % 3 == 0)].to_owned(),
+            has_system_roots: seed % 5 != 0,
             ..Options::default()
         };
         let answer = assert_resolves(&objects, &options, &format!("seed {seed}"));
