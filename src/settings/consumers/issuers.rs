@@ -131,7 +131,7 @@ impl Trusted {
         if self.issuer.algorithm.is_some() && self.issuer.algorithm != token.algorithm() {
             return Err(TokenRejection::Algorithm);
         }
-        if self.issuer.keys.iter().any(|key| token.is_signed_by(key)) {
+        if token.is_signed_by(&self.issuer.keys) {
             return Ok(());
         }
         match &self.published {
@@ -146,6 +146,45 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_cached_signature_does_not_outlive_its_token_or_its_key() {
+        let fixtures: serde_json::Value = serde_json::from_str(include_str!("tests/tokens.json")).unwrap();
+        let text = |at: usize, name: &str| fixtures["signed"][at][name].as_str().unwrap();
+        let prove = |key: usize, seconds: u64| {
+            let issuer = Issuer {
+                name: "https://id.example/".to_owned(),
+                keys: vec![super::super::TokenKey::of_pem(text(key, "public_key")).unwrap()],
+                published: None,
+                algorithm: None,
+                audiences: Vec::new(),
+                claims: Vec::new(),
+                fetch: super::super::FetchOptions::default(),
+            };
+            let issuers = issuers_of(vec![issuer]);
+            let proven = issuers.prove(
+                text(0, "token"),
+                &TokenTerms::default(),
+                UnixMillis(seconds * 1000),
+            );
+            proven.err()
+        };
+        let expiry = 4_102_444_800;
+        assert_eq!([prove(0, 0), prove(0, expiry - 1)], [None, None]);
+        assert_eq!(prove(0, expiry), Some(TokenRejection::Expired));
+        assert_eq!(prove(6, 0), Some(TokenRejection::Signature));
+    }
+
+    fn issuers_of(issuers: Vec<Issuer>) -> Issuers {
+        Issuers::new(&[Consumer {
+            name: "app".to_owned(),
+            id: None,
+            custom_id: None,
+            groups: Vec::new(),
+            credentials: Vec::new(),
+            issuers,
+        }])
+    }
+
+    #[test]
     fn published_keys_are_read_once_for_a_url_and_outlast_a_configuration() {
         let issuer = |(name, url): (&str, &str)| Issuer {
             name: name.to_owned(),
@@ -156,17 +195,8 @@ mod tests {
             claims: Vec::new(),
             fetch: super::super::FetchOptions::default(),
         };
-        let issuers = |urls: [&str; 3]| {
-            let consumer = Consumer {
-                name: "app".to_owned(),
-                id: None,
-                custom_id: None,
-                groups: Vec::new(),
-                credentials: Vec::new(),
-                issuers: ["a", "b", "c"].into_iter().zip(urls).map(issuer).collect(),
-            };
-            Issuers::new(&[consumer])
-        };
+        let issuers =
+            |urls: [&str; 3]| issuers_of(["a", "b", "c"].into_iter().zip(urls).map(issuer).collect());
         let former = issuers(["https://a/", "https://a/", "https://b/"]);
         assert_eq!(former.published().len(), 2);
         let mut next = issuers(["https://a/", "https://c/", "https://c/"]);

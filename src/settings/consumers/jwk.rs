@@ -131,7 +131,7 @@ mod tests {
     fn verifies(document: &Value, fixture: &Value) -> bool {
         let token = Token::read(fixture["token"].as_str().unwrap()).unwrap();
         let keys = parse(document.to_string().as_bytes());
-        keys.iter().any(|jwk| token.is_signed_by(&jwk.key))
+        token.is_signed_by(keys.iter().map(|jwk| &jwk.key))
     }
 
     #[test]

@@ -15,6 +15,7 @@ mod jwk;
 mod key_misses;
 mod published;
 mod rejection;
+mod signature_cache;
 mod source;
 mod tenant;
 mod token;

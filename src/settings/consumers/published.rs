@@ -232,10 +232,7 @@ impl PublishedKeys {
         let named = keys
             .iter()
             .filter(|jwk| id.is_none() || jwk.id.is_none() || jwk.id.as_deref() == id);
-        if named
-            .filter(is_for_tenant)
-            .any(|jwk| token.is_signed_by(&jwk.key))
-        {
+        if token.is_signed_by(named.filter(is_for_tenant).map(|jwk| &jwk.key)) {
             return Ok(());
         }
         if id.is_some() && keys.iter().any(|jwk| jwk.id.as_deref() == id) {

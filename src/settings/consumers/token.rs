@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 
 use super::claims::{Claims, RequiredClaim};
 use super::rejection::TokenRejection;
+use super::signature_cache::is_signed_by_any;
 use super::source::BASE64_URL;
 use super::token_key::{Signed, TokenKey};
 use weir_core::limit::UnixMillis;
@@ -117,14 +118,17 @@ impl<'t> Token<'t> {
         self.header.get("alg")?.as_str()
     }
 
-    /// Whether `key` has signed it.
-    pub(super) fn is_signed_by(&self, key: &TokenKey) -> bool {
+    /// Whether one of `keys` has signed it.
+    pub(super) fn is_signed_by<'k>(
+        &self,
+        keys: impl IntoIterator<Item = &'k TokenKey, IntoIter: Clone>,
+    ) -> bool {
         let signed = Signed {
             message: self.message.as_bytes(),
             signature: self.signature,
         };
         self.algorithm()
-            .is_some_and(|algorithm| key.confirms(algorithm, &signed))
+            .is_some_and(|algorithm| is_signed_by_any(keys.into_iter(), algorithm, &signed))
     }
 
     /// Whether it is for one of `audiences` (RFC 7519 §4.1.3); all are, where there are none.

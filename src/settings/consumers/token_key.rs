@@ -9,6 +9,7 @@ use jsonwebtoken::errors::{Error, ErrorKind};
 use jsonwebtoken::signature::{self, Verifier};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind};
 use ring::{hmac, signature as ring_signature};
+use sha2::{Digest as _, Sha256};
 use thiserror::Error as ThisError;
 
 use super::source::{BASE64, BASE64_URL};
@@ -24,6 +25,7 @@ pub struct TokenKey {
     algorithm: Option<Algorithm>,
     /// As the configuration has it, to be compared and written.
     text: String,
+    fingerprint: [u8; 32],
 }
 
 /// Why a text is no key for tokens.
@@ -109,11 +111,24 @@ impl TokenKey {
     }
 
     pub(super) fn new(key: DecodingKey, text: &str) -> Self {
+        let material = match key.kind() {
+            DecodingKeyKind::SecretOrDer(bytes) => Sha256::new_with_prefix([0]).chain_update(bytes),
+            DecodingKeyKind::RsaModulusExponent { n, e } => Sha256::new_with_prefix([1])
+                .chain_update(n.len().to_be_bytes())
+                .chain_update(n)
+                .chain_update(e),
+        };
         Self {
+            fingerprint: material.finalize().into(),
             key,
             algorithm: None,
             text: text.to_owned(),
         }
+    }
+
+    /// SHA-256 of the key material, which is the same after a reload or a new fetch.
+    pub(super) fn fingerprint(&self) -> &[u8; 32] {
+        &self.fingerprint
     }
 
     /// Whether signatures of that name can be confirmed with it.
@@ -257,11 +272,11 @@ mod tests {
     fn the_example_of_the_standard_is_confirmed_by_its_key_alone() {
         let token = Token::read(RFC_TOKEN).unwrap();
         let key = TokenKey::of_secret(&format!("base64:{RFC_KEY}")).unwrap();
-        assert!(token.is_signed_by(&key));
+        assert!(token.is_signed_by([&key]));
         assert!(key.is_for("HS512") && !key.is_for("RS256"));
-        assert!(!token.is_signed_by(&TokenKey::of_secret(RFC_KEY).unwrap()));
+        assert!(!token.is_signed_by([&TokenKey::of_secret(RFC_KEY).unwrap()]));
         let changed = RFC_TOKEN.replace("eyJpc3MiOiJqb2Ui", "eyJpc3MiOiJqb2Ei");
-        assert!(!Token::read(&changed).unwrap().is_signed_by(&key));
+        assert!(!Token::read(&changed).unwrap().is_signed_by([&key]));
     }
 
     #[test]
@@ -278,10 +293,10 @@ mod tests {
             for other in signed {
                 let (token, its_pem) = (text(other, "token"), text(other, "public_key"));
                 let token = Token::read(&token).unwrap();
-                assert_eq!(token.is_signed_by(&keys[0]), its_pem == pem, "{algorithm}");
-                assert_eq!(token.is_signed_by(&keys[1]), other == fixture, "{algorithm}");
+                assert_eq!(token.is_signed_by([&keys[0]]), its_pem == pem, "{algorithm}");
+                assert_eq!(token.is_signed_by([&keys[1]]), other == fixture, "{algorithm}");
                 // Nobody who knows a public key can sign with it as with a secret.
-                assert!(!token.is_signed_by(&TokenKey::of_secret(&its_pem).unwrap()));
+                assert!(!token.is_signed_by([&TokenKey::of_secret(&its_pem).unwrap()]));
             }
         }
     }
