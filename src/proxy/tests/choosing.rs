@@ -56,18 +56,6 @@ pub(super) fn start(yaml: &str) -> Gateway {
     Gateway::start_with(yaml, Arc::new(|| Box::pin(std::future::ready(()))))
 }
 
-pub(super) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let polling = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    assert!(
-        tokio::time::timeout(PATIENCE, polling).await.is_ok(),
-        "never: {what}"
-    );
-}
-
 #[tokio::test]
 async fn weights_share_requests_out() {
     let (a, b) = (Server::start("a").await, Server::start("b").await);

@@ -1,7 +1,6 @@
 //! What does not pass, and what the client hears of it.
 
 use super::super::RefusalReason;
-use super::choosing::eventually;
 use super::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";

@@ -5,7 +5,6 @@ use http::Request;
 use http_body_util::Empty;
 
 use super::stopping::held_back;
-use super::tls::eventually;
 use super::*;
 use crate::ReloadError;
 
@@ -61,7 +60,10 @@ async fn a_listener_that_a_reload_adds_serves_and_one_that_it_removes_ends_as_at
             .unwrap();
         assert_eq!(gateway.proxy.addresses(), [first]);
         assert!(idle.is_at_end().await);
-        eventually(async || TcpStream::connect(second).await.is_err()).await;
+        eventually("the listener is closed", async || {
+            TcpStream::connect(second).await.is_err()
+        })
+        .await;
         // One permit at a time is kept.
         go.notify_waiters();
         let (last, over_http2) = tokio::join!(busy.receive(), over_http2);
@@ -97,7 +99,10 @@ async fn what_is_in_flight_on_a_removed_listener_is_cut_off_after_the_drain_time
         let one = yaml("127.0.0.1:0", upstream.address, proxy);
         gateway.reload_whole(&one).await.unwrap();
         assert!(busy.is_at_end().await);
-        eventually(async || gateway.metrics().connections == 1).await;
+        eventually("one connection is open", async || {
+            gateway.metrics().connections == 1
+        })
+        .await;
     })
     .await;
 }
@@ -186,7 +191,10 @@ async fn there_may_be_no_listener_for_a_while() {
     within(async {
         gateway.proxy.reload(none).await.unwrap();
         assert!(gateway.proxy.addresses().is_empty());
-        eventually(async || TcpStream::connect(former).await.is_err()).await;
+        eventually("the listener is closed", async || {
+            TcpStream::connect(former).await.is_err()
+        })
+        .await;
         gateway.reload_whole(&text).await.unwrap();
         assert_eq!(gateway.ask(GET).await.status(), 200);
     })

@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use super::choosing::{eventually, start};
+use super::choosing::start;
 use super::*;
 use crate::ProxyMetrics;
 use weir_io::metrics::SampleValue;

@@ -70,6 +70,19 @@ async fn within<F: Future>(future: F) -> F::Output {
         .expect("the test hangs")
 }
 
+/// Waits until `holds`, and fails with `what` after [`PATIENCE`].
+async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let polling = async {
+        while !holds().await {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    assert!(
+        tokio::time::timeout(PATIENCE, polling).await.is_ok(),
+        "never: {what}"
+    );
+}
+
 /// A proxy under test.
 struct Gateway {
     proxy: Proxy,

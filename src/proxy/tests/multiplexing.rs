@@ -10,7 +10,6 @@ use hyper::body::{Frame, Incoming};
 use hyper::service::service_fn;
 use tokio::sync::{Barrier, Notify, Semaphore, mpsc};
 
-use super::choosing::eventually;
 use super::*;
 
 const GET: &str = "GET /a?b HTTP/1.1\r\nHost: shop.test\r\n\r\n";

@@ -11,7 +11,6 @@ use tokio::sync::Notify;
 
 use super::super::ReloadError;
 use super::super::access_log::AccessLog;
-use super::choosing::eventually;
 use super::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: shop.test\r\n\r\n";

@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use tokio::net::UdpSocket;
 
-use super::choosing::{Server, eventually, start};
+use super::choosing::{Server, start};
 use super::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";

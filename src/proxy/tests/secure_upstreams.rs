@@ -6,7 +6,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
-use super::tls::{Authority, Issued, ONE, eventually, replace, secured};
+use super::tls::{Authority, Issued, ONE, replace, secured};
 use super::*;
 use crate::{ReloadOutcome, UpstreamFailure};
 
@@ -248,10 +248,13 @@ async fn changed_files_are_taken_up_for_new_connections_and_what_is_broken_chang
     assert_eq!(within(gateway.ask(GET)).await.status(), 502);
     let known = std::fs::read_to_string(authority.path("ca.pem")).unwrap();
     replace(&stranger.path("ca.pem"), &known);
-    eventually(async || gateway.ask(GET).await.status() == 200).await;
+    eventually("the request succeeds", async || {
+        gateway.ask(GET).await.status() == 200
+    })
+    .await;
     replace(&stranger.path("ca.pem"), "no certificate");
     let refused = || gateway.metrics().certificate_reloads[ReloadOutcome::Refused as usize];
-    eventually(async || refused() == 1).await;
+    eventually("the reload is rejected", async || refused() == 1).await;
     assert_eq!(gateway.metrics().certificates_refused, 1);
     let before = gateway.metrics().upstream_connections;
     assert_eq!(within(gateway.ask(GET)).await.status(), 200);

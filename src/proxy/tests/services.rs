@@ -2,7 +2,7 @@
 
 use tokio::sync::Notify;
 
-use super::choosing::{Server, eventually};
+use super::choosing::Server;
 use super::*;
 use crate::ServiceAddresses;
 use weir_settings::config::{Layer, Surroundings};

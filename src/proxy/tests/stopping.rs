@@ -5,7 +5,6 @@ use http::Request;
 use http_body_util::Empty;
 use tokio::sync::Notify;
 
-use super::choosing::eventually;
 use super::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";

@@ -208,16 +208,6 @@ pub(super) async fn secured(authority: &Authority, tls: &str, proxy: &str) -> (G
 
 pub(super) const ONE: &str = "certificates: [{cert: FOLDER/a.pem, key: FOLDER/a.key}]";
 
-/// Tries until `condition` holds; the deadline of the test bounds it.
-pub(super) async fn eventually(mut condition: impl AsyncFnMut() -> bool) {
-    within(async {
-        while !condition().await {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
-}
-
 #[tokio::test]
 async fn a_client_gets_the_certificate_for_the_name_that_it_asks_for() {
     let authority = Authority::new();
@@ -337,7 +327,7 @@ async fn both_versions_of_tls_are_served_unless_the_older_one_is_ruled_out() {
     .await;
     assert_eq!((both.metrics().tls_handshakes, upstream.connections()), (2, 0));
     let failed = || newest.metrics().transport_failures[TransportFailure::TlsHandshake as usize];
-    eventually(async || failed() == 1).await;
+    eventually("the failure is counted", async || failed() == 1).await;
 }
 
 #[tokio::test]
@@ -356,7 +346,10 @@ async fn changed_certificates_are_taken_up_and_connections_go_on() {
     let new = authority.issue(&["a.test"]);
     replace(&authority.path("a.pem"), &new.cert);
     let reloads = |outcome: ReloadOutcome| gateway.metrics().certificate_reloads[outcome as usize];
-    eventually(async || reloads(ReloadOutcome::Refused) == 1).await;
+    eventually("the reload is rejected", async || {
+        reloads(ReloadOutcome::Refused) == 1
+    })
+    .await;
     assert_eq!(gateway.metrics().certificates_refused, 1);
     assert_eq!(
         shown(&within(client.connect(&gateway, "a.test")).await.unwrap()),
@@ -364,13 +357,19 @@ async fn changed_certificates_are_taken_up_and_connections_go_on() {
     );
 
     replace(&authority.path("a.key"), &new.key);
-    eventually(async || reloads(ReloadOutcome::Changed) == 1).await;
+    eventually("the certificate is reloaded", async || {
+        reloads(ReloadOutcome::Changed) == 1
+    })
+    .await;
     assert_eq!(gateway.metrics().certificates_refused, 0);
     let fresh = within(client.connect(&gateway, "a.test")).await.unwrap();
     assert_ne!(shown(&fresh), old);
 
     replace(&authority.path("a.pem"), "-----BEGIN CERTIFICATE-----\n");
-    eventually(async || reloads(ReloadOutcome::Refused) == 2).await;
+    eventually("the reload is rejected", async || {
+        reloads(ReloadOutcome::Refused) == 2
+    })
+    .await;
     assert_eq!(
         shown(&within(client.connect(&gateway, "a.test")).await.unwrap()),
         shown(&fresh)
@@ -467,7 +466,10 @@ async fn what_is_no_tls_is_answered_with_an_alert_and_closed() {
     .await;
     assert_eq!(upstream.connections(), 0);
     let failed = || gateway.metrics().transport_failures[TransportFailure::TlsHandshake as usize];
-    eventually(async || failed() == garbage.len() as u64).await;
+    eventually("the failure is counted", async || {
+        failed() == garbage.len() as u64
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -481,7 +483,10 @@ async fn a_handshake_that_never_ends_is_cut_off_and_frees_its_slot() {
             let mut stalled = gateway.connect().await;
             stalled.send(begun).await;
             // Each worker accepts for itself: the other client must not come first.
-            eventually(async || gateway.metrics().accepted == 2 * turn as u64 + 1).await;
+            eventually("the connection is accepted", async || {
+                gateway.metrics().accepted == 2 * turn as u64 + 1
+            })
+            .await;
             // Waits for the only slot.
             let mut client = authority.client().connect(&gateway, "a.test").await.unwrap();
             client.send(GET).await;
@@ -499,7 +504,10 @@ async fn a_stop_does_not_wait_for_handshakes_that_never_end() {
     let (gateway, _upstream) = secured(&authority, ONE, "header_read_timeout: 5m").await;
     let mut stalled = gateway.connect().await;
     stalled.send("\x16\x03\x01").await;
-    eventually(async || gateway.metrics().connections == 1).await;
+    eventually("one connection is open", async || {
+        gateway.metrics().connections == 1
+    })
+    .await;
     within(async {
         assert_eq!(gateway.proxy.stop(PATIENCE * 10).await, 0);
         assert!(stalled.is_at_end().await);

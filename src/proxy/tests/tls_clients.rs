@@ -7,7 +7,7 @@ use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio_rustls::rustls::HandshakeKind;
 
-use super::tls::{Authority, GET, ONE, eventually, replace, secure, secured};
+use super::tls::{Authority, GET, ONE, replace, secure, secured};
 use super::*;
 use crate::{ReloadOutcome, TransportFailure};
 
@@ -119,7 +119,7 @@ async fn a_required_certificate_is_checked_and_told_of() {
     })
     .await;
     let failed = || gateway.metrics().transport_failures[TransportFailure::TlsHandshake as usize];
-    eventually(async || failed() == 2).await;
+    eventually("the failure is counted", async || failed() == 2).await;
 }
 
 #[tokio::test]
@@ -173,7 +173,10 @@ async fn a_changed_authority_decides_about_new_connections() {
         &authority.path("ca.pem"),
         &std::fs::read_to_string(next.path("ca.pem")).unwrap(),
     );
-    eventually(async || gateway.metrics().certificate_reloads[ReloadOutcome::Changed as usize] == 1).await;
+    eventually("the certificate is reloaded", async || {
+        gateway.metrics().certificate_reloads[ReloadOutcome::Changed as usize] == 1
+    })
+    .await;
     within(async {
         let mut client = after.connect(&gateway, "a.test").await.unwrap();
         client.send(GET).await;

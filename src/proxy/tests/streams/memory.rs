@@ -14,7 +14,7 @@ fn budgeted(upstream: &Upstream, more: &str) -> Gateway {
 async fn simulate(gateway: &Gateway, percent: u64, expected: Pressure) {
     let memory = gateway.shared.metrics().memory();
     memory.simulated_bytes.store(BUDGET * percent / 100, SeqCst);
-    until(|| memory.pressure() == expected).await;
+    eventually("the pressure changes", async || memory.pressure() == expected).await;
 }
 
 /// Reads only the body of `/read`, and then reports its size. Other uploads stall in the connection's large window.
@@ -86,7 +86,10 @@ async fn stalled_uploads_do_not_block_another_on_their_connection() {
         for _ in 0..28 {
             stalled.push(upload(&client, "/stall", 400_000).await);
         }
-        until(|| memory.upload_bytes() > 5 << 20).await;
+        eventually("the uploads are buffered", async || {
+            memory.upload_bytes() > 5 << 20
+        })
+        .await;
         let response = upload(&client, "/read", 1 << 20).await.await.unwrap();
         assert_eq!(response.headers()["x-bytes"], "1048576");
         drop((client, stalled));
@@ -133,7 +136,7 @@ async fn beyond_the_upload_allowance_new_clients_get_1_mib_unless_memory_is_shor
         let response = upload(&h2_client(&gateway, 65_535).await, "/read", 1 << 20).await;
         assert_eq!(response.await.unwrap().headers()["x-bytes"], "1048576");
         drop(clients);
-        until(|| memory.upload_bytes() == 0).await;
+        eventually("the buffers are released", async || memory.upload_bytes() == 0).await;
     })
     .await;
 }
@@ -201,7 +204,10 @@ async fn tunnels_and_older_streams_leave_the_guaranteed_requests_available() {
             tunnel.send(&handshake).await;
             assert_eq!(tunnel.head().await.unwrap().status(), 101);
             tunnels.push(tunnel);
-            until(|| gateway.shared.metrics().shard(0).in_flight.get() == tunnels.len() as u64).await;
+            eventually("only the tunnels are in flight", async || {
+                gateway.shared.metrics().shard(0).in_flight.get() == tunnels.len() as u64
+            })
+            .await;
         }
         // The number of tunnels stays bounded.
         assert_eq!(gateway.ask(&handshake).await.status(), 503);

@@ -44,12 +44,6 @@ fn gateway(upstream: &Upstream, proxy: &str, more: &str) -> Gateway {
     Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
 }
 
-async fn until(mut condition: impl FnMut() -> bool) {
-    while !condition() {
-        tokio::time::sleep(Duration::from_millis(2)).await;
-    }
-}
-
 struct Frame {
     kind: u8,
     flags: u8,

@@ -145,7 +145,7 @@ async fn late_frames_of_canceled_streams_leave_the_upstream_connection_open() {
         open_all(&mut leaving, &(1..200).step_by(2).collect::<Vec<_>>(), "/").await;
         let connections = upstream.connections();
         drop(leaving);
-        until(|| resets.load(SeqCst) == 100).await;
+        eventually("all streams are reset", async || resets.load(SeqCst) == 100).await;
         assert_eq!(
             get(&h2_client(&gateway, 100).await, "/").await.unwrap().status(),
             200

@@ -1,7 +1,6 @@
 //! Clients that hold a connection and do next to nothing with it.
 
 use super::*;
-use crate::tests::choosing::eventually;
 use crate::tests::tls::GET;
 
 /// A gateway whose timeouts are `proxy`, in front of `upstream`.

@@ -6,7 +6,6 @@ use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Empty, Full, StreamBody};
 use hyper::body::Frame;
 
-use super::super::choosing::eventually;
 use super::requests::judge;
 use super::*;
 
