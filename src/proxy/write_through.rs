@@ -1,13 +1,9 @@
-//! Writing through what only reads.
+//! Delegates writes for wrappers that only change reads.
 
-/// Implements `hyper::rt::Write` for a wrapper that leaves what is written to its field `$io`. Its method `$wrote` is told
-/// what came of each write, and its method `$shutdown` ends the connection in place of the field's own.
+/// Implements `AsyncWrite` for a wrapper by its field `$io`. The optional method `$wrote` gets the result of each write.
 macro_rules! write_through {
-    (
-        impl[$($generics:tt)*] for $wrapper:ty,
-        to $io:ident $(, telling $wrote:ident)? $(, ending by $shutdown:ident)?
-    ) => {
-        impl<$($generics)*> ::hyper::rt::Write for $wrapper {
+    (impl[$($generics:tt)*] for $wrapper:ty, to $io:ident $(, telling $wrote:ident)?) => {
+        impl<$($generics)*> ::tokio::io::AsyncWrite for $wrapper {
             fn poll_write(
                 self: ::std::pin::Pin<&mut Self>,
                 cx: &mut ::std::task::Context<'_>,
@@ -30,8 +26,7 @@ macro_rules! write_through {
                 self: ::std::pin::Pin<&mut Self>,
                 cx: &mut ::std::task::Context<'_>,
             ) -> ::std::task::Poll<::std::io::Result<()>> {
-                let this = self.get_mut();
-                $crate::write_through::write_through!(@shutdown this cx $io $($shutdown)?)
+                ::std::pin::Pin::new(&mut self.get_mut().$io).poll_shutdown(cx)
             }
 
             fn is_write_vectored(&self) -> bool {
@@ -49,12 +44,6 @@ macro_rules! write_through {
                 polled
             }
         }
-    };
-    (@shutdown $this:ident $cx:ident $io:ident) => {
-        ::std::pin::Pin::new(&mut $this.$io).poll_shutdown($cx)
-    };
-    (@shutdown $this:ident $cx:ident $io:ident $shutdown:ident) => {
-        $this.$shutdown($cx)
     };
 }
 

@@ -20,7 +20,7 @@ use crate::untrusted::drop_with_twins;
 /// Passes a body on, and breaks it off where it exceeds its bound. One whose length is declared is refused before it is
 /// read; this is for those that declare none, as HTTP/2 allows. No byte over the bound passes.
 ///
-/// The guard around a connection of HTTP/1 knows how its bodies move. Over HTTP/2 this tells, and leaves what its reader does
+/// A connection of HTTP/1 knows how its bodies move. Over HTTP/2 this tells, and leaves what its reader does
 /// not want to be discarded.
 pub(crate) struct ClientBody {
     /// `None` once it has ended.

@@ -1,4 +1,4 @@
-//! What a connection's guard, its requests and its worker's heartbeat know together.
+//! What a connection's transport, its requests and its worker's heartbeat know together.
 //!
 //! All of them run on one thread, where these atomics cost what plain memory does.
 
@@ -9,7 +9,7 @@ use crate::http1::Violation;
 /// No violation.
 const NONE: u8 = u8::MAX;
 
-/// Shared by the guard around a connection and the connection itself.
+/// Shared by a connection and its transport.
 pub(crate) struct ConnectionIo {
     /// Reads and writes that moved bytes.
     reads: AtomicU32,
@@ -20,16 +20,8 @@ pub(crate) struct ConnectionIo {
     is_blocked: AtomicBool,
     /// Bytes of what was written that the client had not taken when a write last moved none.
     untaken: AtomicU64,
-    /// The number of the request, from 1, that stands for one that was refused; 0 for none.
-    refused: AtomicU32,
-    refusal: AtomicU8,
     /// Why a body broke off.
     broken: AtomicU8,
-    upgrade: AtomicU8,
-    /// The number of the request that asks for it.
-    upgrading: AtomicU32,
-    /// The number of the last request that was answered.
-    answered: AtomicU32,
     /// A request body is in progress, and the client has sent nothing more of it.
     is_starving: AtomicBool,
     is_in_body: AtomicBool,
@@ -45,19 +37,6 @@ pub(crate) struct ConnectionIo {
     unanswered: AtomicU32,
 }
 
-/// What becomes of a request to switch protocols.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub(crate) enum Upgrade {
-    /// There is none.
-    None,
-    /// Nobody knows yet.
-    Awaited,
-    Declined,
-    /// The connection is a tunnel.
-    Accepted,
-}
-
 impl Default for ConnectionIo {
     fn default() -> Self {
         Self {
@@ -66,12 +45,7 @@ impl Default for ConnectionIo {
             written: AtomicU64::new(0),
             is_blocked: AtomicBool::new(false),
             untaken: AtomicU64::new(0),
-            refused: AtomicU32::new(0),
-            refusal: AtomicU8::new(NONE),
             broken: AtomicU8::new(NONE),
-            upgrade: AtomicU8::new(Upgrade::None as u8),
-            upgrading: AtomicU32::new(0),
-            answered: AtomicU32::new(0),
             is_starving: AtomicBool::new(false),
             is_in_body: AtomicBool::new(false),
             body_bytes: AtomicU64::new(0),
@@ -131,21 +105,11 @@ impl ConnectionIo {
             .wrapping_sub(self.untaken.load(Relaxed))
     }
 
-    /// Why request `number` is refused, if it is.
-    pub(crate) fn refusal(&self, number: u32) -> Option<Violation> {
-        (self.refused.load(Relaxed) == number)
-            .then(|| violation(&self.refusal))
-            .flatten()
-    }
-
-    pub(crate) fn refuse(&self, number: u32, violation: Violation) {
-        self.refusal.store(violation as u8, Relaxed);
-        self.refused.store(number, Relaxed);
-    }
-
     /// Why the body in progress breaks off, if it does.
     pub(crate) fn broken(&self) -> Option<Violation> {
-        violation(&self.broken)
+        Violation::ALL
+            .get(usize::from(self.broken.load(Relaxed)))
+            .copied()
     }
 
     /// Has the body in progress break off, if it has not yet.
@@ -153,46 +117,6 @@ impl ConnectionIo {
         if self.broken().is_none() {
             self.broken.store(violation as u8, Relaxed);
         }
-    }
-
-    pub(crate) fn upgrade(&self) -> Upgrade {
-        match self.upgrade.load(Relaxed) {
-            1 => Upgrade::Awaited,
-            2 => Upgrade::Declined,
-            3 => Upgrade::Accepted,
-            _ => Upgrade::None,
-        }
-    }
-
-    pub(crate) fn set_upgrade(&self, upgrade: Upgrade) {
-        self.upgrade.store(upgrade as u8, Relaxed);
-    }
-
-    /// The connection has switched protocols: whatever comes passes.
-    pub(crate) fn accept_upgrade(&self) {
-        self.set_upgrade(Upgrade::Accepted);
-    }
-
-    /// Request `number` asks to switch protocols. It may have been answered before it had been read to its end.
-    pub(crate) fn await_upgrade(&self, number: u32) {
-        self.upgrading.store(number, Relaxed);
-        let is_answered = self.answered.load(Relaxed) == number;
-        self.set_upgrade(if is_answered {
-            Upgrade::Declined
-        } else {
-            Upgrade::Awaited
-        });
-    }
-
-    /// Request `number` has been answered without a switch of protocols. True when it had asked for one; the
-    /// connection has to be polled then.
-    pub(crate) fn decline_upgrade(&self, number: u32) -> bool {
-        self.answered.store(number, Relaxed);
-        let is_awaited = self.upgrade() == Upgrade::Awaited && self.upgrading.load(Relaxed) == number;
-        if is_awaited {
-            self.set_upgrade(Upgrade::Declined);
-        }
-        is_awaited
     }
 
     /// The client owes more of a request body, and sends nothing.
@@ -294,8 +218,4 @@ impl ConnectionIo {
 
 fn add(count: &AtomicU32, more: u32) {
     count.store(count.load(Relaxed).wrapping_add(more), Relaxed);
-}
-
-fn violation(cell: &AtomicU8) -> Option<Violation> {
-    Violation::ALL.get(usize::from(cell.load(Relaxed))).copied()
 }

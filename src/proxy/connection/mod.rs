@@ -58,8 +58,6 @@ pub(super) struct Connection {
     signal: Cell<Signal>,
     waker: RefCell<Option<Waker>>,
     in_flight: Cell<u32>,
-    /// Requests begun.
-    requests: Cell<u32>,
     /// Responses begun.
     responses: Cell<u32>,
     pace: Pace,
@@ -97,7 +95,6 @@ impl Connection {
             signal: Cell::new(Signal::Serve),
             waker: RefCell::new(None),
             in_flight: Cell::new(0),
-            requests: Cell::new(0),
             responses: Cell::new(0),
             ledger: Arc::default(),
             tunnel: RefCell::new(None),
@@ -241,12 +238,6 @@ impl Connection {
         self.pace.note_http2();
     }
 
-    /// Why the next request is refused, if the guard around the connection says so.
-    pub(super) fn next_refusal(&self) -> Option<Violation> {
-        self.requests.set(self.requests.get().wrapping_add(1));
-        self.ledger.refusal(self.requests.get())
-    }
-
     /// The number of the next response, from 1; wraps.
     pub(super) fn next_response(&self) -> u32 {
         self.responses.set(self.responses.get().wrapping_add(1));
@@ -271,17 +262,9 @@ impl Connection {
         }
     }
 
-    /// A request has been answered, without a switch of protocols.
-    pub(super) fn decline_upgrade(&self) {
-        if self.ledger.decline_upgrade(self.requests.get()) {
-            self.wake();
-        }
-    }
-
     /// Makes the connection a tunnel once its response has switched protocols.
     pub(super) fn become_tunnel(&self, tunnel: Tunnel) {
         *self.tunnel.borrow_mut() = Some(tunnel);
-        self.ledger.accept_upgrade();
         self.pace.became_tunnel(self.worker.ticks.now());
     }
 
@@ -290,7 +273,7 @@ impl Connection {
         self.tunnel.take()
     }
 
-    /// What the guard around the connection knows.
+    /// The state shared with the transport.
     pub(super) fn ledger(&self) -> &Arc<ConnectionIo> {
         &self.ledger
     }

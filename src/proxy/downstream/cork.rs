@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
-use hyper::rt::{Read, ReadBufCursor, Write};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// Four full TLS records (RFC 8446 §5.1), and as much as rustls takes at once.
 const GATHERED_BYTES_MAX: usize = 64 * 1024;
@@ -31,7 +31,7 @@ impl<T> Clone for Cork<T> {
     }
 }
 
-impl<T: Write + Unpin> Cork<T> {
+impl<T: AsyncWrite + Unpin> Cork<T> {
     pub(super) fn new(io: T) -> Self {
         Self(Rc::new(RefCell::new(Corked {
             io,
@@ -58,7 +58,7 @@ impl<T: Write + Unpin> Cork<T> {
     }
 }
 
-impl<T: Write + Unpin> Corked<T> {
+impl<T: AsyncWrite + Unpin> Corked<T> {
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.gathered.is_empty() {
             return Poll::Ready(Ok(()));
@@ -76,17 +76,13 @@ impl<T: Write + Unpin> Corked<T> {
     }
 }
 
-impl<T: Read + Unpin> Read for Cork<T> {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        cursor: ReadBufCursor<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0.borrow_mut().io).poll_read(cx, cursor)
+impl<T: AsyncRead + Unpin> AsyncRead for Cork<T> {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0.borrow_mut().io).poll_read(cx, buf)
     }
 }
 
-impl<T: Write + Unpin> Write for Cork<T> {
+impl<T: AsyncWrite + Unpin> AsyncWrite for Cork<T> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
     }
@@ -132,7 +128,6 @@ mod tests {
     use std::future::poll_fn;
 
     use futures_util::FutureExt as _;
-    use hyper_util::rt::TokioIo;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
 
     use super::*;
@@ -140,8 +135,8 @@ mod tests {
     #[tokio::test]
     async fn what_is_written_and_flushed_in_one_turn_leaves_together() {
         let (near, mut far) = duplex(100);
-        let cork = Cork::new(TokioIo::new(near));
-        let (mut writer, mut read) = (TokioIo::new(cork.clone()), Vec::new());
+        let cork = Cork::new(near);
+        let (mut writer, mut read) = (cork.clone(), Vec::new());
         for part in [b"one", b"two"] {
             writer.write_all(part).await.unwrap();
             writer.flush().await.unwrap();
@@ -155,7 +150,7 @@ mod tests {
     #[tokio::test]
     async fn a_client_that_takes_little_holds_up_the_writer_and_gets_all_before_the_end() {
         let (near, mut far) = duplex(1_000);
-        let mut writer = TokioIo::new(Cork::new(TokioIo::new(near)));
+        let mut writer = Cork::new(near);
         let all: Vec<u8> = (0..200_000).map(|at| (at % 251) as u8).collect();
         assert_eq!(writer.write(&all).await.unwrap(), GATHERED_BYTES_MAX);
         let rest = &all[GATHERED_BYTES_MAX..];

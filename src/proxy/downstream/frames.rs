@@ -1,22 +1,11 @@
-//! The guard around a client's HTTP/2 connection: frames that only cost, and frames of impossible lengths.
+//! Detects floods and invalid lengths among the frames of a client's HTTP/2 connection. Pure; `frame_guard` applies it.
 //!
 //! h2 bounds what it keeps: streams, header lists, CONTINUATION frames and empty DATA frames. This guard limits frames that
 //! cost the sender almost nothing (PING, SETTINGS, PRIORITY, WINDOW_UPDATE, RST_STREAM and unknown types) in proportion to
 //! useful traffic, and counts opened streams for the limit in `http2`. It also reports some errors with the code that
 //! RFC 9113 requires, where h2 has another or none.
 
-use std::io;
-use std::pin::Pin;
-use std::sync::Arc;
-use std::task::{Context, Poll, ready};
-
-use hyper::rt::{Read, ReadBufCursor, Write};
-
 use super::streams::{ClientStreams, IsEnded};
-use crate::connection::io::ConnectionIo;
-use crate::http1::Held;
-use crate::http1::{Step, Stop};
-use crate::write_through::write_through;
 
 /// Control frames that a connection may have sent for nothing; the worker's heartbeat makes up for some.
 const CONTROL_MAX: u32 = 1000;
@@ -151,9 +140,14 @@ impl FrameMeter {
     }
 
     /// Allows the control frames that may answer `frames` DATA frames.
-    fn sent_data(&mut self, frames: u32) {
+    pub(super) fn sent_data(&mut self, frames: u32) {
         let earned = frames.saturating_mul(CONTROL_PER_DATA_FRAME);
         self.credit = self.credit.saturating_add(earned);
+    }
+
+    /// Returns the number of streams opened since the last call.
+    pub(super) fn take_opened(&mut self) -> u32 {
+        std::mem::take(&mut self.opened)
     }
 
     fn charge(&mut self, spent: &mut u32) {
@@ -273,84 +267,6 @@ fn fits(kind: u8, is_answer: bool, bytes: usize) -> bool {
         _ => true,
     }
 }
-
-/// Ends a client's HTTP/2 connection that is flooded, or whose frames cannot be.
-pub(crate) struct FrameGuard<T> {
-    io: T,
-    meter: FrameMeter,
-    ledger: Arc<ConnectionIo>,
-    held: Held,
-    fault: Option<Fault>,
-    is_told: bool,
-}
-
-impl<T> FrameGuard<T> {
-    pub(crate) fn new(io: T, ledger: Arc<ConnectionIo>) -> Self {
-        Self {
-            io,
-            meter: FrameMeter::new(),
-            ledger,
-            held: Held::default(),
-            fault: None,
-            is_told: false,
-        }
-    }
-
-    fn wrote(&mut self, polled: &Poll<io::Result<usize>>) {
-        if let Poll::Ready(Ok(bytes)) = polled {
-            let mut spent = self.ledger.spent();
-            self.ledger.discount(self.meter.wrote(*bytes, &mut spent));
-            self.ledger.set_spent(spent);
-        }
-    }
-}
-
-impl<T: Read + Write + Unpin> FrameGuard<T> {
-    /// Tells the client of `fault`, once, as far as there is room to: the connection ends anyway.
-    fn end(&mut self, cx: &mut Context<'_>, fault: Fault) -> io::Error {
-        if !self.is_told {
-            self.is_told = true;
-            let farewell = self.meter.farewell(fault);
-            let _ = Pin::new(&mut self.io).poll_write(cx, &farewell);
-            let _ = Pin::new(&mut self.io).poll_flush(cx);
-        }
-        io::Error::new(io::ErrorKind::InvalidData, fault)
-    }
-}
-
-impl<T: Read + Write + Unpin> Read for FrameGuard<T> {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        mut cursor: ReadBufCursor<'_>,
-    ) -> Poll<io::Result<()>> {
-        let this = self.get_mut();
-        if let Some(fault) = this.fault {
-            return Poll::Ready(Err(this.end(cx, fault)));
-        }
-        let mut spent = this.ledger.spent();
-        this.meter.sent_data(this.ledger.take_data_frames());
-        let (meter, fault) = (&mut this.meter, &mut this.fault);
-        let scan = |bytes: &[u8]| {
-            let (pass, weighed) = meter.read(bytes, &mut spent);
-            *fault = weighed.err();
-            Step {
-                pass,
-                stop: Stop::More,
-            }
-        };
-        let filled = ready!(this.held.poll_fill(&mut this.io, cx, &mut cursor, scan))?;
-        this.ledger.set_spent(spent);
-        this.ledger.count_opened(std::mem::take(&mut this.meter.opened));
-        match this.fault {
-            // What came before is answered first.
-            Some(fault) if filled.passed == 0 => Poll::Ready(Err(this.end(cx, fault))),
-            _ => Poll::Ready(Ok(())),
-        }
-    }
-}
-
-write_through!(impl[T: Write + Unpin] for FrameGuard<T>, to io, telling wrote);
 
 #[cfg(test)]
 mod tests {

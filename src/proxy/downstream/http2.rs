@@ -14,11 +14,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use h2::server::{Builder, Handshake};
 use h2::{Ping, PingPong, Reason};
-use hyper_util::rt::TokioIo;
 use tokio::time::{Sleep, sleep};
 
 use super::cork::Cork;
-use super::frames::FrameGuard;
+use super::frame_guard::FrameGuard;
 use super::preface::Prefixed;
 use super::stream;
 use super::upload_window::UploadWindow;
@@ -46,7 +45,7 @@ const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// idle. What it has sent by then is answered: it is more than a round trip (RFC 9113 §6.8).
 const LEAVE: Duration = Duration::from_secs(1);
 
-type Io = TurnLimited<TokioIo<FrameGuard<Cork<Prefixed>>>>;
+type Io = TurnLimited<FrameGuard<Cork<Prefixed>>>;
 
 /// How a connection ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -89,7 +88,7 @@ impl Http2 {
             .max_concurrent_reset_streams(RESET_STREAMS_MAX)
             .data_frame_budget(DATA_FRAME_BUDGET)
             .max_send_buffer_size(SEND_BUFFER_BYTES)
-            .handshake(TurnLimited::new(TokioIo::new(io), &inflows));
+            .handshake(TurnLimited::new(io, &inflows));
         Self {
             connection: Rc::clone(connection),
             state: State::Opening(Box::new(handshake)),

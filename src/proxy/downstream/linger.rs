@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use hyper::rt::{Read, ReadBuf, Write};
+use tokio::io::{AsyncRead, AsyncWriteExt as _, ReadBuf};
 use tokio::time::timeout;
 
 use super::preface::Prefixed;
@@ -20,24 +20,11 @@ const QUIET: Duration = Duration::from_secs(1);
 /// Ends our side, and discards what the other still sends until it ends its own: to close with unread bytes would reset the
 /// connection, and take the response from a client that has not read it (RFC 9112 §9.6). The worker's heartbeat bounds the
 /// time.
-#[derive(Default)]
-pub(super) struct Linger {
-    is_shut: bool,
-}
-
-impl Linger {
-    /// Ready once the sender has ended.
-    pub(super) fn poll<T: Read + Write + Unpin>(
-        &mut self,
-        io: &mut T,
-        cx: &mut Context<'_>,
-    ) -> Poll<io::Result<()>> {
-        if !self.is_shut {
-            ready!(Pin::new(&mut *io).poll_shutdown(cx))?;
-            self.is_shut = true;
-        }
-        poll_discard(io, cx).map(Ok)
-    }
+pub(super) async fn linger(connection: &Connection, mut io: Prefixed) -> io::Result<()> {
+    connection.ledger().linger();
+    io.shutdown().await?;
+    poll_fn(|cx| poll_discard(&mut io, cx)).await;
+    Ok(())
 }
 
 /// Keeps an HTTP/2 connection open after its last write, until the client closes it or has acknowledged everything and gone
@@ -61,11 +48,11 @@ pub(super) async fn await_delivery(connection: &Connection, mut io: Prefixed) {
 }
 
 /// Discards input. Ready when the sender has closed or reset the connection.
-fn poll_discard<T: Read + Unpin>(io: &mut T, cx: &mut Context<'_>) -> Poll<()> {
+fn poll_discard<T: AsyncRead + Unpin>(io: &mut T, cx: &mut Context<'_>) -> Poll<()> {
     loop {
         let mut space = [MaybeUninit::uninit(); READ_BYTES];
         let mut read = ReadBuf::uninit(&mut space);
-        let polled = ready!(Pin::new(&mut *io).poll_read(cx, read.unfilled()));
+        let polled = ready!(Pin::new(&mut *io).poll_read(cx, &mut read));
         if polled.is_err() || read.filled().is_empty() {
             return Poll::Ready(());
         }

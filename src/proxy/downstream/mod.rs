@@ -1,10 +1,10 @@
 //! The way of a connection, up to its requests: accepted, its PROXY header read and its TLS ended (`transport`), its version
-//! of HTTP found out (`preface`), and guarded against what parsers read in two ways (`guard`, `frames`). `serve` has the
-//! order; `http1` speaks HTTP/1, `http2` and `stream` HTTP/2; `exchange` answers the requests.
+//! of HTTP found out (`preface`). `serve` has the order; `http1` speaks HTTP/1, `http2` and `stream` HTTP/2, whose floods
+//! `frames` detects; `exchange` answers the requests.
 
 mod cork;
+mod frame_guard;
 mod frames;
-mod guard;
 mod http1;
 mod http2;
 mod linger;
@@ -16,7 +16,6 @@ mod reception;
 mod run;
 mod send_timeout;
 mod serve;
-mod stand_in;
 mod stream;
 mod streams;
 mod transport;

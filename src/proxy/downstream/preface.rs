@@ -7,9 +7,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use hyper::rt::{Read, ReadBufCursor};
-use hyper_util::rt::TokioIo;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 
 use super::transport::ClientStream;
 use crate::connection::io::ConnectionIo;
@@ -49,7 +47,6 @@ pub(super) async fn read_preface(connection: &Connection, mut stream: ClientStre
     if !stream.allows(length.get() == PREFACE.len() && prefix == *PREFACE) {
         return None;
     }
-    let stream = TokioIo::new(stream);
     let ledger = Arc::clone(connection.ledger());
     Some(Prefixed {
         prefix,
@@ -65,7 +62,7 @@ pub(super) struct Prefixed {
     prefix: [u8; PREFACE.len()],
     length: usize,
     taken: usize,
-    stream: TokioIo<ClientStream>,
+    stream: ClientStream,
     ledger: Arc<ConnectionIo>,
 }
 
@@ -77,14 +74,14 @@ impl Prefixed {
 
     /// Bytes written that the client has not acknowledged.
     pub(super) fn untaken(&self) -> u64 {
-        self.stream.inner().untaken()
+        self.stream.untaken()
     }
 
     fn wrote(&self, polled: &Poll<io::Result<usize>>) {
         match polled {
             Poll::Ready(Ok(bytes)) => self.ledger.count_write(*bytes),
             Poll::Ready(Err(_)) => {}
-            Poll::Pending => self.ledger.block(self.stream.inner().untaken()),
+            Poll::Pending => self.ledger.block(self.stream.untaken()),
         }
     }
 }
@@ -92,16 +89,16 @@ impl Prefixed {
 impl Drop for Prefixed {
     fn drop(&mut self) {
         if self.ledger.is_cut() {
-            self.stream.inner().reset_at_end();
+            self.stream.reset_at_end();
         }
     }
 }
 
-impl Read for Prefixed {
+impl AsyncRead for Prefixed {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
-        mut buf: ReadBufCursor<'_>,
+        buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let left = self.prefix.get(self.taken..self.length).unwrap_or_default();
         if left.is_empty() {

@@ -3,12 +3,10 @@
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::task::Poll;
 
 use tokio::net::TcpStream;
 
-use super::guard::Guard;
 use super::http1;
 use super::http2::{Ended, Http2};
 use super::linger::await_delivery;
@@ -48,10 +46,10 @@ pub(super) async fn serve(registered: Registered, stream: TcpStream, terms: Rc<T
         drop(plan);
         return drive(connection, http).await;
     }
-    let io = Guard::new(io, request_limits(config), Arc::clone(connection.ledger()));
+    let limits = request_limits(config);
     drop(plan);
     // Boxed, so that connections of HTTP/2 carry none of it.
-    let mut http = Box::pin(http1::serve(connection, io));
+    let mut http = Box::pin(http1::serve(connection, io, limits));
     let ended = poll_fn(|cx| match connection.attend(cx) {
         Signal::Expire => Poll::Ready(Ok(())),
         _ => http.as_mut().poll(cx),

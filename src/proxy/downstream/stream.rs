@@ -42,7 +42,7 @@ pub(super) fn begin(
     }
     let reply = Arc::new(Reply::new(respond));
     let (mut head, frames) = request.into_parts();
-    // Over HTTP/1 the guard does.
+    // Over HTTP/1 the request reader does.
     target::encode(&mut head.uri);
     let length = head.headers.get(header::CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.parse().ok());

@@ -140,7 +140,6 @@ impl Answered {
             }
         }
         self.response.body_mut().lines = lines;
-        received.connection.decline_upgrade();
         if is_http1 {
             self.finish_http1(received, report, is_last);
         }

@@ -19,6 +19,7 @@ use crate::body::Inbound;
 use crate::client_ip::client_ip;
 use crate::connection::Connection;
 use crate::headers;
+use crate::http1::Violation;
 use crate::in_force::Plan;
 use crate::respond::{Audience, Refusal};
 use crate::untrusted::drop_untrusted;
@@ -76,8 +77,9 @@ impl<'c> Received<'c> {
     /// # Errors
     /// What the client is to be told.
     pub(super) fn check(&self, request: &Request<Inbound>) -> Result<Option<HeaderValue>, Refusal> {
-        match self.connection.next_refusal() {
-            Some(violation) => Err(Refusal::Strict(violation)),
+        // Set by the HTTP/1 connection for a request that it could not parse.
+        match request.extensions().get::<Violation>() {
+            Some(violation) => Err(Refusal::Strict(*violation)),
             None => validate::check(request, &self.shared().config().proxy),
         }
     }

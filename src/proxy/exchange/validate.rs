@@ -27,7 +27,7 @@ pub(crate) fn check<B: Body>(
     if has_too_many(request.headers(), config.headers_max) {
         return Err(Refusal::TooManyHeaders);
     }
-    // Over HTTP/1 the guard has measured the whole line.
+    // Over HTTP/1 the scanner has measured the whole line.
     let target = request
         .uri()
         .path_and_query()
@@ -102,7 +102,7 @@ fn list_size(headers: &HeaderMap) -> usize {
     sizes.sum()
 }
 
-/// Over HTTP/1 the guard has looked at the target.
+/// Over HTTP/1 the scanner has looked at the target.
 fn check_target<B>(request: &Request<B>) -> Result<(), Refusal> {
     if request.version() != Version::HTTP_2 {
         return Ok(());

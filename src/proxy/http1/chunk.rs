@@ -25,6 +25,15 @@ pub(super) struct ChunkScanner {
     trailer_fields: usize,
 }
 
+/// The parts of a chunked body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Part {
+    /// Chunk sizes, extensions and line ends.
+    Framing,
+    Data,
+    Trailers,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Size,
@@ -77,32 +86,50 @@ impl ChunkScanner {
         self.state == State::Over
     }
 
+    /// The part of the body that the next byte belongs to.
+    pub(super) fn part(&self) -> Part {
+        use State::{Data, EndLf, FieldLf, FieldName, FieldStart, FieldValue, Over};
+        match self.state {
+            Data => Part::Data,
+            FieldStart | FieldName | FieldValue | FieldLf | EndLf | Over => Part::Trailers,
+            _ => Part::Framing,
+        }
+    }
+
     /// Goes on with `bytes`. Returns how many of them belong to the body and are as they should be: all,
     /// unless the body ends among them or breaks a rule.
     pub(super) fn scan(&mut self, bytes: &[u8], limits: &Limits) -> (usize, Result<(), Violation>) {
         let mut at = 0;
-        while let Some(&byte) = bytes.get(at) {
-            match self.state {
-                State::Over => break,
-                State::Data => {
-                    let left = usize::try_from(self.size).unwrap_or(usize::MAX);
-                    let take = left.min(bytes.len() - at);
-                    at += take;
-                    self.size -= take as u64;
-                    if self.size == 0 {
-                        self.state = State::DataCr;
-                    }
-                }
-                state => match self.step(state, byte, limits) {
-                    Ok(next) => {
-                        self.state = next;
-                        at += 1;
-                    }
-                    Err(violation) => return (at, Err(violation)),
-                },
+        loop {
+            let (scanned, result) = self.scan_part(bytes.get(at..).unwrap_or_default(), limits);
+            at += scanned;
+            if scanned == 0 || result.is_err() {
+                return (at, result);
             }
         }
-        (at, Ok(()))
+    }
+
+    /// Like [`Self::scan`], but stops at the end of the current [`Part`].
+    pub(super) fn scan_part(&mut self, bytes: &[u8], limits: &Limits) -> (usize, Result<(), Violation>) {
+        let part = self.part();
+        if part == Part::Data {
+            let taken = usize::try_from(self.size).unwrap_or(usize::MAX).min(bytes.len());
+            self.size -= taken as u64;
+            if self.size == 0 {
+                self.state = State::DataCr;
+            }
+            return (taken, Ok(()));
+        }
+        for (at, &byte) in bytes.iter().enumerate() {
+            if self.is_over() || self.part() != part {
+                return (at, Ok(()));
+            }
+            match self.step(self.state, byte, limits) {
+                Ok(next) => self.state = next,
+                Err(violation) => return (at, Err(violation)),
+            }
+        }
+        (bytes.len(), Ok(()))
     }
 
     fn step(&mut self, state: State, byte: u8, limits: &Limits) -> Result<State, Violation> {

@@ -1,10 +1,10 @@
-//! The parts of a body that has passed the guard. Pure.
+//! Decodes a body that a scanner of `message` has validated. Pure. The proxy uses `body`, which does both in one pass.
 
 use bytes::{Buf as _, Bytes, BytesMut};
-use http::{HeaderMap, HeaderName, HeaderValue};
-use hyper::body::{Frame, SizeHint};
+use hyper::body::Frame;
 
 use super::Violation;
+use super::body::take_trailers;
 
 /// How the body of a message is delimited (RFC 9112 §6.3), and how much of it is left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,15 +32,6 @@ impl Decoder {
             Self::Over
         } else {
             Self::Length(bytes)
-        }
-    }
-
-    /// How much is left.
-    pub(crate) fn size_hint(self) -> SizeHint {
-        match self {
-            Self::Over => SizeHint::with_exact(0),
-            Self::Length(left) => SizeHint::with_exact(left),
-            _ => SizeHint::default(),
         }
     }
 
@@ -112,31 +103,6 @@ fn after_size(line: &[u8]) -> Decoder {
         0 => Decoder::Trailers,
         size => Decoder::Chunk(size),
     }
-}
-
-/// Takes the trailer section off `unread`; `None` when it has not come to its end.
-fn take_trailers(unread: &mut BytesMut) -> Result<Option<HeaderMap>, Violation> {
-    // A sender may take a write for each byte: no field is made before all are there.
-    if !unread.starts_with(b"\r\n") && memchr::memmem::find(unread, b"\n\r\n").is_none() {
-        return Ok(None);
-    }
-    let (mut trailers, mut at) = (HeaderMap::new(), 0);
-    while let Some(length) = memchr::memchr(b'\n', unread.get(at..).unwrap_or_default()) {
-        let line = unread.get(at..at + length).unwrap_or_default().trim_ascii();
-        at += length + 1;
-        if line.is_empty() {
-            unread.advance(at);
-            return Ok(Some(trailers));
-        }
-        let invalid = || Violation::Trailer;
-        let colon = memchr::memchr(b':', line).ok_or_else(invalid)?;
-        let (name, value) = line.split_at(colon);
-        let value = value.get(1..).unwrap_or_default().trim_ascii();
-        let name = HeaderName::from_bytes(name).map_err(|_| invalid())?;
-        let value = HeaderValue::from_bytes(value).map_err(|_| invalid())?;
-        trailers.try_append(name, value).map_err(|_| invalid())?;
-    }
-    Ok(None)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ pub(crate) enum Framing {
 }
 
 /// Bytes of a token (RFC 9110 §5.6.2).
-pub(crate) const TOKEN: [bool; 256] = {
+pub(super) const TOKEN: [bool; 256] = {
     let mut table = [false; 256];
     let mut byte = 0;
     while byte < 256 {
@@ -70,10 +70,10 @@ impl Fields {
         }
     }
 
-    /// Takes one line, without its end.
-    pub(crate) fn line(&mut self, line: &[u8], fields_max: usize) -> Result<(), Violation> {
+    /// Validates one line, without its end. Returns the length of the field name, or `None` if the line continues a field.
+    pub(crate) fn line(&mut self, line: &[u8], fields_max: usize) -> Result<Option<usize>, Violation> {
         if self.is_response && self.count > 0 && matches!(line, [b' ' | b'\t', ..]) {
-            return self.folded(line);
+            return self.folded(line).map(|()| None);
         }
         let (name, value) = split(line, self.is_response)?;
         self.count += 1;
@@ -93,7 +93,7 @@ impl Fields {
             }
             _ => {}
         }
-        Ok(())
+        Ok(Some(name.len()))
     }
 
     /// A line that goes on with the field before it (RFC 9112 §5.2), as some servers write policies. None has a reason to

@@ -1,22 +1,43 @@
-//! The lines of a head that has passed the guard, so that they have one reading; and how such lines are written. Pure.
+//! A validated head, and the serialization of field lines. Pure.
 
 use bytes::{Bytes, BytesMut};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use smallvec::SmallVec;
 
-use super::Violation;
+use super::body::BodyReader;
+use super::chunk::ChunkScanner;
 use super::decode::Decoder;
+use super::fields::Framing;
+use super::head::{Head, HeadScanner};
+use super::{Limits, Violation};
 
-/// Where the fields of a head stand. More than most heads have cost an allocation.
+/// Storage for the field positions of [`TakenHead::take`].
 pub type Places = SmallVec<[Place; 32]>;
 
-/// Where one stands.
+/// The position of a validated field in its head.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
     start: usize,
-    colon: usize,
+    name_end: usize,
     end: usize,
     /// It goes on over several lines.
     is_folded: bool,
+}
+
+impl Place {
+    pub(super) fn new(start: usize, name_end: usize, end: usize) -> Self {
+        Self {
+            start,
+            name_end,
+            end,
+            is_folded: false,
+        }
+    }
+
+    /// Extends the field over a continuation line.
+    pub(super) fn fold(&mut self, end: usize) {
+        (self.end, self.is_folded) = (end, true);
+    }
 }
 
 /// Where a field goes.
@@ -26,22 +47,32 @@ pub(crate) enum Way {
     Nowhere,
 }
 
-/// A head that was taken off its connection.
+/// A valid head that was taken from its connection. Only a scanner can make one.
 pub struct TakenHead<'p> {
     text: Bytes,
-    first_line: usize,
+    head: Head,
     places: &'p [Place],
 }
 
 impl<'p> TakenHead<'p> {
-    /// The one that `unread` begins with; `None` when it has not come to its end.
+    /// Takes the request or response head that `unread` begins with. `None` if it is incomplete or has an invalid field.
     pub fn take(unread: &mut BytesMut, places: &'p mut Places) -> Option<Self> {
-        let (first_line, end) = find(unread, places)?;
-        Some(Self {
-            text: unread.split_to(end).freeze(),
-            first_line,
-            places,
-        })
+        const UNLIMITED: Limits = Limits {
+            request_line_bytes_max: usize::MAX,
+            head_bytes_max: usize::MAX,
+            fields_max: usize::MAX,
+            body_bytes_max: u64::MAX,
+        };
+        let mut scanner = HeadScanner::for_any_message();
+        let head = scanner.scan(unread, &UNLIMITED).ok()??;
+        *places = scanner.into_places().into();
+        Some(Self::new(head, unread, places))
+    }
+
+    /// `head` and `places` are the result of scanning `unread`.
+    pub(super) fn new(head: Head, unread: &mut BytesMut, places: &'p [Place]) -> Self {
+        let text = unread.split_to(head.bytes).freeze();
+        Self { text, head, places }
     }
 
     /// How long it is.
@@ -50,26 +81,55 @@ impl<'p> TakenHead<'p> {
     }
 
     pub(crate) fn first_line(&self) -> &[u8] {
-        self.text.get(..self.first_line).unwrap_or_default()
+        let (start, end) = self.head.start.span;
+        self.text.get(start..end).unwrap_or_default()
+    }
+
+    pub(crate) fn is_http10(&self) -> bool {
+        self.head.start.is_http10
+    }
+
+    /// Whether the request target must be percent-encoded before use.
+    pub(super) fn needs_encoding(&self) -> bool {
+        self.head.start.needs_encoding
+    }
+
+    /// The status of a response.
+    pub(crate) fn status(&self) -> Result<StatusCode, Violation> {
+        StatusCode::from_u16(self.head.start.status).map_err(|_| Violation::StatusLine)
     }
 
     /// A `part` of it that outlives it.
-    pub(crate) fn share(&self, part: &[u8]) -> Bytes {
+    pub(super) fn share(&self, part: &[u8]) -> Bytes {
         self.text.slice_ref(part)
     }
 
     /// How its body is delimited, if a field says so. Of a length that is said several times (RFC 9112 §6.3), all are the same.
     pub fn decoder(&self) -> Option<Decoder> {
-        self.places.iter().find_map(|place| {
-            let name = self.name(place);
-            if name.eq_ignore_ascii_case(b"content-length") {
-                let digits = self.value(place).iter().take_while(|byte| byte.is_ascii_digit());
-                let length = digits.fold(0, |sum, digit| sum * 10 + u64::from(digit - b'0'));
-                return Some(Decoder::of_length(length));
-            }
-            name.eq_ignore_ascii_case(b"transfer-encoding")
-                .then_some(Decoder::Size)
-        })
+        match self.head.framing {
+            Framing::None => None,
+            Framing::Length(bytes) => Some(Decoder::of_length(bytes)),
+            Framing::Chunked => Some(Decoder::Size),
+        }
+    }
+
+    /// The reader of the body after a request head (RFC 9112 §6.3).
+    pub(super) fn request_body(&self, limits: &Limits) -> BodyReader {
+        match self.head.framing {
+            Framing::None => BodyReader::Over,
+            Framing::Length(bytes) => BodyReader::of_length(bytes),
+            Framing::Chunked => BodyReader::chunked(ChunkScanner::new(), limits),
+        }
+    }
+
+    /// The reader of the body after a response head (RFC 9112 §6.3). `is_head`: it answers a HEAD request.
+    pub(crate) fn response_body(&self, is_head: bool, limits: &Limits) -> BodyReader {
+        match self.head.framing {
+            _ if is_head || self.status().is_ok_and(has_no_content) => BodyReader::Over,
+            Framing::None => BodyReader::UntilClose,
+            Framing::Length(bytes) => BodyReader::of_length(bytes),
+            Framing::Chunked => BodyReader::chunked(ChunkScanner::of_response(), limits),
+        }
     }
 
     /// Puts all its fields into `map`, with room for `more`.
@@ -108,10 +168,7 @@ impl<'p> TakenHead<'p> {
     }
 
     /// Puts one field into `map`; its lines become one (RFC 9112 §5.2).
-    #[expect(
-        unsafe_code,
-        reason = "the guard around the connection has looked at each byte"
-    )]
+    #[expect(unsafe_code, reason = "the scanner has validated each byte")]
     fn append(&self, place: &Place, map: &mut HeaderMap) -> Result<(), Violation> {
         let name = HeaderName::from_bytes(self.name(place)).map_err(|_| Violation::FieldName)?;
         let value = if place.is_folded {
@@ -119,7 +176,7 @@ impl<'p> TakenHead<'p> {
             let lines: Vec<_> = lines.filter(|line| !line.is_empty()).collect();
             HeaderValue::from_bytes(&lines.join(&b' ')).map_err(|_| Violation::FieldValue)?
         } else {
-            // SAFETY: a field with control characters other than the tab, which no value may have, does not pass the guard.
+            // SAFETY: the scanner made `place` from this text, and rejects values with control characters other than the tab.
             unsafe { HeaderValue::from_maybe_shared_unchecked(self.share(self.value(place))) }
         };
         map.try_append(name, value)
@@ -128,44 +185,14 @@ impl<'p> TakenHead<'p> {
     }
 
     fn name(&self, place: &Place) -> &[u8] {
-        self.text
-            .get(place.start..place.colon)
-            .unwrap_or_default()
-            .trim_ascii_end()
+        self.text.get(place.start..place.name_end).unwrap_or_default()
     }
 
     fn value(&self, place: &Place) -> &[u8] {
-        self.text
-            .get(place.colon + 1..place.end)
-            .unwrap_or_default()
-            .trim_ascii()
+        // A response may have whitespace before the colon.
+        let rest = self.text.get(place.name_end..place.end).unwrap_or_default();
+        rest.trim_ascii_start().get(1..).unwrap_or_default().trim_ascii()
     }
-}
-
-/// Finds the fields of the head that `text` begins with. Returns the end of its first line and its own, once it has ended.
-fn find(text: &[u8], places: &mut Places) -> Option<(usize, usize)> {
-    let (mut first_line, mut next) = (None, 0);
-    for line_feed in memchr::memchr_iter(b'\n', text) {
-        let start = std::mem::replace(&mut next, line_feed + 1);
-        let line = text.get(start..line_feed)?;
-        let line = line.strip_suffix(b"\r").unwrap_or(line);
-        let end = start + line.len();
-        match (first_line, line) {
-            (None, _) => first_line = Some(end),
-            (Some(first_line), []) => return Some((first_line, next)),
-            (Some(_), [b' ' | b'\t', ..]) => {
-                let before = places.last_mut()?;
-                (before.end, before.is_folded) = (end, true);
-            }
-            (Some(_), _) => places.push(Place {
-                start,
-                colon: start + memchr::memchr(b':', line)?,
-                end,
-                is_folded: false,
-            }),
-        }
-    }
-    None
 }
 
 /// Whether responses of `status` end with their head, whatever that says (RFC 9112 §6.3).

@@ -1,8 +1,8 @@
-//! All that one side of a connection sends: heads, bodies, one after the other. Pure.
+//! Scanners that validate a stream of messages without parsing it, for programs that have their own parser. Pure.
 
 use super::chunk::ChunkScanner;
 use super::fields::Framing;
-use super::head::{Head, HeadScanner, Kind};
+use super::head::{Head, HeadScanner};
 use super::violation::Violation;
 
 /// What a message may have at most.
@@ -50,7 +50,7 @@ pub struct RequestScanner {
     is_upgrade: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum State {
     Head(HeadScanner),
     Length(u64),
@@ -66,7 +66,7 @@ impl RequestScanner {
     pub fn new(limits: Limits) -> Self {
         Self {
             limits,
-            state: State::Head(HeadScanner::new(Kind::Request)),
+            state: State::Head(HeadScanner::for_requests()),
             heads: 0,
             is_upgrade: false,
         }
@@ -130,14 +130,7 @@ impl RequestScanner {
     /// The switch of protocols was declined: what follows is HTTP.
     pub fn decline_upgrade(&mut self) {
         if self.state == State::Upgrade {
-            self.state = State::Head(HeadScanner::new(Kind::Request));
-        }
-    }
-
-    /// What was wrong with the head that was refused has been mended: it is read anew.
-    pub(crate) fn retry(&mut self) {
-        if let State::Refused(_) = self.state {
-            self.state = State::Head(HeadScanner::new(Kind::Request));
+            self.state = State::Head(HeadScanner::for_requests());
         }
     }
 
@@ -180,7 +173,7 @@ impl RequestScanner {
         self.state = if std::mem::take(&mut self.is_upgrade) {
             State::Upgrade
         } else {
-            State::Head(HeadScanner::new(Kind::Request))
+            State::Head(HeadScanner::for_requests())
         };
     }
 }
@@ -194,7 +187,7 @@ pub struct ResponseScanner {
     is_bodiless: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Answer {
     Unasked,
     Head(HeadScanner),
@@ -226,7 +219,7 @@ impl ResponseScanner {
     pub fn ask(&mut self, is_head: bool) {
         if self.state == Answer::Unasked {
             self.is_bodiless = is_head;
-            self.state = Answer::Head(HeadScanner::new(Kind::Response));
+            self.state = Answer::Head(HeadScanner::for_responses());
         }
     }
 
@@ -290,9 +283,9 @@ impl ResponseScanner {
 
     /// RFC 9112 §6.3, the cases in their order.
     fn begin_body(&mut self, head: Head) {
-        self.state = match (head.status, head.framing) {
+        self.state = match (head.start.status, head.framing) {
             (101, _) => Answer::Switched,
-            (..200, _) => Answer::Head(HeadScanner::new(Kind::Response)),
+            (..200, _) => Answer::Head(HeadScanner::for_responses()),
             (204 | 304, _) => Answer::Unasked,
             _ if self.is_bodiless => Answer::Unasked,
             (_, Framing::Chunked) => Answer::Chunked(ChunkScanner::of_response()),

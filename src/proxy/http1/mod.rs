@@ -1,37 +1,43 @@
-//! HTTP/1 as RFC 9112 writes it, and no other: what a client or an upstream sends is checked byte by byte
-//! before a parser sees it.
+//! Strict HTTP/1 parsing and serialization (RFC 9112), shared by client and upstream connections.
 //!
-//! Two servers that read the same bytes as different messages let one client's request hide in another's.
-//! So whatever allows two readings is refused here, and what passes is unambiguous to any parser after it.
-//! The scanners are pure and incremental: how bytes are split does not change what they say, and what is held back is
-//! bounded by the limits on heads. Bodies are not held back.
+//! Two servers that read the same bytes as different messages let one request hide in another, so every ambiguous message is
+//! rejected. Parsing is incremental and validates as it goes: it yields a head, a part of a body or a [`Violation`], however
+//! the input is split.
 //!
-//! What puts them around a connection: `downstream::guard`, where a client's request with a bad head is answered in place,
-//! after the requests before it, and `upstream::response_guard`, where a bad response is an error of its connection.
+//! | Module | Job |
+//! |---|---|
+//! | `head`, `fields`, `target` | Validate a head and locate its fields |
+//! | `lines` | The validated head, and its conversion to a header map |
+//! | `request` | Builds a request from it, or describes a rejected one |
+//! | `body`, `chunk` | Read a body |
+//! | `encode` | Writes a body |
+//! | `unread`, `unsent` | Read and write buffers |
+//! | `message`, `decode` | Library API over the same validation; the proxy does not use it |
 //!
-//! What has passed is read, and messages are written, by the same parts at both ends: `lines` for heads, `decode` and `encode`
-//! for bodies, `unread` and `unsent` for what waits.
+//! The fuzz target `http1_hyper` compiles this directory by itself, so it must not depend on the rest of the crate.
 
+mod body;
 mod chunk;
 mod decode;
 mod encode;
 mod fields;
 mod head;
-mod held;
 mod lines;
 mod message;
+mod request;
 pub(crate) mod target;
 mod unread;
 mod unsent;
 mod violation;
 
+pub(crate) use body::BodyReader;
 pub use decode::Decoder;
 pub(crate) use encode::Encoder;
-pub(crate) use fields::TOKEN;
-pub(crate) use held::Held;
+pub(crate) use head::HeadScanner;
 pub use lines::{Place, Places, TakenHead};
 pub(crate) use lines::{Way, has_no_content, write_field};
 pub use message::{Limits, RequestScanner, ResponseScanner, Step, Stop};
+pub(crate) use request::RequestReader;
 pub(crate) use target::authority_is_valid;
 pub(crate) use unread::Unread;
 pub(crate) use unsent::Unsent;

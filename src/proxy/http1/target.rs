@@ -1,7 +1,6 @@
 //! Request targets and authorities (RFC 9112 §3.2, RFC 3986). Pure.
 
 use std::net::Ipv6Addr;
-use std::ops::Range;
 
 use http::Uri;
 use http::uri::PathAndQuery;
@@ -65,14 +64,6 @@ pub(crate) fn encode(uri: &mut Uri) {
     if let Ok(whole) = Uri::from_parts(parts) {
         *uri = whole;
     }
-}
-
-/// Where the target stands of the request that `head` begins, after empty lines perhaps.
-pub(crate) fn place(head: &[u8]) -> Option<Range<usize>> {
-    let line = head.iter().position(|byte| !matches!(byte, b'\r' | b'\n'))?;
-    let start = line + memchr::memchr(b' ', head.get(line..)?)? + 1;
-    let end = start + memchr::memchr(b' ', head.get(start..)?)?;
-    Some(start..end)
 }
 
 /// Whether `authority` is a host and an optional port (RFC 9110 §7.2), without userinfo. Of what RFC 3986

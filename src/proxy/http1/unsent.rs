@@ -11,6 +11,8 @@ use tokio::io::AsyncWrite;
 const COPIED_BYTES_MAX: usize = 4 * 1024;
 /// No more is gathered once there is so much.
 const GATHERED_BYTES_MAX: usize = 16 * 1024;
+/// Room for a typical head and a small body.
+const INITIAL_BYTES: usize = 1024;
 
 /// What waits to be written.
 #[derive(Default)]
@@ -40,6 +42,9 @@ impl Unsent {
 
     /// Where heads and framing are written; to be asked for only where there is room.
     pub(crate) fn text(&mut self) -> &mut Vec<u8> {
+        if self.gathered.capacity() == 0 {
+            self.gathered.reserve(INITIAL_BYTES);
+        }
         &mut self.gathered
     }
 

@@ -3,7 +3,7 @@
 //! h2 reads until the socket is empty, and its frame queue never shrinks. Yielding lets readers and compaction empty the
 //! queue before it grows.
 
-use std::io::{self, IoSlice};
+use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
@@ -11,6 +11,7 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::Inflows;
+use crate::write_through::write_through;
 
 /// Four frames of the default size, or about 6,500 frames of one byte.
 const TURN_BYTES_MAX: usize = 64 << 10;
@@ -43,28 +44,4 @@ impl<T: AsyncRead + Unpin> AsyncRead for TurnLimited<T> {
     }
 }
 
-impl<T: AsyncWrite + Unpin> AsyncWrite for TurnLimited<T> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.io).poll_write(cx, buf)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        parts: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.io).poll_write_vectored(cx, parts)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.io.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_shutdown(cx)
-    }
-}
+write_through!(impl[T: AsyncWrite + Unpin] for TurnLimited<T>, to io);

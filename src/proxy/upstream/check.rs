@@ -14,6 +14,7 @@ use http::uri::PathAndQuery;
 use http::{HeaderValue, Request, StatusCode, header};
 use http_body_util::Empty;
 use hyper::client::conn::{http1, http2};
+use hyper_util::rt::TokioIo;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng};
 use thiserror::Error;
@@ -92,6 +93,7 @@ async fn watch(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) {
 
 async fn check(state: &UpstreamState, endpoint: &Endpoint, config: &HealthConfig) -> Result<(), CheckError> {
     let (stream, speaks) = dial(state, endpoint.target, endpoint.address, None).await?;
+    let stream = TokioIo::new(stream);
     let mut request = Request::new(Empty::<Bytes>::new());
     request.headers_mut().insert(header::USER_AGENT, USER_AGENT);
     let host = config.host.as_deref().and_then(|host| host.parse().ok());

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
@@ -60,10 +59,10 @@ impl Ticket {
         let (stream, speaks) = dial(&self.pool.state, endpoint.target, endpoint.address, self.speaks).await?;
         let open = self.take_open();
         match speaks {
-            Speaks::Http1 => Ok(self.lease_http1(Line::new(stream.into_inner(), open))),
+            Speaks::Http1 => Ok(self.lease_http1(Line::new(stream, open))),
             Speaks::Http2 => {
                 let (stream, silence) = Heard::new(stream);
-                let shaken = http2::handshake(TokioIo::new(stream)).await;
+                let shaken = http2::handshake(stream).await;
                 let (sender, driver) = shaken.map_err(|error| UpstreamError::Broken(error.into()))?;
                 let (lease, shared) = self.lease_http2(sender, silence);
                 tokio::task::spawn_local(driver.run(Rc::downgrade(&shared), open));
@@ -93,15 +92,12 @@ pub(super) async fn dial(
     target: usize,
     address: SocketAddr,
     wanted: Option<Speaks>,
-) -> Result<(TokioIo<UpstreamStream>, Speaks), UpstreamError> {
+) -> Result<(UpstreamStream, Speaks), UpstreamError> {
     let stream = Wire::new(Socket(connect(address).await?));
     let speaks = state.targets[target].speaks;
     let config = &state.config.targets[target];
     if !config.tls {
-        return Ok((
-            TokioIo::new(Stream::Plain(stream)),
-            speaks.unwrap_or(Speaks::Http1),
-        ));
+        return Ok((Stream::Plain(stream), speaks.unwrap_or(Speaks::Http1)));
     }
     let refused = |why| UpstreamError::TlsHandshake(io::Error::other(why));
     let tls = state.tls().ok_or_else(|| refused("TLS is not initialized"))?;
@@ -120,5 +116,5 @@ pub(super) async fn dial(
     if speaks == Some(Speaks::Http2) && agreed != Speaks::Http2 {
         return Err(refused("the upstream does not offer HTTP/2 (ALPN)"));
     }
-    Ok((TokioIo::new(Stream::Tls(Box::new(stream))), agreed))
+    Ok((Stream::Tls(Box::new(stream)), agreed))
 }

@@ -29,7 +29,6 @@ mod pool;
 mod queue;
 mod reading;
 mod resolve;
-mod response_guard;
 mod ring;
 mod services;
 mod silence;

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use hyper::rt::{Read, ReadBufCursor, Write};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::write_through::write_through;
 
@@ -48,14 +48,10 @@ impl<T> Heard<T> {
     }
 }
 
-impl<T: Read + Unpin> Read for Heard<T> {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        cursor: ReadBufCursor<'_>,
-    ) -> Poll<io::Result<()>> {
+impl<T: AsyncRead + Unpin> AsyncRead for Heard<T> {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        let polled = Pin::new(&mut this.io).poll_read(cx, cursor);
+        let polled = Pin::new(&mut this.io).poll_read(cx, buf);
         if polled.is_ready() {
             this.silence.0.set(None);
         }
@@ -63,4 +59,4 @@ impl<T: Read + Unpin> Read for Heard<T> {
     }
 }
 
-write_through!(impl[T: Write + Unpin] for Heard<T>, to io);
+write_through!(impl[T: AsyncWrite + Unpin] for Heard<T>, to io);

@@ -1,18 +1,11 @@
-//! The head of a client's request as it is read, and that of its response as it is written. Pure.
+//! Writes the head of a response to a client. Pure.
 
-use bytes::{Buf as _, BytesMut};
-use http::{Method, Request, Response, StatusCode, Uri, Version, header};
+use http::{Method, Request, Response, StatusCode, Version, header};
 use hyper::body::Body;
 use hyper::ext::ReasonPhrase;
 
-use crate::body::Inbound;
 use crate::headers::{accepts_trailers, content_length, says_close, says_keep_alive};
-use crate::http1::{Decoder, Encoder, Places, TakenHead, Violation, has_no_content, write_field};
-
-/// Fields that a request gets on its way upstream, so that its map need not grow.
-const ADDED_FIELDS: usize = 6;
-/// Bytes of a request line behind its target: ` HTTP/1.1`.
-const VERSION_BYTES: usize = 9;
+use crate::http1::{Encoder, has_no_content, write_field};
 
 /// What the form of a response depends on.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,35 +28,6 @@ impl Form {
             goes_on: !says_close(headers) && (!is_old || says_keep_alive(headers)),
         }
     }
-}
-
-/// Takes a head off `unread` for `request`, and says how its body is delimited; `None` when it has not come to its end.
-///
-/// # Errors
-/// It is within bounds that were configured above those of `http`.
-pub(super) fn take(
-    unread: &mut BytesMut,
-    request: &mut Request<Inbound>,
-) -> Result<Option<Decoder>, Violation> {
-    // RFC 9112 §2.2.
-    while unread.starts_with(b"\r\n") {
-        unread.advance(2);
-    }
-    let mut places = Places::new();
-    let Some(head) = TakenHead::take(unread, &mut places) else {
-        return Ok(None);
-    };
-    let line = head.first_line();
-    let (line, version) = line.split_at(line.len().saturating_sub(VERSION_BYTES));
-    let mut words = line.splitn(2, |&byte| byte == b' ');
-    let (method, target) = words.next().zip(words.next()).ok_or(Violation::RequestLine)?;
-    *request.method_mut() = Method::from_bytes(method).map_err(|_| Violation::RequestLine)?;
-    *request.uri_mut() = Uri::from_maybe_shared(head.share(target)).map_err(|_| Violation::TargetTooLong)?;
-    if version == b" HTTP/1.0" {
-        *request.version_mut() = Version::HTTP_10;
-    }
-    head.fill(request.headers_mut(), ADDED_FIELDS)?;
-    Ok(Some(head.decoder().unwrap_or(Decoder::Over)))
 }
 
 /// Writes the head of `response` with its `lines`, and says how its body is to be written. What delimits the body is said here alone, whatever
@@ -152,7 +116,7 @@ mod tests {
     use hyper::body::{Frame, SizeHint};
 
     use super::*;
-    use crate::body::MessageBody;
+    use crate::http1::{Limits, RequestReader};
 
     /// A body of so many bytes, if that is known.
     struct Of(Option<u64>);
@@ -172,9 +136,15 @@ mod tests {
 
     /// The fields of the response to `head`, how its body is written, and whether the connection goes on.
     fn answer(head: &str, status: u16, said: Option<u64>, bytes: Option<u64>) -> String {
-        let mut request = Request::new(Inbound::Message(MessageBody::default()));
-        let taken = take(&mut format!("\r\n{head}\r\n\r\n").as_str().into(), &mut request);
-        assert_eq!(taken, Ok(Some(Decoder::Over)));
+        let mut reader = RequestReader::new(Limits {
+            request_line_bytes_max: 100,
+            head_bytes_max: 100,
+            fields_max: 1,
+            body_bytes_max: 0,
+        });
+        let mut request = Request::new(());
+        let body = reader.read(&mut format!("{head}\r\n\r\n").as_str().into(), &mut request);
+        assert!(body.unwrap().unwrap().is_over());
         let mut response = Response::builder().status(status).body(Of(bytes)).unwrap();
         response
             .headers_mut()

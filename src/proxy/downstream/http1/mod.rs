@@ -1,5 +1,5 @@
 //! A client's HTTP/1 connection: one request after the other, each read, answered and written by the connection's own task
-//! (docs/internals/adr/0030). What a client sends has passed the guard, so its framing has one reading, and is not judged again.
+//! (docs/internals/adr/0030).
 
 mod head;
 mod wires;
@@ -11,39 +11,41 @@ use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
-use http::{Request, Response, Version};
+use http::{Request, Response};
 use hyper::body::{Body as _, Frame};
-use hyper_util::rt::TokioIo;
 use tokio::io::AsyncWriteExt as _;
 
-use super::guard::Guard;
+use super::linger::linger;
 use super::preface::Prefixed;
 use crate::body::{Inbound, MessageBody};
 use crate::connection::{Connection, InFlight, Tunnel};
 use crate::exchange::{self, ResponseBody};
-use crate::expectation::waits_for_leave;
 use crate::header_case::Capitals;
-use crate::http1::{Decoder, Encoder, Violation};
+use crate::http1::{Encoder, Limits};
 use crate::upstream::asks_to_sign_in;
 use head::Form;
-use wires::{Guarded, Wires};
+use wires::Wires;
 
 /// Answers what comes by `io` until the connection ends, and passes a tunnel through if it becomes one.
 ///
 /// # Errors
 /// The client has gone, or a response broke off. The connection is closed without a word then, which tells the client so.
-pub(super) async fn serve(connection: &Rc<Connection>, io: Guard<Prefixed>) -> io::Result<()> {
+pub(super) async fn serve(connection: &Rc<Connection>, io: Prefixed, limits: Limits) -> io::Result<()> {
     let client = Client {
         connection,
-        wires: Rc::new(RefCell::new(Wires::new(connection, TokioIo::new(io)))),
+        wires: Rc::new(RefCell::new(Wires::new(connection, io, limits))),
     };
-    while client.exchange().await? {}
+    // Boxed, so that an idle connection does not hold the state of a request.
+    while poll_fn(|cx| client.poll_idle(cx)).await && Box::pin(client.exchange()).await? {}
     let mut stream = client
         .wires
         .borrow_mut()
         .take()
         .ok_or(io::ErrorKind::NotConnected)?;
     let Some(tunnel) = connection.take_tunnel() else {
+        if client.wires.borrow().has_unread_input() {
+            return linger(connection, stream).await;
+        }
         return stream.shutdown().await;
     };
     let early = client.wires.borrow().unread.bytes.to_vec();
@@ -62,10 +64,8 @@ impl Client<'_> {
     /// Answers the next request. Returns whether another may follow.
     async fn exchange(&self) -> io::Result<bool> {
         let mut request = Request::new(Inbound::Message(MessageBody::default()));
-        match poll_fn(|cx| self.poll_request(&mut request, cx)).await {
-            Some(Ok(())) => {}
-            Some(Err(violation)) => return self.refuse(violation).await.map(|()| false),
-            None => return Ok(false),
+        if !poll_fn(|cx| self.poll_request(&mut request, cx)).await {
+            return Ok(false);
         }
         let mut form = Form::of(&request);
         {
@@ -89,30 +89,39 @@ impl Client<'_> {
         Ok(form.goes_on && is_whole)
     }
 
-    /// Makes `request` the next one; `None` when none comes any more.
-    fn poll_request(
-        &self,
-        request: &mut Request<Inbound>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<(), Violation>>> {
+    /// Waits for the first byte of a request, without holding buffers. False if none will come.
+    fn poll_idle(&self, cx: &mut Context<'_>) -> Poll<bool> {
         let mut wires = self.wires.borrow_mut();
-        loop {
-            if !wires.unread.bytes.is_empty()
-                && let Some(body) = head::take(&mut wires.unread.bytes, request)?
-            {
-                if body != Decoder::Over {
-                    let waits = request.version() > Version::HTTP_10 && waits_for_leave(request.headers());
-                    wires.begin_body(body, waits);
-                    *request.body_mut() = Inbound::Message(MessageBody::new(Rc::clone(&self.wires) as _));
-                }
-                return Poll::Ready(Some(Ok(())));
+        if !wires.unread.bytes.is_empty() {
+            return Poll::Ready(true);
+        }
+        let polled = self.poll_more(&mut wires, cx);
+        if polled.is_pending() {
+            wires.release_buffers();
+        }
+        polled
+    }
+
+    /// Reads the next head into `request`. False if the connection ends first.
+    fn poll_request(&self, request: &mut Request<Inbound>, cx: &mut Context<'_>) -> Poll<bool> {
+        let mut wires = self.wires.borrow_mut();
+        while !wires.read_head(request) {
+            if !ready!(self.poll_more(&mut wires, cx)) {
+                return Poll::Ready(false);
             }
-            // Read first: what has come already is a request in flight, not an idle wait.
-            match wires.poll_fill(cx) {
-                Poll::Ready(Ok(())) => {}
-                Poll::Pending if !self.connection.drains() => return Poll::Pending,
-                Poll::Pending | Poll::Ready(Err(_)) => return Poll::Ready(None),
-            }
+        }
+        if wires.has_body_left() {
+            *request.body_mut() = Inbound::Message(MessageBody::new(Rc::clone(&self.wires) as _));
+        }
+        Poll::Ready(true)
+    }
+
+    /// Reads more of a head. False if the connection has ended, or is draining and has nothing to read.
+    fn poll_more(&self, wires: &mut Wires, cx: &mut Context<'_>) -> Poll<bool> {
+        // Read first: what has come already is a request in flight, not an idle wait.
+        match wires.poll_fill(cx) {
+            Poll::Pending if self.connection.drains() => Poll::Ready(false),
+            polled => polled.map(|read| read.is_ok()),
         }
     }
 
@@ -172,19 +181,6 @@ impl Client<'_> {
         Poll::Ready(Ok(()))
     }
 
-    /// Answers what could not be made a request of.
-    fn refuse(&self, violation: Violation) -> impl Future<Output = io::Result<()>> {
-        let mut response = Response::new(String::new());
-        *response.status_mut() = violation.status();
-        head::write(
-            &response,
-            &[],
-            &mut Form::default(),
-            self.wires.borrow_mut().unsent.text(),
-        );
-        self.flush()
-    }
-
     fn flush(&self) -> impl Future<Output = io::Result<()>> {
         poll_fn(|cx| {
             let mut wires = self.wires.borrow_mut();
@@ -214,7 +210,7 @@ fn spell<B>(response: &Response<B>, text: &mut [u8], start: usize) {
 }
 
 /// Copies bytes both ways until both sides have ended, beginning with what the client has sent `early`.
-async fn pass_through(mut client: Guarded, early: &[u8], mut tunnel: Tunnel) -> io::Result<()> {
+async fn pass_through(mut client: Prefixed, early: &[u8], mut tunnel: Tunnel) -> io::Result<()> {
     let upstream = tunnel.upstream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
     upstream.write_all(early).await?;
     upstream.flush().await?;

@@ -9,35 +9,33 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
+use http::{Request, Version};
 use hyper::body::{Frame, SizeHint};
-use hyper_util::rt::TokioIo;
 
 use crate::body::{BodySource, DISCARDED_BYTES_MAX};
 use crate::connection::Connection;
-use crate::downstream::guard::Guard;
 use crate::downstream::preface::Prefixed;
-use crate::http1::{Decoder, Unread, Unsent};
+use crate::expectation::waits_for_leave;
+use crate::http1::{BodyReader, Limits, RequestReader, Unread, Unsent};
 
 /// No more of a body is read before somebody asks for it.
 const AHEAD_BYTES_MAX: usize = 8 * 1024;
-
-/// A connection of whose requests only those pass that are as RFC 9112 has them.
-pub(super) type Guarded = TokioIo<Guard<Prefixed>>;
 
 /// Both directions of a connection.
 pub(super) struct Wires {
     connection: Rc<Connection>,
     /// `None` once the connection's task has ended.
-    stream: Option<Guarded>,
+    stream: Option<Prefixed>,
     pub(super) unread: Unread,
     pub(super) unsent: Unsent,
+    requests: RequestReader,
     /// What is left of the body of the request.
-    body: Decoder,
+    body: BodyReader,
     /// Somebody may still read that.
     is_wanted: bool,
     /// Who waits for more of it.
     reader: Option<Waker>,
-    /// Why no more of it comes.
+    /// Why nothing more is read.
     failure: Option<io::ErrorKind>,
     leave: Leave,
 }
@@ -53,13 +51,14 @@ enum Leave {
 }
 
 impl Wires {
-    pub(super) fn new(connection: &Rc<Connection>, stream: Guarded) -> Self {
+    pub(super) fn new(connection: &Rc<Connection>, stream: Prefixed, limits: Limits) -> Self {
         Self {
             connection: Rc::clone(connection),
             stream: Some(stream),
             unread: Unread::default(),
             unsent: Unsent::default(),
-            body: Decoder::Over,
+            requests: RequestReader::new(limits),
+            body: BodyReader::Over,
             is_wanted: false,
             reader: None,
             failure: None,
@@ -67,12 +66,31 @@ impl Wires {
         }
     }
 
-    /// A `body` follows the head that was taken, and is handed to somebody.
-    pub(super) fn begin_body(&mut self, body: Decoder, waits_for_leave: bool) {
-        if let Decoder::Length(bytes) = body {
+    /// Moves the next head from the buffer into `request`; false while it is incomplete. The caller must hand its body, if any,
+    /// to a reader. An invalid request gets its `Violation` as an extension, and is the last of the connection.
+    pub(super) fn read_head<B>(&mut self, request: &mut Request<B>) -> bool {
+        match self.requests.read(&mut self.unread.bytes, request) {
+            Ok(None) => return false,
+            Ok(Some(BodyReader::Over)) => {}
+            Ok(Some(body)) => {
+                let waits = request.version() > Version::HTTP_10 && waits_for_leave(request.headers());
+                self.begin_body(body, waits);
+            }
+            Err(violation) => {
+                request.extensions_mut().insert(violation);
+                self.failure = Some(io::ErrorKind::InvalidData);
+            }
+        }
+        true
+    }
+
+    fn begin_body(&mut self, body: BodyReader, waits_for_leave: bool) {
+        if let BodyReader::Length(bytes) = body {
             self.unread.expect(bytes);
         }
         (self.body, self.is_wanted) = (body, true);
+        self.note_buffered_body();
+        self.connection.ledger().count_body(self.unread.bytes.len());
         self.leave = if waits_for_leave {
             Leave::Awaited
         } else {
@@ -91,7 +109,18 @@ impl Wires {
     }
 
     pub(super) fn has_body_left(&self) -> bool {
-        self.body != Decoder::Over
+        !self.body.is_over()
+    }
+
+    /// Whether the client has sent, or may still send, bytes that will not be read.
+    pub(super) fn has_unread_input(&self) -> bool {
+        self.failure.is_some() || self.has_body_left() || !self.unread.bytes.is_empty()
+    }
+
+    /// Frees the buffers of a connection that waits for the first byte of a request.
+    pub(super) fn release_buffers(&mut self) {
+        self.requests.release();
+        (self.unread, self.unsent) = Default::default();
     }
 
     /// Waits, after the response, until the request has ended. Returns whether all of its body was read. A body without a
@@ -123,10 +152,10 @@ impl Wires {
 
     fn discard_buffered(&mut self) {
         while !self.is_wanted && self.has_body_left() {
-            match self.body.next(&mut self.unread.bytes) {
+            match self.next_frame() {
                 Ok(Some(_)) => {}
                 Ok(None) => return,
-                Err(_) => return self.failure = Some(io::ErrorKind::InvalidData),
+                Err(error) => return self.failure = Some(error.kind()),
             }
         }
     }
@@ -154,18 +183,14 @@ impl Wires {
             return Poll::Pending;
         }
         // Of the next request, no more is read than shows that the client is there.
-        let enough = if self.body == Decoder::Over {
-            1
-        } else {
-            AHEAD_BYTES_MAX
-        };
+        let enough = if self.has_body_left() { AHEAD_BYTES_MAX } else { 1 };
         while self.failure.is_none() && self.leave != Leave::Awaited && self.unread.bytes.len() < enough {
             let polled = self.poll_fill(cx);
             // Nobody waits for the body now, so this time is not held against the client.
             let ledger = self.connection.ledger();
             ledger.set_body(ledger.is_in_body(), false);
             match ready!(polled) {
-                Ok(()) => {}
+                Ok(()) => self.note_buffered_body(),
                 // Its reader finds that out, and the client is told why.
                 Err(error) if self.is_broken_off() => self.failure = Some(error.kind()),
                 Err(error) => return Poll::Ready(error),
@@ -176,17 +201,46 @@ impl Wires {
 
     /// Whether the end of what can be read lies within the body of a request.
     fn is_broken_off(&self) -> bool {
-        let ledger = self.connection.ledger();
-        self.body != Decoder::Over && (ledger.is_in_body() || ledger.broken().is_some())
+        self.has_body_left() && (!self.has_body_arrived() || self.connection.ledger().broken().is_some())
+    }
+
+    fn has_body_arrived(&self) -> bool {
+        self.body.ends_within(&self.unread.bytes) == Ok(true)
     }
 
     /// Reads more of what the client says; that it has ended is an error.
     pub(super) fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let stream = self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
-        Poll::Ready(match ready!(self.unread.poll_fill(stream, cx))? {
-            0 => Err(io::ErrorKind::UnexpectedEof.into()),
-            _ => Ok(()),
-        })
+        let ledger = self.connection.ledger();
+        if let Some(violation) = ledger.broken() {
+            return Poll::Ready(Err(violation.into()));
+        }
+        let polled = self.unread.poll_fill(stream, cx);
+        let is_in_body = ledger.is_in_body();
+        ledger.set_body(is_in_body, is_in_body && polled.is_pending());
+        let read = ready!(polled)?;
+        if read == 0 {
+            return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
+        }
+        if is_in_body {
+            ledger.count_body(read);
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    /// Tells the heartbeat whether the client still owes a part of the body.
+    fn note_buffered_body(&self) {
+        self.connection.ledger().set_body(!self.has_body_arrived(), false);
+    }
+
+    /// Takes the next frame of the body from the buffer.
+    fn next_frame(&mut self) -> io::Result<Option<Frame<Bytes>>> {
+        let ledger = self.connection.ledger();
+        let next = self.body.next(&mut self.unread.bytes);
+        if self.body.is_over() {
+            ledger.set_body(false, false);
+        }
+        Ok(next.inspect_err(|violation| ledger.break_off(*violation))?)
     }
 
     /// Writes all that is unsent.
@@ -196,15 +250,15 @@ impl Wires {
     }
 
     /// The connection, for another use or its end. Whoever still reads from it fails.
-    pub(super) fn take(&mut self) -> Option<Guarded> {
+    pub(super) fn take(&mut self) -> Option<Prefixed> {
         self.reader.take().into_iter().for_each(Waker::wake);
         self.stream.take()
     }
 
     fn poll_body(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Option<Frame<Bytes>>>> {
         loop {
-            let next = self.body.next(&mut self.unread.bytes)?;
-            if next.is_some() || self.body == Decoder::Over {
+            let next = self.next_frame()?;
+            if next.is_some() || self.body.is_over() {
                 return Poll::Ready(Ok(next));
             }
             if let Some(failure) = self.failure {
@@ -231,7 +285,7 @@ impl BodySource for RefCell<Wires> {
         if let Poll::Ready(Err(error)) = &polled {
             wires.failure = Some(error.kind());
         }
-        wires.is_wanted = wires.body != Decoder::Over;
+        wires.is_wanted = wires.has_body_left();
         if polled.is_ready() {
             wires.connection.wake_from(cx);
         }

@@ -12,21 +12,21 @@ use hyper::body::{Body, Frame, SizeHint};
 use super::super::failure::Fault;
 use super::wires::Wires;
 use crate::fields::Lines;
-use crate::http1::Decoder;
+use crate::http1::BodyReader;
 
 /// The body of a response that comes over HTTP/1.
 pub(crate) struct Content {
     wires: Rc<RefCell<Wires>>,
-    decoder: Decoder,
+    body: BodyReader,
     /// Those of its head, where they were asked for.
     pub(crate) lines: Option<Lines>,
 }
 
 impl Content {
-    pub(super) fn new(wires: &Rc<RefCell<Wires>>, decoder: Decoder, lines: Option<Lines>) -> Self {
+    pub(super) fn new(wires: &Rc<RefCell<Wires>>, body: BodyReader, lines: Option<Lines>) -> Self {
         Self {
             wires: Rc::clone(wires),
-            decoder,
+            body,
             lines,
         }
     }
@@ -37,34 +37,34 @@ impl Body for Content {
     type Error = Fault;
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
-        let Self { wires, decoder, .. } = self.get_mut();
+        let Self { wires, body, .. } = self.get_mut();
         let mut wires = wires.borrow_mut();
         loop {
-            let next = decoder.next(&mut wires.unread.bytes).map_err(io::Error::from)?;
-            if *decoder == Decoder::Over {
+            let next = body.next(&mut wires.unread.bytes).map_err(io::Error::from)?;
+            if body.is_over() {
                 wires.unread.rest();
             }
-            if next.is_some() || *decoder == Decoder::Over {
+            if next.is_some() || body.is_over() {
                 return Poll::Ready(next.map(Ok));
             }
-            let is_whole = *decoder == Decoder::Rest;
+            let is_whole = matches!(body, BodyReader::UntilClose);
             let read = match ready!(wires.poll_fill(cx)) {
                 // Many servers omit TLS close_notify. nginx and HAProxy accept that too, contrary to RFC 9112 §9.8.
                 Err(error) if is_whole && error.kind() == io::ErrorKind::UnexpectedEof => 0,
                 read => read?,
             };
             if read == 0 {
-                *decoder = Decoder::Over;
+                *body = BodyReader::Over;
                 return Poll::Ready((!is_whole).then_some(Err(Fault::Ended)));
             }
         }
     }
 
     fn is_end_stream(&self) -> bool {
-        self.decoder == Decoder::Over
+        self.body.is_over()
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.decoder.size_hint()
+        self.body.size_hint()
     }
 }

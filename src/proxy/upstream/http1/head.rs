@@ -1,16 +1,17 @@
 //! Heads of requests and responses, as HTTP/1 writes them.
 
 use bytes::BytesMut;
-use http::{HeaderMap, HeaderName, Request, Response, StatusCode, Version};
+use http::{HeaderMap, HeaderName, Request, Response, Version};
 use hyper::ext::ReasonPhrase;
 
+use super::super::connect::RESPONSE_LIMITS;
 use crate::fields::{ADDED_BYTES, Lines, is_looked_at};
-use crate::http1::{Decoder, Places, TakenHead, Violation, Way, has_no_content, write_field};
+use crate::http1::{BodyReader, HeadScanner, TakenHead, Violation, Way, has_no_content, write_field};
 
 /// Fields that a response gets on its way to the client, so that its map need not grow.
 const ADDED_FIELDS: usize = 12;
-/// Bytes up to the status of a response: `HTTP/1.1 `.
-const VERSION_BYTES: usize = 9;
+/// Bytes of a status line before the reason phrase: `HTTP/1.1 200 `.
+const REASON_OFFSET: usize = 13;
 
 /// Writes the head of `request`, but for its last line and fields of the name `unfit`.
 pub(super) fn write<B>(request: &Request<B>, unfit: &HeaderName, text: &mut Vec<u8>) {
@@ -34,39 +35,32 @@ pub(super) fn write<B>(request: &Request<B>, unfit: &HeaderName, text: &mut Vec<
 /// answers a HEAD if `is_head`. Where there are `lines`, fields that nobody looks at go there.
 ///
 /// # Errors
-/// It has a field that no response can have.
+/// The head is invalid or too large.
 pub(super) fn take(
+    scanner: &mut HeadScanner,
     unread: &mut BytesMut,
     is_head: bool,
     lines: Option<&mut Lines>,
-) -> Result<Option<(Response<()>, Decoder)>, Violation> {
-    let mut places = Places::new();
-    let Some(head) = TakenHead::take(unread, &mut places) else {
+) -> Result<Option<(Response<()>, BodyReader)>, Violation> {
+    let Some(head) = scanner.take(unread, &RESPONSE_LIMITS)? else {
         return Ok(None);
     };
     let mut response = Response::new(());
-    let line = head.first_line();
-    if line.starts_with(b"HTTP/1.0") {
+    if head.is_http10() {
         *response.version_mut() = Version::HTTP_10;
     }
-    let rest = line
-        .get(VERSION_BYTES..)
-        .and_then(|rest| rest.split_at_checked(3));
-    let (status, reason) = rest.ok_or(Violation::StatusLine)?;
-    let status = StatusCode::from_bytes(status).map_err(|_| Violation::StatusLine)?;
+    let status = head.status()?;
     *response.status_mut() = status;
-    keep_reason(&mut response, reason.strip_prefix(b" ").unwrap_or_default());
+    keep_reason(
+        &mut response,
+        head.first_line().get(REASON_OFFSET..).unwrap_or_default(),
+    );
     let is_bodiless = is_head || has_no_content(status);
     match lines.filter(|_| !status.is_informational()) {
         Some(lines) => sort(&head, is_bodiless, response.headers_mut(), lines)?,
         None => head.fill(response.headers_mut(), ADDED_FIELDS)?,
     }
-    let decoder = if is_bodiless {
-        Decoder::Over
-    } else {
-        head.decoder().unwrap_or(Decoder::Rest)
-    };
-    Ok(Some((response, decoder)))
+    Ok(Some((response, head.response_body(is_head, &RESPONSE_LIMITS))))
 }
 
 /// Shares the fields of `head` out to `map` and `lines`. Of most responses, none is left for the map.
@@ -119,11 +113,18 @@ mod tests {
             X-Folded:\r\n one;\r\n\t two \r\n \r\nX-Empty:\r\n\r\n";
         for cut in 0..head.len() {
             let mut unread = BytesMut::from(&head[..cut]);
-            assert!(take(&mut unread, false, None).unwrap().is_none(), "{cut}");
+            assert!(
+                take(&mut HeadScanner::for_responses(), &mut unread, false, None)
+                    .unwrap()
+                    .is_none(),
+                "{cut}"
+            );
             assert_eq!(unread.len(), cut);
         }
         let mut unread = BytesMut::from(&[head, &b"body"[..]].concat()[..]);
-        let (response, _) = take(&mut unread, false, None).unwrap().unwrap();
+        let (response, _) = take(&mut HeadScanner::for_responses(), &mut unread, false, None)
+            .unwrap()
+            .unwrap();
         assert_eq!(unread, "body");
         assert_eq!(
             (response.status().as_u16(), response.version()),
@@ -152,7 +153,9 @@ mod tests {
             ("HTTP/1.1 200 ", Version::HTTP_11, true),
         ] {
             let mut unread = BytesMut::from(format!("{line}\r\n\r\n").as_str());
-            let (response, _) = take(&mut unread, false, None).unwrap().unwrap();
+            let (response, _) = take(&mut HeadScanner::for_responses(), &mut unread, false, None)
+                .unwrap()
+                .unwrap();
             assert_eq!(
                 (response.status().as_u16(), response.version()),
                 (200, version),
@@ -182,7 +185,14 @@ mod tests {
 
     /// The fields that a client gets of `head`, by name.
     fn passed(head: &str, mut lines: Option<Lines>) -> Vec<String> {
-        let (mut response, _) = take(&mut head.into(), false, lines.as_mut()).unwrap().unwrap();
+        let (mut response, _) = take(
+            &mut HeadScanner::for_responses(),
+            &mut head.into(),
+            false,
+            lines.as_mut(),
+        )
+        .unwrap()
+        .unwrap();
         remove_hop_by_hop(response.headers_mut());
         let mut fields = Fields::new(response.headers_mut(), lines.as_mut());
         fields.append(&http::header::VIA, &crate::headers::via(Version::HTTP_11));

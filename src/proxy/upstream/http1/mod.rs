@@ -2,8 +2,7 @@
 //!
 //! That task writes the request and reads the answer, so nothing is handed from one task to another (docs/internals/adr/0030). Only a
 //! body that still goes up when its response has begun gets a task of its own: a client may read nothing before it has sent
-//! all. What a server sends has passed the guard around the connection ([`super::response_guard`]), so its framing has one
-//! reading, and is not judged again here.
+//! all. An invalid response is an error, and its connection is not used again.
 
 mod content;
 mod head;
@@ -58,6 +57,7 @@ impl Line {
     pub(super) fn is_over(&self) -> bool {
         let mut wires = self.0.borrow_mut();
         wires.is_last
+            || !wires.unread.bytes.is_empty()
             || wires
                 .poll_fill(&mut Context::from_waker(Waker::noop()))
                 .is_ready()
@@ -90,7 +90,7 @@ impl Line {
     /// Sends a request with this head and `body`. What this gives waits for the head of the response.
     pub(super) fn exchange<B>(&self, head: &Request<B>, body: RequestBody, manner: &Manner) -> Exchange {
         let mut wires = self.0.borrow_mut();
-        wires.ask(head.method());
+        wires.ask();
         Exchange {
             upload: Some(Upload::begin(head, &manner.lines, body, &mut wires.unsent)),
             is_head: head.method() == Method::HEAD,
@@ -150,9 +150,9 @@ impl Future for Exchange {
 
 impl Exchange {
     fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<Content>, Fault>> {
-        let mut wires = self.wires.borrow_mut();
+        let wires = &mut *self.wires.borrow_mut();
         if let Some(upload) = &mut self.upload
-            && upload.poll(&mut wires, cx)?.is_ready()
+            && upload.poll(wires, cx)?.is_ready()
         {
             self.upload = None;
         }
@@ -160,8 +160,13 @@ impl Exchange {
             if wires.unread.bytes.is_empty() && ready!(wires.poll_fill(cx))? == 0 {
                 return Poll::Ready(Err(Fault::Ended));
             }
-            let taken = head::take(&mut wires.unread.bytes, self.is_head, self.lines.as_mut());
-            let Some((response, decoder)) = taken.map_err(io::Error::from)? else {
+            let taken = head::take(
+                &mut wires.heads,
+                &mut wires.unread.bytes,
+                self.is_head,
+                self.lines.as_mut(),
+            );
+            let Some((response, body)) = taken.map_err(io::Error::from)? else {
                 if ready!(wires.poll_fill(cx))? == 0 {
                     return Poll::Ready(Err(Fault::Ended));
                 }
@@ -174,14 +179,14 @@ impl Exchange {
                 }
                 continue;
             }
-            wires.heard(&response, decoder);
+            wires.heard(&response, &body);
             if let Some(upload) = self.upload.take() {
                 wires.uploading = Some(tokio::task::spawn_local(upload::finish(
                     upload,
                     Rc::clone(&self.wires),
                 )));
             }
-            let content = Content::new(&self.wires, decoder, self.lines.take());
+            let content = Content::new(&self.wires, body, self.lines.take());
             return Poll::Ready(Ok(response.map(|()| content)));
         }
     }
@@ -191,7 +196,7 @@ impl Exchange {
 pub(crate) struct FarEnd {
     /// What came with the switch.
     unread: Bytes,
-    stream: wires::Guarded,
+    stream: UpstreamStream,
 }
 
 impl AsyncRead for FarEnd {

@@ -72,7 +72,6 @@ impl Upload {
             ready!(wires.poll_flush(cx))?;
             // After a failed write, the client's connection discards the rest within `discard_timeout`.
             if self.encoder.is_over() || wires.has_write_failed() {
-                wires.is_last |= wires.has_write_failed();
                 return Poll::Ready(Ok(()));
             }
             if is_awaited {

@@ -3,31 +3,26 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 
-use http::{Method, Response, Version};
-use hyper_util::rt::TokioIo;
+use http::{Response, Version};
 use tokio::io::AsyncWrite as _;
 use tokio::task::JoinHandle;
 
-use super::super::connect::{RESPONSE_LIMITS, UpstreamStream};
+use super::super::connect::UpstreamStream;
 use super::super::pool::Open;
-use super::super::response_guard::{Asked, ResponseGuard};
 use super::super::wire::Delivery;
 use crate::headers::says_close;
-use crate::http1::{Decoder, Unread, Unsent};
-
-/// A connection of whose responses only those pass that are as RFC 9112 has them.
-pub(super) type Guarded = TokioIo<ResponseGuard<TokioIo<UpstreamStream>>>;
+use crate::http1::{BodyReader, HeadScanner, Unread, Unsent};
 
 /// A connection that is open, and counted as long as it is.
-pub(super) type Opened = (Guarded, Option<Open>);
+pub(super) type Opened = (UpstreamStream, Option<Open>);
 
 /// Both directions of a connection.
 pub(super) struct Wires {
     /// `None` once it is closed.
     opened: Option<Opened>,
-    asked: Asked,
+    pub(super) heads: HeadScanner,
     delivery: Arc<Delivery>,
     /// What the server has said, and nobody has taken.
     pub(super) unread: Unread,
@@ -39,35 +34,35 @@ pub(super) struct Wires {
     reader: Option<Waker>,
     /// No other request may follow.
     pub(super) is_last: bool,
+    has_write_failed: bool,
 }
 
 impl Wires {
     pub(super) fn new(stream: UpstreamStream, open: Option<Open>) -> Self {
         let delivery = Arc::clone(stream.delivery());
-        let (stream, asked) = ResponseGuard::new(TokioIo::new(stream), RESPONSE_LIMITS);
         Self {
-            opened: Some((TokioIo::new(stream), open)),
-            asked,
+            opened: Some((stream, open)),
+            heads: HeadScanner::for_responses(),
             delivery,
             unread: Unread::default(),
             unsent: Unsent::default(),
             uploading: None,
             reader: None,
             is_last: false,
+            has_write_failed: false,
         }
     }
 
     /// A request is about to be sent.
-    pub(super) fn ask(&mut self, method: &Method) {
-        self.asked.ask(method);
+    pub(super) fn ask(&self) {
         self.delivery.ask();
     }
 
     /// The head of the response has come.
-    pub(super) fn heard(&mut self, response: &Response<()>, decoder: Decoder) {
+    pub(super) fn heard(&mut self, response: &Response<()>, body: &BodyReader) {
         let is_old = response.version() < Version::HTTP_11;
-        self.is_last |= is_old || decoder == Decoder::Rest || says_close(response.headers());
-        if let Decoder::Length(bytes) = decoder {
+        self.is_last |= is_old || matches!(body, BodyReader::UntilClose) || says_close(response.headers());
+        if let BodyReader::Length(bytes) = *body {
             self.unread.expect(bytes);
         }
     }
@@ -101,16 +96,22 @@ impl Wires {
 
     /// Whether the server accepts no more data. Its response may still be readable.
     pub(super) fn has_write_failed(&self) -> bool {
-        let opened = self.opened.as_ref();
-        opened.is_some_and(|(stream, _)| stream.inner().has_write_failed())
+        self.has_write_failed
     }
 
     /// Writes all that is unsent.
+    ///
+    /// A server may answer before it has the whole request, and close (RFC 9112 §9.5, §9.6). A failed write is therefore not an
+    /// error: the rest of the request is discarded, and reading finds the response or the failure.
     pub(super) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Some((stream, _)) = &mut self.opened else {
             return Poll::Ready(Err(closed()));
         };
-        self.unsent.poll_flush(stream, cx)
+        if ready!(self.unsent.poll_flush(stream, cx)).is_err() {
+            (self.has_write_failed, self.is_last) = (true, true);
+            self.unsent = Unsent::default();
+        }
+        Poll::Ready(Ok(()))
     }
 
     /// Ends the connection. What this gives closes it, and is to be dropped when nothing is borrowed.
