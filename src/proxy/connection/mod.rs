@@ -14,6 +14,8 @@ use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
+use http::HeaderMap;
+
 use super::body::{Motion, Uploads};
 use super::forwarding::Peer;
 use crate::connection::entrance::Entrance;
@@ -22,6 +24,7 @@ use crate::connection::pace::{Allowed, Finding, Pace};
 use crate::connection::slots::ClientSlot;
 use crate::connection::worker::Worker;
 use crate::http1::Violation;
+use crate::http2::{RecentValues, detach_values};
 use crate::in_force::Plan;
 use crate::memory::Pressure;
 use crate::upstream::{FarEnd, Personal};
@@ -32,6 +35,8 @@ use weir_io::admission::Slots;
 const BLOCKED_BODY_BYTES: u64 = 128 << 10;
 const PARTIAL_HEAD_BYTES: u64 = 64 << 10;
 const IDLE_BYTES: u64 = 16 << 10;
+/// One in this many HTTP/2 responses of a connection has all its values indexed.
+const NAMES_EVERY: u32 = 256;
 
 /// What the worker tells a connection. Later ones override.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,6 +65,7 @@ pub(super) struct Connection {
     in_flight: Cell<u32>,
     /// Responses begun.
     responses: Cell<u32>,
+    recent_values: RecentValues,
     pace: Pace,
     ledger: Arc<ConnectionIo>,
     tunnel: RefCell<Option<Tunnel>>,
@@ -96,6 +102,7 @@ impl Connection {
             waker: RefCell::new(None),
             in_flight: Cell::new(0),
             responses: Cell::new(0),
+            recent_values: RecentValues::default(),
             ledger: Arc::default(),
             tunnel: RefCell::new(None),
             uploads: Rc::new(Uploads::new(patience)),
@@ -238,10 +245,22 @@ impl Connection {
         self.pace.note_http2();
     }
 
-    /// The number of the next response, from 1; wraps.
-    pub(super) fn next_response(&self) -> u32 {
+    /// Whether the next HTTP/2 response adds even its unique values to the HPACK table, so that later ones can refer to their
+    /// header names.
+    pub(super) fn indexes_all_values(&self) -> bool {
+        self.responses.get().is_multiple_of(NAMES_EVERY)
+    }
+
+    pub(super) fn count_response(&self) {
         self.responses.set(self.responses.get().wrapping_add(1));
-        self.responses.get()
+    }
+
+    /// Prepares an upstream's response headers for the HPACK table of this connection.
+    pub(super) fn prepare_for_hpack(&self, headers: &mut HeaderMap) {
+        if !self.indexes_all_values() {
+            self.recent_values.index_only_repeated(headers);
+        }
+        detach_values(headers);
     }
 
     /// A part of a response body waits for the client, or waits no more.

@@ -26,9 +26,6 @@ use crate::upstream::Answer;
 use weir_core::limit::headers::FieldSink as _;
 use weir_settings::config::HeaderCase;
 
-/// Of so many responses over one connection of HTTP/2, one has its unique values remembered: their names are known by these.
-const NAMES_EVERY: u32 = 256;
-
 /// What Weir answers itself.
 pub(super) enum OwnReply {
     /// A redirect, a fixed response or what a browser asks about a route. Boxed, since most requests get none.
@@ -120,9 +117,10 @@ impl Answered {
             lines.reserve(ADDED_BYTES);
         }
         let mut fields = Fields::new(headers, is_http1.then_some(&mut lines));
-        if received.connection.next_response() % NAMES_EVERY != 1 {
+        if !received.connection.indexes_all_values() {
             fields.hide_unique();
         }
+        received.connection.count_response();
         if !matches!(self.said, Said::Upstream(_)) {
             fields.append(&header::VIA, &headers::via(Version::HTTP_11));
         }
@@ -185,7 +183,7 @@ fn pass_back(passed: Passed, received: &Received<'_>, mut in_flight: InFlight) -
     }
     say_length_once(response.headers_mut());
     if received.version == Version::HTTP_2 {
-        crate::http2::detach_values(response.headers_mut());
+        received.connection.prepare_for_hpack(response.headers_mut());
     }
     let mut response = match switch {
         None => response.map(|body| ResponseBody::upstream(body, lease, in_flight)),

@@ -3,12 +3,14 @@
 //! Flow control limits bytes, but h2 spends about 256 bytes on each buffered DATA frame regardless of its size. These types
 //! keep the memory of a stream proportional to its window, so small messages need no limit of their own.
 
+mod indexing;
 mod inflow;
 mod outflow;
 mod turn;
 
 use http::{HeaderMap, HeaderValue};
 
+pub(crate) use indexing::RecentValues;
 pub(crate) use inflow::{Inflow, Inflows};
 pub(crate) use outflow::{Outflow, SendTimer, reset_reason};
 pub(crate) use turn::TurnLimited;

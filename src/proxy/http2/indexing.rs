@@ -1,0 +1,69 @@
+//! Chooses the response header values that enter a connection's HPACK table.
+//!
+//! h2 indexes nearly every value. Trace IDs and timings then fill its table, which takes about 18 KiB for the life of the
+//! connection, and evict the values that do repeat.
+
+use std::cell::Cell;
+
+use http::HeaderMap;
+
+const SLOTS: usize = 64;
+
+/// Short hashes of the values that one connection has sent recently. A collision only affects compression.
+///
+/// It must not be shared between connections: the encoding of a value would reveal that another client had received it.
+pub(crate) struct RecentValues([Cell<u16>; SLOTS]);
+
+impl Default for RecentValues {
+    fn default() -> Self {
+        Self([const { Cell::new(0) }; SLOTS])
+    }
+}
+
+impl RecentValues {
+    /// Keeps values out of the table (RFC 7541 §6.2.3) unless they were sent recently. A value that is already in the table is
+    /// still sent as an index.
+    pub(crate) fn index_only_repeated(&self, headers: &mut HeaderMap) {
+        for value in headers.values_mut() {
+            let [slot, high, low, ..] = hash(value.as_bytes()).to_be_bytes();
+            let tag = u16::from_be_bytes([high, low]);
+            if self.0[usize::from(slot) % SLOTS].replace(tag) != tag {
+                value.set_sensitive(true);
+            }
+        }
+    }
+}
+
+/// A multiplicative hash over 8-byte words. Its high bits depend on all of `bytes`.
+fn hash(bytes: &[u8]) -> u64 {
+    let mix = |hash: u64, word: u64| (hash.rotate_left(26) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    let (words, rest) = bytes.as_chunks();
+    let last = rest.iter().fold(1, |word, &byte| word << 8 | u64::from(byte));
+    mix(
+        words.iter().map(|word| u64::from_le_bytes(*word)).fold(0, mix),
+        last,
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_values_are_indexed_and_unique_ones_are_not() {
+        let recent = RecentValues::default();
+        let is_indexed = |value: &str| {
+            let mut headers = HeaderMap::new();
+            headers.insert("x-value", value.parse().unwrap());
+            recent.index_only_repeated(&mut headers);
+            !headers["x-value"].is_sensitive()
+        };
+        let types = ["text/html", "text/css", "image/png"];
+        assert_eq!(types.map(is_indexed), [false; 3]);
+        assert_eq!(types.map(is_indexed), [true; 3]);
+        for number in 0..200 {
+            assert!(!is_indexed(&format!("00-4bf92f35{number:08x}-01")), "{number}");
+            assert!(!is_indexed(&number.to_string()), "{number}");
+        }
+    }
+}
