@@ -3,6 +3,7 @@
 //! - [`admission`]: what surrounds a decision: peers are told, rights are waited for.
 //! - [`announce`]: what follows a decision towards the peers.
 //! - [`clock`]: the wall clock.
+//! - [`grpc`]: error responses for gRPC clients.
 //! - [`heavy`]: values that take long to free.
 //! - [`log`]: log lines, by targets that outlive a move of the code.
 //! - [`metrics`]: what a metric is, said once by the part that counts it.
@@ -13,6 +14,7 @@
 pub mod admission;
 pub mod announce;
 pub mod clock;
+pub mod grpc;
 pub mod heavy;
 pub mod log;
 pub mod metrics;

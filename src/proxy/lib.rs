@@ -28,7 +28,6 @@ mod expectation;
 mod fields;
 mod forwarded;
 mod forwarding;
-mod grpc;
 mod header_case;
 mod headers;
 pub mod http1;

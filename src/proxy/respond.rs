@@ -10,11 +10,11 @@ use http::header::{self, HeaderValue};
 use http::{HeaderMap, Response, StatusCode};
 
 use super::charge::Barred;
-use super::grpc;
 use super::metrics::RefusalReason;
 use super::upstream::UpstreamError;
 use crate::http1::Violation;
 use weir_core::limit::DeniedAnswer;
+use weir_io::grpc;
 
 /// Why Weir answers a request itself.
 #[derive(Debug)]

@@ -23,13 +23,13 @@ use super::receive::Received;
 use crate::body::{Inbound, Motion, RequestBody};
 use crate::fields::{ADDED_BYTES, Lines};
 use crate::forwarding::X_FORWARDED_PREFIX;
-use crate::grpc::is_grpc;
 use crate::headers;
 use crate::http1::Violation;
 use crate::memory::Pressure;
 use crate::respond::Refusal;
 use crate::route::authentication;
 use crate::upstream::{Answer, Journey, Manner, Sorted, Tries, UpstreamError};
+use weir_io::grpc::is_grpc;
 
 /// A request that is about to go upstream.
 pub(super) struct Outbound<'r> {

@@ -22,7 +22,7 @@ const UNAUTHENTICATED: u16 = 16;
 
 /// Whether a request of these headers is one of gRPC: `application/grpc`, with a suffix such as `+proto` or
 /// parameters. gRPC-Web (`application/grpc-web`) is another protocol.
-pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
+pub fn is_grpc(headers: &HeaderMap) -> bool {
     let Some(content_type) = headers.get(header::CONTENT_TYPE) else {
         return false;
     };
@@ -35,7 +35,7 @@ pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
 }
 
 /// Makes `response` say what HTTP says by `status`, and `message`.
-pub(super) fn tell<B>(response: &mut Response<B>, status: StatusCode, message: &str) {
+pub fn tell<B>(response: &mut Response<B>, status: StatusCode, message: &str) {
     *response.status_mut() = StatusCode::OK;
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
