@@ -289,8 +289,8 @@ impl ClusterHandle {
     /// A node whose gossip thread has failed counts alone and should exit.
     pub async fn failed(&self) -> ClusterError {
         let mut outcome = self.outcome.clone();
-        let failed = outcome.wait_for(|outcome| matches!(outcome, Some(Err(_)))).await;
-        let reason = match failed.as_deref() {
+        let failed = outcome.wait_for(|outcome| matches!(outcome, Some(Err(_))));
+        let reason = match failed.await.as_deref() {
             Ok(Some(Err(reason))) => Some(Arc::clone(reason)),
             _ => None,
         };

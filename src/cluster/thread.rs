@@ -86,7 +86,8 @@ impl GossipThread {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             config_digest: config.digest(),
             mode: Some(Announcement::of(mode)),
-            admin: Some(config.admin.listen),
+            // An embedded node has no admin API.
+            admin: Some(config.admin.listen).filter(|address| address.port() != 0),
             listen: config.listen.iter().map(|listener| listener.address).collect(),
             frame_version: Some(config.sync.frame_version),
             presence: Presence::Staying,

@@ -1,0 +1,38 @@
+//! The errors of this crate.
+
+use thiserror::Error;
+use weir_cluster::ClusterError;
+use weir_settings::config::ConfigErrors;
+
+/// An error of a [`RateLimiter`](crate::RateLimiter). A denied request is not an error.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The configuration is invalid. Lists every problem with its place.
+    #[error(transparent)]
+    Config(#[from] ConfigErrors),
+    /// Gossip could not start, or its thread has failed.
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+    /// No rule has this name.
+    #[error("unknown rule `{0}`: add it with `Builder::rule` or `Builder::config`")]
+    UnknownRule(String),
+    /// The rule cannot be enforced as written. Nothing was counted.
+    #[error("cannot enforce rule `{rule}`: {reason}")]
+    #[non_exhaustive]
+    UnsupportedRule {
+        /// The name of the rule.
+        rule: String,
+        /// The unsupported setting and the remedy.
+        reason: String,
+    },
+    /// The rule counts by IP address, and the key is not one. Nothing was counted.
+    #[error("rule `{0}` counts by `ip`, but the key is not an IP address")]
+    InvalidKey(String),
+    /// The limiter was shut down, or its gossip thread has failed. Nothing was counted.
+    #[error("the rate limiter has stopped")]
+    Stopped,
+    /// The node left the cluster, but a peer may lack its final counts.
+    #[error("timed out waiting for peers to acknowledge the final counts")]
+    ShutdownTimedOut,
+}

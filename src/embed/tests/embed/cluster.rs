@@ -1,0 +1,188 @@
+//! One limit across several nodes, embedded and gateway.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use cluster_tests::client::{CLIENT_HEADER, fetch};
+use cluster_tests::cluster::sees;
+use cluster_tests::{Client, Cluster, DEADLINE, Window, ports, wait_until};
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::process::Command;
+use tokio::task::JoinSet;
+use weir_embed::RateLimiter;
+
+use crate::layer::{layer, send};
+use crate::{admits, node};
+
+async fn has_peers(limiter: &RateLimiter, count: usize) {
+    wait_until("the peers are live", DEADLINE, async || {
+        match limiter.live_peers() {
+            live if live == count => Ok(()),
+            live => Err(format!("{live} of {count}")),
+        }
+    })
+    .await;
+}
+
+/// Starts `count` nodes that encrypt gossip and have the rule `r` with one `window`.
+async fn embedded_cluster(count: usize, mode: &str, window: &str) -> Vec<RateLimiter> {
+    let key = String::from_utf8(cluster_tests::binary::run(&["keygen"]).stdout).unwrap();
+    let mut nodes = Vec::new();
+    for index in 0..count {
+        let builder = node(&format!("app-{index}"))
+            .config(format!("sync: {{mode: {mode}}}"))
+            .rule("r", "header:x-user", [window])
+            .key(&key)
+            .seeds(nodes.iter().map(RateLimiter::gossip_address));
+        nodes.push(builder.start().await.unwrap());
+    }
+    for node in &nodes {
+        has_peers(node, count - 1).await;
+    }
+    nodes
+}
+
+#[tokio::test]
+async fn three_copies_of_the_axum_example_admit_5_of_18() {
+    let test = std::env::current_exe().unwrap();
+    let example = test
+        .parent()
+        .unwrap()
+        .with_file_name("examples")
+        .join("axum_server");
+    assert!(example.is_file(), "run `cargo build --example axum_server` first");
+    let addresses = [(); 3].map(|()| ports::reserve());
+    let seeds = addresses.map(|address| address.to_string());
+    let mut copies = Vec::new();
+    for (index, address) in seeds.iter().enumerate() {
+        let mut command = Command::new(&example);
+        command.args([&format!("app-{index}"), address, address, &seeds.join(",")]);
+        copies.push(command.stdin(Stdio::null()).kill_on_drop(true).spawn().unwrap());
+    }
+    for address in addresses {
+        wait_until("the copy has two peers", DEADLINE, async || {
+            let answer = fetch(address, "/peers")
+                .await
+                .map_err(|error| error.to_string())?;
+            (answer.body == "2")
+                .then_some(())
+                .ok_or(format!("{:?}", answer.body))
+        })
+        .await;
+    }
+    let window = Window::in_progress(Duration::from_secs(3600));
+    if window.left() < 10_000 {
+        window.next().starts().await;
+    }
+
+    let mut statuses = Vec::new();
+    for address in addresses.into_iter().cycle().take(18) {
+        statuses.push(fetch(address, "/").await.unwrap().status.as_u16());
+    }
+    let count = |wanted| statuses.iter().filter(|status| **status == wanted).count();
+    assert_eq!((count(200), count(429)), (5, 13), "{statuses:?}");
+
+    let pid = Pid::from_raw(copies[0].id().unwrap().try_into().unwrap()).unwrap();
+    kill_process(pid, Signal::INT).unwrap();
+    let exit = tokio::time::timeout(DEADLINE, copies[0].wait()).await;
+    assert!(exit.unwrap().unwrap().success());
+}
+
+#[tokio::test]
+async fn an_application_shares_a_limit_with_a_gateway_node() {
+    let cluster = Cluster::with_limit(5).nodes(1).start().await;
+    let gateway = &cluster.nodes[0];
+    let builder = node("app").rule("default", &format!("header:{CLIENT_HEADER}"), ["5/year"]);
+    let limiter = builder.seeds([gateway.gossip()]).start().await.unwrap();
+    has_peers(&limiter, 1).await;
+    sees(gateway, &["app"]).await;
+
+    let (mut client, layer) = (Client::new("alice"), layer(&limiter, &["default"]));
+    let mut admitted = Vec::new();
+    for _ in 0..6 {
+        admitted.push(client.get(gateway).await.status == 200);
+        admitted.push(admits(&limiter, "default", "alice").await);
+        admitted.push(send(&layer, &[(CLIENT_HEADER, "alice")]).await.status() == 200);
+    }
+    assert_eq!(
+        admitted.iter().filter(|is_admitted| **is_admitted).count(),
+        5,
+        "{admitted:?}"
+    );
+
+    let peer = &gateway.json("/v1/peers").await.unwrap()["peers"][0];
+    assert_eq!(peer["config_matches"], true, "{peer}");
+    assert!(
+        peer["admin_address"].is_null() && peer["listen_address"].is_null(),
+        "{peer}"
+    );
+
+    let admin = gateway.admin().to_string();
+    let set = cluster_tests::binary::run(&["limits", "set", "default", "50/year", "--admin", &admin]);
+    assert!(set.status.success(), "{set:?}");
+    wait_until(
+        "the application has the new limit",
+        DEADLINE,
+        async || match limiter.check("default", "bob").await.unwrap().limit() {
+            50 => Ok(()),
+            limit => Err(format!("its limit is {limit}")),
+        },
+    )
+    .await;
+
+    limiter.shutdown().await.unwrap();
+    sees(gateway, &[""; 0]).await;
+}
+
+#[tokio::test]
+async fn a_simultaneous_burst_on_three_nodes_admits_exactly_the_limit() {
+    let nodes = embedded_cluster(3, "gossip", "20/year").await;
+    let mut requests = JoinSet::new();
+    for (index, limiter) in nodes.iter().cycle().take(120).cloned().enumerate() {
+        requests.spawn(async move {
+            match index % 2 {
+                0 => admits(&limiter, "r", "alice").await,
+                _ => {
+                    send(&layer(&limiter, &["r"]), &[("x-user", "alice")])
+                        .await
+                        .status()
+                        == 200
+                }
+            }
+        });
+    }
+    let admitted = requests
+        .join_all()
+        .await
+        .into_iter()
+        .filter(|is_admitted| *is_admitted);
+    let timeouts: u64 = nodes.iter().map(RateLimiter::lease_timeouts).sum();
+    assert_eq!(admitted.count(), 20, "{timeouts} lease timeouts");
+}
+
+#[tokio::test]
+async fn shutdown_delivers_counts_that_were_too_small_to_be_sent() {
+    let nodes = embedded_cluster(2, "gossip", "1000000/year").await;
+    assert!(admits(&nodes[0], "r", "alice").await);
+    nodes[0].shutdown().await.unwrap();
+    assert_eq!(nodes[1].check("r", "alice").await.unwrap().remaining(), 999_998);
+}
+
+#[tokio::test]
+async fn in_bounded_mode_one_node_can_spend_the_tokens_of_its_peer() {
+    let nodes = embedded_cluster(2, "bounded", "10/2s").await;
+    // Nodes have tokens only for windows that start after they joined.
+    wait_until("a window admits the whole limit", DEADLINE, async || {
+        let window = Window::in_progress(Duration::from_secs(2)).next();
+        window.starts().await;
+        let mut admitted = 0;
+        for _ in 0..15 {
+            admitted += usize::from(admits(&nodes[0], "r", "alice").await);
+        }
+        assert!(admitted <= 10 || window.left() == 0, "{admitted} admitted");
+        (admitted == 10)
+            .then_some(())
+            .ok_or(format!("{admitted} admitted"))
+    })
+    .await;
+}

@@ -1,0 +1,19 @@
+//! Tests of the public API. Those with gateway nodes need the `weir` binary, and one needs the built example: `scripts/test`
+//! provides both.
+
+#![expect(clippy::unwrap_used, reason = "tests")]
+
+mod cluster;
+mod layer;
+mod single;
+
+use weir_embed::{Builder, RateLimiter};
+
+/// Returns a builder for a node on a free loopback port.
+fn node(id: &str) -> Builder {
+    RateLimiter::builder(id).gossip(([127, 0, 0, 1], 0).into())
+}
+
+async fn admits(limiter: &RateLimiter, rule: &str, key: &str) -> bool {
+    limiter.check(rule, key).await.unwrap().is_admitted()
+}

@@ -1,0 +1,101 @@
+//! One node: the builder, `check` and their errors.
+
+use weir_embed::Error;
+
+use crate::{admits, node};
+
+#[tokio::test]
+async fn each_key_gets_its_limit_and_the_tightest_window_is_reported() {
+    let builder = node("a").rule("users", "consumer", ["2/month", "9/year"]);
+    let limiter = builder.start().await.unwrap();
+    let mut seen = Vec::new();
+    for key in ["alice", "alice", "alice", "bob"] {
+        let decision = limiter.check("users", key).await.unwrap();
+        assert!(!decision.reset_after().is_zero());
+        seen.push((decision.is_admitted(), decision.remaining(), decision.limit()));
+    }
+    assert_eq!(seen, [(true, 1, 2), (true, 0, 2), (false, 0, 2), (true, 1, 2)]);
+}
+
+#[tokio::test]
+async fn ipv6_clients_are_counted_by_network_and_other_text_is_an_error() {
+    let limiter = node("a").rule("r", "ip", ["1/year"]).start().await.unwrap();
+    assert!(admits(&limiter, "r", "2001:db8::1").await);
+    assert!(!admits(&limiter, "r", "2001:db8::2").await);
+    assert!(admits(&limiter, "r", "2001:db8:1::1").await);
+    assert!(matches!(
+        limiter.check("r", "alice").await,
+        Err(Error::InvalidKey(_))
+    ));
+    assert!(matches!(
+        limiter.check("other", "::1").await,
+        Err(Error::UnknownRule(_))
+    ));
+}
+
+#[tokio::test]
+async fn invalid_settings_are_reported_together_with_their_methods() {
+    let builder = node("a b").rule("r", "ip", ["5/fortnight"]).seeds(["no-port"]);
+    let error = builder.start().await.unwrap_err().to_string();
+    for part in [
+        "RateLimiter::builder",
+        "Builder::rule",
+        "fortnight",
+        "Builder::seeds",
+    ] {
+        assert!(error.contains(part), "{part} is not in {error}");
+    }
+    let both = node("a").config("rules: [{name: f, windows: [1/year]}]");
+    let error = both.rule("r", "ip", ["1/year"]).start().await.unwrap_err();
+    assert!(error.to_string().contains("cannot be combined"), "{error}");
+    let error = node("a").key("not a key").start().await.unwrap_err();
+    assert!(matches!(error, Error::Cluster(_)), "{error}");
+}
+
+#[tokio::test]
+async fn a_rule_that_would_not_be_enforced_as_written_is_an_error() {
+    for (yaml, setting) in [
+        (
+            "rules: [{name: a, one_of: x, for: [192.0.2.1], windows: [9/year]}, {name: r, one_of: x, windows: [1/year]}]",
+            "`one_of`",
+        ),
+        (
+            "rules: [{name: r, windows: [1/year], deny: [192.0.2.1]}]",
+            "`deny`",
+        ),
+        (
+            "rules: [{name: r, windows: [1/year], exempt: [192.0.2.1]}]",
+            "`exempt`",
+        ),
+        ("rules: [{name: r, windows: [1/year], for: [192.0.2.1]}]", "`for`"),
+        ("rules: [{name: r, windows: [1/year], shadow: true}]", "`shadow`"),
+        ("rules: [{name: r, windows: [1/year], by: path}]", "`path`"),
+        (
+            "{rules: [{name: r, windows: [1/year]}], limits: {deny: [192.0.2.1]}}",
+            "`limits.deny`",
+        ),
+    ] {
+        let limiter = node("a").config(yaml).start().await.unwrap();
+        let errors = [
+            limiter.check("r", "192.0.2.1").await.unwrap_err(),
+            limiter.layer(["r"], |_| None).unwrap_err(),
+        ];
+        for error in errors {
+            assert!(matches!(error, Error::UnsupportedRule { .. }), "{error}");
+            assert!(error.to_string().contains(setting), "{error}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_admitted_after_shutdown() {
+    // Spawned, so that this fails to compile unless the futures are `Send`.
+    let limiter = tokio::spawn(async {
+        let limiter = node("a").rule("r", "all", ["9/year"]).start().await.unwrap();
+        limiter.clone().shutdown().await.unwrap();
+        limiter
+    });
+    let limiter = limiter.await.unwrap();
+    assert!(matches!(limiter.check("r", "").await, Err(Error::Stopped)));
+    assert!(matches!(limiter.shutdown().await, Err(Error::Stopped)));
+}
