@@ -1,36 +1,50 @@
-//! Weir: an API gateway that keeps one rate limit across a whole cluster without Redis.
+//! Weir is an API gateway that enforces one rate limit across a cluster, without Redis.
 //!
-//! The house in reading order. Each room is a crate below `src/`, and depends only on those above it:
+//! To rate limit requests inside your own program, use the [`weir-embed`](https://docs.rs/weir-embed) crate. It has an async
+//! `check` and a tower layer, can share limits with gateway nodes, and does not build the proxy.
 //!
-//! - `weir-core`: [`limit`], [`replica`], [`bounded`], [`replication`]: one limit over many nodes. Pure.
-//! - `weir-settings`: [`path`], [`consumers`], [`config`], [`kong`]: what an operator says. Pure.
-//! - `weir-io`: [`admission`], [`sockets`] and more that several shells need of the world outside.
-//! - `weir-cluster`, here [`cluster`]: membership, discovery and the sealed UDP transport; drives [`replication`].
-//! - `weir-proxy`, here [`proxy`]: listeners, routing, upstream pools, headers, the response to every error.
-//! - `weir-ratelimit`, here [`ratelimit`]: the limits as a service to other proxies.
-//! - `weir-admin`, here [`admin`]: health, metrics and the admin API.
-//! - `weir-gateway-node`, here [`gateway`]: the composition root: wires the shells, orders start and shutdown.
-//! - `weir-client`: what commands talk to a running node with.
-//! - `weir-experiments`: [`sim`], and the commands that compare and demonstrate.
-//! - [`cli`]: the commands of the `weir` binary.
+//! This crate runs a whole [`gateway`] node from a [`config`]:
 //!
-//! Pure means: no tokio, no sockets, no clock and no ambient randomness. Time and random generators
-//! come in as arguments, so the simulator runs the very code that production runs.
+//! ```no_run
+//! # async fn run() -> anyhow::Result<()> {
+//! let yaml = "
+//! node_id: node-1
+//! upstreams: [{name: app, targets: ['http://127.0.0.1:9000']}]
+//! rules: [{name: default, windows: [100/minute]}]
+//! ";
+//! let config = weir::config::Config::from_yaml("weir.yaml", yaml)?;
+//! let gateway = weir::gateway::Gateway::start(config).await?;
+//! tokio::signal::ctrl_c().await?;
+//! gateway.stop().await;
+//! # Ok(())
+//! # }
+//! ```
 //!
-//! This library is those rooms under the names that it was released with.
+//! The modules of earlier releases, such as `limit` and `replication`, remain public but are hidden here. Note that
+//! `limit::Limiter::check` has no burst protection.
 
+#[doc(hidden)]
 pub mod cli;
 
-pub use weir_admin as admin;
-pub use weir_cluster as cluster;
-pub use weir_core::{bounded, limit, replica, replication};
-pub use weir_experiments::sim;
+#[doc(inline)]
 pub use weir_gateway as gateway;
-pub use weir_io::{admission, sockets};
-pub use weir_ratelimit as ratelimit;
-pub use weir_settings::{config, consumers, kong, path};
+#[doc(inline)]
+pub use weir_settings::config;
+
+#[cfg(feature = "experiments")]
+#[doc(hidden)]
+pub use weir_experiments::sim;
+#[doc(hidden)]
+pub use {
+    weir_admin as admin, weir_cluster as cluster,
+    weir_core::{bounded, limit, replica, replication},
+    weir_io::{admission, sockets},
+    weir_ratelimit as ratelimit,
+    weir_settings::{consumers, kong, path},
+};
 
 /// Listeners, routing, upstream pools, headers, the response to every error.
+#[doc(hidden)]
 pub mod proxy {
     /// The released name of `http1`.
     pub use weir_proxy::http1 as strict;

@@ -28,6 +28,7 @@ pub use self::load::Loaded;
 pub use self::run::RunArgs;
 pub(crate) use self::text::read_foreign_input;
 pub use self::text::read_text;
+#[cfg(feature = "experiments")]
 pub use weir_experiments::args::{CompareArgs, DemoArgs, EchoArgs, ReferenceArgs, SimArgs};
 
 /// An API gateway that enforces one rate limit across a cluster, without Redis.
@@ -49,18 +50,23 @@ pub enum Command {
     /// Convert another gateway's configuration and report unsupported features.
     Convert(ConvertArgs),
     /// Run a test upstream that echoes each request with status 200.
+    #[cfg(feature = "experiments")]
     Echo(EchoArgs),
     /// Start a local cluster and demonstrate one rate limit in each sync mode.
+    #[cfg(feature = "experiments")]
     Demo(DemoArgs),
     /// Compare the sync modes on real nodes under identical traffic.
     ///
     /// Reports admitted requests, added latency and gossip traffic for each mode, optionally with injected
     /// faults.
+    #[cfg(feature = "experiments")]
     Compare(Box<CompareArgs>),
     /// Run the Redis-based reference gateway for `weir compare`.
     #[command(hide = true)]
+    #[cfg(feature = "experiments")]
     Reference(ReferenceArgs),
     /// Simulate a cluster and report its rate limit accuracy.
+    #[cfg(feature = "experiments")]
     Sim(SimArgs),
     /// Show the cluster's nodes and any problems that need attention.
     Status(StatusArgs),

@@ -1,5 +1,6 @@
 //! `weir check`: says whether a configuration is valid, and the files that it names, without starting anything.
 
+#[cfg(feature = "kubernetes")]
 mod manifests;
 
 use std::process::ExitCode;
@@ -30,6 +31,11 @@ pub fn run(args: &CheckArgs) -> anyhow::Result<ExitCode> {
         summary,
     } = check(args);
     let config = config.filter(|_| errors.is_empty());
+    anyhow::ensure!(
+        cfg!(feature = "kubernetes") || args.manifests.is_empty(),
+        "cannot check manifests: this build of Weir lacks the Cargo feature `kubernetes`"
+    );
+    #[cfg(feature = "kubernetes")]
     if let Some(config) = config.as_ref().filter(|_| !args.manifests.is_empty()) {
         return manifests::run(args, config);
     }

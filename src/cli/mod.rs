@@ -18,6 +18,7 @@ pub mod roster;
 pub mod run;
 pub mod schema;
 mod screen;
+#[cfg(feature = "experiments")]
 pub mod sim;
 pub mod status;
 
@@ -28,6 +29,7 @@ use anyhow::Context as _;
 use weir_client::output;
 
 pub use weir_client::http;
+#[cfg(feature = "experiments")]
 pub use weir_experiments::{compare, demo, echo};
 
 use self::args::{Cli, Command};
@@ -39,17 +41,22 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Run(args) => run::run(&args),
         Command::Check(args) => check::run(&args),
         Command::Convert(args) => convert::run(&args.from),
+        #[cfg(feature = "experiments")]
         Command::Echo(args) => {
             let echo = async { Ok(echo::run(args.listen, args.delay.unwrap_or_default()).await?) };
             block_on(echo).map(|()| ExitCode::SUCCESS)
         }
+        #[cfg(feature = "experiments")]
         Command::Demo(args) => block_on(demo::run(&args)).map(|()| ExitCode::SUCCESS),
+        #[cfg(feature = "experiments")]
         Command::Compare(args) => block_on(compare::run(&args)).map(|()| ExitCode::SUCCESS),
+        #[cfg(feature = "experiments")]
         Command::Reference(args) => block_on(compare::reference::run(&args)).map(|()| ExitCode::SUCCESS),
         Command::Status(args) => block_on(status::run(&args)),
         Command::Mode(args) => block_on(mode::run(&args)).map(|()| ExitCode::SUCCESS),
         Command::Limits(args) => block_on(limits::run(&args)).map(|()| ExitCode::SUCCESS),
         Command::Roster(args) => block_on(roster::run(&args)).map(|()| ExitCode::SUCCESS),
+        #[cfg(feature = "experiments")]
         Command::Sim(args) => sim::run(&args).map(|()| ExitCode::SUCCESS),
         Command::Keygen(args) => keygen::run(&args).map(|()| ExitCode::SUCCESS),
         Command::Schema(args) => schema::run(&args).map(|()| ExitCode::SUCCESS),

@@ -16,6 +16,7 @@ use weir_settings::config::{AccessLogPath, Config, RouteAction};
 #[must_use]
 pub fn inspect(config: &Config, now: SystemTime) -> Vec<FileFinding> {
     let mut findings = inspect_files(config, now);
+    findings.extend(missing_features(config));
     findings.extend(gossip_keys(config));
     findings.extend(snapshot(config));
     findings.extend(access_log(config));
@@ -32,6 +33,24 @@ fn fault(key: &str, problem: String, remedy: &'static str) -> FileFinding {
         problem,
         remedy,
     }
+}
+
+/// Settings that need a Cargo feature that this build lacks.
+fn missing_features(config: &Config) -> impl Iterator<Item = FileFinding> {
+    let lacks_kubernetes = config.kubernetes.enabled && !cfg!(feature = "kubernetes");
+    let lacks_otlp = config.tracing.endpoint.is_some() && !cfg!(feature = "otlp");
+    let missing = [
+        lacks_kubernetes.then_some(("kubernetes.enabled", "kubernetes")),
+        lacks_otlp.then_some(("tracing.endpoint", "otlp")),
+    ];
+    missing.into_iter().flatten().map(|(key, feature)| {
+        let problem = format!("this build of Weir lacks the Cargo feature `{feature}`");
+        fault(
+            key,
+            problem,
+            "use a build with the default features, or remove the setting",
+        )
+    })
 }
 
 fn gossip_keys(config: &Config) -> Option<FileFinding> {

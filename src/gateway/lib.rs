@@ -9,7 +9,9 @@ mod greeting;
 mod inspect;
 mod leases;
 mod limits;
+#[cfg(feature = "kubernetes")]
 mod manifests;
+#[cfg_attr(not(feature = "kubernetes"), path = "objects_disabled.rs")]
 mod objects;
 mod observe;
 mod reload;
@@ -50,9 +52,11 @@ use self::snapshots::Snapshots;
 
 pub use self::files::Look;
 pub use self::inspect::inspect;
+#[cfg(feature = "kubernetes")]
 #[doc(hidden)]
 pub use self::manifests::check_manifests;
 pub use self::reload::{Hangups, Load, Source};
+#[cfg(feature = "kubernetes")]
 #[doc(hidden)]
 pub use weir_kubernetes::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict};
 
@@ -513,7 +517,7 @@ impl StopSignals {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, feature = "kubernetes"))]
 mod metrics_page;
 #[cfg(test)]
 mod tests;

@@ -15,6 +15,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use serde_json::{Map, Value, json};
 use tokio::sync::{Notify, watch};
 
+use weir_admin::metrics::Scrape;
 use weir_admin::troubles::Trouble;
 use weir_admin::views::rfc3339;
 use weir_apiserver::{Access, ApiserverMetrics, Handle, Pace, Writing, attend};
@@ -52,10 +53,14 @@ pub(super) struct Followed {
 /// What the admin API shows of the objects.
 pub(super) struct SeenObjects {
     objects: Arc<ClusterObjects>,
-    pub(super) metrics: Arc<ApiserverMetrics>,
+    metrics: Arc<ApiserverMetrics>,
 }
 
 impl SeenObjects {
+    pub(super) fn add_metrics(&self, scrape: &mut Scrape<'_>) -> std::fmt::Result {
+        scrape.add(ApiserverMetrics::METRICS, &self.metrics)
+    }
+
     /// The problems that `weir status` reports.
     pub(super) fn troubles(&self) -> impl Iterator<Item = Trouble> + use<> {
         let forbidden = self.metrics.forbidden().join(", ");

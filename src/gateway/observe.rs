@@ -26,7 +26,6 @@ use weir_admin::views::{
     RuleView, SelfView, StatusView, rfc3339,
 };
 use weir_admin::{self, LimitsChange, Node, Refused};
-use weir_apiserver::ApiserverMetrics;
 use weir_cluster::snapshot::Keeper;
 use weir_cluster::{ClusterHandle, ClusterStatus, Member, ModeVersion, NameStatus, Presence, RowCounts};
 use weir_core::limit::{KeyHash, Limiter, RowRef, SyncMode, UnixMillis, WindowLimit};
@@ -214,7 +213,7 @@ impl Node for Observed {
             scrape.add(RatelimitMetrics::METRICS, service)?;
         }
         match &self.objects {
-            Some(objects) => scrape.add(ApiserverMetrics::METRICS, &objects.metrics),
+            Some(objects) => objects.add_metrics(scrape),
             None => Ok(()),
         }
     }

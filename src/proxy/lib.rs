@@ -46,6 +46,7 @@ mod stream;
 mod tallies;
 mod ticks;
 mod tls;
+#[cfg_attr(not(feature = "otlp"), path = "trace_disabled.rs")]
 mod trace;
 mod untrusted;
 mod upstream;

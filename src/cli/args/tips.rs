@@ -35,6 +35,9 @@ fn tip(words: &[OsString], error: &Error) -> Option<String> {
             "to list the clients closest to their limits, run `weir limits top`"
         }
         (ErrorKind::InvalidSubcommand, "version") => "to print the version, run `weir --version`",
+        (ErrorKind::InvalidSubcommand, "compare" | "demo" | "echo" | "sim") => {
+            "this build of Weir lacks the Cargo feature `experiments`; use a build with the default features"
+        }
         _ => return None,
     };
     Some(tip.to_owned())
