@@ -1,4 +1,4 @@
-# Contains only a static binary and CA certificates, so no base image is needed.
+# Contains only the binary, glibc and CA certificates, so no base image is needed.
 # `scripts/build-image` prepares `root` and builds the image reproducibly.
 FROM scratch
 COPY root/ /

@@ -12,7 +12,9 @@ from processes import root
 
 from .podman import Podman
 
-BYTES_MAX = 15_000_000
+# The largest binary measured in docs/benchmarks.md (24.8 MB), Debian 12's glibc, libgcc and CA certificates (3.4 MB),
+# and a fifth more for growth. The bound detects debug information or a base image that gets in by mistake.
+BYTES_MAX = 34_000_000
 
 
 def run(report: Report) -> None:

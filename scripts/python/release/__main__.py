@@ -24,7 +24,7 @@ from processes import root
 BINARY = "weir-gateway"
 LEGAL = ("license", "licence", "copying", "notice", "unlicense")
 # What the compiler adds; their texts are those of every Rust program.
-OF_COMPILER = "The binary also holds Rust's standard library (MIT or Apache-2.0) and musl (MIT).\n"
+OF_COMPILER = "Also included: Rust's standard library (MIT or Apache-2.0) and, in the static binary, musl (MIT).\n"
 
 
 def parts(target: str) -> list[dict[str, Any]]:
