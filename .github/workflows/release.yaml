@@ -7,23 +7,30 @@ on:
 permissions: {}
 
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yaml
+    permissions:
+      contents: read
+
   make:
+    needs: ci
     strategy:
       matrix:
         machine: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.machine }}
+    # The Debian package needs a glibc at least as new as the build host's, so build on the oldest supported system.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init --volume /var/lib/containers
     permissions:
       contents: read
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - name: The standard library for static binaries
-        run: rustup target add "$(uname -m)-unknown-linux-musl"
+      - uses: ./.github/actions/setup
       - name: The tag is the version
         run: grep --quiet --line-regexp "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
-      - name: What builds them, and the traffic that guides the build
-        run: sudo apt-get update && sudo apt-get install --yes musl-tools nginx-light wrk nghttp2-client
       - run: ./scripts/release dist "$(uname -m)"
       - uses: actions/upload-artifact@v4
         with:

@@ -1,0 +1,32 @@
+# Runs the checks that are too slow for a pull request.
+name: slow
+on:
+  schedule:
+    - cron: "17 2 * * 1"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    # The tests need root on Debian, network namespaces, Podman and systemd-nspawn.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init --volume /var/lib/containers
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade test builds the released commits.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - run: ./scripts/test-slow
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: fuzz-artifacts
+          path: fuzz/artifacts
+          if-no-files-found: ignore
