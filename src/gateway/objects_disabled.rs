@@ -9,7 +9,7 @@ use super::reload::Load;
 use weir_admin::metrics::Scrape;
 use weir_admin::troubles::Trouble;
 use weir_core::limit::Limiter;
-use weir_proxy::ServiceAddresses;
+use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_settings::config::Config;
 
 pub(super) enum ClusterObjects {}
@@ -66,6 +66,14 @@ impl Followed {
     }
 
     pub(super) fn seen(&self) -> SeenObjects {
+        match *self {}
+    }
+
+    pub(super) fn note_refused(&self, _: &ReloadError) {
+        match *self {}
+    }
+
+    pub(super) fn recheck_obstacles(&self) {
         match *self {}
     }
 
