@@ -26,6 +26,7 @@ pub(crate) use self::kong::{files as kong_files, read_kong};
 pub use self::limits::{LimitsArgs, LimitsCommand};
 pub use self::load::Loaded;
 pub use self::run::RunArgs;
+#[cfg(feature = "kubernetes")]
 pub(crate) use self::text::read_foreign_input;
 pub use self::text::read_text;
 #[cfg(feature = "experiments")]

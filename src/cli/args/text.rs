@@ -35,6 +35,7 @@ pub(super) fn read_foreign_text(path: &Path, bytes_max: usize) -> Result<(String
 }
 
 /// The same, where `-` is standard input.
+#[cfg(feature = "kubernetes")]
 pub(crate) fn read_foreign_input(path: &Path, bytes_max: usize) -> Result<(String, String), ConfigErrors> {
     if path != "-" {
         return read_foreign_text(path, bytes_max);
