@@ -135,7 +135,7 @@ fn unsupported_setting(rule: &Rule, limits: &LimitsConfig) -> Option<&'static st
             "variable `hits`",
             rule.options.hits != RuleOptions::default().hits,
         ),
-        ("this type of limit", !rule.options.decides_plainly()),
+        ("`rate`, `concurrent`, `queue` and `ban`", !rule.decides_plainly()),
     ];
     let used = settings.into_iter().find(|(_, is_used)| *is_used);
     used.map(|(setting, _)| setting)

@@ -55,6 +55,8 @@ async fn invalid_settings_are_reported_together_with_their_methods() {
 #[tokio::test]
 async fn a_rule_that_would_not_be_enforced_as_written_is_an_error() {
     for (yaml, setting) in [
+        ("rules: [{name: r, concurrent: 5}]", "`concurrent`"),
+        ("rules: [{name: r, rate: 5/second}]", "`rate`"),
         (
             "rules: [{name: a, one_of: x, for: [192.0.2.1], windows: [9/year]}, {name: r, one_of: x, windows: [1/year]}]",
             "`one_of`",
