@@ -21,6 +21,7 @@ use weir_io::log::{debug, info, warn};
 
 use weir_settings::config::Config;
 
+use super::DynamicSeeds;
 use super::advertise::source_towards;
 use super::clock::Clock;
 use search::Search;
@@ -37,6 +38,7 @@ const SLEEP_MAX: Duration = Duration::from_secs(60);
 pub(super) struct Discovery {
     search: Search,
     names: Names,
+    dynamic_seeds: Option<DynamicSeeds>,
     /// The port of addresses that may be further ones of this node; none where gossip listens on one address alone.
     own_port: Option<u16>,
     status: watch::Sender<Arc<DiscoveryStatus>>,
@@ -49,6 +51,7 @@ pub(super) struct PeerPlaces {
     services: Vec<String>,
     servers: Vec<SocketAddr>,
     listens_everywhere: bool,
+    pub(super) dynamic_seeds: Option<DynamicSeeds>,
 }
 
 impl PeerPlaces {
@@ -58,6 +61,7 @@ impl PeerPlaces {
             services: config.cluster.dns.clone(),
             servers: config.dns.servers.clone(),
             listens_everywhere: config.cluster.gossip.ip().is_unspecified(),
+            dynamic_seeds: None,
         }
     }
 }
@@ -65,11 +69,15 @@ impl PeerPlaces {
 impl Discovery {
     /// The search of a node that is reached at `own`, and how it goes.
     pub(super) fn new(places: &PeerPlaces, own: SocketAddr) -> (Self, watch::Receiver<Arc<DiscoveryStatus>>) {
-        let search = Search::new(&places.seeds, &places.services, own);
+        let mut search = Search::new(&places.seeds, &places.services, own);
+        if let Some(seeds) = &places.dynamic_seeds {
+            search.handle_dynamic_seeds(&seeds.borrow(), Duration::ZERO);
+        }
         let (status, receiver) = watch::channel(Arc::new(search.status()));
         let discovery = Self {
             search,
             names: Names::new(&places.servers),
+            dynamic_seeds: places.dynamic_seeds.clone(),
             own_port: places.listens_everywhere.then_some(own.port()),
             status,
         };
@@ -112,6 +120,9 @@ impl Discovery {
                     let live = view.peers.iter().map(|(_, address)| *address);
                     self.search.handle_live(live, clock.monotonic());
                 }
+                Some(seeds) = next_seeds(self.dynamic_seeds.as_mut()) => {
+                    self.search.handle_dynamic_seeds(&seeds, clock.monotonic());
+                }
                 Some(Ok((index, answer))) = lookups.join_next() => {
                     self.names.heed(&answer);
                     self.search.handle_answer(index, answer, clock.monotonic(), &mut rng);
@@ -150,4 +161,11 @@ impl Discovery {
         }
         self.status.send_replace(Arc::new(status));
     }
+}
+
+/// Waits for a change of `seeds`; `None` if there will be none.
+async fn next_seeds(seeds: Option<&mut DynamicSeeds>) -> Option<Vec<SocketAddr>> {
+    let seeds = seeds?;
+    seeds.changed().await.ok()?;
+    Some(seeds.borrow_and_update().clone())
 }

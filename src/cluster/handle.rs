@@ -17,7 +17,9 @@ use weir_core::replication::LeaseHealth;
 use super::ClusterError;
 use super::attributes;
 use super::driver::{DriverCommand, KeptRows};
+use super::keyring::Keyring;
 use super::membership::MembershipCommand;
+use super::seal::Envelope;
 use super::status::ClusterStatus;
 use super::wake::Flusher;
 use weir_core::membership::LimitChanges;
@@ -34,6 +36,8 @@ pub(super) type GossipEnd = Result<(), Arc<str>>;
 /// use [`ClusterHandle::leave`] to go in order.
 pub struct ClusterHandle {
     pub(super) address: SocketAddr,
+    pub(super) cluster_id: String,
+    pub(super) envelope: Arc<ArcSwap<Envelope>>,
     pub(super) flusher: Flusher,
     pub(super) status: Arc<ArcSwap<ClusterStatus>>,
     pub(super) lease_health: Arc<ArcSwap<LeaseHealth>>,
@@ -69,6 +73,12 @@ impl ClusterHandle {
     #[must_use]
     pub fn gossip_address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Replaces the gossip keys of a node that does not read them from a file.
+    pub fn set_keys(&self, keys: &Keyring) {
+        self.envelope
+            .store(Arc::new(Envelope::sealed(keys, &self.cluster_id)));
     }
 
     /// A snapshot of replication and transport, at most a moment old.

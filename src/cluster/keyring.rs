@@ -7,6 +7,7 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rand::CryptoRng;
+use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 
 /// One symmetric key of 256 bits that every node of a cluster holds.
@@ -23,6 +24,13 @@ impl GossipKey {
         let mut bytes = [0; Self::BYTES];
         rng.fill_bytes(&mut bytes);
         Self(bytes)
+    }
+
+    /// Derives a key from a high-entropy secret that all nodes share, such as a private key.
+    #[must_use]
+    pub fn derive(secret: &[u8]) -> Self {
+        let hash = Sha256::new_with_prefix(b"weir derived gossip key v1").chain_update(secret);
+        Self(hash.finalize().into())
     }
 
     /// The key as a line of a keyring: standard base64 with padding, 44 characters.

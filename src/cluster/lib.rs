@@ -66,6 +66,9 @@ pub use weir_core::readings::{RowCount, RowCounts};
 /// Smallest `sync.datagram_bytes`: below it, chitchat's largest message needs more than 255 fragments.
 pub const DATAGRAM_BYTES_MIN: usize = 512;
 
+/// Gossip addresses from a discovery mechanism outside this crate. Each value replaces the previous one.
+pub type DynamicSeeds = watch::Receiver<Vec<SocketAddr>>;
+
 /// The cluster shell of one node.
 pub struct Cluster;
 
@@ -94,6 +97,20 @@ impl Cluster {
         limiter: Arc<Limiter>,
         signals: Signals,
     ) -> Result<ClusterHandle, ClusterError> {
+        Self::start_with_seeds(config, me, limiter, signals, None)
+    }
+
+    /// As [`Cluster::start_with`], with `seeds` in addition to the configured ones. Readiness waits for the initial seeds.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn start_with_seeds(
+        config: &Config,
+        me: ReplicaId,
+        limiter: Arc<Limiter>,
+        signals: Signals,
+        seeds: Option<DynamicSeeds>,
+    ) -> Result<ClusterHandle, ClusterError> {
         if config.sync.datagram_bytes < DATAGRAM_BYTES_MIN {
             return Err(ClusterError::DatagramTooSmall(config.sync.datagram_bytes));
         }
@@ -112,6 +129,7 @@ impl Cluster {
         let envelope = Arc::new(ArcSwap::from_pointee(envelope));
         let follow = config.cluster.key_file.clone().zip(keyring);
         let mut thread = GossipThread::new(config, me, advertise, envelope, follow);
+        thread.follow_seeds(seeds);
         if let Some(place) = snapshot::Place::of(config) {
             thread.restore(&place);
         }

@@ -33,7 +33,7 @@ use super::seal::Envelope;
 use super::snapshot::{Found, Place};
 use super::status::{ClusterStatus, Readiness};
 use super::transport::{BoundSocket, Receiver, Sender, Transport};
-use super::{ClusterError, Signals};
+use super::{ClusterError, DynamicSeeds, Signals};
 use weir_core::membership::LimitChanges;
 use weir_core::membership::{Announcement, ModeVersion};
 use weir_core::membership::{Attributes, Presence, View};
@@ -118,6 +118,11 @@ impl GossipThread {
         }
     }
 
+    /// Also joins the nodes at the addresses that `seeds` currently holds.
+    pub(super) fn follow_seeds(&mut self, seeds: Option<DynamicSeeds>) {
+        self.places.dynamic_seeds = seeds;
+    }
+
     /// Starts with what the snapshot at `place` holds, if there is a good one.
     pub(super) fn restore(&mut self, place: &Place) {
         let path = place.path().display();
@@ -154,6 +159,8 @@ impl GossipThread {
         let (driver_sender, driver_commands) = mpsc::channel(COMMANDS_MAX);
         let handle = ClusterHandle {
             address: self.membership.advertise,
+            cluster_id: self.membership.cluster_id.clone(),
+            envelope: Arc::clone(&self.envelope),
             flusher: signals.flusher.clone(),
             status: Arc::clone(&status),
             lease_health: Arc::default(),

@@ -89,6 +89,8 @@ const MANNERS_LOOKS: u32 = 20;
 #[derive(Debug)]
 pub(super) struct Search {
     places: Vec<SearchedPlace>,
+    /// The number of configured places. The dynamic seeds follow them as one place.
+    configured: usize,
     own: BTreeSet<SocketAddr>,
     live: BTreeSet<SocketAddr>,
     alone_since: Option<Duration>,
@@ -113,10 +115,12 @@ impl Search {
                 looks: 0,
             }
         };
+        let configured = seeds.len() + services.len();
         let seeds = seeds.iter().map(|name| place(name, false));
         let services = services.iter().map(|name| place(name, true));
         Self {
             places: seeds.chain(services).collect(),
+            configured,
             own: BTreeSet::from([canonical(own)]),
             live: BTreeSet::new(),
             alone_since: Some(Duration::ZERO),
@@ -143,6 +147,21 @@ impl Search {
                 place.due = Some(now);
             }
         }
+    }
+
+    /// Replaces the dynamic seeds, and calls the unknown ones at once.
+    pub(super) fn handle_dynamic_seeds(&mut self, seeds: &[SocketAddr], now: Duration) {
+        self.places.truncate(self.configured);
+        self.places.push(SearchedPlace {
+            name: String::new(),
+            is_service: false,
+            is_address: true,
+            addresses: seeds.iter().copied().map(canonical).take(ADDRESSES_MAX).collect(),
+            error: None,
+            alone_answers: 0,
+            due: Some(now),
+            looks: 0,
+        });
     }
 
     /// `address` turned out to be one more of this node.

@@ -50,6 +50,23 @@ fn every_stranger_is_called_and_neither_this_node_nor_live_peers() {
 }
 
 #[test]
+fn dynamic_seeds_replace_each_other_and_leave_configured_ones() {
+    let mut rng = StdRng::seed_from_u64(1);
+    let mut search = Search::new(&[at(1).to_string()], &[], at(1));
+    for (seeds, expected) in [
+        (vec![at(1), at(2)], vec![at(2)]),
+        (vec![at(3)], vec![at(3)]),
+        (vec![], vec![]),
+    ] {
+        search.handle_dynamic_seeds(&seeds, SECOND);
+        search.handle_timeout(SECOND, &mut rng);
+        assert_eq!(calls(&mut search), expected);
+        assert_eq!(search.status().addresses, 1 + expected.len());
+        assert_eq!(search.status().shows_nobody_else, expected.is_empty());
+    }
+}
+
+#[test]
 fn the_last_good_addresses_outlive_failures_and_names_that_vanish() {
     let mut rng = StdRng::seed_from_u64(1);
     let mut search = Search::new(&[], &service(), at(1));
