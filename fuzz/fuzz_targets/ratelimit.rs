@@ -27,6 +27,7 @@ fuzz_target!(|bytes: &[u8]| {
         let encoded = request.encode_to_vec();
         assert_eq!(RateLimitRequest::decode(&encoded[..]), Ok(request));
     }
+    weir::ratelimit::standalone::parse_for_fuzzing(bytes);
     if let Err(why) = CheckRequest::from_json(bytes) {
         let _ = why.to_string();
     }

@@ -7,6 +7,7 @@ mod environment;
 mod kong;
 mod limits;
 mod load;
+mod ratelimit;
 mod run;
 mod text;
 mod tips;
@@ -25,6 +26,7 @@ pub use self::environment::UnknownVariables;
 pub(crate) use self::kong::{files as kong_files, read_kong};
 pub use self::limits::{LimitsArgs, LimitsCommand};
 pub use self::load::Loaded;
+pub(super) use self::ratelimit::RatelimitArgs;
 pub use self::run::RunArgs;
 #[cfg(feature = "kubernetes")]
 pub(crate) use self::text::read_foreign_input;
@@ -35,6 +37,7 @@ pub use weir_experiments::args::{CompareArgs, DemoArgs, EchoArgs, ReferenceArgs,
 /// An API gateway that enforces one rate limit across a cluster, without Redis.
 #[derive(Debug, Parser)]
 #[command(name = "weir", version, about, max_term_width = 100)]
+#[command(subcommands = [RatelimitArgs::command()])]
 pub struct Cli {
     /// What to do.
     #[command(subcommand)]

@@ -14,6 +14,7 @@ pub mod limits;
 mod log;
 pub mod man;
 pub mod mode;
+mod ratelimit;
 pub mod roster;
 pub mod run;
 pub mod schema;
@@ -22,6 +23,7 @@ mod screen;
 pub mod sim;
 pub mod status;
 
+use std::ffi::OsString;
 use std::future::Future;
 use std::process::ExitCode;
 
@@ -33,6 +35,16 @@ pub use weir_client::http;
 pub use weir_experiments::{compare, demo, echo};
 
 use self::args::{Cli, Command};
+
+/// Parses the command line `words` and runs its command. Exits the process for `--help` and for invalid arguments.
+#[doc(hidden)]
+#[must_use]
+pub fn main(words: &[OsString]) -> ExitCode {
+    match args::RatelimitArgs::read(words) {
+        Some(args) => exit_code(ratelimit::run(&args.unwrap_or_else(|error| error.exit()))),
+        None => run(Cli::read(words).unwrap_or_else(|error| error.exit())),
+    }
+}
 
 /// Runs one command to its end.
 #[must_use]
@@ -65,6 +77,10 @@ pub fn run(cli: Cli) -> ExitCode {
             .map_err(Into::into),
         Command::Man(args) => man::run(&args).map(|()| ExitCode::SUCCESS),
     };
+    exit_code(outcome)
+}
+
+fn exit_code(outcome: anyhow::Result<ExitCode>) -> ExitCode {
     outcome.unwrap_or_else(|error| {
         output::complain(format_args!("weir: {error:#}"));
         ExitCode::FAILURE

@@ -56,12 +56,14 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         warn(&loaded);
         Ok(loaded.config)
     });
-    Ok(
-        match Gateway::run_heeding(config, &Source { load, file }, hangups)? {
-            Ending::Drained => ExitCode::SUCCESS,
-            Ending::Interrupted => ExitCode::from(INTERRUPTED),
-        },
-    )
+    Gateway::run_heeding(config, &Source { load, file }, hangups).map(exit_code)
+}
+
+pub(super) fn exit_code(ending: Ending) -> ExitCode {
+    match ending {
+        Ending::Drained => ExitCode::SUCCESS,
+        Ending::Interrupted => ExitCode::from(INTERRUPTED),
+    }
 }
 
 /// Logs ineffective settings and differences from Kong.
@@ -84,7 +86,7 @@ fn warn(loaded: &Loaded) {
 }
 
 /// Logs to standard error: standard output is for what a caller may read.
-fn start_log(config: &LogConfig) -> anyhow::Result<()> {
+pub(super) fn start_log(config: &LogConfig) -> anyhow::Result<()> {
     let filter = log::filter(&config.filter).with_context(|| {
         format!(
             "invalid log filter `{}`: expected a value such as `info` or `weir=debug`",

@@ -17,6 +17,7 @@ mod observe;
 mod reload;
 mod roster;
 mod snapshots;
+mod standalone;
 mod standing;
 
 use std::fmt;
@@ -49,6 +50,7 @@ use self::objects::Followed;
 use self::observe::Observed;
 use self::reload::ReloadCounts;
 use self::snapshots::Snapshots;
+use self::standalone::Attachment;
 
 pub use self::files::Look;
 pub use self::inspect::inspect;
@@ -56,6 +58,8 @@ pub use self::inspect::inspect;
 #[doc(hidden)]
 pub use self::manifests::check_manifests;
 pub use self::reload::{Hangups, Load, Source};
+#[doc(hidden)]
+pub use self::standalone::{Placement, run_ratelimit};
 #[cfg(feature = "kubernetes")]
 #[doc(hidden)]
 pub use weir_kubernetes::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict};
@@ -95,6 +99,7 @@ pub struct Gateway {
     snapshots: Option<Snapshots>,
     /// Kubernetes' objects, if it goes by them.
     objects: Option<Followed>,
+    observed: Arc<Observed>,
 }
 
 /// The configuration in force, with the addresses where the node really listens.
@@ -173,16 +178,21 @@ impl Gateway {
             // A stop does not wait for a reload: that changes everything or nothing.
             never = gateway.reload_at(&mut hangups, source) => match never {},
         };
+        Ok(gateway.shut_down(stop, signals).await)
+    }
+
+    /// Drains and stops after the signal `stop`. Further signals cut that short.
+    async fn shut_down(self, stop: StopSignal, mut signals: StopSignals) -> Ending {
         if stop == StopSignal::Terminate {
             tokio::select! {
-                () = gateway.retire() => {}
+                () = self.retire() => {}
                 stop = signals.next() => weir_io::log::info!(signal = stop.name(), "received another signal; skipping the rest of the drain delay"),
             }
         }
         weir_io::log::info!(signal = stop.name(), "stopping");
         tokio::select! {
-            () = gateway.stop() => Ok(Ending::Drained),
-            _ = signals.next() => Ok(Ending::Interrupted),
+            () = self.stop() => Ending::Drained,
+            _ = signals.next() => Ending::Interrupted,
         }
     }
 
@@ -191,17 +201,22 @@ impl Gateway {
     /// # Errors
     /// An address cannot be bound, or the gossip keyring is wrong. Nothing is left running.
     pub async fn start(config: Config) -> anyhow::Result<Self> {
+        Self::start_with(config, None).await
+    }
+
+    /// The same. With `attachment`, the caller starts the rate limit service.
+    async fn start_with(config: Config, attachment: Option<Attachment>) -> anyhow::Result<Self> {
         let replica = ReplicaId {
             node: config.node_id.clone(),
             generation: generation()?,
         };
-        if config.limits.rules.is_empty() {
+        if config.limits.rules.is_empty() && attachment.is_none() {
             weir_io::log::warn!(
                 "no rules configured: requests are not rate limited (set `rules` or --limit)"
             );
         }
         let limiter = Arc::new(Limiter::new(
-            config.limits.rules.clone(),
+            config.limiter_rules(),
             config.sync.mode,
             config.sync.significance,
             config.limits.max_keys,
@@ -247,12 +262,17 @@ impl Gateway {
         for (listener, address) in config.listen.iter_mut().zip(proxy.addresses()) {
             listener.address = *address;
         }
-        config.ratelimit.listen = ratelimit.as_ref().map(RatelimitService::address);
+        let attached = attachment.as_ref().map(|attachment| attachment.address);
+        config.ratelimit.listen = ratelimit.as_ref().map(RatelimitService::address).or(attached);
         config.cluster.advertise = match config.cluster.advertise {
             Some(address) => Some(address),
             None => weir_cluster::find_advertise(&config).await,
         };
-        let cluster = Cluster::start_with(&config, replica.clone(), Arc::clone(&limiter), signals);
+        let (standalone, seeds) = attachment
+            .map(|attachment| (attachment.service, attachment.seeds))
+            .unzip();
+        let cluster =
+            Cluster::start_with_seeds(&config, replica.clone(), Arc::clone(&limiter), signals, seeds);
         let cluster = Arc::new(cluster.context("failed to start gossip")?);
 
         let config = Arc::new(ArcSwap::from_pointee(Shown::from(config)));
@@ -262,7 +282,11 @@ impl Gateway {
         let snapshots = Snapshots::start(&config.load(), &cluster);
         let observed = Observed {
             keeper: snapshots.as_ref().map(Snapshots::keeper),
-            ratelimit_metrics: ratelimit.as_ref().map(RatelimitService::metrics),
+            ratelimit_metrics: match &standalone {
+                Some(service) => Some(Arc::clone(&service.metrics)),
+                None => ratelimit.as_ref().map(RatelimitService::metrics),
+            },
+            standalone,
             config: Arc::clone(&config),
             reloads: Arc::clone(&reloads),
             replica,
@@ -282,7 +306,7 @@ impl Gateway {
         let observed = Arc::new(observed);
         let mut telling = JoinSet::new();
         telling.spawn(observe::tell_readiness(Arc::clone(&observed)));
-        let admin = admin.serve(observed, config.load().admin.token.as_deref());
+        let admin = admin.serve(Arc::clone(&observed) as _, config.load().admin.token.as_deref());
         Ok(Self {
             files: config.load().files_read_at_reload(),
             config,
@@ -297,6 +321,7 @@ impl Gateway {
             closed,
             snapshots,
             objects,
+            observed,
         })
     }
 

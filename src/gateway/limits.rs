@@ -13,7 +13,7 @@ use weir_core::limit::{
     CountBy, KeyHash, ResetError, Rule, RuleScope, SyncMode, UnixMillis, WindowLimit, WindowState, Windows,
 };
 use weir_ratelimit::{Clients, NoClient};
-use weir_settings::config::nearest;
+use weir_settings::config::{Config, nearest};
 
 /// Longest wait until the gossip thread has told peers of a reset. It takes a millisecond.
 const TELL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -27,7 +27,10 @@ impl Observed {
             change.windows.is_some() && !rules.iter().any(|(_, rule)| rule.name == **name)
         });
         let waiting = waiting.map(|(name, change)| self.waiting_view(name, Some(change)));
-        let in_force = rules.iter().map(|(_, rule)| self.rule_view(rule));
+        let configured = rules
+            .iter()
+            .filter(|(_, rule)| !rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX));
+        let in_force = configured.map(|(_, rule)| self.rule_view(rule));
         in_force.chain(waiting).collect()
     }
 

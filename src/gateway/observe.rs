@@ -36,7 +36,9 @@ use weir_proxy::{
     ProxyMetrics, ProxySnapshot, RefusalReason, ReloadOutcome, RouteReading, TransportFailure,
     UpstreamFailure, UpstreamReading, WaitEnd,
 };
+use weir_ratelimit::standalone::Standalone;
 use weir_ratelimit::{Api, Outcome, RatelimitMetrics, RatelimitSnapshot};
+use weir_settings::config::Config;
 
 /// How often a node looks whether its readiness has changed, for its peers to know: an operator who looks at another node
 /// waits no longer than for that.
@@ -50,6 +52,8 @@ pub(super) struct Observed {
     pub(super) limiter: Arc<Limiter>,
     pub(super) proxy_metrics: Arc<ProxyMetrics>,
     pub(super) ratelimit_metrics: Option<Arc<RatelimitMetrics>>,
+    /// Set in `weir ratelimit`.
+    pub(super) standalone: Option<Arc<Standalone>>,
     pub(super) cluster: Arc<ClusterHandle>,
     pub(super) draining: Arc<AtomicBool>,
     pub(super) closed: Arc<AtomicBool>,
@@ -128,7 +132,11 @@ impl Node for Observed {
             changed_rules: self.changed_rule_views().collect(),
             metrics: self.metrics(),
         };
-        weir_admin::status::status(&self.peers(), &insight)
+        let mut status = weir_admin::status::status(&self.peers(), &insight);
+        if let Some(service) = &self.standalone {
+            super::standalone::add_findings(&mut status, &service.problems);
+        }
+        status
     }
 
     fn mode(&self) -> ModeView {
@@ -452,7 +460,9 @@ fn decisions(proxy: &ProxySnapshot, limiter: &Limiter) -> Vec<DecisionCount> {
         let rule = rules.iter().find(|(_, rule)| rule.name == name);
         rule.map(|(_, rule)| rule.mode.unwrap_or(limiter.mode()))
     };
-    let counts = proxy.admitted_by_rule.iter().flat_map(|(name, admitted)| {
+    let by_rule = proxy.admitted_by_rule.iter();
+    let configured = by_rule.filter(|(name, _)| !name.starts_with(Config::REQUEST_LIMIT_PREFIX));
+    let counts = configured.flat_map(|(name, admitted)| {
         let denials = proxy
             .denials
             .iter()

@@ -58,7 +58,7 @@ impl Hangups {
 
 /// The pause after a reload. A request that was routed by the former rules reaches the limiter before they change again,
 /// and the limiter keeps those rules for it while it waits.
-const PAUSE: Duration = Duration::from_millis(10);
+pub(super) const PAUSE: Duration = Duration::from_millis(10);
 
 /// How often Kubernetes resources that could not be applied as written are tried again, for example because a port was in use.
 const RETRY: Duration = Duration::from_secs(10);

@@ -255,7 +255,7 @@ impl ProxyShared {
     ) -> Self {
         let limiter = self.limiter();
         if config.limits.rules != self.config.limits.rules {
-            limiter.set_rules(config.limits.rules.clone(), wall_clock());
+            limiter.set_rules(config.limiter_rules(), wall_clock());
             // Rows may have become due.
             drop(self.on_due()());
         }

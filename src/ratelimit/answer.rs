@@ -3,6 +3,7 @@
 use http::HeaderMap;
 
 use super::descriptors::{KnownDescriptor, KnownLimit};
+use super::metrics::Outcome;
 use weir_core::limit::{Period, Rules, UnixMillis, WindowState};
 
 /// What the caller is told.
@@ -10,6 +11,8 @@ use weir_core::limit::{Period, Rules, UnixMillis, WindowState};
 pub(super) struct ServiceAnswer {
     /// Some enforcing limit has no room.
     pub(super) is_denied: bool,
+    /// A denial is counted nowhere.
+    pub(super) is_atomic: bool,
     /// Why, if it is denied.
     pub(super) reason: &'static str,
     /// Some limit applies.
@@ -25,6 +28,7 @@ pub(super) struct ServiceAnswer {
 pub(super) struct Status {
     pub(super) is_over: bool,
     pub(super) is_unlimited: bool,
+    pub(super) in_quota_mode: bool,
     /// The tightest of its windows.
     pub(super) window: Option<StatusWindow>,
     /// What the limit is called by the configuration.
@@ -39,6 +43,17 @@ pub(super) struct StatusWindow {
     pub(super) period: Period,
     pub(super) remaining: u64,
     pub(super) reset_seconds: u64,
+}
+
+impl ServiceAnswer {
+    /// Returns the outcome for metrics.
+    pub(super) fn outcome(&self) -> Outcome {
+        match self {
+            Self { is_denied: true, .. } => Outcome::Denied,
+            Self { is_limited: true, .. } => Outcome::Admitted,
+            _ => Outcome::Unlimited,
+        }
+    }
 }
 
 impl Status {
@@ -57,7 +72,6 @@ impl Status {
             ..Self::default()
         };
         match known.limit {
-            KnownLimit::None => {}
             KnownLimit::Unlimited => status.is_unlimited = true,
             KnownLimit::Nothing(period) => {
                 status.is_over = !known.shadow;

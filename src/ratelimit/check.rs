@@ -10,7 +10,6 @@ use tonic::body::Body;
 
 use super::answer::ServiceAnswer;
 use super::events::RequestLog;
-use super::grpc::outcome;
 use super::judge::Judge;
 use super::metrics::{Api, Outcome};
 use super::question::{AskedDescriptor, Unanswerable};
@@ -177,7 +176,7 @@ impl CheckRequest {
         };
         match answer {
             Ok(answer) => {
-                judge.metrics().asked(Api::Check, outcome(&answer));
+                judge.metrics().asked(Api::Check, answer.outcome());
                 log.decided(&answer);
                 self.respond(&answer)
             }

@@ -1,36 +1,26 @@
-//! Which limit a descriptor has: the configured tree, in the form in which it is looked up. Pure.
-//!
-//! As envoyproxy/ratelimit matches: entry by entry, the first of an equal value, a value whose beginning is configured
-//! (in the order of the file), and the key alone; what was chosen for one entry is not tried again for the next. A limit
-//! applies to descriptors that end where it stands.
+//! The descriptor tree, bound to the rules in force. Pure.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 use weir_core::limit::{CountBy, Period, Rules};
-use weir_settings::config::{DescriptorConfig, DescriptorLimit, DomainConfig};
+
+use super::tree::{Amount, Entry, NodeId, Policy, Tree};
 
 /// The descriptors of all domains.
-#[derive(Debug, Default)]
-pub(super) struct Descriptors {
-    domains: HashMap<String, Level>,
-}
-
-/// What may stand at one place, by key.
-type Level = HashMap<String, BranchesByValue>;
-
-#[derive(Debug, Default)]
-struct BranchesByValue {
-    exact: HashMap<String, Branch>,
-    /// What a value begins with.
-    prefixes: Vec<(String, Branch)>,
-    any: Option<Branch>,
-}
-
-/// What follows from an entry.
 #[derive(Debug)]
-struct Branch {
-    entry: KnownDescriptor,
-    next: Level,
+pub(super) struct Descriptors {
+    pub(super) tree: Arc<Tree>,
+    /// The place in the limiter of each rule of the tree.
+    places: Vec<Option<usize>>,
+}
+
+/// The configured descriptor that applies to one of a request.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Match<'t> {
+    pub(super) node: NodeId,
+    pub(super) policy: &'t Policy,
+    pub(super) limit: KnownLimit,
 }
 
 /// What is known of a descriptor.
@@ -45,7 +35,6 @@ pub(super) struct KnownDescriptor {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum KnownLimit {
-    None,
     Unlimited,
     /// Nothing is admitted.
     Nothing(Period),
@@ -54,81 +43,54 @@ pub(super) enum KnownLimit {
 }
 
 impl Descriptors {
-    /// The descriptors of `domains`, whose rules are among those in force.
-    pub(super) fn new(domains: &[DomainConfig], rules: &Rules) -> Self {
+    /// Binds `tree`, whose rules are among those in force.
+    pub(super) fn new(tree: Arc<Tree>, rules: &Rules) -> Self {
         let counting = rules
             .iter()
             .filter(|(_, rule)| rule.count_by == CountBy::Descriptor);
         let places: HashMap<_, _> = counting
             .map(|(place, rule)| (rule.name.as_str(), place))
             .collect();
-        let domains = domains
-            .iter()
-            .map(|domain| (domain.name.clone(), level(&domain.descriptors, &places)));
         Self {
-            domains: domains.collect(),
+            places: tree
+                .rules()
+                .iter()
+                .map(|rule| places.get(rule.name.as_str()).copied())
+                .collect(),
+            tree,
         }
     }
 
-    /// What is known of a descriptor; `None` where nothing limits it.
-    pub(super) fn find(&self, domain: &str, entries: &[(String, String)]) -> Option<&KnownDescriptor> {
-        let mut level = self.domains.get(domain)?;
-        let (last, before) = entries.split_last()?;
-        for entry in before {
-            level = &branch(level, entry)?.next;
-        }
-        let known = &branch(level, last)?.entry;
-        (known.limit != KnownLimit::None).then_some(known)
-    }
-}
-
-fn branch<'b>(level: &'b Level, (key, value): &(String, String)) -> Option<&'b Branch> {
-    let values = level.get(key)?;
-    let by_beginning = || {
-        values
-            .prefixes
-            .iter()
-            .find(|(prefix, _)| value.starts_with(prefix))
-    };
-    let exact = values.exact.get(value);
-    exact
-        .or_else(|| by_beginning().map(|(_, branch)| branch))
-        .or(values.any.as_ref())
-}
-
-fn level(descriptors: &[DescriptorConfig], places: &HashMap<&str, usize>) -> Level {
-    let mut level = Level::new();
-    for descriptor in descriptors {
-        let values = level.entry(descriptor.key.clone()).or_default();
-        let branch = Branch {
-            entry: known(descriptor, places),
-            next: self::level(&descriptor.descriptors, places),
+    /// Returns the limit of a descriptor; `None` if it has none.
+    pub(super) fn find(&self, domain: Option<NodeId>, entries: &[Entry]) -> Option<Match<'_>> {
+        let (node, policy) = self.tree.find(domain?, entries)?;
+        let limit = match policy.amount {
+            Amount::Unlimited => KnownLimit::Unlimited,
+            Amount::Zero(period) => KnownLimit::Nothing(period),
+            Amount::Rule(index) => KnownLimit::Rule((*self.places.get(index)?)?),
         };
-        match &descriptor.value {
-            None => values.any = Some(branch),
-            Some(value) => match value.strip_suffix('*') {
-                Some(prefix) => values.prefixes.push((prefix.to_owned(), branch)),
-                None => drop(values.exact.insert(value.clone(), branch)),
-            },
-        }
+        Some(Match { node, policy, limit })
     }
-    level
 }
 
-fn known(descriptor: &DescriptorConfig, places: &HashMap<&str, usize>) -> KnownDescriptor {
-    let (limit, name) = match &descriptor.limit {
-        DescriptorLimit::None => (KnownLimit::None, None),
-        DescriptorLimit::Unlimited => (KnownLimit::Unlimited, None),
-        DescriptorLimit::Nothing { period, name } => (KnownLimit::Nothing(*period), name.clone()),
-        DescriptorLimit::Rule { rule, name } => {
-            let place = places.get(rule.name.as_str());
-            let limit = place.map_or(KnownLimit::None, |place| KnownLimit::Rule(*place));
-            (limit, name.clone())
+impl Match<'_> {
+    pub(super) fn known(&self) -> KnownDescriptor {
+        KnownDescriptor {
+            limit: self.limit,
+            name: self.policy.name.clone(),
+            shadow: self.policy.shadow_mode,
         }
-    };
-    KnownDescriptor {
-        limit,
-        name: name.unwrap_or_default(),
-        shadow: descriptor.shadow,
+    }
+}
+
+/// Removes the limits that another limit of the same request `replaces`.
+pub(super) fn drop_replaced(matches: &mut [Option<Match<'_>>]) {
+    let replaced: HashSet<_> = matches
+        .iter()
+        .flatten()
+        .flat_map(|found| &found.policy.replaces)
+        .collect();
+    for found in matches.iter_mut().filter(|_| !replaced.is_empty()) {
+        found.take_if(|found| found.limit != KnownLimit::Unlimited && replaced.contains(&found.policy.name));
     }
 }

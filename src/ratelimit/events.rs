@@ -79,7 +79,7 @@ fn outcome(answer: &ServiceAnswer, status: &Status) -> &'static str {
         _ if status.is_over => "denied",
         None if status.is_unlimited => "unlimited",
         None => "no-limit",
-        Some(_) if answer.is_denied => "not-counted",
+        Some(_) if answer.is_denied && answer.is_atomic => "not-counted",
         Some(_) => "admitted",
     }
 }

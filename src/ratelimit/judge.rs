@@ -1,8 +1,9 @@
-//! The answer to a question: which limits apply, and whether all of them have room.
+//! The state that all APIs decide with, and the decision of `/v1/check`. Envoy's calls are decided in `envoy`.
 //!
-//! All that enforces is decided at once: counted everywhere, or nowhere (envoyproxy/ratelimit counts each descriptor by
-//! itself, also where another one denies). What only shadows is counted after that, if the question was admitted.
+//! A check is counted in all enforcing limits or in none, like a proxied request. Shadow limits are counted after that,
+//! if the check was admitted.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +12,15 @@ use arc_swap::ArcSwap;
 use http::HeaderMap;
 
 use super::answer::{ServiceAnswer, Status};
-use super::descriptors::{Descriptors, KnownDescriptor, KnownLimit};
+use super::descriptors::{Descriptors, KnownDescriptor, KnownLimit, drop_replaced};
 use super::metrics::RatelimitMetrics;
 use super::question::{AskedDescriptor, Unanswerable, check_form, identity};
+use super::standalone::Standalone;
+use super::tree::Tree;
+use super::unit::Unit;
 use weir_core::limit::{
     Charge, CountBy, Decision, DenialReason, HeaderNames, HeaderSettings, Hits, Identity, IdentityHasher,
-    IpPrefixes, KeyHash, Limiter, Outcome, Rules, WindowState, headers,
+    IpPrefixes, KeyHash, Limiter, Outcome, Rules, SyncMode, WindowState, headers,
 };
 use weir_io::admission::{ANNOUNCE_MAX, OnDue, Rights, get_in_touch};
 use weir_io::announce::announce;
@@ -26,8 +30,10 @@ use weir_settings::path::{EscapedSlashes, RequestPath};
 
 /// What the service goes by, for one configuration.
 pub(super) struct Edition {
-    descriptors: Descriptors,
+    /// `None` until `weir ratelimit` has a valid configuration.
+    descriptors: Option<Descriptors>,
     rules: Rules,
+    request_rules: Vec<(Unit, usize)>,
     header_names: Arc<HeaderNames>,
     header_settings: HeaderSettings,
     prefixes: IpPrefixes,
@@ -36,16 +42,48 @@ pub(super) struct Edition {
 
 impl Edition {
     /// For `config`, whose rules `limiter` has in force.
-    pub(super) fn new(config: &Config, limiter: &Limiter) -> Self {
+    fn new(config: &Config, limiter: &Limiter, standalone: Option<&Standalone>) -> Self {
         let rules = limiter.rules();
+        let tree = match standalone {
+            Some(standalone) => standalone.tree.load_full(),
+            None => Some(Arc::new(Tree::from_config(&config.ratelimit.domains))),
+        };
+        let hidden = rules
+            .iter()
+            .filter(|(_, rule)| rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX));
+        let request_rules =
+            hidden.filter_map(|(place, rule)| Some((Unit::of(rule.windows.first()?.period)?, place)));
         Self {
-            descriptors: Descriptors::new(&config.ratelimit.domains, &rules),
+            request_rules: request_rules.collect(),
+            descriptors: tree.map(|tree| Descriptors::new(tree, &rules)),
             rules,
             header_names: limiter.header_names(),
             header_settings: config.limits.headers,
             prefixes: config.limits.ip_prefixes,
             slashes: config.routing.escaped_slashes,
         }
+    }
+
+    pub(super) fn descriptors(&self) -> Result<&Descriptors, Unanswerable> {
+        self.descriptors.as_ref().ok_or(Unanswerable::NoConfiguration)
+    }
+
+    pub(super) fn rules(&self) -> &Rules {
+        &self.rules
+    }
+
+    /// Returns whether the rule at `place` can enforce a limit per `unit` that comes with a request.
+    pub(super) fn takes_limit(&self, place: usize, unit: Unit, cluster_mode: SyncMode) -> bool {
+        self.rules.get(place).is_some_and(|rule| {
+            rule.mode.unwrap_or(cluster_mode) != SyncMode::Bounded
+                && matches!(*rule.windows, [window] if Unit::of(window.period) == Some(unit))
+        })
+    }
+
+    /// Returns the place of the hidden rule for other limits per `unit` that come with a request.
+    pub(super) fn request_rule(&self, unit: Unit) -> Option<usize> {
+        let found = self.request_rules.iter().find(|(known, _)| *known == unit);
+        found.map(|(_, place)| *place)
     }
 }
 
@@ -58,6 +96,8 @@ pub(super) struct Judge {
     confirmation_patience: Duration,
     edition: ArcSwap<Edition>,
     metrics: Arc<RatelimitMetrics>,
+    /// Set in `weir ratelimit`.
+    standalone: Option<Arc<Standalone>>,
 }
 
 /// One descriptor on its way.
@@ -69,23 +109,63 @@ struct JudgedDescriptor<'q> {
 }
 
 impl Judge {
-    pub(super) fn new(limiter: Arc<Limiter>, hasher: IdentityHasher, on_due: OnDue, config: &Config) -> Self {
+    pub(super) fn new(
+        limiter: Arc<Limiter>,
+        on_due: OnDue,
+        config: &Config,
+        standalone: Option<Arc<Standalone>>,
+    ) -> Self {
         Self {
-            edition: ArcSwap::from_pointee(Edition::new(config, &limiter)),
+            edition: ArcSwap::from_pointee(Edition::new(config, &limiter, standalone.as_deref())),
             bounded: config.bounded.clone(),
-            confirmation_patience: config.sync.confirmation_wait.min(crate::LEASE_WAIT_MAX),
-            metrics: Arc::default(),
+            confirmation_patience: config.sync.confirmation_wait,
+            metrics: standalone
+                .as_ref()
+                .map_or_else(Arc::default, |standalone| Arc::clone(&standalone.metrics)),
+            hasher: IdentityHasher::new(config.identity_key()),
             limiter,
-            hasher,
             on_due,
+            standalone,
         }
     }
 
-    pub(super) fn follow(&self, edition: Edition) {
-        self.edition.store(Arc::new(edition));
+    /// Puts `config` in force. The limiter has its rules already.
+    pub(super) fn follow(&self, config: &Config) {
+        self.edition
+            .store(Arc::new(Edition::new(config, &self.limiter, self.standalone())));
     }
 
-    pub(super) fn limiter(&self) -> &Limiter {
+    pub(super) fn edition(&self) -> Arc<Edition> {
+        self.edition.load_full()
+    }
+
+    pub(super) fn tree(&self) -> Option<Arc<Tree>> {
+        Some(Arc::clone(&self.edition.load().descriptors.as_ref()?.tree))
+    }
+
+    pub(super) fn standalone(&self) -> Option<&Standalone> {
+        self.standalone.as_deref()
+    }
+
+    pub(super) fn hasher(&self) -> &IdentityHasher {
+        &self.hasher
+    }
+
+    pub(super) fn on_due(&self) -> &OnDue {
+        &self.on_due
+    }
+
+    /// Returns the source of tokens and leases, with a wait of at most `lease_wait` for a lease.
+    pub(super) fn rights(&self, lease_wait: Duration) -> Rights<'_> {
+        Rights {
+            limiter: &self.limiter,
+            on_due: &self.on_due,
+            patience: self.bounded.wait_at(self.limiter.counters().round_trip()),
+            confirmation_patience: self.confirmation_patience.min(lease_wait),
+        }
+    }
+
+    pub(super) fn limiter(&self) -> &Arc<Limiter> {
         &self.limiter
     }
 
@@ -101,15 +181,32 @@ impl Judge {
     ) -> Result<ServiceAnswer, Unanswerable> {
         check_form(domain, asked)?;
         let edition = self.edition.load_full();
-        let items = asked.iter().map(|asked| {
-            let identity = Identity::Descriptor(&asked.entries);
-            JudgedDescriptor {
-                key: self.hasher.hash(&identity),
-                identity,
-                hits: asked.hits,
-                known: edition.descriptors.find(domain, &asked.entries).cloned(),
-            }
+        let descriptors = edition.descriptors()?;
+        let domain = descriptors.tree.domain(domain);
+        let mut matches: Vec<_> = asked
+            .iter()
+            .map(|asked| descriptors.find(domain, &asked.entries))
+            .collect();
+        drop_replaced(&mut matches);
+        let counted = asked.iter().zip(&matches).map(|(asked, found)| {
+            found.map_or_else(Cow::default, |found| {
+                descriptors.tree.counted_entries(found.node, &asked.entries)
+            })
         });
+        let counted: Vec<_> = counted.collect();
+        let items = asked
+            .iter()
+            .zip(matches)
+            .zip(&counted)
+            .map(|((asked, found), entries)| {
+                let identity = Identity::Descriptor(entries);
+                JudgedDescriptor {
+                    key: self.hasher.hash(&identity),
+                    identity,
+                    hits: asked.hits,
+                    known: found.map(|found| found.known()),
+                }
+            });
         self.decide(&edition, &items.collect::<Vec<_>>()).await
     }
 
@@ -194,6 +291,7 @@ impl Judge {
         let statuses = items.iter().enumerate().map(status).collect();
         Ok(ServiceAnswer {
             is_denied,
+            is_atomic: true,
             reason: decision.reason.label(),
             is_limited: items.iter().any(JudgedDescriptor::is_limited),
             statuses,
@@ -206,12 +304,7 @@ impl Judge {
         let lead = self.limiter.counters().lead();
         let mut decision = self.limiter.check_with(charges, lead, wall_clock());
         if !decision.short.is_empty() {
-            let rights = Rights {
-                limiter: &self.limiter,
-                on_due: &self.on_due,
-                patience: self.bounded.wait_at(self.limiter.counters().round_trip()),
-                confirmation_patience: self.confirmation_patience,
-            };
+            let rights = self.rights(crate::LEASE_WAIT_MAX);
             decision = Box::pin(rights.wait(&*self.metrics, charges, decision)).await;
         }
         let mut is_new = decision.created;
@@ -337,7 +430,7 @@ impl JudgedDescriptor<'_> {
 
 impl Edition {
     /// Those of all that enforces.
-    fn headers(&self, mut decision: Decision, glance: Decision) -> HeaderMap {
+    pub(super) fn headers(&self, mut decision: Decision, glance: Decision) -> HeaderMap {
         let mut map = HeaderMap::new();
         if let (Outcome::Admitted, Outcome::Denied { window }) = (decision.outcome, glance.outcome) {
             let window = decision.windows.len() + window;

@@ -1,22 +1,33 @@
 //! The limits as a service to other proxies: Envoy's rate limit service over gRPC, and a check over plain HTTP.
 //!
-//! Owns one listener, off unless it is configured, with threads of its own. Knows the other shells not at all: the
-//! composition root hands it the limiter, and how to wake replication. Promises what the proxy does: what is denied is
-//! counted nowhere, and what has been admitted near a limit was told to the peers before its caller hears of it.
+//! Owns its listeners and their threads, in `weir run` and in `weir ratelimit` (`standalone`). The composition root
+//! hands it the limiter, and a way to wake replication. Hits that are admitted near a limit are sent to the peers
+//! before the caller gets its answer.
 
 mod answer;
+mod authority;
 mod check;
 mod clients;
+mod counting;
 mod descriptors;
+mod envoy;
 mod events;
 mod grpc;
 mod judge;
 pub mod messages;
 mod metrics;
+mod pattern;
 mod question;
+mod response;
+mod router;
 mod server;
+#[doc(hidden)]
+pub mod standalone;
 #[cfg(test)]
 mod tests;
+mod tree;
+mod unit;
+mod wire;
 
 use std::io;
 use std::net::SocketAddr;
@@ -26,12 +37,13 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use weir_core::limit::{Identity, IdentityHasher, IpPrefixes, Limiter, Rule};
+use weir_core::limit::{Identity, IpPrefixes, Limiter, Rule};
 use weir_io::admission::OnDue;
 use weir_settings::config::Config;
 
-use judge::{Edition, Judge};
-use server::Door;
+use judge::Judge;
+use router::Router;
+use server::{Server, Socket};
 
 pub use check::{CheckRequest, Malformed};
 pub use clients::{Clients, NoClient};
@@ -67,21 +79,16 @@ impl RatelimitService {
         };
         let threads = config.proxy.workers.max(1);
         let (address, sockets) = weir_io::sockets::bind(address, threads)?;
-        let hasher = IdentityHasher::new(config.identity_key());
-        let judge = Arc::new(Judge::new(limiter, hasher, on_due, config));
-        let door = Arc::new(Door::new(
-            Arc::clone(&judge),
-            config.ratelimit.token.as_deref(),
-            address,
-            is_ready,
-        ));
+        let judge = Arc::new(Judge::new(limiter, on_due, config, None));
+        let token = config.ratelimit.token.as_deref();
+        let router = Arc::new(Router::new(Arc::clone(&judge), token, address, is_ready));
+        let mut server = Server::new(
+            &router,
+            |router, request| async move { router.answer(request).await },
+        );
+        server.metrics = Some(Arc::clone(judge.metrics()));
         let (stop, stopped) = watch::channel(false);
-        let spawn = |(index, socket)| server::spawn(index, socket, Arc::clone(&door), stopped.clone());
-        let threads = sockets
-            .into_iter()
-            .enumerate()
-            .map(spawn)
-            .collect::<io::Result<_>>()?;
+        let threads = server.spawn("ratelimit", sockets.into_iter().map(Socket::Tcp), &stopped)?;
         Ok(Some(Self {
             address,
             judge,
@@ -110,7 +117,7 @@ impl RatelimitService {
     /// What does the same on another thread.
     pub fn follower(&self) -> impl Fn(&Config) + Send + 'static {
         let judge = Arc::clone(&self.judge);
-        move |config| judge.follow(Edition::new(config, judge.limiter()))
+        move |config| judge.follow(config)
     }
 
     /// Stops accepting, lets requests in flight finish, for two seconds at most, and ends the threads.

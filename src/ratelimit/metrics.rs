@@ -36,7 +36,7 @@ pub enum Outcome {
     Admitted,
     /// No limit applies.
     Unlimited,
-    /// It is over a limit, and was counted nowhere.
+    /// It is over a limit.
     Denied,
     /// It cannot be answered: it is malformed or too large, or came too slowly.
     Malformed,

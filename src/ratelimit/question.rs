@@ -6,10 +6,10 @@ use thiserror::Error;
 
 use weir_core::limit::{CountBy, Hits, Identity, IpPrefixes, Rule};
 
-/// Most descriptors of one question; Envoy sends one for each action list of a route.
-pub(super) const DESCRIPTORS_MAX: usize = 64;
-/// Most entries of one descriptor; the configuration cannot be nested as deep.
-pub(super) const ENTRIES_MAX: usize = 16;
+/// Most descriptors of one question. Envoy Gateway sends one for each rule: up to 256 per policy.
+pub(super) const DESCRIPTORS_MAX: usize = 4096;
+/// Most entries of one descriptor. Envoy Gateway sends one for each condition of a rule: up to about 1,160.
+pub(super) const ENTRIES_MAX: usize = 4096;
 
 /// What is asked about: one descriptor.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,8 +35,8 @@ pub(super) enum Unanswerable {
     NoKey,
     #[error("too many hits: got {0}, the maximum per request is {max}", max = Hits::MAX)]
     Hits(u64),
-    #[error("limit overrides in requests are not supported: configure the limit on the descriptor instead")]
-    Override,
+    #[error("no rate limit configuration loaded")]
+    NoConfiguration,
     #[error("rule `{0}` not found")]
     NoRule(String),
     #[error("rule `{rule}` counts by {by}: specify the key to count")]
@@ -52,16 +52,28 @@ pub(super) enum Unanswerable {
     NotAskable { rule: String, by: String },
 }
 
+impl From<Unanswerable> for tonic::Status {
+    fn from(error: Unanswerable) -> Self {
+        match error {
+            Unanswerable::NoConfiguration => Self::unavailable(error.to_string()),
+            _ => Self::invalid_argument(error.to_string()),
+        }
+    }
+}
+
+/// Checks the domain and the number of descriptors.
+pub(super) fn check_call(domain: &str, descriptors: usize) -> Result<(), Unanswerable> {
+    match descriptors {
+        _ if domain.is_empty() => Err(Unanswerable::NoDomain),
+        0 => Err(Unanswerable::NoDescriptors),
+        1..=DESCRIPTORS_MAX => Ok(()),
+        more => Err(Unanswerable::TooManyDescriptors(more)),
+    }
+}
+
 /// Whether a question about descriptors is one: within bounds, and with all that it needs.
 pub(super) fn check_form(domain: &str, asked: &[AskedDescriptor]) -> Result<(), Unanswerable> {
-    if domain.is_empty() {
-        return Err(Unanswerable::NoDomain);
-    }
-    match asked.len() {
-        0 => return Err(Unanswerable::NoDescriptors),
-        1..=DESCRIPTORS_MAX => {}
-        more => return Err(Unanswerable::TooManyDescriptors(more)),
-    }
+    check_call(domain, asked.len())?;
     for AskedDescriptor { entries, .. } in asked {
         if !(1..=ENTRIES_MAX).contains(&entries.len()) {
             return Err(Unanswerable::Entries(entries.len()));

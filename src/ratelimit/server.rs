@@ -1,37 +1,33 @@
-//! The threads of the service, its connections, and where a request goes. Both versions of HTTP without TLS.
+//! Listener threads and their connections: HTTP/1.1 and HTTP/2, over TCP or a Unix socket, with optional TLS.
 
 use std::convert::Infallible;
 use std::io;
-use std::net::{SocketAddr, TcpListener as StdListener};
+use std::net::TcpListener as StdListener;
+use std::os::unix::net::UnixListener as StdUnixListener;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{
-    ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, HeaderMap, HeaderValue, WWW_AUTHENTICATE,
-};
-use http::{Method, Request, Response, StatusCode, Version};
-use http_body_util::{BodyExt as _, Full, Limited};
+use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
+use http::{Request, Response, StatusCode};
+use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use serde::Serialize;
-use sha2::{Digest as _, Sha256};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
-use tonic::Code as GrpcCode;
 use tonic::body::Body;
 
-use super::check::{self, CheckRequest};
-use super::events::RequestLog;
-use super::judge::Judge;
-use super::metrics::{Api, Outcome, RatelimitMetrics};
-use super::{IsReady, grpc};
-use weir_io::pages;
+use super::authority::AnyAuthority;
+use super::metrics::RatelimitMetrics;
+use super::standalone::ServerTls;
 use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
 
 /// Most connections at once; more wait in the kernel's backlog. Envoy has one for each of its threads, nginx one for
@@ -42,41 +38,117 @@ const STREAMS_MAX: u32 = 1024;
 /// Longest time between requests of HTTP/1: beyond nginx's own 60 s, so that nginx closes first.
 const KEEP_ALIVE: Duration = Duration::from_secs(75);
 /// Longest time from a request's head to its answer.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// A connection over which nothing was asked for so long is closed, whatever state it is in.
 const IDLE_MAX: Duration = Duration::from_secs(300);
+/// Spreads the ends of connections that began together, as gRPC servers do.
+const AGE_JITTER: std::ops::Range<f64> = 0.9..1.1;
 /// How long requests in flight have once a connection is to close.
 pub(super) const CUT_OFF: Duration = Duration::from_secs(2);
 /// Most headers of a request, and most bytes of its head.
 const HEADERS_MAX: usize = 100;
 const HEAD_BYTES_MAX: usize = 32 << 10;
 
-/// Serves `socket` on a thread of its own until told to stop.
-pub(super) fn spawn(
-    index: usize,
-    socket: StdListener,
-    door: Arc<Door>,
-    stop: watch::Receiver<bool>,
-) -> io::Result<JoinHandle<()>> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    let listener = {
-        let _entered = runtime.enter();
-        TcpListener::from_std(socket)?
-    };
-    std::thread::Builder::new()
-        .name(format!("weir-ratelimit-{index}"))
-        .spawn(move || runtime.block_on(accept(listener, door, stop)))
+/// A connection of any transport.
+pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
+type Handler =
+    dyn Fn(Request<Incoming>) -> Pin<Box<dyn Future<Output = Response<Body>> + Send>> + Send + Sync;
+
+/// The settings and handler of one listening address, shared by its threads.
+pub(super) struct Server {
+    handler: Box<Handler>,
+    slots: Arc<Semaphore>,
+    /// Where connections are counted.
+    pub(super) metrics: Option<Arc<RatelimitMetrics>>,
+    pub(super) tls: Option<Arc<ServerTls>>,
+    /// Connections are closed at this age. `None`: when they are idle.
+    pub(super) age_max: Option<Duration>,
 }
 
-async fn accept(listener: TcpListener, door: Arc<Door>, mut stop: watch::Receiver<bool>) {
+/// A bound socket.
+pub(super) enum Socket {
+    Tcp(StdListener),
+    Unix(StdUnixListener),
+}
+
+enum Listener {
+    Tcp(TcpListener),
+    Unix(UnixListener),
+}
+
+impl Server {
+    pub(super) fn new<S, F>(state: &Arc<S>, handler: fn(Arc<S>, Request<Incoming>) -> F) -> Self
+    where
+        S: Send + Sync + 'static,
+        F: Future<Output = Response<Body>> + Send + 'static,
+    {
+        let state = Arc::clone(state);
+        Self {
+            handler: Box::new(move |request| Box::pin(handler(Arc::clone(&state), request))),
+            slots: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
+            metrics: None,
+            tls: None,
+            age_max: None,
+        }
+    }
+
+    /// Serves each of `sockets` on a thread of its own until told to stop.
+    pub(super) fn spawn(
+        self,
+        name: &str,
+        sockets: impl IntoIterator<Item = Socket>,
+        stop: &watch::Receiver<bool>,
+    ) -> io::Result<Vec<JoinHandle<()>>> {
+        let server = Arc::new(self);
+        let spawn = |(index, socket)| {
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()?;
+            let listener = {
+                let _entered = runtime.enter();
+                Listener::new(socket)?
+            };
+            let accepting = accept(listener, Arc::clone(&server), stop.clone());
+            let thread = std::thread::Builder::new().name(format!("weir-{name}-{index}"));
+            thread.spawn(move || runtime.block_on(accepting))
+        };
+        sockets.into_iter().enumerate().map(spawn).collect()
+    }
+}
+
+impl Listener {
+    fn new(socket: Socket) -> io::Result<Self> {
+        match socket {
+            Socket::Tcp(socket) => TcpListener::from_std(socket).map(Self::Tcp),
+            Socket::Unix(socket) => UnixListener::from_std(socket).map(Self::Unix),
+        }
+    }
+
+    async fn accept(&self) -> io::Result<Box<dyn Stream>> {
+        match self {
+            Self::Tcp(listener) => {
+                let (stream, _) = listener.accept().await?;
+                // A small response must not wait for the acknowledgement of the one before it.
+                stream
+                    .set_nodelay(true)
+                    .map_err(|_| io::ErrorKind::ConnectionAborted)?;
+                Ok(Box::new(stream))
+            }
+            Self::Unix(listener) => Ok(Box::new(listener.accept().await?.0)),
+        }
+    }
+}
+
+async fn accept(listener: Listener, server: Arc<Server>, mut stop: watch::Receiver<bool>) {
     let mut connections = JoinSet::new();
     let mut is_exhausted = false;
     loop {
         while connections.try_join_next().is_some() {}
         let accepted = async {
-            let slot = Arc::clone(&door.slots)
+            let slot = Arc::clone(&server.slots)
                 .acquire_owned()
                 .await
                 .expect("never closed");
@@ -85,9 +157,9 @@ async fn accept(listener: TcpListener, door: Arc<Door>, mut stop: watch::Receive
         tokio::select! {
             () = stopped(&mut stop) => break,
             (slot, accepted) = accepted => match accepted {
-                Ok((stream, _)) => {
+                Ok(stream) => {
                     is_exhausted = false;
-                    let serving = serve(stream, Arc::clone(&door), stop.clone());
+                    let serving = serve(stream, Arc::clone(&server), stop.clone());
                     connections.spawn(async move {
                         serving.await;
                         drop(slot);
@@ -113,26 +185,34 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await;
 }
 
-async fn serve(stream: TcpStream, door: Arc<Door>, mut stop: watch::Receiver<bool>) {
-    let _counted = CountedConnection::new(&door);
-    // A small response must not wait for the acknowledgement of the one before it.
-    if stream.set_nodelay(true).is_err() {
-        return;
+async fn serve(mut stream: Box<dyn Stream>, server: Arc<Server>, mut stop: watch::Receiver<bool>) {
+    let _counted = server.metrics.as_ref().map(CountedConnection::new);
+    if let Some(tls) = &server.tls {
+        stream = match tls.accept(stream).await {
+            Ok(stream) => stream,
+            Err(error) => return weir_io::log::debug!(%error, "rate limit service TLS handshake failed"),
+        };
     }
     let asked = Arc::new(AtomicU64::new(0));
-    let count = Arc::clone(&asked);
+    let (count, age_max) = (Arc::clone(&asked), server.age_max);
     let service = service_fn(move |request| {
         count.fetch_add(1, Relaxed);
-        let door = Arc::clone(&door);
-        async move { Ok::<_, Infallible>(door.answer(request).await) }
+        let response = (server.handler)(request);
+        async move { Ok::<_, Infallible>(response.await) }
     });
+    let expired = async {
+        match age_max {
+            Some(age) => tokio::time::sleep(age.mul_f64(rand::random_range(AGE_JITTER))).await,
+            None => idle(&asked).await,
+        }
+    };
     let builder = builder();
-    let connection = builder.serve_connection(TokioIo::new(stream), service);
+    let connection = builder.serve_connection(TokioIo::new(AnyAuthority::new(stream)), service);
     let mut connection = std::pin::pin!(connection);
     let ended = tokio::select! {
         ended = connection.as_mut() => Some(ended),
         () = stopped(&mut stop) => None,
-        () = idle(&asked) => None,
+        () = expired => None,
     };
     let ended = match ended {
         Some(ended) => Ok(ended),
@@ -158,6 +238,8 @@ fn builder() -> auto::Builder<TokioExecutor> {
         .http2()
         .timer(TokioTimer::new())
         .max_concurrent_streams(STREAMS_MAX)
+        // After a pause, Envoy has reset every call that timed out. That must not end the connection.
+        .max_pending_accept_reset_streams(STREAMS_MAX as usize)
         .max_header_list_size(HEAD_BYTES_MAX as u32)
         .keep_alive_interval(Some(KEEP_ALIVE))
         .keep_alive_timeout(Duration::from_secs(20));
@@ -181,10 +263,9 @@ async fn idle(asked: &AtomicU64) {
 struct CountedConnection(Arc<RatelimitMetrics>);
 
 impl CountedConnection {
-    fn new(door: &Door) -> Self {
-        let metrics = Arc::clone(door.judge.metrics());
+    fn new(metrics: &Arc<RatelimitMetrics>) -> Self {
         metrics.connected();
-        Self(metrics)
+        Self(Arc::clone(metrics))
     }
 }
 
@@ -194,168 +275,24 @@ impl Drop for CountedConnection {
     }
 }
 
-/// Lets in who may ask, and shows the way.
-pub(super) struct Door {
-    judge: Arc<Judge>,
-    /// What is compared in place of the token: the time that takes tells nothing of it.
-    token: Option<[u8; 32]>,
-    /// Whether only this machine reaches it.
-    on_loopback: bool,
-    is_ready: IsReady,
-    slots: Arc<Semaphore>,
-}
-
-impl Door {
-    pub(super) fn new(
-        judge: Arc<Judge>,
-        token: Option<&str>,
-        address: SocketAddr,
-        is_ready: IsReady,
-    ) -> Self {
-        Self {
-            judge,
-            token: token.map(|token| Sha256::digest(token).into()),
-            on_loopback: address.ip().is_loopback(),
-            is_ready,
-            slots: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
-        }
-    }
-
-    /// Answers one request, within [`REQUEST_TIMEOUT`].
-    async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
-        let log = match request.uri().path() {
-            grpc::HEALTH_CHECK => RequestLog::default(),
-            _ => RequestLog::new(request.headers()),
-        };
-        let response = self.dispatch(request, &log).await;
-        log.finished(&response);
-        response
-    }
-
-    async fn dispatch(&self, request: Request<Incoming>, log: &RequestLog) -> Response<Body> {
-        let version = request.version();
-        let api = match request.uri().path() {
-            "/v1/check" => Api::Check,
-            grpc::SHOULD_RATE_LIMIT | grpc::HEALTH_CHECK if version == Version::HTTP_2 => Api::Envoy,
-            _ if is_grpc(request.headers()) && version == Version::HTTP_2 => {
-                return grpc::refuse(GrpcCode::Unimplemented, "unknown gRPC method");
-            }
-            _ => {
-                let message = "path not found: use `/v1/check`, or Envoy's rate limit service over HTTP/2";
-                return check::refuse(StatusCode::NOT_FOUND, message);
-            }
-        };
-        let is_health = request.uri().path() == grpc::HEALTH_CHECK;
-        if !is_health && !self.admits(request.headers()) {
-            self.judge.metrics().asked(api, Outcome::Unauthorized);
-            return unauthorized(api);
-        }
-        // A question counts, a GET too: no page may have a browser use up what others have left.
-        if api == Api::Check
-            && self.token.is_none()
-            && pages::may_be_from_page(version, request.headers(), self.on_loopback)
-        {
-            self.judge.metrics().asked(api, Outcome::Unauthorized);
-            let message = "browser requests require a token: set `ratelimit.token`; a proxy that checks on behalf of a \
-             browser must send the key in `X-Weir-Key`";
-            return check::refuse(StatusCode::FORBIDDEN, message);
-        }
-        let answer = async {
-            match api {
-                Api::Envoy if is_health => grpc::health((self.is_ready)(), request).await,
-                Api::Envoy => grpc::should_rate_limit(&self.judge, request, log).await,
-                Api::Check => self.check(request, log).await,
-            }
-        };
-        match tokio::time::timeout(REQUEST_TIMEOUT, answer).await {
-            Ok(answer) => answer,
-            Err(_) => {
-                self.judge.metrics().asked(api, Outcome::Malformed);
-                match api {
-                    Api::Envoy => grpc::refuse(GrpcCode::DeadlineExceeded, "request timed out"),
-                    Api::Check => check::refuse(StatusCode::REQUEST_TIMEOUT, "request timed out"),
-                }
-            }
-        }
-    }
-
-    async fn check(&self, request: Request<Incoming>, log: &RequestLog) -> Response<Body> {
-        let malformed = |status, message: &str| {
-            self.judge.metrics().asked(Api::Check, Outcome::Malformed);
-            check::refuse(status, message)
-        };
-        let question = match *request.method() {
-            Method::GET | Method::HEAD => {
-                CheckRequest::from_query(request.uri().query().unwrap_or_default(), request.headers())
-            }
-            Method::POST => match Limited::new(request.into_body(), grpc::MESSAGE_BYTES_MAX)
-                .collect()
-                .await
-            {
-                Ok(body) => CheckRequest::from_json(&body.to_bytes()),
-                Err(_) => {
-                    let message = format!(
-                        "request body is incomplete or exceeds {} bytes",
-                        grpc::MESSAGE_BYTES_MAX
-                    );
-                    return malformed(StatusCode::PAYLOAD_TOO_LARGE, &message);
-                }
-            },
-            _ => {
-                let mut refusal = malformed(
-                    StatusCode::METHOD_NOT_ALLOWED,
-                    "method not allowed: use GET, HEAD or POST",
-                );
-                refusal
-                    .headers_mut()
-                    .insert(ALLOW, HeaderValue::from_static("GET, HEAD, POST"));
-                return refusal;
-            }
-        };
-        match question {
-            Ok(question) => question.answer(&self.judge, log).await,
-            Err(why) => malformed(StatusCode::BAD_REQUEST, &why.to_string()),
-        }
-    }
-
-    /// Whether the caller has the token, if one is needed.
-    fn admits(&self, headers: &HeaderMap) -> bool {
-        let Some(token) = &self.token else { return true };
-        let given = headers
-            .get(AUTHORIZATION)
-            .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
-        given.is_some_and(|given| <[u8; 32]>::from(Sha256::digest(given)) == *token)
-    }
-}
-
-fn is_grpc(headers: &HeaderMap) -> bool {
-    let content_type = headers.get(CONTENT_TYPE);
-    content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
-}
-
-fn unauthorized(api: Api) -> Response<Body> {
-    let message =
-        "missing or invalid token: send `Authorization: Bearer TOKEN` with the value of `ratelimit.token`";
-    match api {
-        Api::Envoy => grpc::refuse(GrpcCode::Unauthenticated, message),
-        Api::Check => {
-            let mut refusal = check::refuse(StatusCode::UNAUTHORIZED, message);
-            let headers = refusal.headers_mut();
-            headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
-            refusal
-        }
-    }
-}
-
 /// A response in JSON.
 pub(super) fn json(status: StatusCode, view: &impl Serialize) -> Response<Body> {
     let mut text = serde_json::to_string(view).unwrap_or_default();
     // A terminal shows the next prompt on a line of its own.
     text.push('\n');
-    let mut response = Response::new(Body::new(Full::new(Bytes::from(text))));
+    respond(status, "application/json", text)
+}
+
+/// A response that must not be cached.
+pub(super) fn respond(
+    status: StatusCode,
+    content_type: &'static str,
+    body: impl Into<Bytes>,
+) -> Response<Body> {
+    let mut response = Response::new(Body::new(Full::new(body.into())));
     *response.status_mut() = status;
     let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }

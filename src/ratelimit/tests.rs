@@ -53,7 +53,7 @@ impl Service {
         let limits = &config.limits;
         let significance = config.sync.significance;
         let limiter = Limiter::new(
-            limits.rules.clone(),
+            config.limiter_rules(),
             config.sync.mode,
             significance,
             limits.max_keys,
@@ -211,7 +211,7 @@ async fn a_descriptor_is_limited_by_the_values_of_its_entries_in_all_windows() {
             headers["x-ratelimit-limit-month"],
             headers["x-ratelimit-remaining-year"]
         ),
-        ("3", "2")
+        ("3", "1")
     );
     assert!(headers.contains_key("retry-after"));
     let other = service
@@ -269,7 +269,7 @@ async fn the_most_specific_descriptor_decides_and_unknown_ones_pass() {
 }
 
 #[tokio::test]
-async fn a_question_counts_in_all_descriptors_or_in_none() {
+async fn each_descriptor_counts_even_when_another_is_over() {
     let service = Service::start(DOMAIN);
     let both = about(&[
         descriptor(&[("all", "")]),
@@ -279,20 +279,60 @@ async fn a_question_counts_in_all_descriptors_or_in_none() {
         let response = service.ask(&both).await;
         assert_eq!(said(&response).1, [(Code::Ok, 4, left.0), (Code::Ok, 2, left.1)]);
     }
-    for _ in 0..3 {
+    for left in [1, 0] {
         let response = service.ask(&both).await;
         assert_eq!(
             said(&response),
-            (Code::OverLimit, vec![(Code::Ok, 4, 2), (Code::OverLimit, 2, 0)])
+            (
+                Code::OverLimit,
+                vec![(Code::Ok, 4, left), (Code::OverLimit, 2, 0)]
+            )
         );
     }
-    // The same descriptor twice costs twice, and what does not fit as a whole counts as nothing.
-    let twice = about(&[descriptor(&[("all", "")]), descriptor(&[("all", "")])]);
+}
+
+#[tokio::test]
+async fn wildcards_options_and_limits_in_the_request_apply() {
+    let service = Service::start(&format!(
+        "{DOMAIN}        - {{key: url, value: /api/*/export, share_threshold: true, name: export, windows: [2/year]}}\n        \
+         - {{key: vip, rate_limit: {{unit: week, requests_per_unit: 9, replaces: [{{name: export}}]}}}}\n"
+    ));
+    let export = |id: &str| descriptor(&[("url", &format!("/api/{id}/export"))]);
+    for (id, code) in [("1", Code::Ok), ("2", Code::Ok), ("3", Code::OverLimit)] {
+        assert_eq!(service.ask(&about(&[export(id)])).await.overall_code(), code);
+    }
+    let replaced = service
+        .ask(&about(&[export("4"), descriptor(&[("vip", "")])]))
+        .await;
     assert_eq!(
-        said(&service.ask(&twice).await),
-        (Code::Ok, vec![(Code::Ok, 4, 0); 2])
+        said(&replaced),
+        (Code::Ok, vec![(Code::Ok, 0, 0), (Code::Ok, 9, 8)])
     );
-    assert_eq!(service.ask(&twice).await.overall_code(), Code::OverLimit);
+    assert_eq!(replaced.statuses[1].current_limit.as_ref().unwrap().unit, 7);
+    for key in ["all", "address", "unconfigured"] {
+        let limit = Some(RateLimitOverride {
+            requests_per_unit: 2,
+            unit: Unit::Year.into(),
+        });
+        let request = about(&[RateLimitDescriptor {
+            limit,
+            ..descriptor(&[(key, "")])
+        }]);
+        for expected in [(Code::Ok, 2, 1), (Code::Ok, 2, 0), (Code::OverLimit, 2, 0)] {
+            assert_eq!(said(&service.ask(&request).await).1, [expected], "{key}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_value_that_is_not_utf8_is_limited() {
+    let service = Service::start(DOMAIN);
+    let mut message = about(&[descriptor(&[("address", "10.~")])]).encode_to_vec();
+    *message.last_mut().unwrap() = 0xff;
+    for code in [Code::Ok, Code::OverLimit] {
+        let (_, body) = service.call(grpc::SHOULD_RATE_LIMIT, message.clone(), None).await;
+        assert_eq!(RateLimitResponse::decode(body).unwrap().overall_code(), code);
+    }
 }
 
 #[tokio::test]
@@ -313,27 +353,18 @@ async fn hits_are_of_the_question_or_the_descriptor_and_none_only_looks() {
             [(Code::Ok, 4, 2)]
         );
     }
-    assert_eq!(
-        service.ask(&about(&[all(Some(3))])).await.overall_code(),
-        Code::OverLimit
-    );
     let overriding = RateLimitRequest {
         hits_addend: 9,
         ..about(&[all(Some(2))])
     };
     assert_eq!(said(&service.ask(&overriding).await).1, [(Code::Ok, 4, 0)]);
-    assert_eq!(
-        said(&service.ask(&about(&[all(Some(0))])).await).1,
-        [(Code::OverLimit, 4, 0)]
-    );
-    // A look that denies keeps the others from being counted.
-    let login = descriptor(&[("path", "/login"), ("address", "b")]);
-    let mixed = service.ask(&about(&[all(Some(0)), login.clone()])).await;
-    assert_eq!(
-        said(&mixed),
-        (Code::OverLimit, vec![(Code::OverLimit, 4, 0), (Code::Ok, 2, 2)])
-    );
-    assert_eq!(said(&service.ask(&about(&[login])).await).1, [(Code::Ok, 2, 1)]);
+    // A check passes at exactly the limit, until a cost that does not fit has been counted.
+    for (hits, code) in [(0, Code::Ok), (6_000, Code::OverLimit), (0, Code::OverLimit)] {
+        assert_eq!(
+            said(&service.ask(&about(&[all(Some(hits))])).await).1,
+            [(code, 4, 0)]
+        );
+    }
 }
 
 #[tokio::test]
@@ -344,14 +375,14 @@ async fn a_shadow_counts_and_denies_nobody() {
         assert_eq!(said(&response), (Code::Ok, vec![(Code::Ok, 1, left)]));
     }
     assert_eq!(service.service.metrics().snapshot().shadow_denied, 2);
-    // What another descriptor denies is not counted here either.
+    // What another descriptor denies is counted here too.
     let denied = about(&[
         descriptor(&[("watched", "y")]),
         descriptor(&[("address", "192.0.2.9")]),
     ]);
     assert_eq!(
         said(&service.ask(&denied).await).1,
-        [(Code::Ok, 1, 1), (Code::OverLimit, 0, 0)]
+        [(Code::Ok, 1, 0), (Code::OverLimit, 0, 0)]
     );
 }
 
@@ -359,14 +390,6 @@ async fn a_shadow_counts_and_denies_nobody() {
 async fn what_cannot_be_answered_is_refused_by_name_and_counts_nothing() {
     let service = Service::start(DOMAIN);
     let all = descriptor(&[("all", "")]);
-    let too_much = RateLimitRequest {
-        hits_addend: 4097,
-        ..about(std::slice::from_ref(&all))
-    };
-    let with_limit = RateLimitDescriptor {
-        limit: Some(RateLimitOverride::default()),
-        ..all.clone()
-    };
     let no_domain = RateLimitRequest {
         domain: String::new(),
         ..about(std::slice::from_ref(&all))
@@ -374,12 +397,7 @@ async fn what_cannot_be_answered_is_refused_by_name_and_counts_nothing() {
     for (request, words) in [
         (no_domain, "missing domain"),
         (about(&[]), "missing descriptors"),
-        (about(&vec![all.clone(); 65]), "too many descriptors: got 65"),
-        (about(&[descriptor(&[])]), "entries, got 0"),
-        (about(&[descriptor(&[("", "x")])]), "empty key"),
-        (about(&[descriptor(&[("k", "x"); 17])]), "entries, got 17"),
-        (about(&[with_limit]), "not supported"),
-        (too_much, "too many hits: got 4097"),
+        (about(&vec![all.clone(); 4097]), "too many descriptors: got 4097"),
     ] {
         let (status, message) = service.fault(&request).await;
         let message = message.replace("%20", " ");
@@ -387,7 +405,7 @@ async fn what_cannot_be_answered_is_refused_by_name_and_counts_nothing() {
     }
     let (fields, _) = service.call(grpc::SHOULD_RATE_LIMIT, vec![0xff; 40], None).await;
     assert_ne!(fields["grpc-status"], "0");
-    assert_eq!(service.outcomes(Api::Envoy), [0, 0, 0, 9, 0]);
+    assert_eq!(service.outcomes(Api::Envoy), [0, 0, 0, 4, 0]);
     assert_eq!(said(&service.ask(&about(&[all])).await).1, [(Code::Ok, 4, 3)]);
 }
 
@@ -480,7 +498,7 @@ async fn another_configuration_comes_into_force_and_counts_stay() {
     let config = Config::from_yaml("w.yaml", yaml).unwrap();
     service
         .limiter
-        .set_rules(config.limits.rules.clone(), weir_io::clock::wall_clock());
+        .set_rules(config.limiter_rules(), weir_io::clock::wall_clock());
     service.service.reload(&config);
     assert_eq!(said(&service.ask(&all).await).1, [(Code::Ok, 2, 0)]);
     assert_eq!(service.ask(&all).await.overall_code(), Code::OverLimit);

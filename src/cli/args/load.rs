@@ -40,15 +40,7 @@ impl RunArgs {
 
     /// What files, environment and flags say, unchecked, what of Kong's file has no equivalent, and what became of its routes.
     fn merged(&self) -> Result<(Layer, Vec<ConfigError>, Option<Summary>), ConfigErrors> {
-        let mut upper = self.layer();
-        for (name, meant) in UnknownVariables::of_process().misspelt {
-            let remedy = format!("did you mean `{meant}`?");
-            upper.refuse(
-                Origin::Variable(name.into()),
-                "unknown environment variable",
-                &remedy,
-            );
-        }
+        let mut upper = self.checked_layer();
         let (mut findings, mut summary) = (Vec::new(), None);
         if let Some(path) = &self.config {
             let (name, text) = read_text(path, FILE_BYTES_MAX)?;
@@ -69,6 +61,20 @@ impl RunArgs {
             upper.add_consumers(&name, &text)?;
         }
         Ok((upper, findings, summary))
+    }
+
+    /// The layer of the flags and their variables, in which misspelled variables are errors.
+    pub(super) fn checked_layer(&self) -> Layer {
+        let mut layer = self.layer();
+        for (name, meant) in UnknownVariables::of_process().misspelt {
+            let remedy = format!("did you mean `{meant}`?");
+            layer.refuse(
+                Origin::Variable(name.into()),
+                "unknown environment variable",
+                &remedy,
+            );
+        }
+        layer
     }
 
     /// What the flags and their variables say.
@@ -154,7 +160,7 @@ fn rejoined(limits: Vec<String>) -> Vec<String> {
     whole
 }
 
-fn surroundings() -> Surroundings {
+pub(super) fn surroundings() -> Surroundings {
     Surroundings {
         pod_name: variable_value("POD_NAME"),
         pod_ip: variable_value("POD_IP").and_then(|text| text.parse().ok()),

@@ -59,7 +59,7 @@ async fn a_check_counts_in_the_rules_of_the_file_as_the_gateway_does() {
         ("rule=paths&key=%2Fa%252F..", 400, "not a valid path"),
         ("rule=routes&key=x", 400, "only available for proxied requests"),
         ("rule=ips&key=1.1.1.1&hits=-1", 400, "non-negative integer"),
-        ("rule=all&hits=5000", 400, "too many hits: got 5000"),
+        ("rule=all&hits=5000000000", 400, "too many hits: got 5000000000"),
     ] {
         let (found, answer) = service.get(&format!("/v1/check?{target}")).await;
         let message = answer["message"].as_str().unwrap_or_default();
@@ -111,6 +111,29 @@ async fn descriptors_are_checked_over_http_too() {
         let (answer, _) = service.http(head, body).await;
         assert_eq!(&answer[9..12], status, "{head}");
     }
+}
+
+#[tokio::test]
+async fn a_check_counts_in_all_descriptors_or_in_none() {
+    let service = Service::start(DOMAIN);
+    let both = r#"{"domain":"edge","descriptors":[{"entries":[{"key":"all"}]},{"entries":[{"key":"address","value":"10.1"}]}]}"#;
+    for status in ["200", "429", "429"] {
+        assert_eq!(
+            &service.http("POST /v1/check HTTP/1.1", both).await.0[9..12],
+            status
+        );
+    }
+    assert_eq!(
+        service.get("/v1/check?domain=edge&entry=all:&hits=0").await.1["remaining"],
+        3
+    );
+    assert_eq!(
+        service
+            .get("/v1/check?domain=edge&entry=address:10.1&hits=0")
+            .await
+            .0,
+        429
+    );
 }
 
 #[tokio::test]

@@ -5,7 +5,6 @@ use std::fmt::Write as _;
 
 use serde_json::{Value, json};
 
-use super::BoundedConfig;
 use super::bounded::check_windows as check_bounded;
 use super::error::{At, Report, did_you_mean};
 use super::json::period_text;
@@ -14,6 +13,7 @@ use super::rules::check_windows;
 use super::scalars::{Wrong, shown, wrong};
 use super::settings::ratelimit as keys;
 use super::syntax::{sync_mode, window_limit};
+use super::{BoundedConfig, Config};
 use weir_core::limit::{CountBy, Limit, Period, Rule, SyncMode, WindowLimit};
 
 /// Longest domain, key or value in bytes: such a text is part of a rule's name, which operators read.
@@ -36,7 +36,7 @@ pub struct DomainConfig {
 pub struct DescriptorConfig {
     /// The key of the entry.
     pub key: String,
-    /// Its value; with `*` at its end, what the value begins with. `None`: any that no other descriptor here names.
+    /// Its value, in which `*` matches any text. `None`: any that no other descriptor here names.
     pub value: Option<String>,
     /// The limit of descriptors that end with this entry.
     pub limit: DescriptorLimit,
@@ -44,6 +44,20 @@ pub struct DescriptorConfig {
     pub shadow: bool,
     /// What the next entry may be.
     pub descriptors: Vec<DescriptorConfig>,
+    /// How its limit interacts with other values and other limits.
+    pub options: DescriptorOptions,
+}
+
+/// Descriptor options of envoyproxy/ratelimit.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DescriptorOptions {
+    /// A request is denied only when all of its limits in quota mode are exceeded.
+    pub quota_mode: bool,
+    /// All values that match the pattern share one counter.
+    pub share_threshold: bool,
+    /// Names of the limits that do not apply to a request that matches this one.
+    pub replaces: Vec<String>,
 }
 
 /// The limit of a descriptor.
@@ -83,6 +97,8 @@ impl DescriptorConfig {
             "key": self.key,
             "value": self.value,
             "shadow_mode": self.shadow,
+            "quota_mode": self.options.quota_mode,
+            "share_threshold": self.options.share_threshold,
             "descriptors": self.descriptors.iter().map(Self::to_json).collect::<Value>(),
         });
         match &self.limit {
@@ -92,23 +108,72 @@ impl DescriptorConfig {
                 json["rate_limit"] =
                     json!({ "unit": unit_text(*period), "requests_per_unit": 0, "name": name });
             }
+            DescriptorLimit::Rule { rule, name } if !self.options.replaces.is_empty() => {
+                // Only `rate_limit` has `replaces`, so there is one window.
+                json["rate_limit"] = json!({
+                    "unit": rule.windows.first().map(|window| unit_text(window.period)),
+                    "requests_per_unit": rule.windows.first().map(|window| window.limit.hits()),
+                    "name": name,
+                });
+                json["mode"] = json!(rule.mode);
+            }
             DescriptorLimit::Rule { rule, name } => {
                 json["windows"] = rule.windows.iter().map(ToString::to_string).collect::<Value>();
                 json["mode"] = json!(rule.mode);
                 json["name"] = json!(name);
             }
         }
+        if !self.options.replaces.is_empty() {
+            let replaces = self.options.replaces.iter().map(|name| json!({ "name": name }));
+            json["rate_limit"]["replaces"] = replaces.collect();
+        }
         json
     }
 }
 
 impl DomainConfig {
+    /// Escapes a domain, key or value for use in a rule name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn escape(text: &str) -> String {
+        escaped(text)
+    }
+
     /// As a file would say it.
     pub(super) fn to_json(&self) -> Value {
         json!({
             "domain": self.name,
             "descriptors": self.descriptors.iter().map(DescriptorConfig::to_json).collect::<Value>(),
         })
+    }
+}
+
+impl Config {
+    /// Starts the names of the hidden rules of [`Config::limiter_rules`]. No configured rule can have such a name.
+    #[doc(hidden)]
+    pub const REQUEST_LIMIT_PREFIX: &str = "(request)/";
+
+    /// Returns the configured rules. A node with the rate limit service also gets one hidden rule for each of Envoy's
+    /// units, which counts descriptors whose limit comes with the request.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn limiter_rules(&self) -> Vec<Rule> {
+        let has_service = self.ratelimit.listen.is_some() || self.ratelimit.insecure;
+        let periods = ["second", "minute", "hour", "day", "7d", "30d", "365d"];
+        let hidden = periods.into_iter().filter(|_| has_service).map(|period| {
+            let window = format!("{}/{period}", u32::MAX)
+                .parse()
+                .expect("the window is valid");
+            let mut rule = Rule::new(format!("{}{period}", Self::REQUEST_LIMIT_PREFIX), [window]);
+            rule.count_by = CountBy::Descriptor;
+            // Tokens are shared out before any request states its limit.
+            rule.mode = Some(match self.sync.mode {
+                SyncMode::Local => SyncMode::Local,
+                _ => SyncMode::Gossip,
+            });
+            rule
+        });
+        self.limits.rules.iter().cloned().chain(hidden).collect()
     }
 }
 
@@ -170,11 +235,24 @@ impl Reader<'_> {
                 .map_or(String::new(), |value| format!("={}", escaped(value)));
             format!("{path}/{}{value}", escaped(&key.value))
         });
-        let limit = self.limit(&mut section, &path);
+        let mut replaces = Vec::new();
+        let limit = self.limit(&mut section, &path, &mut replaces);
         let shadow = section.read(&keys::SHADOW_MODE);
+        let options = DescriptorOptions {
+            quota_mode: section.read(&keys::QUOTA_MODE),
+            share_threshold: section.read(&keys::SHARE_THRESHOLD),
+            replaces,
+        };
+        if options.share_threshold && !path.rsplit('/').next().is_some_and(|last| last.contains('*')) {
+            // Reported at the value, which is what lacks the wildcard.
+            let problem = "`share_threshold` requires a value with `*`";
+            let remedy = "add a wildcard, or remove `share_threshold`";
+            self.report.wrong(&section.at_of("value"), problem, remedy);
+        }
         // What it says is about metrics of that service.
         section.expect_key("detailed_metric");
         section.expect_key("value_to_metric");
+        section.expect_key("metadata");
         let descriptors = self.level(&mut section, &path);
         section.finish();
         Some(DescriptorConfig {
@@ -183,11 +261,17 @@ impl Reader<'_> {
             limit: limit?,
             shadow,
             descriptors,
+            options,
         })
     }
 
     /// `windows`, as rules have it, or `rate_limit`.
-    fn limit(&self, section: &mut Section<'_>, path: &str) -> Option<DescriptorLimit> {
+    fn limit(
+        &self,
+        section: &mut Section<'_>,
+        path: &str,
+        replaces: &mut Vec<String>,
+    ) -> Option<DescriptorLimit> {
         let at = section.at.clone();
         let windows = section.values("windows", window_limit);
         let mode = section.value("mode", sync_mode);
@@ -209,7 +293,7 @@ impl Reader<'_> {
                 let windows: Vec<_> = windows.value;
                 (!windows.is_empty()).then(|| self.rule(path, &windows, mode_value, name))?
             }
-            (false, Some(rate_limit)) => self.rate_limit(rate_limit, path, mode_value, name)?,
+            (false, Some(rate_limit)) => self.rate_limit(rate_limit, path, mode_value, name, replaces)?,
             (false, None) => DescriptorLimit::None,
         };
         if let (Some(mode), false) = (&mode, matches!(limit, DescriptorLimit::Rule { .. })) {
@@ -226,12 +310,14 @@ impl Reader<'_> {
         path: &str,
         mode: Option<SyncMode>,
         name: Option<String>,
+        replaces: &mut Vec<String>,
     ) -> Option<DescriptorLimit> {
         let unlimited = section.find(&keys::UNLIMITED);
         let unit = section.value("unit", unit);
         let requests = section.find(&keys::REQUESTS_PER_UNIT);
         let own_name = section.value("name", plain_text).map(|found| found.value);
         let name = own_name.or(name);
+        *replaces = self.replaces(&mut section, name.as_deref());
         if unlimited.is_some_and(|found| found.value) {
             for key in ["unit", "requests_per_unit"] {
                 if section.has(key) {
@@ -253,6 +339,22 @@ impl Reader<'_> {
         };
         let value = WindowLimit { limit, period };
         Some(self.rule(path, &[Found { value, at }], mode, name))
+    }
+
+    fn replaces(&self, rate_limit: &mut Section<'_>, own_name: Option<&str>) -> Vec<String> {
+        let mut names = Vec::new();
+        for mut section in rate_limit.sections("replaces") {
+            section.require("name", "set it to the name of another limit");
+            match section.value("name", plain_text) {
+                Some(found) if Some(found.value.as_str()) == own_name => {
+                    self.report
+                        .wrong(&found.at, "a limit cannot replace itself", "remove this entry");
+                }
+                found => names.extend(found.map(|found| found.value)),
+            }
+            section.finish();
+        }
+        names
     }
 
     fn rule(

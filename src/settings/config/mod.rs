@@ -50,7 +50,7 @@ pub use bounded::LONG_WINDOW;
 pub use check::Surroundings;
 pub use clients::ClientIpHeader;
 pub use consumers::CONSUMERS_FILE_BYTES_MAX;
-pub use descriptors::{DescriptorConfig, DescriptorLimit, DomainConfig};
+pub use descriptors::{DescriptorConfig, DescriptorLimit, DescriptorOptions, DomainConfig};
 pub(crate) use error::{At, Report, did_you_mean};
 pub use error::{ConfigError, ConfigErrors, Origin, nearest};
 pub use file::FILE_BYTES_MAX;

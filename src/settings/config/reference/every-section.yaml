@@ -29,7 +29,7 @@ ratelimit:
     - domain: edge
       descriptors:
         - key: a
-          rate_limit: {unit: minute, requests_per_unit: 5}
+          rate_limit: {unit: minute, requests_per_unit: 5, replaces: [{name: other}]}
         - key: b
           windows: 5/minute
           mode: gossip

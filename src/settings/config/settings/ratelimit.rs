@@ -131,12 +131,22 @@ pub(in crate::config) static SHADOW_MODE: Setting<bool> = key("shadow_mode", Boo
     .or("false")
     .typed();
 
+pub(in crate::config) static QUOTA_MODE: Setting<bool> = key("quota_mode", Boolean)
+    .means("Deny a gRPC call only when all of its limits in quota mode are exceeded.")
+    .or("false")
+    .typed();
+
+pub(in crate::config) static SHARE_THRESHOLD: Setting<bool> = key("share_threshold", Boolean)
+    .means("Count all values that match the wildcard together.")
+    .or("false")
+    .typed();
+
 static DESCRIPTOR: Settings = section(
     "descriptor",
     &[
         key("key", Text(&DESCRIPTOR_TEXT)).means("Entry key.").required(),
         key("value", Text(&DESCRIPTOR_TEXT))
-            .means("Entry value; a trailing `*` matches a prefix.")
+            .means("Entry value; `*` matches any text.")
             .or_else("any unmatched value"),
         key("windows", List(&Text(&WINDOW))).means("Limits for descriptors ending with this entry."),
         key("rate_limit", Keys(&RATE_LIMIT)).means("Single-window alternative to `windows`."),
@@ -145,8 +155,11 @@ static DESCRIPTOR: Settings = section(
             .or_else("`sync.mode`"),
         key("name", Text(&DESCRIPTOR_TEXT)).means("Limit name returned to callers."),
         SHADOW_MODE.key,
+        QUOTA_MODE.key,
+        SHARE_THRESHOLD.key,
         key("detailed_metric", Anything).means("Ignored; accepted for compatibility."),
         key("value_to_metric", Anything).means("Ignored; accepted for compatibility."),
+        key("metadata", Anything).means("Ignored; accepted for compatibility."),
         key("descriptors", ListOfKeys(&DESCRIPTOR)).means("Matchers for the next entry."),
     ],
 );
@@ -174,7 +187,15 @@ static RATE_LIMIT: Settings = section(
         .or_else("required unless unlimited"),
         REQUESTS_PER_UNIT.key,
         key("name", Text(&DESCRIPTOR_TEXT)).means("Limit name returned to callers."),
+        key("replaces", ListOfKeys(&REPLACES)).means("Limits to skip for a request that matches this one."),
     ],
+);
+
+static REPLACES: Settings = section(
+    "replaces",
+    &[key("name", Text(&DESCRIPTOR_TEXT))
+        .means("Name of the replaced limit.")
+        .required()],
 );
 
 /// Reads the section. Others listen on the addresses that are `taken`; rules are decided by the mode unless they say

@@ -46,6 +46,19 @@ fn each_limit_becomes_a_rule_that_is_named_by_its_place() {
 }
 
 #[test]
+fn descriptor_options_survive_a_round_trip() {
+    let config = config(
+        "{key: a, value: x*y, share_threshold: true, quota_mode: true, metadata: {any: [1]},\n\
+          rate_limit: {unit: week, requests_per_unit: 7, name: own, replaces: [{name: other}]}}",
+    );
+    let options = &config.ratelimit.domains[0].descriptors[0].options;
+    assert!(options.share_threshold && options.quota_mode);
+    assert_eq!(options.replaces, ["other"]);
+    let json = config.written().to_string();
+    assert_eq!(Config::from_yaml("json", &json).unwrap(), config, "{json}");
+}
+
+#[test]
 fn what_is_wrong_with_the_service_is_reported_with_place_and_remedy() {
     for (text, expected) in [
         (
@@ -102,9 +115,13 @@ fn what_is_wrong_with_the_service_is_reported_with_place_and_remedy() {
         ),
         (
             &with_descriptors("{key: a, windows: [1/day], share_threshold: true}"),
-            "w.yaml:3:28: ratelimit.domains[0].descriptors[0].share_threshold: unknown key \
-             `share_threshold`; valid keys are key, value, windows, mode, name, rate_limit, shadow_mode, \
-             detailed_metric, value_to_metric, descriptors",
+            "w.yaml:3:1: ratelimit.domains[0].descriptors[0].value: `share_threshold` requires a value \
+             with `*`; add a wildcard, or remove `share_threshold`",
+        ),
+        (
+            &with_descriptors("{key: a, rate_limit: {unlimited: true, name: n, replaces: [{name: n}]}}"),
+            "w.yaml:3:67: ratelimit.domains[0].descriptors[0].rate_limit.replaces[0].name: a limit cannot \
+             replace itself; remove this entry",
         ),
     ] {
         assert_eq!(errors(text), [expected], "{text}");

@@ -1,0 +1,47 @@
+//! `weir ratelimit`: a replacement for the envoyproxy/ratelimit container.
+
+use std::process::ExitCode;
+
+use anyhow::Context as _;
+use weir_client::output::complain;
+use weir_ratelimit::standalone::{Environment, Standalone};
+
+use super::args::RatelimitArgs;
+use super::run::{exit_code, start_log};
+use crate::gateway::{Placement, run_ratelimit};
+
+/// Runs the service until a signal stops it.
+pub(super) fn run(args: &RatelimitArgs) -> anyhow::Result<ExitCode> {
+    let variables =
+        std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    let environment = match Environment::new(variables) {
+        Ok(environment) => environment,
+        Err(errors) => {
+            errors.iter().for_each(complain);
+            return Ok(ExitCode::FAILURE);
+        }
+    };
+    let config = match args.load(&environment) {
+        Ok(config) => config,
+        Err(errors) => {
+            complain(errors);
+            return Ok(ExitCode::FAILURE);
+        }
+    };
+    start_log(&config.log)?;
+    if !environment.ignored.is_empty() {
+        let variables = environment.ignored.join(", ");
+        tracing::warn!(
+            variables,
+            "ignoring environment variables that do not apply to Weir"
+        );
+    }
+    let mut placement = Placement::default();
+    placement.keeps_admin = args.has("--admin");
+    placement.keeps_gossip = args.has("--gossip");
+    placement.keeps_cluster_id = args.has("--cluster-id");
+    placement.accepts_unencrypted = args.has("--insecure-gossip") && config.cluster.insecure_gossip;
+    placement.peer_service.clone_from(&args.peer_service);
+    let service = Standalone::new(environment).context("failed to set up TLS")?;
+    run_ratelimit(service, config, &placement).map(exit_code)
+}

@@ -1,0 +1,222 @@
+//! The composition of `weir ratelimit`: a node without proxy listeners, whose rules come from the configuration of
+//! envoyproxy/ratelimit.
+//!
+//! A replica loads its configuration and looks for peers before it starts, so that it is healthy only once it has the
+//! cluster's counts.
+
+mod discovery;
+mod keys;
+mod placement;
+
+use std::cmp::Reverse;
+use std::convert::Infallible;
+use std::io::Write as _;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinSet;
+use weir_admin::Node as _;
+use weir_admin::views::{FindingView, StatusView, Urgency};
+use weir_cluster::DynamicSeeds;
+use weir_cluster::keyring::GossipKey;
+use weir_ratelimit::standalone::{Problem, Problems, Sockets, Standalone, Update};
+use weir_settings::config::Config;
+
+use super::{Ending, Gateway, Hangups, Load, StopSignals};
+
+pub use self::placement::Placement;
+
+/// How long `FORCE_START_WITHOUT_INITIAL_CONFIG` still waits for the configuration. Calls fail without one, so a
+/// replica that started at once would let requests through during every rollout.
+const FORCED_START_WAIT: Duration = Duration::from_secs(2);
+
+/// The parts of `weir ratelimit` that a starting node needs.
+pub(super) struct Attachment {
+    pub(super) service: Arc<Standalone>,
+    pub(super) address: SocketAddr,
+    pub(super) seeds: DynamicSeeds,
+}
+
+/// Runs `service` in this process until SIGTERM or SIGINT.
+///
+/// # Errors
+/// An address cannot be bound, or a part of the node died.
+pub fn run_ratelimit(service: Standalone, config: Config, placement: &Placement) -> anyhow::Result<Ending> {
+    // Files are polled, so SIGHUP has nothing to do, but it must not end the process.
+    let _hangups = Hangups::heeded().context("failed to install signal handlers")?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.context("failed to start the async runtime")?;
+    let ending = runtime.block_on(run(Arc::new(service), config, placement));
+    runtime.shutdown_background();
+    ending
+}
+
+async fn run(service: Arc<Standalone>, mut config: Config, placement: &Placement) -> anyhow::Result<Ending> {
+    let mut signals = StopSignals::install()?;
+    let _ = weir_io::sockets::raise_descriptor_limit();
+    let mut tasks = JoinSet::new();
+    let (sender, mut updates) = mpsc::channel(1);
+    tasks.spawn(Arc::clone(&service).follow_configuration(sender));
+    tasks.spawn(Arc::clone(&service).follow_certificate());
+    let first = tokio::select! {
+        first = updates.recv() => first,
+        () = tokio::time::sleep(FORCED_START_WAIT), if service.environment.force_start => None,
+        _ = signals.next() => return Ok(Ending::Drained),
+    };
+    let first = first.map(|update| service.stage(update));
+    match &first {
+        Some(Ok(rules)) => config.limits.rules.clone_from(rules),
+        Some(Err(error)) => service
+            .problems
+            .set(Problem::NoConfiguration, Some(error.to_string())),
+        None => service.problems.set(
+            Problem::NoConfiguration,
+            Some("waiting for the first one".to_owned()),
+        ),
+    }
+
+    let sockets = Sockets::bind(&service.environment, config.proxy.workers)?;
+    let peer_service = placement.apply(&mut config, &service.environment, &sockets).await;
+    let derived_key = choose_key(&service, &mut config, placement)?;
+    let seeds = watch::Sender::new(discovery::first_seeds(&service, peer_service.as_deref()).await);
+    let attachment = Attachment {
+        service: Arc::clone(&service),
+        address: sockets.address(),
+        seeds: seeds.subscribe(),
+    };
+    let mut gateway = Gateway::start_with(config.clone(), Some(attachment)).await?;
+    gateway.serve_standalone(&service, sockets)?;
+    if let Some(name) = peer_service {
+        tasks.spawn(discovery::follow(
+            Arc::clone(&service),
+            Arc::clone(&gateway.cluster),
+            name,
+            seeds,
+        ));
+    }
+    if let Some(key) = derived_key {
+        tasks.spawn(keys::follow(
+            Arc::clone(&service),
+            Arc::clone(&gateway.cluster),
+            key,
+        ));
+    }
+    let (stopped, is_stopped) = oneshot::channel::<()>();
+    let statistics = tokio::spawn(Arc::clone(&service).push_statistics(is_stopped));
+
+    let cluster = Arc::clone(&gateway.cluster);
+    let stop = tokio::select! {
+        stop = signals.next() => stop,
+        error = cluster.failed() => return Err(error.into()),
+        never = gateway.follow_updates(&service, &config, &mut updates) => match never {},
+    };
+    let ending = gateway.shut_down(stop, signals).await;
+    drop(stopped);
+    if ending == Ending::Drained {
+        statistics.await?;
+    }
+    Ok(ending)
+}
+
+/// Derives the gossip key from the TLS key unless one is configured, and returns the derived key.
+fn choose_key(
+    service: &Standalone,
+    config: &mut Config,
+    placement: &Placement,
+) -> anyhow::Result<Option<GossipKey>> {
+    let cluster = &mut config.cluster;
+    if cluster.key.is_some() || cluster.key_file.is_some() {
+        return Ok(None);
+    }
+    let key = service.tls_secret().map(|secret| GossipKey::derive(&secret));
+    cluster.key = key.as_ref().map(GossipKey::to_base64);
+    if key.is_none() && !placement.accepts_unencrypted {
+        anyhow::ensure!(
+            cluster.insecure_gossip,
+            "unencrypted gossip is disallowed, but there is no key: set WEIR_GOSSIP_KEY"
+        );
+        service.problems.set(
+            Problem::GossipUnencrypted,
+            Some("no gossip key and no TLS key".to_owned()),
+        );
+    }
+    Ok(key)
+}
+
+impl Gateway {
+    /// Starts to answer on `sockets`, and prints the addresses.
+    fn serve_standalone(&mut self, service: &Arc<Standalone>, sockets: Sockets) -> anyhow::Result<()> {
+        let config = self.config.load();
+        let (node, addresses) = (&config.node_id, &self.addresses);
+        let line = format!(
+            "weir: node {node} listening on {sockets}, admin http://{}, gossip {}\n",
+            addresses.admin, addresses.gossip
+        );
+        let (limiter, on_due) = (
+            Arc::clone(&self.observed.limiter),
+            super::on_due(&self.cluster.flusher()),
+        );
+        let running = service.serve(sockets, &config, limiter, on_due, Arc::clone(&self.observed) as _);
+        self.ratelimit = Some(running.context("failed to start the rate limit service")?);
+        std::io::stdout()
+            .write_all(line.as_bytes())
+            .context("failed to write to standard output")
+    }
+
+    /// Reloads the node with `config` and the rules of each update.
+    async fn follow_updates(
+        &mut self,
+        service: &Standalone,
+        config: &Config,
+        updates: &mut mpsc::Receiver<Update>,
+    ) -> Infallible {
+        while let Some(update) = updates.recv().await {
+            let (rules, config) = (service.stage(update), config.clone());
+            let load: Load = Arc::new(move || {
+                let mut config = config.clone();
+                config.limits.rules = rules.clone()?;
+                Ok(config)
+            });
+            self.reload(&load).await;
+            tokio::time::sleep(super::reload::PAUSE).await;
+        }
+        std::future::pending().await
+    }
+}
+
+impl weir_ratelimit::standalone::Replica for super::Observed {
+    fn is_ready(&self) -> bool {
+        self.missing().is_empty()
+    }
+
+    fn live_peers(&self) -> usize {
+        discovery::live_peers(&self.cluster).len()
+    }
+
+    fn peers(&self) -> weir_ratelimit::standalone::PeerList {
+        discovery::peer_list(&self.cluster)
+    }
+}
+
+/// Adds the problems of this replica to `status`.
+pub(super) fn add_findings(status: &mut StatusView, problems: &Problems) {
+    for (problem, detail) in problems.current() {
+        let (effect, remedy) = problem.texts();
+        let urgency = if problem.is_urgent() {
+            Urgency::Now
+        } else {
+            Urgency::Soon
+        };
+        status.urgency = status.urgency.max(urgency);
+        status.findings.push(FindingView {
+            urgency,
+            code: problem.code().to_owned(),
+            problem: format!("{}: {effect} ({detail})", status.node_id),
+            remedy: remedy.to_owned(),
+        });
+    }
+    status.findings.sort_by_key(|finding| Reverse(finding.urgency));
+}

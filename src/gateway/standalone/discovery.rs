@@ -1,0 +1,81 @@
+//! Turns the replies of the peer service into seeds, for as long as the replica runs.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use weir_cluster::ClusterHandle;
+use weir_ratelimit::standalone::{PeerList, Problem, Standalone};
+
+/// Calls before the start. While the image is first rolled out, most of them reach the old container.
+const FIRST_CALLS: usize = 16;
+/// Calls of each later round. They merge replicas that started at the same time.
+const CALLS: usize = 4;
+/// Replicas that start together enter the Service at different times, so the first minute has frequent rounds.
+const EARLY: (usize, Duration) = (120, Duration::from_millis(500));
+const INTERVAL: Duration = Duration::from_secs(5);
+/// A replica with another key stays reported for this many rounds, because not every round reaches it.
+const MISMATCH_ROUNDS: u32 = 6;
+
+pub(super) async fn first_seeds(service: &Standalone, name: Option<&str>) -> Vec<SocketAddr> {
+    match name {
+        Some(name) => addresses(&service.list_peers(name, FIRST_CALLS).await),
+        None => Vec::new(),
+    }
+}
+
+pub(super) async fn follow(
+    service: Arc<Standalone>,
+    cluster: Arc<ClusterHandle>,
+    name: String,
+    seeds: watch::Sender<Vec<SocketAddr>>,
+) {
+    let mut rounds_to_report = 0;
+    for pause in std::iter::repeat_n(EARLY.1, EARLY.0).chain(std::iter::repeat(INTERVAL)) {
+        tokio::time::sleep(pause).await;
+        let replies = service.list_peers(&name, CALLS).await;
+        let found = addresses(&replies);
+        seeds.send_if_modified(|seeds| std::mem::replace(seeds, found) != *seeds);
+        // During a key rotation, live peers can encrypt with different keys.
+        let (own, live) = (fingerprint(&cluster), live_peers(&cluster));
+        let others = replies.iter().filter(|reply| reply.fingerprint != own);
+        let mut strangers = others.filter_map(|reply| reply.addresses().next());
+        match strangers.find(|address| !live.contains(address) && *address != cluster.gossip_address()) {
+            Some(_) => {
+                rounds_to_report = MISMATCH_ROUNDS;
+                service
+                    .problems
+                    .set(Problem::GossipKeyDiffers, Some(format!("found through {name}")));
+            }
+            None if rounds_to_report > 0 => rounds_to_report -= 1,
+            None => service.problems.set(Problem::GossipKeyDiffers, None),
+        }
+    }
+}
+
+pub(super) fn peer_list(cluster: &ClusterHandle) -> PeerList {
+    PeerList::new(
+        cluster.gossip_address(),
+        live_peers(cluster).into_iter(),
+        fingerprint(cluster),
+    )
+}
+
+pub(super) fn live_peers(cluster: &ClusterHandle) -> Vec<SocketAddr> {
+    let peers = cluster
+        .members()
+        .into_iter()
+        .filter(|member| member.is_staying_peer());
+    peers.map(|member| member.address).collect()
+}
+
+fn fingerprint(cluster: &ClusterHandle) -> String {
+    cluster.status().sealing_key.clone().unwrap_or_default()
+}
+
+fn addresses(replies: &[PeerList]) -> Vec<SocketAddr> {
+    let distinct: BTreeSet<_> = replies.iter().flat_map(PeerList::addresses).collect();
+    distinct.into_iter().collect()
+}

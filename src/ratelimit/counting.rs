@@ -1,0 +1,284 @@
+//! Counts the descriptors of a `ShouldRateLimit` call, each by itself, within Envoy's timeout.
+//!
+//! Hits that may fit take the ordinary decision, so leases and tokens protect the limit. Hits that are denied are then
+//! counted beyond it.
+
+#![expect(clippy::disallowed_methods, reason = "a shell: waits end by the real clock")]
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout, timeout_at};
+use weir_core::limit::{Adjustment, Charge, Decision, DenialReason, Due, Hits, KeyHash, Outcome, UnixMillis};
+use weir_io::admission::{ANNOUNCE_MAX, get_in_touch};
+use weir_io::announce::announce;
+use weir_io::clock::wall_clock;
+
+use super::LEASE_WAIT_MAX;
+use super::judge::Judge;
+
+/// The part of [`LEASE_WAIT_MAX`] that a call may spend waiting for the peers' counts after a process pause.
+const PAUSE_WAIT_MAX: Duration = Duration::from_millis(5);
+/// All waits of a call in gossip mode end within this time. Envoy's timeout is 20 ms, and includes the network.
+const WAITS_MAX: Duration = Duration::from_millis(12);
+
+/// More hits count as this many, which exceeds every limit of envoyproxy/ratelimit.
+const HITS_MAX: u64 = 1 << 32;
+
+/// What one descriptor asks of its counter.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Demand {
+    pub(super) rule: usize,
+    pub(super) key: KeyHash,
+    /// Replaces the limit of the rule.
+    pub(super) limit: Option<u32>,
+    pub(super) action: Action,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    Add(u64),
+    /// Counts nothing, and passes at exactly the limit.
+    Check,
+    Refund(u64),
+}
+
+/// The result of a [`Demand`].
+pub(super) struct Counted {
+    pub(super) key: KeyHash,
+    /// Denied if the descriptor is over its limit.
+    pub(super) decision: Decision,
+    /// The cluster's count in the tightest window, which can exceed the limit.
+    pub(super) count: u64,
+}
+
+impl Action {
+    pub(super) fn hits(self) -> u64 {
+        match self {
+            Self::Add(hits) | Self::Refund(hits) => hits,
+            Self::Check => 0,
+        }
+    }
+}
+
+impl Counted {
+    pub(super) fn is_over(&self) -> bool {
+        self.decision.outcome != Outcome::Admitted
+    }
+}
+
+impl Judge {
+    /// Applies `demands`, and returns their results in the same order.
+    ///
+    /// With `spare`, descriptors within their limit are only checked if another one is over. Its value says whether a
+    /// descriptor without a counter is.
+    pub(super) async fn count_each(
+        self: &Arc<Self>,
+        demands: Vec<Demand>,
+        spare: Option<bool>,
+    ) -> Vec<Counted> {
+        let (judge, started) = (Arc::clone(self), Instant::now());
+        let mut counting = Box::pin(async move { judge.count_all(demands, spare, started).await });
+        // Most calls need no wait. The others continue in a task of their own, so that their hits count even if Envoy
+        // cancels the call.
+        let counts = match poll_fn(|context| Poll::Ready(counting.as_mut().poll(context))).await {
+            Poll::Ready(counts) => counts,
+            Poll::Pending => tokio::spawn(counting).await.expect("counting does not panic"),
+        };
+        let due = counts
+            .iter()
+            .map(|counted| counted.decision.due)
+            .max()
+            .unwrap_or(Due::No);
+        if let Some(announced) = announce(due, self.on_due()) {
+            // The caller may ask another node next, on behalf of the same client.
+            let _ = timeout_at(
+                (Instant::now() + ANNOUNCE_MAX).min(started + WAITS_MAX),
+                announced,
+            )
+            .await;
+        }
+        counts
+    }
+
+    async fn count_all(
+        &self,
+        mut demands: Vec<Demand>,
+        spare: Option<bool>,
+        started: Instant,
+    ) -> Vec<Counted> {
+        if !self.limiter().is_in_touch(wall_clock()) {
+            let charges: Vec<_> = demands.iter().map(|demand| demand.charge(Hits::ONE)).collect();
+            let _ = timeout(
+                PAUSE_WAIT_MAX,
+                get_in_touch(self.limiter(), self.on_due(), &charges),
+            )
+            .await;
+        }
+        if let Some(is_any_over) = spare {
+            self.spare(&mut demands, is_any_over);
+        }
+        if let [demand] = *demands {
+            return vec![self.apply(demand, started).await];
+        }
+        // All descriptors wait for their leases at the same time.
+        let mut pending: Vec<_> = demands
+            .iter()
+            .map(|demand| Box::pin(self.apply(*demand, started)))
+            .collect();
+        let mut counts: Vec<_> = demands.iter().map(|_| None).collect();
+        poll_fn(|context| {
+            for (applying, counted) in pending
+                .iter_mut()
+                .zip(&mut counts)
+                .filter(|(_, counted)| counted.is_none())
+            {
+                if let Poll::Ready(result) = applying.as_mut().poll(context) {
+                    *counted = Some(result);
+                }
+            }
+            if counts.iter().all(Option::is_some) {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        })
+        .await;
+        counts.into_iter().flatten().collect()
+    }
+
+    /// Implements `STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT`.
+    fn spare(&self, demands: &mut [Demand], is_any_over: bool) {
+        let would_exceed = |demand: &Demand| {
+            let Counted { decision, .. } = self.check(demand);
+            let is_full = decision
+                .windows
+                .iter()
+                .any(|state| state.remaining < demand.action.hits());
+            !matches!(demand.action, Action::Refund(_)) && (is_full || decision.outcome != Outcome::Admitted)
+        };
+        let exceeding: Vec<_> = demands.iter().map(would_exceed).collect();
+        if is_any_over || exceeding.contains(&true) {
+            let fitting = demands.iter_mut().zip(exceeding).filter(|(_, exceeds)| !exceeds);
+            for (demand, _) in fitting.filter(|(demand, _)| matches!(demand.action, Action::Add(_))) {
+                demand.action = Action::Check;
+            }
+        }
+    }
+
+    async fn apply(&self, demand: Demand, started: Instant) -> Counted {
+        match demand.action {
+            Action::Check => self.check(&demand),
+            Action::Add(hits) => self.add(&demand, hits, started).await,
+            Action::Refund(hits) => {
+                let mut counted = self.adjust(&demand, Adjustment::Refund(hits));
+                counted.decision.outcome = Outcome::Admitted;
+                counted
+            }
+        }
+    }
+
+    async fn add(&self, demand: &Demand, hits: u64, started: Instant) -> Counted {
+        let hits = hits.min(HITS_MAX);
+        let Some(cost) = u32::try_from(hits).ok().and_then(Hits::try_new) else {
+            return self.adjust(demand, Adjustment::Count(hits));
+        };
+        let (limiter, charges) = (self.limiter(), [demand.charge(cost)]);
+        let now = self.state_limit(demand);
+        let mut decision = limiter.check_with(&charges, limiter.counters().lead(), now);
+        if !decision.short.is_empty() {
+            let rights = self.rights(LEASE_WAIT_MAX.saturating_sub(started.elapsed()));
+            decision = Box::pin(rights.wait(&**self.metrics(), &charges, decision)).await;
+        }
+        if decision.outcome == Outcome::Admitted {
+            let tightest = decision.windows.iter().min_by_key(|state| state.remaining);
+            let count = tightest.map_or(0, |state| state.limit.saturating_sub(state.remaining));
+            return Counted {
+                key: demand.key,
+                decision,
+                count,
+            };
+        }
+        self.metrics().denied(
+            !decision.short.is_empty(),
+            decision.reason == DenialReason::NoShare,
+        );
+        let known = self.check(demand);
+        if known.decision.windows.iter().all(|state| hits <= state.remaining) {
+            self.count_later(*demand, hits);
+            return Counted { decision, ..known };
+        }
+        let counted = self.adjust(demand, Adjustment::Count(hits));
+        decision.due = decision.due.max(counted.decision.due);
+        decision.created |= counted.decision.created;
+        for (state, after) in decision.windows.iter_mut().zip(&counted.decision.windows) {
+            state.remaining = state.remaining.min(after.remaining);
+        }
+        Counted { decision, ..counted }
+    }
+
+    /// Counts hits that fit the known count, but were denied because other calls hold the rest of the limit. Counted at
+    /// once, they would take the place of those calls.
+    fn count_later(&self, demand: Demand, hits: u64) {
+        let (limiter, on_due, now) = (
+            Arc::clone(self.limiter()),
+            Arc::clone(self.on_due()),
+            wall_clock(),
+        );
+        tokio::spawn(async move {
+            tokio::time::sleep(2 * WAITS_MAX).await;
+            let usage = limiter.adjust(demand.rule, demand.key, Adjustment::Count(hits), now);
+            drop(announce(usage.due, &on_due));
+        });
+    }
+
+    fn check(&self, demand: &Demand) -> Counted {
+        self.adjust(demand, Adjustment::Count(0))
+    }
+
+    /// Changes the count regardless of the limit. The descriptor is over if the count then exceeds it.
+    fn adjust(&self, demand: &Demand, change: Adjustment) -> Counted {
+        let usage = self
+            .limiter()
+            .adjust(demand.rule, demand.key, change, self.state_limit(demand));
+        let windows = usage.windows.iter().zip(usage.used.iter().copied()).enumerate();
+        let fullest = windows.max_by_key(|(_, (state, used))| i128::from(*used) - i128::from(state.limit));
+        let (outcome, count) = match fullest {
+            Some((window, (state, used))) if used > state.limit => (Outcome::Denied { window }, used),
+            Some((_, (_, used))) => (Outcome::Admitted, used),
+            None => (Outcome::Admitted, 0),
+        };
+        let decision = Decision {
+            outcome,
+            windows: usage.windows,
+            due: usage.due,
+            created: usage.created,
+            ..Decision::default()
+        };
+        Counted {
+            key: demand.key,
+            decision,
+            count,
+        }
+    }
+
+    /// Tells the limiter which limit applies to `demand` in the current window, and returns the current time.
+    fn state_limit(&self, demand: &Demand) -> UnixMillis {
+        let now = wall_clock();
+        self.limiter()
+            .state_limit(demand.rule, demand.key, demand.limit.map(u64::from), now);
+        now
+    }
+}
+
+impl Demand {
+    fn charge(&self, hits: Hits) -> Charge {
+        Charge {
+            rule: self.rule,
+            key: self.key,
+            hits,
+        }
+    }
+}

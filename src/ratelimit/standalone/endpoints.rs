@@ -1,0 +1,198 @@
+//! The requests that each port of `weir ratelimit` answers, as in envoyproxy/ratelimit (src/server/server_impl.go).
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "a shell: response times are measured by the real clock"
+)]
+
+use std::fmt::{self, Write as _};
+use std::sync::Arc;
+use std::time::Instant;
+
+use http::{Request, Response, StatusCode};
+use http_body_util::{BodyExt as _, Limited};
+use hyper::body::Incoming;
+use prost::Message as _;
+use tonic::body::Body;
+
+use super::prometheus::Mapper;
+use super::{Replica, Standalone, json, peers, stats};
+use crate::events::RequestLog;
+use crate::grpc;
+use crate::judge::Judge;
+use crate::messages::Code;
+use crate::metrics::{Api, Outcome};
+use crate::server::{self, REQUEST_TIMEOUT};
+use crate::tree::{Amount, Tree};
+use crate::unit::Unit;
+
+/// Largest body of `/json`; the default bound of a gRPC message in the original.
+const JSON_BYTES_MAX: usize = 4 << 20;
+
+pub(super) struct Endpoints {
+    pub(super) service: Arc<Standalone>,
+    pub(super) judge: Arc<Judge>,
+    pub(super) replica: Arc<dyn Replica>,
+}
+
+impl Endpoints {
+    /// `GRPC_PORT`.
+    pub(super) async fn grpc(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+        let response = async {
+            match request.uri().path() {
+                grpc::SHOULD_RATE_LIMIT => {
+                    let (started, log) = (Instant::now(), RequestLog::new(request.headers()));
+                    let response = grpc::should_rate_limit(&self.judge, request, &log).await;
+                    self.service.stats.responded(started.elapsed());
+                    log.finished(&response);
+                    response
+                }
+                grpc::HEALTH_CHECK => grpc::health(true, self.is_healthy(), request).await,
+                peers::METHOD => {
+                    let reply = self.replica.peers().encode_to_vec();
+                    grpc::unary(request, grpc::SMALL_MESSAGE_BYTES_MAX, |_| async {
+                        Ok(reply.into())
+                    })
+                    .await
+                }
+                _ => grpc::refuse(tonic::Code::Unimplemented, "unknown gRPC method"),
+            }
+        };
+        let response = tokio::time::timeout(REQUEST_TIMEOUT, response).await;
+        response.unwrap_or_else(|_| grpc::refuse(tonic::Code::DeadlineExceeded, "request timed out"))
+    }
+
+    /// `PORT`.
+    pub(super) async fn http(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+        match request.uri().path() {
+            "/healthcheck" if self.is_healthy() => text(StatusCode::OK, "OK"),
+            "/healthcheck" => text(StatusCode::INTERNAL_SERVER_ERROR, ""),
+            "/json" => self.json(request).await.unwrap_or_else(|problem| {
+                self.judge.metrics().asked(Api::Envoy, Outcome::Malformed);
+                text(StatusCode::BAD_REQUEST, format!("Bad Request: {problem}\n"))
+            }),
+            _ => not_found("/healthcheck or /json"),
+        }
+    }
+
+    /// `DEBUG_PORT`.
+    pub(super) async fn debug(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+        match request.uri().path() {
+            "/" => text(
+                StatusCode::OK,
+                "/rlconfig: the loaded configuration\n/stats: statistics\n",
+            ),
+            "/rlconfig" => text(
+                StatusCode::OK,
+                self.judge.tree().map(|tree| dump(&tree)).unwrap_or_default(),
+            ),
+            "/stats" => {
+                let counters = self.service.stats.counters();
+                let lines: Vec<_> = counters
+                    .iter()
+                    .map(|(name, count)| format!("{name}: {count}\n"))
+                    .collect();
+                text(StatusCode::OK, lines.concat())
+            }
+            _ => not_found("/rlconfig or /stats"),
+        }
+    }
+
+    /// `PROMETHEUS_ADDR`.
+    pub(super) async fn prometheus(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+        let path = self
+            .service
+            .environment
+            .prometheus
+            .as_ref()
+            .map_or("", |settings| &settings.path);
+        match &self.service.mapper {
+            Some(mapper) if request.uri().path() == path => {
+                let page = self.metrics(mapper).expect("writing to a String cannot fail");
+                server::respond(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", page)
+            }
+            _ => not_found(path),
+        }
+    }
+
+    fn is_healthy(&self) -> bool {
+        let has_domain = || self.judge.tree().is_some_and(|tree| tree.has_domains());
+        self.replica.is_ready() && (!self.service.environment.health_requires_domain || has_domain())
+    }
+
+    async fn json(&self, request: Request<Incoming>) -> Result<Response<Body>, String> {
+        let log = RequestLog::new(request.headers());
+        let body = tokio::time::timeout(
+            REQUEST_TIMEOUT,
+            Limited::new(request.into_body(), JSON_BYTES_MAX).collect(),
+        );
+        let Ok(Ok(body)) = body.await else {
+            return Err(format!(
+                "the body is incomplete or exceeds {JSON_BYTES_MAX} bytes"
+            ));
+        };
+        let call = json::decode(&body.to_bytes())?;
+        let reply = self
+            .judge
+            .should_rate_limit(&call, &log)
+            .await
+            .map_err(|error| error.to_string())?;
+        let status = match reply.response.overall_code() {
+            Code::OverLimit => StatusCode::TOO_MANY_REQUESTS,
+            _ => StatusCode::OK,
+        };
+        Ok(server::json(status, &json::encode(reply)))
+    }
+
+    fn metrics(&self, mapper: &Mapper) -> Result<String, fmt::Error> {
+        let (mut page, stats) = (String::new(), &self.service.stats);
+        mapper.write_counters(&mut page, &stats.counters())?;
+        let (counts, total) = stats.response_times();
+        mapper.write_response_times(&mut page, &counts, total)?;
+        writeln!(
+            page,
+            "# TYPE weir_peers_live gauge\nweir_peers_live {}",
+            self.replica.live_peers()
+        )?;
+        writeln!(page, "# TYPE weir_ratelimit_problem gauge")?;
+        for problem in self.service.problems.current().keys() {
+            writeln!(page, "weir_ratelimit_problem{{code=\"{}\"}} 1", problem.code())?;
+        }
+        Ok(page)
+    }
+}
+
+/// Lists the limits in the format of the original's `/rlconfig`.
+fn dump(tree: &Tree) -> String {
+    let lines = tree.policies().filter_map(|(id, policy)| {
+        let (period, limit) = match policy.amount {
+            Amount::Unlimited => (None, 0),
+            Amount::Zero(period) => (Some(period), 0),
+            Amount::Rule(index) => {
+                let window = tree.rules().get(index)?.windows.first()?;
+                (Some(window.period), window.limit.hits())
+            }
+        };
+        let path = tree.path(id);
+        let (domain, levels) = path.split_first()?;
+        Some(format!(
+            "{}: unit={} requests_per_unit={limit}, shadow_mode: {}, quota_mode: {}\n",
+            stats::key(
+                &domain.key,
+                levels.iter().map(|level| (&*level.key, level.value.as_deref()))
+            ),
+            period.and_then(Unit::of).map_or("UNKNOWN", Unit::name),
+            policy.shadow_mode,
+            policy.quota_mode,
+        ))
+    });
+    lines.collect()
+}
+
+fn text(status: StatusCode, body: impl Into<bytes::Bytes>) -> Response<Body> {
+    server::respond(status, "text/plain; charset=utf-8", body)
+}
+
+fn not_found(paths: &str) -> Response<Body> {
+    text(StatusCode::NOT_FOUND, format!("path not found: use {paths}\n"))
+}

@@ -1,0 +1,139 @@
+//! Loads the configuration directory, and polls it for changes.
+//!
+//! Contents are compared, so a swapped ConfigMap is detected like any other change. A change is loaded once two polls
+//! agree, because a partially written file can be valid.
+
+use std::collections::{BTreeMap, HashSet};
+use std::fs;
+use std::io::{self, Read as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use weir_settings::config::{ConfigError, Origin};
+
+use super::environment::Files;
+use super::loader::{Loader, error};
+use super::problems::Problem;
+use super::{Standalone, Update, off_thread, yaml};
+use crate::tree::Tree;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Bounds of one directory, far above the 1 MiB of a ConfigMap.
+const BYTES_MAX: usize = 64 << 20;
+const ENTRIES_MAX: usize = 16_384;
+
+/// The directory at one moment.
+#[derive(Clone, PartialEq)]
+struct Snapshot {
+    /// Changes when `RUNTIME_ROOT` is replaced: its target and its inode.
+    root: Option<(PathBuf, u64)>,
+    files: Result<BTreeMap<PathBuf, String>, ConfigError>,
+}
+
+/// Sends the initial configuration and every change to `updates`.
+pub(super) async fn follow(service: &Standalone, files: &Files, updates: mpsc::Sender<Update>) {
+    let (mut loaded, mut previous): (Option<Snapshot>, Option<Snapshot>) = (None, None);
+    loop {
+        let settings = files.clone();
+        let current = off_thread(move || Snapshot::take(&settings)).await;
+        let is_changed = loaded.as_ref() != Some(&current);
+        let is_settled = loaded.is_none() || previous.as_ref() == Some(&current);
+        let is_unwatched = files.watch_root
+            && loaded
+                .as_ref()
+                .is_some_and(|loaded| loaded.root == current.root && loaded.files.is_ok());
+        let is_ignored = is_changed && is_settled && is_unwatched;
+        service.problems.set(
+            Problem::ChangeIgnored,
+            is_ignored.then(|| files.directory.display().to_string()),
+        );
+        if is_changed && is_settled && !is_unwatched {
+            let (contents, merge_domains) = (current.files.clone(), service.environment.merge_domains);
+            let update = off_thread(move || load(&contents?, merge_domains)).await;
+            if let Ok((_, warnings)) = &update {
+                service.problems.set(
+                    Problem::IneffectiveKeys,
+                    (!warnings.is_empty()).then(|| warnings.join("; ")),
+                );
+            }
+            if updates.send(update.map(|(tree, _)| tree)).await.is_err() {
+                return;
+            }
+            loaded = Some(current.clone());
+        }
+        previous = Some(current);
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn load(files: &BTreeMap<PathBuf, String>, merge_domains: bool) -> Result<(Tree, Vec<String>), ConfigError> {
+    let (mut loader, mut warnings) = (Loader::new(merge_domains), Vec::new());
+    for (path, text) in files {
+        warnings.extend(yaml::load(&mut loader, &path.display().to_string(), text)?);
+    }
+    Ok((loader.finish(), warnings))
+}
+
+impl Snapshot {
+    fn take(files: &Files) -> Self {
+        let inode = fs::symlink_metadata(&files.root).map(|metadata| metadata.ino());
+        Self {
+            root: fs::canonicalize(&files.root).ok().zip(inode.ok()),
+            files: read_directory(files),
+        }
+    }
+}
+
+/// Reads every file once, however many symbolic links lead to it.
+fn read_directory(settings: &Files) -> Result<BTreeMap<PathBuf, String>, ConfigError> {
+    let (mut files, mut seen, mut bytes) = (BTreeMap::new(), HashSet::new(), 0);
+    let mut pending = vec![settings.directory.clone()];
+    while let Some(path) = pending.pop() {
+        let failed = |cause: io::Error| {
+            let origin = Origin::File {
+                file: path.display().to_string().into(),
+                line: 0,
+                column: 0,
+            };
+            error(&origin, format!("failed to read: {cause}"))
+        };
+        let metadata = match fs::metadata(&path) {
+            // A dangling link, as when a key is being removed from a ConfigMap.
+            Err(cause) if cause.kind() == io::ErrorKind::NotFound && path != settings.directory => continue,
+            metadata => metadata.map_err(failed)?,
+        };
+        if !seen.insert((metadata.dev(), metadata.ino())) {
+            continue;
+        }
+        if metadata.is_dir() {
+            pending.extend(list(&path, settings.ignore_dotfiles).map_err(failed)?);
+        } else if metadata.is_file() {
+            let mut text = String::new();
+            let read = fs::File::open(&path)
+                .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_string(&mut text));
+            bytes += read.map_err(failed)?;
+            files.insert(path.clone(), text);
+        }
+        if bytes > BYTES_MAX || seen.len() + pending.len() > ENTRIES_MAX {
+            let bound = format!("the directory has more than {ENTRIES_MAX} entries or {BYTES_MAX} bytes");
+            return Err(failed(io::Error::other(bound)));
+        }
+    }
+    Ok(files)
+}
+
+/// Lists a directory in reverse order. The `..data` and `..TIMESTAMP` entries of a ConfigMap are always skipped.
+fn list(directory: &Path, ignore_dotfiles: bool) -> io::Result<Vec<PathBuf>> {
+    let hidden: &[u8] = if ignore_dotfiles { b"." } else { b".." };
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(directory)?.take(ENTRIES_MAX + 1) {
+        let entry = entry?;
+        if !entry.file_name().as_encoded_bytes().starts_with(hidden) {
+            paths.push(entry.path());
+        }
+    }
+    paths.sort_unstable_by(|a, b| b.cmp(a));
+    Ok(paths)
+}

@@ -1,0 +1,236 @@
+//! `weir ratelimit`: a replacement for the envoyproxy/ratelimit container. Not a stable API.
+//!
+//! This module has the container's interface: environment, configuration sources, ports and statistics. Matching and
+//! counting are shared with `weir run`, and the composition root supplies the cluster.
+
+mod client;
+mod endpoints;
+mod environment;
+mod files;
+mod json;
+mod loader;
+mod peers;
+mod problems;
+mod prometheus;
+mod sockets;
+pub(crate) mod stats;
+mod statsd;
+#[cfg(test)]
+mod tests;
+mod tls;
+mod verifiers;
+mod xds;
+mod yaml;
+
+use std::io::{self, Read as _};
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwapOption;
+use tokio::sync::{mpsc, watch};
+use weir_core::limit::{Limiter, Rule};
+use weir_io::admission::OnDue;
+use weir_settings::config::{Config, ConfigError, FILE_BYTES_MAX};
+
+use self::endpoints::Endpoints;
+use self::environment::{Prometheus, Source};
+use self::prometheus::Mapper;
+use self::stats::{ServiceStat, Stats};
+use crate::judge::Judge;
+use crate::server::Server;
+use crate::{RatelimitMetrics, RatelimitService};
+
+pub(crate) use self::environment::Behavior;
+pub use self::environment::Environment;
+pub use self::peers::PeerList;
+pub use self::problems::{Problem, Problems};
+pub use self::sockets::Sockets;
+pub(crate) use self::tls::ServerTls;
+pub use crate::tree::Tree;
+
+const CERTIFICATE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A new configuration, or the reason why it was rejected.
+pub type Update = Result<Tree, ConfigError>;
+
+/// The state of the cluster node behind the service.
+pub trait Replica: Send + Sync {
+    /// Returns whether the node has its peers' counts and is not shutting down.
+    fn is_ready(&self) -> bool;
+    /// Returns the number of live peers.
+    fn live_peers(&self) -> usize;
+    /// Returns the reply to a discovery call.
+    fn peers(&self) -> PeerList;
+}
+
+/// The state that outlives configurations.
+#[non_exhaustive]
+pub struct Standalone {
+    /// The settings.
+    pub environment: Environment,
+    /// Conditions that need attention.
+    pub problems: Problems,
+    /// Weir's own metrics of the service.
+    pub metrics: Arc<RatelimitMetrics>,
+    pub(crate) stats: Stats,
+    /// The latest valid configuration. Calls use it from the next reload of the node.
+    pub(crate) tree: ArcSwapOption<Tree>,
+    tls: Option<Arc<ServerTls>>,
+    mapper: Option<Mapper>,
+}
+
+impl Standalone {
+    /// Reads the certificates and the metrics mapping that `environment` names; blocks.
+    ///
+    /// # Errors
+    /// A certificate or key cannot be used.
+    pub fn new(environment: Environment) -> io::Result<Self> {
+        if let Source::Xds(xds) = &environment.source {
+            xds.tls.as_ref().map(tls::client_config).transpose()?;
+        }
+        Ok(Self {
+            problems: Problems::default(),
+            metrics: Arc::default(),
+            stats: Stats::new(environment.near_limit_ratio),
+            tree: ArcSwapOption::empty(),
+            tls: environment
+                .tls
+                .as_ref()
+                .map(ServerTls::load)
+                .transpose()?
+                .map(Arc::new),
+            mapper: environment.prometheus.as_ref().map(mapper),
+            environment,
+        })
+    }
+
+    /// Sends the initial configuration and every change to `updates`.
+    pub async fn follow_configuration(self: Arc<Self>, updates: mpsc::Sender<Update>) {
+        match &self.environment.source {
+            Source::Files(settings) => files::follow(&self, settings, updates).await,
+            Source::Xds(settings) => xds::follow(&self, settings, updates).await,
+        }
+    }
+
+    /// Records `update`, and returns the rules that the node must load for it to take effect.
+    ///
+    /// # Errors
+    /// That of `update`; the previous configuration stays.
+    pub fn stage(&self, update: Update) -> Result<Vec<Rule>, ConfigError> {
+        let tree = update.inspect_err(|_| self.stats.count(ServiceStat::ConfigLoadError))?;
+        self.stats.count(ServiceStat::ConfigLoadSuccess);
+        self.problems.set(Problem::NoConfiguration, None);
+        let rules = tree.rules().to_vec();
+        self.tree.store(Some(Arc::new(tree)));
+        Ok(rules)
+    }
+
+    /// Reloads the server certificate whenever its files change.
+    pub async fn follow_certificate(self: Arc<Self>) {
+        while let Some(tls) = self.tls.clone() {
+            tokio::time::sleep(CERTIFICATE_POLL_INTERVAL).await;
+            let error = off_thread(move || tls.reload()).await.err();
+            self.problems
+                .set(Problem::CertificateRefused, error.map(|error| error.to_string()));
+        }
+    }
+
+    /// Returns the private key of the server certificate, which replicas usually share.
+    #[must_use]
+    pub fn tls_secret(&self) -> Option<Vec<u8>> {
+        self.tls.as_deref().map(ServerTls::secret)
+    }
+
+    /// Pushes statistics to statsd, for the last time when `stop` ends.
+    pub async fn push_statistics(self: Arc<Self>, stop: impl Future) {
+        let Some(settings) = &self.environment.statsd else {
+            return;
+        };
+        let (mut sink, mut stop) = (statsd::Sink::new(settings), std::pin::pin!(stop));
+        let mut is_last = false;
+        while !is_last {
+            is_last = tokio::time::timeout(settings.interval, &mut stop).await.is_ok();
+            let service = Arc::clone(&self);
+            sink.flush(off_thread(move || service.stats.counters()).await, &self.stats)
+                .await;
+        }
+    }
+
+    /// Starts to answer on `sockets`. `limiter` has the rules of the staged configuration.
+    ///
+    /// # Errors
+    /// A thread cannot be started.
+    pub fn serve(
+        self: &Arc<Self>,
+        sockets: Sockets,
+        config: &Config,
+        limiter: Arc<Limiter>,
+        on_due: OnDue,
+        replica: Arc<dyn Replica>,
+    ) -> io::Result<RatelimitService> {
+        let judge = Arc::new(Judge::new(limiter, on_due, config, Some(Arc::clone(self))));
+        let endpoints = Arc::new(Endpoints {
+            service: Arc::clone(self),
+            judge: Arc::clone(&judge),
+            replica,
+        });
+        let (address, (stop, stopped)) = (sockets.address(), watch::channel(false));
+        let mut grpc = Server::new(&endpoints, Endpoints::grpc);
+        grpc.metrics = Some(Arc::clone(&self.metrics));
+        grpc.tls.clone_from(&self.tls);
+        grpc.age_max = Some(self.environment.connection_age_max);
+        // Each port has its own threads, so that a large scrape delays no call.
+        let mut threads = grpc.spawn("ratelimit", sockets.grpc.sockets, &stopped)?;
+        threads.extend(Server::new(&endpoints, Endpoints::http).spawn(
+            "http",
+            sockets.http.sockets,
+            &stopped,
+        )?);
+        threads.extend(Server::new(&endpoints, Endpoints::debug).spawn(
+            "debug",
+            sockets.debug.sockets,
+            &stopped,
+        )?);
+        let metrics = sockets.prometheus.into_iter().flat_map(|bound| bound.sockets);
+        threads.extend(Server::new(&endpoints, Endpoints::prometheus).spawn("metrics", metrics, &stopped)?);
+        Ok(RatelimitService {
+            address,
+            judge,
+            stop,
+            threads,
+        })
+    }
+}
+
+/// Passes `bytes` to every parser of calls and configurations.
+pub fn parse_for_fuzzing(bytes: &[u8]) {
+    let text = String::from_utf8_lossy(bytes);
+    drop(crate::wire::decode_call(bytes.to_vec().into()));
+    crate::authority::filter_for_fuzzing(bytes);
+    drop(json::decode(bytes));
+    drop(yaml::load(&mut loader::Loader::new(false), "fuzz", &text));
+    drop(xds::load_resource(
+        &mut loader::Loader::new(false),
+        bytes.to_vec().into(),
+    ));
+}
+
+/// An unusable file is no reason to stop: Envoy Gateway mounts it from an optional ConfigMap.
+fn mapper(settings: &Prometheus) -> Mapper {
+    let custom = settings.mapper.as_ref().and_then(|path| {
+        let mut text = String::new();
+        let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX as u64).read_to_string(&mut text));
+        let mapper = read.map_err(|error| error.to_string()).and_then(|_| Mapper::from_yaml(&text));
+        let warn = |error: &String| {
+            weir_io::log::warn!(path = %path.display(), %error, "cannot use PROMETHEUS_MAPPER_YAML; using the default metric names");
+        };
+        mapper.inspect_err(warn).ok()
+    });
+    custom.unwrap_or_else(|| Mapper::standard(settings.in_milliseconds))
+}
+
+async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    tokio::task::spawn_blocking(work)
+        .await
+        .expect("loading does not panic")
+}

@@ -1,0 +1,238 @@
+//! Exposes the statistics to Prometheus, under the names that a statsd_exporter mapping gives them. Pure.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Write as _};
+use std::time::Duration;
+
+use regex::bytes::{Captures, Regex, RegexBuilder};
+use serde::Deserialize;
+
+use super::stats::{LIMIT_STATS, RESPONSE_TIME};
+use super::yaml;
+
+/// The default histogram buckets of Prometheus clients.
+const BUCKETS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
+const MAPPINGS_MAX: usize = 1_000;
+
+/// Translates statsd names to Prometheus names and labels.
+pub(super) struct Mapper(Vec<(Regex, Mapping)>);
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct MapperFile {
+    defaults: Mapping,
+    mappings: Vec<Mapping>,
+}
+
+/// The supported keys of a mapping; others are ignored.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Mapping {
+    r#match: String,
+    match_type: Option<String>,
+    match_metric_type: Option<String>,
+    action: Option<String>,
+    name: String,
+    labels: BTreeMap<String, String>,
+    scale: Option<f64>,
+}
+
+/// A metric name, and its labels as `a="b",c="d"`.
+struct Series {
+    name: String,
+    labels: String,
+    scale: f64,
+}
+
+impl Mapper {
+    /// Returns the default mapping of envoyproxy/ratelimit (src/stats/prom/default_mapper.yaml).
+    pub(super) fn standard(in_milliseconds: bool) -> Self {
+        let mapping = |pattern: &str, name: &str, labels: &[&str]| Mapping {
+            r#match: pattern.to_owned(),
+            name: format!("ratelimit_service_{name}"),
+            labels: labels
+                .iter()
+                .zip(1..)
+                .map(|(label, group)| ((*label).to_owned(), format!("${group}")))
+                .collect(),
+            ..Mapping::default()
+        };
+        let mut mappings = vec![
+            mapping(
+                "ratelimit.service.call.should_rate_limit.*",
+                "should_rate_limit_error",
+                &["err_type"],
+            ),
+            mapping(
+                "ratelimit_server.*.total_requests",
+                "total_requests",
+                &["grpc_method"],
+            ),
+            Mapping {
+                scale: (!in_milliseconds).then_some(0.001),
+                ..mapping(
+                    "ratelimit_server.*.response_time",
+                    "response_time_seconds",
+                    &["grpc_method"],
+                )
+            },
+        ];
+        for stat in LIMIT_STATS.into_iter().filter(|stat| *stat != "domain_not_found") {
+            let name = format!("rate_limit_{stat}");
+            mappings.push(mapping(
+                &format!("ratelimit.service.rate_limit.*.*.{stat}"),
+                &name,
+                &["domain", "key1"],
+            ));
+            let nested =
+                format!(r"^ratelimit\.service\.rate_limit\.([^.]*)\.([^.]*)\.([^.]*)(\..*)?\.{stat}$");
+            mappings.push(Mapping {
+                match_type: Some("regex".to_owned()),
+                ..mapping(&nested, &name, &["domain", "key1", "key2"])
+            });
+        }
+        Self::compile(MapperFile {
+            mappings,
+            ..MapperFile::default()
+        })
+        .expect("the standard patterns are valid")
+    }
+
+    /// Reads a statsd_exporter mapping file.
+    pub(super) fn from_yaml(text: &str) -> Result<Self, String> {
+        Self::compile(yaml::parse(text)?.into_iter().next().unwrap_or_default())
+    }
+
+    fn compile(file: MapperFile) -> Result<Self, String> {
+        if file.mappings.len() > MAPPINGS_MAX {
+            return Err(format!("more than {MAPPINGS_MAX} mappings"));
+        }
+        let is_regex = |mapping: &Mapping| {
+            mapping
+                .match_type
+                .as_ref()
+                .or(file.defaults.match_type.as_ref())
+                .is_some_and(|kind| kind == "regex")
+        };
+        let mut mappings = file.mappings;
+        // Globs are tried before regular expressions.
+        mappings.sort_by_key(is_regex);
+        let compile = |mapping: Mapping| {
+            let pattern = match is_regex(&mapping) {
+                true => mapping.r#match.clone(),
+                false => format!("^{}$", regex::escape(&mapping.r#match).replace(r"\*", "([^.]*)")),
+            };
+            let regex = RegexBuilder::new(&pattern).unicode(false).build();
+            Ok((regex.map_err(|error| error.to_string())?, mapping))
+        };
+        mappings
+            .into_iter()
+            .map(compile)
+            .collect::<Result<_, _>>()
+            .map(Self)
+    }
+
+    /// Returns `None` if the statistic is dropped.
+    fn map(&self, statistic: &str, types: &[&str]) -> Option<Series> {
+        let has_type = |mapping: &Mapping| {
+            mapping
+                .match_metric_type
+                .as_deref()
+                .is_none_or(|kind| types.contains(&kind))
+        };
+        let mut mappings = self.0.iter().filter(|(_, mapping)| has_type(mapping));
+        let Some((groups, mapping)) =
+            mappings.find_map(|(regex, mapping)| Some((regex.captures(statistic.as_bytes())?, mapping)))
+        else {
+            return Some(Series {
+                name: metric_name(statistic),
+                labels: String::new(),
+                scale: 1.0,
+            });
+        };
+        let label = |(name, template): (&String, &String)| {
+            let value = expand(&groups, template)
+                .replace('\\', r"\\")
+                .replace('"', "\\\"")
+                .replace('\n', r"\n");
+            format!("{}=\"{value}\"", metric_name(name))
+        };
+        (mapping.action.as_deref() != Some("drop")).then(|| Series {
+            name: metric_name(&expand(&groups, &mapping.name)),
+            labels: mapping.labels.iter().map(label).collect::<Vec<_>>().join(","),
+            scale: mapping.scale.unwrap_or(1.0),
+        })
+    }
+
+    /// Writes `counters` in the Prometheus text format.
+    pub(super) fn write_counters(&self, page: &mut String, counters: &[(String, u64)]) -> fmt::Result {
+        let mut metrics: BTreeMap<String, BTreeMap<String, f64>> = BTreeMap::new();
+        for (statistic, count) in counters {
+            if let Some(Series { name, labels, scale }) = self.map(statistic, &["counter"]) {
+                *metrics.entry(name).or_default().entry(labels).or_default() += *count as f64 * scale;
+            }
+        }
+        for (name, series) in metrics {
+            writeln!(page, "# TYPE {name} counter")?;
+            for (labels, value) in series {
+                writeln!(page, "{name}{} {value}", braced(&labels))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes a histogram of `counts`, the number of calls for each whole number of milliseconds.
+    pub(super) fn write_response_times(
+        &self,
+        page: &mut String,
+        counts: &[u64],
+        total: Duration,
+    ) -> fmt::Result {
+        let Some(Series { name, labels, scale }) = self.map(RESPONSE_TIME, &["timer", "observer"]) else {
+            return Ok(());
+        };
+        let comma = if labels.is_empty() { "" } else { "," };
+        writeln!(page, "# TYPE {name} histogram")?;
+        for bound in BUCKETS {
+            let within = counts
+                .iter()
+                .enumerate()
+                .filter(|(millis, _)| *millis as f64 * scale <= bound);
+            let calls: u64 = within.map(|(_, count)| count).sum();
+            writeln!(page, "{name}_bucket{{{labels}{comma}le=\"{bound}\"}} {calls}")?;
+        }
+        let calls: u64 = counts.iter().sum();
+        writeln!(page, "{name}_bucket{{{labels}{comma}le=\"+Inf\"}} {calls}")?;
+        writeln!(
+            page,
+            "{name}_sum{} {}",
+            braced(&labels),
+            total.as_secs_f64() * 1000.0 * scale
+        )?;
+        writeln!(page, "{name}_count{} {calls}", braced(&labels))
+    }
+}
+
+fn braced(labels: &str) -> String {
+    if labels.is_empty() {
+        String::new()
+    } else {
+        format!("{{{labels}}}")
+    }
+}
+
+/// Replaces `$1` and `${1}`.
+fn expand(groups: &Captures<'_>, template: &str) -> String {
+    let mut text = Vec::new();
+    groups.expand(template.as_bytes(), &mut text);
+    String::from_utf8_lossy(&text).into_owned()
+}
+
+fn metric_name(text: &str) -> String {
+    let name = text.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+    if name.starts_with(|c: char| !c.is_ascii_digit()) {
+        name
+    } else {
+        format!("_{name}")
+    }
+}

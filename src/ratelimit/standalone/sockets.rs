@@ -1,0 +1,125 @@
+//! Binds the ports of `weir ratelimit`.
+
+use std::fmt;
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
+use std::os::unix::fs::FileTypeExt as _;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::Path;
+
+use weir_io::sockets;
+
+use super::environment::{Endpoint, Environment};
+use crate::server::Socket;
+
+/// The bound sockets, which do not accept yet.
+pub struct Sockets {
+    pub(super) grpc: Bound,
+    pub(super) http: Bound,
+    pub(super) debug: Bound,
+    pub(super) prometheus: Option<Bound>,
+}
+
+/// The sockets of one address, one for each thread.
+pub(super) struct Bound {
+    /// `None` for a Unix socket.
+    pub(super) address: Option<SocketAddr>,
+    name: String,
+    pub(super) sockets: Vec<Socket>,
+}
+
+impl Sockets {
+    /// Binds every address of `environment`, the gRPC port once for each of `workers`; blocks.
+    ///
+    /// # Errors
+    /// An address is invalid or in use.
+    pub fn bind(environment: &Environment, workers: usize) -> io::Result<Self> {
+        let grpc = match &environment.grpc_socket {
+            Some(path) => bind_unix(path).map_err(|error| failure(path.display(), "GRPC_UDS", &error))?,
+            None => bind(&environment.grpc, "GRPC_PORT", workers)?,
+        };
+        let prometheus = environment.prometheus.as_ref();
+        Ok(Self {
+            grpc,
+            http: bind(&environment.http, "PORT", 1)?,
+            debug: bind(&environment.debug, "DEBUG_PORT", 1)?,
+            prometheus: prometheus
+                .map(|settings| bind(&settings.address, "PROMETHEUS_ADDR", 1))
+                .transpose()?,
+        })
+    }
+
+    /// Returns the gRPC address, or `None` for a Unix socket.
+    #[must_use]
+    pub fn grpc_address(&self) -> Option<SocketAddr> {
+        self.grpc.address
+    }
+
+    /// Returns the first TCP address that takes rate limit calls.
+    #[must_use]
+    pub fn address(&self) -> SocketAddr {
+        self.grpc
+            .address
+            .or(self.http.address)
+            .expect("the HTTP port uses TCP")
+    }
+}
+
+impl fmt::Display for Sockets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "gRPC {}, HTTP {}, debug {}",
+            self.grpc.name, self.http.name, self.debug.name
+        )?;
+        self.prometheus
+            .iter()
+            .try_for_each(|bound| write!(f, ", Prometheus {}", bound.name))
+    }
+}
+
+fn bind(endpoint: &Endpoint, variable: &str, threads: usize) -> io::Result<Bound> {
+    let bound = resolve(endpoint).and_then(|address| sockets::bind(address, threads));
+    let (address, sockets) = bound.map_err(|error| failure(endpoint, variable, &error))?;
+    Ok(Bound {
+        address: Some(address),
+        name: address.to_string(),
+        sockets: sockets.into_iter().map(Socket::Tcp).collect(),
+    })
+}
+
+/// Like Go, listens on both IP versions for any wildcard address, and prefers IPv4 for a name.
+fn resolve(endpoint: &Endpoint) -> io::Result<SocketAddr> {
+    if matches!(endpoint.host.as_str(), "" | "0.0.0.0" | "::") {
+        return Ok(match sockets::probe_host(Ipv6Addr::UNSPECIFIED.into()) {
+            Ok(()) => (Ipv6Addr::UNSPECIFIED, endpoint.port).into(),
+            Err(_) => (Ipv4Addr::UNSPECIFIED, endpoint.port).into(),
+        });
+    }
+    let address = endpoint.pair().to_socket_addrs()?.min_by_key(SocketAddr::is_ipv6);
+    address.ok_or_else(|| io::ErrorKind::AddrNotAvailable.into())
+}
+
+fn bind_unix(path: &Path) -> io::Result<Bound> {
+    // A previous process leaves its socket file behind.
+    let is_socket = std::fs::symlink_metadata(path).is_ok_and(|metadata| metadata.file_type().is_socket());
+    if is_socket
+        && UnixStream::connect(path).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+    {
+        std::fs::remove_file(path)?;
+    }
+    let socket = UnixListener::bind(path)?;
+    socket.set_nonblocking(true)?;
+    Ok(Bound {
+        address: None,
+        name: path.display().to_string(),
+        sockets: vec![Socket::Unix(socket)],
+    })
+}
+
+fn failure(address: impl fmt::Display, variable: &str, error: &io::Error) -> io::Error {
+    io::Error::new(
+        error.kind(),
+        format!("cannot listen on {address} ({variable}): {error}"),
+    )
+}
