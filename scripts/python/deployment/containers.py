@@ -35,7 +35,8 @@ BOUNDED_SECONDS = 30
 
 def run(report: Report) -> None:
     with Podman() as podman:
-        podman.command(root() / "scripts" / "build-image")
+        image = podman.command(root() / "scripts" / "build-image").splitlines()[-1]
+        _check_ratelimit(report, podman, image)
         _check_compose(report, podman)
         overlays = render_overlays()
         for mode, admitted in (("local", LIMIT * REPLICAS), ("gossip", LIMIT)):
@@ -43,6 +44,15 @@ def run(report: Report) -> None:
             _check_pods(report, podman, mode, overlays[mode], admitted)
         podman.remove_all()
         _check_bounded_pods(report, podman, overlays["bounded"])
+
+
+def _check_ratelimit(report: Report, podman: Podman, image: str) -> None:
+    """The command that deployments of envoyproxy/ratelimit run."""
+    options = ["--network=none", "--read-only", "--user=65534", "--env=USE_STATSD=false", "--env=WEIR_PEER_SERVICE=off"]
+    container = podman("run", "--detach", *options, "--entrypoint=/bin/ratelimit", image)
+    started = wait_until("/bin/ratelimit starts", lambda: podman("logs", container))
+    report.check("the image has /bin/ratelimit", "listening on gRPC" in started, started)
+    podman.remove_all()
 
 
 def _check_compose(report: Report, podman: Podman) -> None:

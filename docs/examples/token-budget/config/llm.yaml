@@ -1,0 +1,5 @@
+# Each user may spend 10,000 tokens per day. See docs/envoy-ratelimit.md.
+domain: llm
+descriptors:
+  - key: user
+    rate_limit: {unit: day, requests_per_unit: 10000}

@@ -1,0 +1,1 @@
+"""Tests and a benchmark of `weir ratelimit`, the replacement for envoyproxy/ratelimit."""

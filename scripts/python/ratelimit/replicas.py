@@ -1,0 +1,154 @@
+"""Three replicas behind one address keep one limit."""
+
+from __future__ import annotations
+
+import re
+import signal
+import statistics
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
+
+import grpc
+
+from conformance.report import Report
+from conformance.services import get
+from processes import Address, free_address, metrics, wait_until
+
+from . import protobuf
+from .balancer import balancer
+from .gateway import XdsServer, certificates, environment
+from .proxy import by_user, envoy
+from .service import Replica, config_map, limit
+
+LIMIT = 40
+ROUTES = {"/": [by_user("user")]}
+
+
+class Deployment:
+    """Replicas that are listed in their Service while they are healthy."""
+
+    def __init__(self, stack: ExitStack, env: dict[str, str]):
+        self.replicas: list[Replica] = []
+        self._stack, self._endpoints = stack, list[Address]()
+        self.address = stack.enter_context(balancer(self._endpoints))
+        self.env = env | {"WEIR_PEER_SERVICE": "{}:{}".format(*self.address)}
+
+    def add(self, count: int) -> None:
+        started = [self._stack.enter_context(Replica(self.env)) for _ in range(count)]
+        for replica in started:
+            replica.await_health()
+        self.replicas += started
+        self._endpoints += [replica.grpc for replica in started]
+
+    def remove_oldest(self) -> None:
+        self._endpoints.pop(0)
+        self.replicas.pop(0).stop()
+
+
+@contextmanager
+def three(env: dict[str, str]) -> Iterator[Deployment]:
+    """Replicas that start together, so that none of them finds a peer at first."""
+    with ExitStack() as stack:
+        deployment = Deployment(stack, env)
+        deployment.add(3)
+        wait_until("the replicas have met", lambda: all(each.live_peers() == 2 for each in deployment.replicas))
+        yield deployment
+
+
+def run(report: Report) -> None:
+    rolling_update(report)
+    with config_map("edge", limit("user", LIMIT), limit("few", 2)) as files, three(files.env) as deployment:
+        replicas = deployment.replicas
+        with envoy([replica.grpc for replica in replicas], ROUTES) as front:
+            report.equal("files: one limit", admitted(front, "a", 2 * LIMIT), LIMIT)
+            files.write({"domain": "edge", "descriptors": [limit("user", 3 * LIMIT), limit("few", 2)]})
+            wait_until(
+                "all have the new limit", lambda: all(each.remaining("edge", "user") == LIMIT for each in replicas)
+            )
+            report.equal("a swapped ConfigMap applies, and counts stay", admitted(front, "a", 2 * LIMIT), LIMIT)
+            files.write({"domain": "edge", "descriptors": [limit("user", 999, unknown=True)]})
+            wait_until("the error is reported", lambda: "reload-refused" in replicas[0].findings())
+            report.equal("an invalid ConfigMap keeps the rules", admitted(front, "a", 3), 0)
+        limit_in_request(report, replicas)
+        bursts(report, replicas)
+        frozen_peer(report, replicas[0], replicas[1])
+
+
+def admitted(front: Address, user: str, count: int) -> int:
+    statuses = [get(front, x_user=user)[0] for _ in range(count)]
+    assert set(statuses) <= {200, 429}, statuses
+    return statuses.count(200)
+
+
+def rolling_update(report: Report) -> None:
+    xds, rules = free_address(), protobuf.config("edge", protobuf.descriptor("user", unit="year", requests=LIMIT))
+    with (
+        certificates() as tls,
+        XdsServer(xds, tls, rules),
+        three(environment(tls, xds)) as deployment,
+        envoy([deployment.address], ROUTES, tls, calls_per_connection=2) as front,
+    ):
+        report.equal("Envoy Gateway's environment: nothing needs attention", deployment.replicas[0].findings(), set())
+        report.equal("one limit", admitted(front, "early", LIMIT + 10), LIMIT)
+        passed = admitted(front, "throughout", 12)
+        for _ in range(3):
+            deployment.add(1)
+            report.equal(
+                "a new replica is healthy with the counts", deployment.replicas[-1].ask("edge", "user", "early"), 429
+            )
+            deployment.remove_oldest()
+            passed += admitted(front, "throughout", 12)
+        report.equal("one limit through a rolling update", passed, LIMIT)
+        with Replica(deployment.env | environment(tls, xds, "stranger")) as stranger:
+            stranger.await_health()
+            wait_until("the other key is reported", lambda: "gossip-key-differs" in stranger.findings())
+            report.equal("a replica with another TLS key cannot join", stranger.live_peers(), 0)
+
+
+def limit_in_request(report: Report, replicas: list[Replica]) -> None:
+    for key in ("user", "unconfigured"):
+        plan = {"requestsPerUnit": 20, "unit": "YEAR"}
+        statuses = [replicas[turn % 3].ask("edge", key, "tenant", limit=plan) for turn in range(30)]
+        report.equal(f"one limit in the request for `{key}`", statuses.count(200), 20)
+
+
+def bursts(report: Report, replicas: list[Replica]) -> None:
+    """30 simultaneous calls against a limit of 2, for each of 15 keys."""
+    with ExitStack() as stack:
+        channels = [stack.enter_context(grpc.insecure_channel("{}:{}".format(*each.grpc))) for each in replicas]
+        methods = [channel.unary_unary(protobuf.SHOULD_RATE_LIMIT) for channel in channels]
+        passed, before = [], lease_timeouts(replicas)
+        for key in range(15):
+            request = protobuf.request("edge", [("few", f"burst-{key}")])
+            calls = [method.future(request, timeout=10) for method in methods * 10]
+            passed.append(sum(call.result()[:2] == b"\x08\x01" for call in calls))
+    # On a busy machine, a call whose lease takes over 10 ms is decided without it.
+    late = lease_timeouts(replicas) - before
+    is_exact = min(passed) >= 2 and sum(passed) <= 2 * len(passed) + late
+    report.check("a burst gets the limit, and more only after lease timeouts", is_exact, f"{passed}, {late} timeouts")
+
+
+def lease_timeouts(replicas: list[Replica]) -> int:
+    pages = "".join(metrics(replica.admin) for replica in replicas)
+    return sum(map(int, re.findall(r"^weir_ratelimit_confirmation_waits_overdue_total (\d+)", pages, re.MULTILINE)))
+
+
+def frozen_peer(report: Report, asked: Replica, frozen: Replica) -> None:
+    """A limit below the replica count needs a lease for every hit; the frozen replica grants a third of them."""
+    with grpc.insecure_channel("{}:{}".format(*asked.grpc)) as channel:
+        call = partial(channel.unary_unary(protobuf.SHOULD_RATE_LIMIT), timeout=10)
+        call(protobuf.request("edge", [("few", "warm")]))
+        frozen.signal(signal.SIGSTOP)
+        try:
+            times = []
+            for index in range(15):
+                request = protobuf.request("edge", *([("few", f"{index}-{key}")] for key in range(12)))
+                started = time.monotonic()
+                call(request)
+                times.append(round(1000 * (time.monotonic() - started), 1))
+        finally:
+            frozen.signal(signal.SIGCONT)
+    # The median, because a busy machine delays some calls by itself.
+    report.check("calls take under 20 ms while a peer is frozen", statistics.median(times) < 20, f"{times} ms")
