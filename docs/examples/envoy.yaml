@@ -24,7 +24,7 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: edge
-                      # Near a limit, Weir may wait for its peers, which can exceed Envoy's default timeout.
+                      # In bounded mode, Weir may wait for its peers for longer than Envoy's default timeout.
                       timeout: 0.25s
                       # Fail open if Weir is unavailable. Set `true` to fail closed. See docs/fail-open.md.
                       failure_mode_deny: false
