@@ -248,7 +248,7 @@ fn translate(objects: &Objects, options: &Options, source: Option<&mut Item>) ->
     let (mut rules, reached) = limits.rules(&table, &routes, &common, &is_guarded);
     limits.report(&reached, &mut gaps);
     let mut others = terms.to_rules(&table.names_by_class());
-    others.extend(ingresses.limits(&table.names_by_ingress(&routes)));
+    others.extend(ingresses.limits(&table.names_by_ingress(&routes), options));
     rules.extend(judge::sound(others, &common, |origin, problem| {
         report_rule(origin, problem, &mut told, &mut gaps);
     }));

@@ -221,7 +221,7 @@ impl<'o> Ingresses<'o> {
     }
 
     /// The limits of annotations, for the routes of the proxy that `names` has by their Ingress.
-    pub(crate) fn limits(&self, names: &BTreeMap<&Name, Vec<&str>>) -> Vec<Item> {
+    pub(crate) fn limits(&self, names: &BTreeMap<&Name, Vec<&str>>, options: &Options) -> Vec<Item> {
         let mut rules = Vec::new();
         for ingress in &self.0 {
             let Name { namespace, name } = ingress.object.name;
@@ -232,6 +232,10 @@ impl<'o> Ingresses<'o> {
                 let mut item = item.clone();
                 item.set("name", format!("ingress_{namespace}_{name}_{label}"));
                 item.put("route", Item::texts(&ingress.origin, routes));
+                // Bounded mode has neither token buckets nor concurrency limits.
+                if options.mode == "bounded" {
+                    item.set("mode", "gossip");
+                }
                 rules.push(item);
             }
         }

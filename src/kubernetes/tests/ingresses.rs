@@ -195,7 +195,10 @@ fn annotations_of_ingress_nginx_do_what_they_did() {
     let (_, cluster) = of("limit-rps: '10', limit-whitelist: 10.0.0.0/8", "/", "Prefix");
     let rules = elements(&cluster.document["rules"]);
     assert_eq!(rules.len(), 1);
-    assert_eq!(text(&rules[0]["windows"]), "50/5s");
+    assert_eq!(
+        ["rate", "burst"].map(|key| text(&rules[0][key])),
+        ["10/second", "51"]
+    );
     assert_eq!(elements(&rules[0]["route"]), ["ingress_infra_web_0-0"]);
     assert_eq!(text(&rules[0]["name"]), "ingress_infra_web_rps");
     // An invalid exemption does not lift the limit.
@@ -203,7 +206,7 @@ fn annotations_of_ingress_nginx_do_what_they_did() {
     assert_eq!(route["upstream"], "infra_one_8080");
     assert_eq!(
         (elements(&cluster.document["rules"]).len(), events(&cluster).len()),
-        (1, 1)
+        (1, 2)
     );
 }
 

@@ -441,7 +441,7 @@ fn passthrough_never_bypasses_an_access_control() {
         assert!(events.contains(event), "{events}");
         assert_eq!(
             events.lines().count(),
-            1 + usize::from(!event.is_empty()),
+            1 + usize::from(!event.is_empty()) + usize::from(own.starts_with("limit")),
             "{events}"
         );
     }
@@ -535,4 +535,22 @@ fn a_duplicate_path_is_dropped_with_its_redirect() {
     ]);
     assert_eq!(cluster.ask(HTTP, "a.test/"), "infra_two_8080");
     assert!(!has_route(&cluster, "a_0-0-https"));
+}
+
+#[test]
+fn limits_become_buckets_and_concurrency_limits_in_every_sync_mode() {
+    let (mut cluster, _) =
+        single("limit-connections: '7', limit-rpm: '20', limit-rps: '0', limit-burst-multiplier: '2'");
+    for mode in ["gossip", "local", "bounded"] {
+        cluster.options.mode = mode.to_owned();
+        cluster.settle();
+        let rules = elements(&cluster.document["rules"]);
+        let limits = [&rules[0]["concurrent"], &rules[1]["rate"], &rules[1]["burst"]].map(text);
+        assert_eq!(
+            (rules.len(), limits),
+            (2, ["7", "20/minute", "41"].map(str::to_owned)),
+            "{mode}"
+        );
+        assert_eq!(cluster.unenforced(), [""; 0], "{mode}");
+    }
 }

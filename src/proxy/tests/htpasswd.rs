@@ -64,3 +64,15 @@ async fn guesses_do_not_delay_a_user_who_has_logged_in() {
     let is_waiting = |guess: &&Peer| guess.stream.try_read(&mut [0]).is_err();
     assert!(guesses.iter().filter(is_waiting).count() > 100);
 }
+
+#[tokio::test]
+async fn wrong_passwords_count_as_failed_logins() {
+    let app = Upstream::mirror().await;
+    let yaml = "all_routes: {basic_auth: {users: 'ann:{PLAIN}open'}}\n\
+        rules: [{name: failed, by: ip, windows: 2/year, hits: {statuses: [401]}}]\n";
+    let gateway = Gateway::start(app.address, yaml);
+    for (password, status) in [("open", 200), ("a", 401), ("b", 401), ("open", 429)] {
+        let response = gateway.ask(&login("/", &format!("ann:{password}"))).await;
+        assert_eq!(response.status(), status, "{password}");
+    }
+}

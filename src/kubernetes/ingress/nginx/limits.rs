@@ -1,4 +1,4 @@
-//! Request rate and body size limits.
+//! Request rate, concurrency and body size limits.
 
 use weir_settings::document::Item;
 
@@ -9,26 +9,34 @@ use crate::types::listed;
 /// The default `limit-burst-multiplier`.
 const BURST: u64 = 5;
 
-/// ingress-nginx admits `burst` times the rate at once. A window of `burst` periods has the same burst and the same average.
+/// nginx's `limit_req` is a token bucket, and its `limit_conn` counts the requests in flight. Both count by Ingress and address.
 pub(super) fn rates(annotations: &Annotations<'_>, ways: &mut Ways) {
-    let burst = annotations
-        .number("limit-burst-multiplier", ways)
-        .filter(|burst| *burst > 0);
-    let burst = burst.map_or(BURST, u64::from);
-    for (name, label, unit) in [("limit-rpm", "rpm", "m"), ("limit-rps", "rps", "s")] {
-        let Some(value) = annotations.get(name) else {
-            continue;
+    let multiplier = annotations.number("limit-burst-multiplier", ways);
+    let multiplier = multiplier.map_or(BURST, u64::from);
+    for (label, period) in [
+        ("connections", None),
+        ("rpm", Some("minute")),
+        ("rps", Some("second")),
+    ] {
+        let name = format!("limit-{label}");
+        let limit = match annotations.get(&name).map(|value| (value, value.parse::<u32>())) {
+            None | Some((_, Ok(0))) => continue,
+            Some((_, Ok(limit))) => u64::from(limit),
+            Some((value, Err(_))) => {
+                ways.lack_limit(&format!("{PREFIX}{name}: {value}"), "use an integer");
+                continue;
+            }
         };
-        let Some(limit) = value.parse::<u64>().ok().and_then(|rate| rate.checked_mul(burst)) else {
-            ways.lack_limit(&format!("{PREFIX}{name}: {value}"), "use an integer");
-            continue;
-        };
-        if limit == 0 {
-            continue;
-        }
         let mut rule = Item::section(annotations.origin);
         rule.set("by", "ip");
-        rule.set("windows", format!("{limit}/{burst}{unit}"));
+        match period {
+            Some(period) => {
+                rule.set("rate", format!("{limit}/{period}"));
+                // nginx's `burst=N` admits N requests beyond the first.
+                rule.set("burst", limit * multiplier + 1);
+            }
+            None => rule.set("concurrent", limit),
+        }
         if let Some(exempt) = annotations
             .get("limit-allowlist")
             .or(annotations.get("limit-whitelist"))
@@ -36,6 +44,17 @@ pub(super) fn rates(annotations: &Annotations<'_>, ways: &mut Ways) {
             rule.put("exempt", Item::texts(annotations.origin, listed(exempt)));
         }
         ways.limits.push((label, rule));
+    }
+    if ways.limits.is_empty() {
+        return;
+    }
+    let advice =
+        "limits apply to the whole cluster instead of each controller pod, and return 429 instead of 503";
+    ways.advice.push(advice.to_owned());
+    if ways.auth.is_some() || ways.basic_auth.is_some() {
+        let message =
+            "limits do not count requests that fail authentication; add a LimitPolicy for failed logins";
+        ways.told.push(message.to_owned());
     }
 }
 

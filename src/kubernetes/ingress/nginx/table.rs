@@ -64,8 +64,8 @@ pub(super) const TABLE: &[Row] = &[
     row(&["auth-type", "auth-secret", "auth-secret-type", "auth-realm"], Supported(htpasswd::read),
         "`basic`, with the [usual hashes](authentication.md#htpasswd); `digest` or a missing Secret closes the Ingress"),
     row(&["ssl-passthrough"], Supported(upstream::passthrough), "see [TLS passthrough](#tls-passthrough)"),
-    row(&["limit-rps", "limit-rpm", "limit-burst-multiplier", "limit-allowlist", "limit-whitelist"], Supported(limits::rates),
-        "one cluster-wide limit per client IP and Ingress, returning 429; 10 per second with multiplier 5 becomes the window `50/5s`, which does not refill gradually"),
+    row(&["limit-rps", "limit-rpm", "limit-connections", "limit-burst-multiplier", "limit-allowlist", "limit-whitelist"], Supported(limits::rates),
+        "cluster-wide token buckets and concurrency limits per client IP and Ingress, returning 429; `limit-rps: 10` becomes `rate: 10/second` with `burst: 51`"),
     row(&["proxy-body-size"], Supported(limits::body_size), "413 above this size"),
     row(&["ssl-redirect", "force-ssl-redirect"], Supported(routing::https_redirect),
         "applies if any Ingress has `tls` for the host; ACME challenge paths are exempt"),
@@ -96,7 +96,7 @@ pub(super) const TABLE: &[Row] = &[
     row(&["configuration-snippet"], Snippet(Scope::Ingress), "use an HTTPRoute with filters"),
     row(&["server-snippet"], Snippet(Scope::Host), "use an HTTPRoute with filters"),
 
-    row(&["limit-connections", "limit-rate", "limit-rate-after"], Unenforced, "use a LimitPolicy to limit requests").unless(&["0"]),
+    row(&["limit-rate", "limit-rate-after"], Unenforced, "bandwidth is not limited").unless(&["0"]),
 
     row(&["satisfy"], Ignored, "requests must pass all access controls").unless(&["all"]),
     row(&["auth-cache-key", "auth-cache-duration"], Ignored, "every request is checked"),
