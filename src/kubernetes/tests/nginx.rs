@@ -288,11 +288,11 @@ fn timeouts_and_hashing_get_their_own_upstream() {
 #[test]
 fn auth_url_becomes_external_authentication_or_closes_the_ingress() {
     let (cluster, route) = single(
-        "auth-url: 'http://one.app.svc.cluster.local:8080/auth?g=1', auth-response-headers: 'X-User, X-Mail', auth-signin: 'https://$host/start'",
+        "auth-url: 'http://one.app.svc.cluster.local:8080/auth?g=1', auth-response-headers: 'X-User, X-Mail', auth-signin: 'https://$host/start?rm=$request_method'",
     );
     let expected = json!({
         "upstream": "app_one_8080", "path": "/auth?g=1", "copy_headers": ["X-User", "X-Mail"],
-        "sign_in": "https://{host}/start?rd={scheme}://{host}{uri}",
+        "sign_in": "https://{host}/start?rm={method}&rd={scheme}://{host}{uri}",
     });
     assert_eq!((&route["external_auth"], &*events(&cluster)), (&expected, ""));
     let (_, route) = single("auth-url: 'https://$host/oauth2/auth'");

@@ -127,9 +127,10 @@ fn denial(
 }
 
 fn sign_in_url(template: &str, routed: &Routed<'_, '_>) -> Option<HeaderValue> {
-    let uri: String = form_urlencoded::byte_serialize(original_uri(routed).as_bytes()).collect();
+    let encoded = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
     let url = template
-        .replace("{uri}", &uri)
+        .replace("{uri}", &encoded(&original_uri(routed)))
+        .replace("{method}", &encoded(routed.request.method().as_str()))
         .replace("{scheme}", routed.scheme.as_str());
     url.replace("{host}", routed.host).try_into().ok()
 }

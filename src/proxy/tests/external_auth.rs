@@ -70,7 +70,7 @@ async fn only_a_2xx_response_lets_a_request_pass() {
     let browser = gateway(
         &app,
         service.address,
-        "timeout: 20s, sign_in: '/start?rd={scheme}://{host}{uri}'",
+        "timeout: 20s, sign_in: '/start?rm={method}&rd={scheme}://{host}{uri}'",
         "",
     );
     let impatient = gateway(&app, service.address, "timeout: 20ms", "");
@@ -93,7 +93,7 @@ async fn only_a_2xx_response_lets_a_request_pass() {
             &browser,
             "401 X",
             302,
-            Some(("location", "/start?rd=http://a%2Fx%3Fa%3D1%26b")),
+            Some(("location", "/start?rm=GET&rd=http://a%2Fx%3Fa%3D1%26b")),
         ),
         (&browser, "403 X", 403, None),
         (&plain, "302 X", 503, None),

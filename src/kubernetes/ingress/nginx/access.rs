@@ -15,10 +15,11 @@ use crate::types::route::BackendRef;
 use crate::types::{Reference, listed};
 
 /// nginx variables in `auth-signin` and their placeholders, longest first.
-const VARIABLES: [(&str, &str); 7] = [
+const VARIABLES: [(&str, &str); 8] = [
     ("$escaped_request_uri", "{uri}"),
     ("$pass_access_scheme", "{scheme}"),
     ("$best_http_host", "{host}"),
+    ("$request_method", "{method}"),
     ("$request_uri", "{uri}"),
     ("$http_host", "{host}"),
     ("$scheme", "{scheme}"),

@@ -14,7 +14,7 @@ use crate::config::scalars::{Wrong, plain_name, wrong};
 use crate::config::settings::terms::EXTERNAL_AUTH_TIMEOUT;
 
 /// The placeholders of [`ExternalAuth::sign_in`].
-const PLACEHOLDERS: [&str; 3] = ["{scheme}", "{host}", "{uri}"];
+const PLACEHOLDERS: [&str; 4] = ["{method}", "{scheme}", "{host}", "{uri}"];
 
 /// Browsers and proxies accept at least this much in a URL.
 const URL_BYTES_MAX: usize = 2048;
@@ -33,7 +33,7 @@ pub struct ExternalAuth {
     pub timeout: Duration,
     /// Response headers that replace the client's request headers of the same name.
     pub copy_headers: Vec<HeaderName>,
-    /// The redirect target after a 401, with the placeholders `{scheme}`, `{host}` and `{uri}`.
+    /// The redirect target after a 401, with the placeholders `{method}`, `{scheme}`, `{host}` and `{uri}`.
     pub sign_in: Option<String>,
 }
 
@@ -107,6 +107,6 @@ fn sign_in(text: &str) -> Result<String, Wrong> {
     }
     wrong(
         "invalid sign-in URL",
-        "use a URL or path; the placeholders are `{scheme}`, `{host}` and `{uri}`",
+        "use a URL or path; the placeholders are `{method}`, `{scheme}`, `{host}` and `{uri}`",
     )
 }

@@ -274,7 +274,7 @@ pub(super) static COOKIE_ATTRIBUTES: Form = Form {
 };
 
 pub(super) static SIGN_IN_URL: Form = Form {
-    says: "URL or path with optional `{scheme}`, `{host}`, `{uri}`",
+    says: "URL or path with optional `{method}`, `{scheme}`, `{host}`, `{uri}`",
     pattern: r"^(/|(https?|\{scheme\})://)[^\s$]*$",
     fits: &["/login", "https://id.example.com/start?rd={scheme}://{host}{uri}"],
     misfits: &["", "login", "https://$host/start"],
