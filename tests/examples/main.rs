@@ -55,6 +55,31 @@ fn three_nodes_admit_one_limit_together() {
 }
 
 #[test]
+fn a_client_that_keeps_exceeding_its_bucket_is_banned() {
+    let gateway = run("token-bucket.yaml");
+    let answers = std::iter::repeat_with(|| gateway.ask("GET /", &[])).take(2_000);
+    let retry_after = answers.map(|answer| answer.header("retry-after").map(str::to_owned));
+    let seen: Vec<_> = retry_after
+        .take_while(|seconds| seconds.as_deref() != Some("600"))
+        .collect();
+    assert!(seen.len() < 2_000, "never banned");
+    assert!(seen[..20].iter().all(Option::is_none), "{seen:?}");
+    assert!(seen.iter().flatten().count() >= 19, "{seen:?}");
+}
+
+#[test]
+fn a_queue_delays_a_burst_instead_of_denying_it() {
+    let gateway = run("queue.yaml");
+    let started = std::time::Instant::now();
+    thread::scope(|scope| {
+        for _ in 0..8 {
+            scope.spawn(|| assert_eq!(gateway.ask("GET /", &[]).status, 200));
+        }
+    });
+    assert!(started.elapsed().as_millis() >= 690);
+}
+
+#[test]
 fn a_burst_is_cut_off_while_the_sustained_limit_has_room() {
     let gateway = run("burst.yaml");
     early_in_a_minute();
