@@ -13,6 +13,10 @@ const PERIODS: [&str; 6] = ["second", "minute", "hour", "day", "month", "year"];
 /// The plugins that limit. Kong runs both where a request has both.
 pub const KINDS: [&str; 2] = ["rate-limiting", "rate-limiting-advanced"];
 
+/// The bounds of a rule's `queue`.
+const QUEUE_WAIT_SECONDS_MAX: f64 = 300.0;
+const QUEUE_REQUESTS_MAX: f64 = 65_536.0;
+
 /// One rule, and the sync mode that its policy stands for.
 pub(super) struct Rule {
     pub(super) item: Item,
@@ -224,6 +228,7 @@ fn put_advanced(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) -> &'static
             notes.differs(&config.at_of("disable_penalty"), problem, instead);
         }
     }
+    put_throttling(plugin, item, notes);
     config.pass_over(&["sync_rate", "redis", "dictionary_name", "lock_dictionary_name"]);
     config.pass_over(&["retry_after_jitter_max", "enforce_consumer_groups"]);
     let is_alone = config
@@ -231,6 +236,40 @@ fn put_advanced(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) -> &'static
         .is_some_and(|rate| rate < 0.0);
     let strategy = config.text("strategy").unwrap_or("local");
     mode_of(if is_alone { "local" } else { strategy })
+}
+
+/// Converts `throttling` (Kong 3.12) to a queue. Kong retries a request `retry_times` times, `interval` seconds apart.
+fn put_throttling(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) {
+    let throttling = plugin.config.record("throttling");
+    let number = |key, default: f64| match throttling.value::<f64>(key, "number") {
+        Some(number) if !(1.0..=1e6).contains(&number) => {
+            let problem = format!("invalid number `{number}`");
+            notes.wrong(&throttling.at_of(key), problem, "use 1 to 1000000");
+            default
+        }
+        number => number.unwrap_or(default),
+    };
+    let seconds = number("interval", 5.0) * number("retry_times", 3.0).floor();
+    let requests = number("queue_limit", 5.0).floor();
+    let is_enabled = throttling.flag("enabled", false);
+    throttling.finish();
+    if !is_enabled {
+        return;
+    }
+    if seconds > QUEUE_WAIT_SECONDS_MAX {
+        let problem = format!("a wait of {seconds} s (`interval` times `retry_times`) is not supported");
+        let instead = format!("requests wait at most {QUEUE_WAIT_SECONDS_MAX} s");
+        notes.differs(&throttling.at, problem, instead);
+    }
+    if requests > QUEUE_REQUESTS_MAX {
+        let problem = format!("a queue of {requests} requests is not supported");
+        let instead = format!("at most {QUEUE_REQUESTS_MAX} requests wait per key on each node");
+        notes.differs(&throttling.at_of("queue_limit"), problem, instead);
+    }
+    let mut queue = Item::section(&throttling.at.origin);
+    queue.set("wait", format!("{}s", seconds.min(QUEUE_WAIT_SECONDS_MAX).ceil()));
+    queue.set("requests_max", requests.min(QUEUE_REQUESTS_MAX));
+    item.put("queue", queue);
 }
 
 /// What clients are told, denied or not.

@@ -346,6 +346,48 @@ fn denied_clients_are_told_what_kong_tells_them_and_windows_slide_where_its_do()
 }
 
 #[test]
+fn throttling_becomes_a_queue() {
+    let file = |throttling: &str| {
+        format!(
+            "_format_version: '3.0'\nservices: [{{name: s, url: 'http://h', routes: [{{name: r, paths: [/r]}}]}}]\n\
+             plugins: [{{name: rate-limiting-advanced, config: {{limit: [5], window_size: [60], \
+             disable_penalty: true, throttling: {throttling}}}}}]"
+        )
+    };
+    for (throttling, queue, differences) in [
+        ("null", None, 0),
+        ("{enabled: false, interval: 30}", None, 0),
+        ("{enabled: true}", Some("queue 5 for 15s"), 0),
+        (
+            "{enabled: true, interval: 30.0, queue_limit: 100, retry_times: 3}",
+            Some("queue 100 for 1m30s"),
+            0,
+        ),
+        (
+            "{enabled: true, interval: 200, queue_limit: 1000000}",
+            Some("queue 65536 for 5m"),
+            2,
+        ),
+    ] {
+        let (config, findings) = converted(&file(throttling));
+        let limit = config.limits.rules[0].windows.get(1).map(ToString::to_string);
+        assert_eq!(
+            (limit.as_deref(), findings.len()),
+            (queue, differences),
+            "{throttling}"
+        );
+    }
+    for (throttling, expected) in [
+        ("{enabled: true, interval: 0}", "throttling.interval"),
+        ("{enabled: true, retry_times: nan}", "throttling.retry_times"),
+        ("{enabled: true, queue_limt: 9}", "`queue_limit`"),
+    ] {
+        let found = errors(&file(throttling));
+        assert!(found.contains(expected), "{found}");
+    }
+}
+
+#[test]
 fn whom_kong_counts_by_which_policy_and_in_which_windows_weir_does_as_well() {
     let said = |version: &str, config: &str| {
         let kind = if config.contains("window_size") {
