@@ -29,7 +29,7 @@ pub(crate) fn salvage(rule: &Item, paths: &[&str]) -> Salvaged {
             closes_routes: has_deny,
         };
     };
-    if rest.get("windows").is_none() && rest.get("deny").is_some() {
+    if !has_quota(&rest) && rest.get("deny").is_some() {
         let was_replaced = rule.get("windows").and_then(Item::as_text) == Some(UNREACHABLE_WINDOW);
         closes_routes |= was_replaced;
         if !was_replaced {
@@ -39,11 +39,17 @@ pub(crate) fn salvage(rule: &Item, paths: &[&str]) -> Salvaged {
     }
     // Without its last `for` entry or its scope, the rule would apply to requests that it was not written for.
     let is_lost = |key: &&str| rule.get(key).is_some() && rest.get(key).is_none();
-    let is_enforceable = rest.get("windows").is_some() && !["for", "route", "upstream"].iter().any(is_lost);
+    let is_enforceable = has_quota(&rest) && !["for", "route", "upstream"].iter().any(is_lost);
     Salvaged {
         rule: is_enforceable.then_some(rest),
         closes_routes,
     }
+}
+
+fn has_quota(rule: &Item) -> bool {
+    ["concurrent", "rate", "windows"]
+        .iter()
+        .any(|key| rule.get(key).is_some())
 }
 
 /// Whether removing the value at `path` could admit a client that the rule denies.

@@ -54,6 +54,88 @@ fn the_valid_parts_of_a_policy_are_enforced() {
     assert_eq!(with_policy("{windows: 5/minute}").unenforced(), [""; 0]);
 }
 
+/// The limits of all rules, as the node would enforce them.
+fn limits(cluster: &Cluster) -> String {
+    let config = crate::answer(&cluster.objects, &cluster.options)
+        .configuration
+        .unwrap();
+    let rules = config.limits.rules.iter();
+    let limits = rules.flat_map(|rule| rule.windows.iter().map(ToString::to_string));
+    limits.collect::<Vec<_>>().join(", ")
+}
+
+#[test]
+fn a_policy_has_buckets_concurrency_queues_bans_and_billing_periods() {
+    for (rule, expected) in [
+        ("rate: 10/second, burst: 50", "10/second burst 50"),
+        (
+            "concurrent: 20, queue: {wait: 1s, requests_max: 200}",
+            "20 concurrent, queue 200 for 1s",
+        ),
+        (
+            "windows: [100/month-from-15@Europe/Berlin], ban: {after: 20/minute, for: 10m}",
+            "100/month-from-15@Europe/Berlin, ban 10m after 20/minute",
+        ),
+    ] {
+        let cluster = with_policy(&format!("{{{rule}}}"));
+        assert_eq!(limits(&cluster), expected);
+        assert_eq!(cluster.unenforced(), [""; 0], "{rule}");
+    }
+}
+
+#[test]
+fn an_invalid_burst_queue_or_ban_leaves_the_other_limits_enforced() {
+    for (rule, expected) in [
+        ("rate: 10/second, burst: 0", "10/second burst 10"),
+        ("rate: 1/day, burst: 32", "1/day burst 1"),
+        ("rate: 9/fortnight, burst: 5, concurrent: 2", "2 concurrent"),
+        (
+            "concurrent: 2, queue: {wait: 1h, requests_max: 5}",
+            "2 concurrent",
+        ),
+        (
+            "concurrent: 2, queue: {wait: 1s, requests_max: 0}",
+            "2 concurrent, queue 1000 for 1s",
+        ),
+        ("windows: 5/minute, ban: {after: 20/minute, for: 32d}", "5/minute"),
+        ("rate: 1/second, ban: {after: often, for: 1m}", "1/second burst 1"),
+        ("windows: [5/minute, 100/month@Mars/Olympus]", "5/minute"),
+    ] {
+        let cluster = with_policy(&format!("{{{rule}}}"));
+        assert_eq!(limits(&cluster), expected, "{rule}");
+        let told = "a: Accepted Enforced=PartiallyEnforced PartiallyInvalid(Invalid)";
+        assert_eq!(cluster.told("LimitPolicy p"), told, "{rule}");
+        assert_eq!(cluster.unenforced(), ["LimitPolicy infra/p"], "{rule}");
+    }
+}
+
+#[test]
+fn a_bucket_in_a_bounded_cluster_is_reported() {
+    for (rule, expected, reported) in [
+        ("rate: 10/second, burst: 50", "", 1),
+        (
+            "rate: 10/second, burst: 50, concurrent: 2, windows: 5/minute",
+            "5/minute",
+            1,
+        ),
+        (
+            "rate: 10/second, burst: 50, mode: gossip",
+            "10/second burst 50",
+            0,
+        ),
+    ] {
+        let mut cluster = Cluster::new(&ROUTE.replace("PLUGINS", ""));
+        cluster.options.mode = "bounded".to_owned();
+        cluster.put(&policy("p", ("HTTPRoute", "a"), &format!("{{{rule}}}")));
+        cluster.settle();
+        assert_eq!(
+            (limits(&cluster).as_str(), cluster.unenforced().len()),
+            (expected, reported),
+            "{rule}"
+        );
+    }
+}
+
 #[test]
 fn a_deny_list_is_enforced_or_its_routes_are_closed() {
     for (rule, deny) in [

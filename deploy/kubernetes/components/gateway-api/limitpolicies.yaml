@@ -29,9 +29,27 @@ spec:
                         description: 'Fixed or sliding window. Bounded mode requires `fixed`.'
                         enum: [fixed, sliding]
                         type: string
+                      ban:
+                        description: 'Ban keys that are denied repeatedly.'
+                        properties:
+                          after:
+                            description: 'Denials by this rule, on all nodes together, that ban a key.'
+                            type: string
+                          for: {description: 'Length of a ban.', type: string}
+                        type: object
+                      burst:
+                        description: 'Size of the token bucket: at most the tokens of 31 days.'
+                        maximum: 2000000000
+                        minimum: 1
+                        type: integer
                       by:
                         description: 'Rate limit key; `all` uses one shared counter.'
                         type: string
+                      concurrent:
+                        description: 'Requests, streams and WebSockets in flight per key. Not in bounded mode.'
+                        maximum: 100000000
+                        minimum: 1
+                        type: integer
                       default:
                         description: 'If true, the rule does not apply where a policy targets a more specific resource.'
                         type: boolean
@@ -66,7 +84,7 @@ spec:
                         enum: [kong, ietf, both, none]
                         type: string
                       hits:
-                        description: 'Request cost, at most the smallest limit. Values: 1 to 4,096 or section.'
+                        description: 'Request cost, at most the smallest limit. Values: 1 to 1,000,000,000 or section.'
                         x-kubernetes-preserve-unknown-fields: true
                       ipv4Prefix:
                         description: 'IPv4 prefix length override.'
@@ -99,20 +117,64 @@ spec:
                         enum: [deny, allow]
                         type: string
                       overrides:
-                        description: 'Per-client limits (tiers). The first match replaces the rule''s windows.'
+                        description: 'Per-client limits (tiers). The first match replaces the rule''s limits.'
                         items:
                           properties:
+                            ban:
+                              description: 'Replaces the rule''s ban.'
+                              properties:
+                                after:
+                                  description: 'Denials by this rule, on all nodes together, that ban a key.'
+                                  type: string
+                                for: {description: 'Length of a ban.', type: string}
+                              type: object
+                            burst:
+                              description: 'Size of the token bucket: at most the tokens of 31 days.'
+                              maximum: 2000000000
+                              minimum: 1
+                              type: integer
+                            concurrent:
+                              description: 'Requests, streams and WebSockets in flight per key. Not in bounded mode.'
+                              maximum: 100000000
+                              minimum: 1
+                              type: integer
                             for:
                               description: 'Matching clients. Values: list of IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`.'
                               x-kubernetes-preserve-unknown-fields: true
                             name:
                               description: 'Unique within the rule. Counters are named `RULE/NAME`.'
                               type: string
+                            queue:
+                              description: 'Replaces the rule''s queue.'
+                              properties:
+                                requestsMax:
+                                  description: 'Queue length per key on each node.'
+                                  maximum: 65536
+                                  minimum: 1
+                                  type: integer
+                                wait: {description: 'Longest time in the queue.', type: string}
+                              type: object
+                            rate:
+                              description: 'Refill rate of a token bucket. Not in bounded mode.'
+                              type: string
                             windows:
                               description: 'Limits, as in rules. Values: list of `HITS/PERIOD`.'
                               x-kubernetes-preserve-unknown-fields: true
                           type: object
                         type: array
+                      queue:
+                        description: 'Delay requests instead of denying them.'
+                        properties:
+                          requestsMax:
+                            description: 'Queue length per key on each node.'
+                            maximum: 65536
+                            minimum: 1
+                            type: integer
+                          wait: {description: 'Longest time in the queue.', type: string}
+                        type: object
+                      rate:
+                        description: 'Refill rate of a token bucket. Not in bounded mode.'
+                        type: string
                       shadow:
                         description: 'Shadow mode (dry run): count without denying.'
                         type: boolean
