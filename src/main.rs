@@ -6,10 +6,8 @@ mod memmove;
 
 use std::process::ExitCode;
 
-use weir::cli::{self, args::Cli};
-
 fn main() -> ExitCode {
     allocator::tune();
     let words: Vec<_> = std::env::args_os().collect();
-    cli::run(Cli::read(&words).unwrap_or_else(|error| error.exit()))
+    weir::cli::main(&words)
 }

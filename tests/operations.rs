@@ -7,6 +7,9 @@
     reason = "a test of a process: it waits by a real clock, and ends where a step fails"
 )]
 
+#[path = "operations/limits.rs"]
+mod limits;
+
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -85,6 +88,11 @@ impl Node {
             .replace("127.0.0.1:8000", "127.0.0.1:0")
             .replace("127.0.0.1:8001", "127.0.0.1:0")
             .replace("http://127.0.0.1:9000", target);
+        Self::with(yaml, variables)
+    }
+
+    /// With the configuration `yaml`.
+    fn with(yaml: String, variables: &[(&str, &Path)]) -> Self {
         let file = NamedTempFile::new().unwrap();
         fs::write(&file, &yaml).unwrap();
         let mut process = Command::new(env!("CARGO_BIN_EXE_weir"))
@@ -129,7 +137,7 @@ impl Node {
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
         write!(
             stream,
-            "GET {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
+            "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
         )
         .unwrap();
         let mut response = String::new();

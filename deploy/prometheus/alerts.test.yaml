@@ -150,3 +150,34 @@ tests:
               summary: a may not read required Kubernetes resources
               description: "Changes are not applied, and new pods do not become ready. `weir status` names the resource types."
               runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirkubernetesforbidden
+
+  - name: A single dropped ban or overflow fires, and clears after ten minutes
+    interval: 1m
+    input_series:
+      - series: weir_bans_dropped_total{job="weir", instance="a"}
+        values: 0x4 1x20
+      - series: weir_rule_overflow_denied_total{job="weir", instance="a", rule="api"}
+        values: 0x4 1x20
+      - series: weir_rule_overflow_denied_total{job="weir", instance="a", rule="idle"}
+        values: 0x25
+    alert_rule_test:
+      - {eval_time: 4m, alertname: WeirBansDropped, exp_alerts: []}
+      - eval_time: 7m
+        alertname: WeirBansDropped
+        exp_alerts:
+          - exp_labels: {severity: warning, job: weir, instance: a}
+            exp_annotations:
+              summary: a has no room for more bans
+              description: "Some clients that should be banned are not. Increase `limits.max_keys`, or shorten `ban.for`."
+              runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirbansdropped
+      - {eval_time: 16m, alertname: WeirBansDropped, exp_alerts: []}
+      - {eval_time: 4m, alertname: WeirKeysOverflow, exp_alerts: []}
+      - eval_time: 7m
+        alertname: WeirKeysOverflow
+        exp_alerts:
+          - exp_labels: {severity: warning, job: weir, instance: a, rule: api}
+            exp_annotations:
+              summary: a has no room for more keys of rule api
+              description: "Requests within their limits are denied. Increase `limits.max_keys` and the memory limit."
+              runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirkeysoverflow
+      - {eval_time: 16m, alertname: WeirKeysOverflow, exp_alerts: []}

@@ -41,7 +41,9 @@ FAKETIME = "/usr/lib/*/faketime/libfaketimeMT.so.1"
 # These need faults that this test cannot cause. deploy/prometheus/alerts.test.yaml covers them.
 UNIT_TESTED = {
     "WeirAbsent",
+    "WeirBansDropped",
     "WeirBurstProtectionDegraded",
+    "WeirKeysOverflow",
     "WeirKubernetesForbidden",
     "WeirLeaseTimeouts",
     "WeirPolicyNotEnforced",
@@ -108,6 +110,14 @@ def configuration(upstream: Address) -> dict[str, Any]:
             {"name": "per-client", "route": "app", "by": "header:x-client", "windows": ["5/2s"]},
             {"name": "daily", "route": "app", "by": "header:x-client", "windows": ["1000000/day"]},
             {"name": "strict", "route": "strict", "by": "all", "windows": ["1000000/minute"], "mode": "bounded"},
+            # Gives the panels of slots, queues and bans their series.
+            {
+                "name": "slots",
+                "route": "down",
+                "concurrent": 100,
+                "queue": {"wait": "1s"},
+                "ban": {"after": "100/minute", "for": "1m"},
+            },
         ],
     }
 

@@ -40,7 +40,7 @@ const LIMITS_MAX: usize = 1000;
 const SECONDS_MAX: u64 = 30 * 86_400;
 
 /// Every endpoint: its path, the methods that it allows, and what answers it.
-static ENDPOINTS: [(&str, &str, Handler); 17] = [
+static ENDPOINTS: [(&str, &str, Handler); 19] = [
     ("/", GET, Now(|_| page())),
     ("/livez", GET, Now(Api::liveness)),
     (
@@ -63,6 +63,8 @@ static ENDPOINTS: [(&str, &str, Handler); 17] = [
         Later(|api, call| Box::pin(api.rule(call))),
     ),
     (RESET, "POST", Later(|api, call| Box::pin(api.reset(call)))),
+    (UNBAN, "POST", Later(|api, call| Box::pin(api.unban(call)))),
+    ("/v1/bans", GET, Later(|api, call| Box::pin(api.bans(call)))),
     (
         PREVIEW,
         "PUT, PATCH",
@@ -98,6 +100,7 @@ type ResponseFuture<'a> = Pin<Box<dyn Future<Output = AdminResponse> + Send + 'a
 /// What stands for the paths of a rule, whose name is percent-encoded in them.
 const RULE: &str = "/v1/limits/RULE";
 const RESET: &str = "/v1/limits/RULE/reset";
+const UNBAN: &str = "/v1/limits/RULE/unban";
 const PREVIEW: &str = "/v1/limits/RULE/preview";
 
 /// A request to an endpoint.
@@ -240,9 +243,10 @@ impl Api {
         let query = call.request.uri().query().unwrap_or_default();
         let mut parameters = form_urlencoded::parse(query.as_bytes());
         match (parameters.next(), parameters.next()) {
-            (Some((name, client)), None) if name == "name" && !client.is_empty() => {
-                json(StatusCode::OK, &client_view(&self.node, &client).await)
-            }
+            (Some((name, client)), None) if name == "name" && !client.is_empty() => json(
+                StatusCode::OK,
+                &client_view(&self.node, &self.sweeps, &client).await,
+            ),
             _ => refuse(
                 StatusCode::BAD_REQUEST,
                 "expected exactly one `name` parameter, for example `/v1/clients?name=203.0.113.7`",
@@ -298,10 +302,35 @@ impl Api {
     }
 
     async fn reset(&self, EndpointCall { rule, request }: EndpointCall) -> AdminResponse {
-        let expected = "{\"client\":\"203.0.113.7\"}";
-        match read_json::<ResetRequest>(request.into_body(), expected).await {
+        match read_client(request).await {
             Ok(who) => outcome(self.node.reset(&rule, who).await),
             Err(refusal) => refusal,
+        }
+    }
+
+    async fn unban(&self, EndpointCall { rule, request }: EndpointCall) -> AdminResponse {
+        match read_client(request).await {
+            Ok(who) => outcome(self.node.unban(&rule, who).await),
+            Err(refusal) => refusal,
+        }
+    }
+
+    async fn bans(&self, call: EndpointCall) -> AdminResponse {
+        let shown = match call.request.uri().query().unwrap_or_default() {
+            "" => Ok(LIMITS_DEFAULT),
+            query => match query.strip_prefix("limit=") {
+                Some(number) => read_limit(number),
+                None => Err("the only supported parameter is `limit=N`".to_owned()),
+            },
+        };
+        match shown {
+            Ok(shown) => {
+                let bans = self.sweeps.run(&self.node, move |limiter, now| {
+                    super::bans::list(limiter, now, shown)
+                });
+                json(StatusCode::OK, &bans.await)
+            }
+            Err(message) => refuse(StatusCode::BAD_REQUEST, message),
         }
     }
 
@@ -359,6 +388,7 @@ fn rule_of(path: &str) -> Option<(&'static str, String)> {
     let (endpoint, name) = match rest.split_once('/') {
         None => (RULE, rest),
         Some((name, "reset")) => (RESET, name),
+        Some((name, "unban")) => (UNBAN, name),
         Some((name, "preview")) => (PREVIEW, name),
         Some(_) => return None,
     };
@@ -385,6 +415,10 @@ async fn read_change(
         LimitsChange::Replace(windows)
     };
     Ok((change, seconds.map(Duration::from_secs)))
+}
+
+async fn read_client(request: Request<RequestBody>) -> Result<ResetRequest, AdminResponse> {
+    read_json(request.into_body(), "{\"client\":\"203.0.113.7\"}").await
 }
 
 async fn read_json<T: DeserializeOwned>(body: RequestBody, expected: &str) -> Result<T, AdminResponse> {
@@ -433,13 +467,17 @@ fn limits_shown(query: &str) -> Result<(usize, Order), String> {
         let number = number.ok_or_else(|| {
             format!("unknown parameter `{parameter}`: supported parameters are `limit=N` and `sort=share`")
         })?;
-        let number = number
-            .parse()
-            .ok()
-            .filter(|number| (1..=LIMITS_MAX).contains(number));
-        shown = number.ok_or_else(|| format!("`limit` must be between 1 and {LIMITS_MAX}"))?;
+        shown = read_limit(number)?;
     }
     Ok((shown, order))
+}
+
+fn read_limit(text: &str) -> Result<usize, String> {
+    let number = text
+        .parse()
+        .ok()
+        .filter(|number| (1..=LIMITS_MAX).contains(number));
+    number.ok_or_else(|| format!("`limit` must be between 1 and {LIMITS_MAX}"))
 }
 
 /// Reads `{"mode":"local"}`, or `local` as plain text.

@@ -11,7 +11,7 @@ use crate::views::{
     RuleView, SelfView,
 };
 use weir_core::limit::significance::Significance;
-use weir_core::limit::{Charge, Hits, KeyHash, Limiter, RowRef, Rule, UnixMillis};
+use weir_core::limit::{Adjustment, Charge, Hits, KeyHash, Limiter, RowRef, Rule, UnixMillis};
 use weir_core::readings::{RowCount, RowCounts};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_core::replication::AuditReading;
@@ -639,5 +639,59 @@ fn what_a_part_says_of_its_metrics_ends_the_scrape() {
     assert!(
         text.starts_with("# HELP weir_build_info ") && text.ends_with(own),
         "{text}"
+    );
+}
+
+#[test]
+fn refunded_hits_are_not_shown_as_usage() {
+    let rule = Rule {
+        count_by: weir_core::limit::CountBy::Descriptor,
+        ..Rule::new("r", ["100/minute".parse().unwrap()])
+    };
+    let node = Arc::new(FakeNode {
+        limiter: Limiter::new(vec![rule], SyncMode::Gossip, Significance::default(), 1024),
+        ..FakeNode::new()
+    });
+    for (key, change) in [
+        (1, Adjustment::Count(100)),
+        (1, Adjustment::Refund(93)),
+        (2, Adjustment::Count(20)),
+    ] {
+        let _ = node.limiter.adjust(0, KeyHash(key), change, NOON);
+    }
+    for path in ["/v1/limits", "/v1/limits?sort=share"] {
+        let view: LimitsView = serde_json::from_str(&ask(&node, None, get(path)).2).unwrap();
+        let usage: Vec<_> = view
+            .limits
+            .iter()
+            .map(|limit| (limit.total, limit.remaining))
+            .collect();
+        assert_eq!(
+            (view.live_keys, usage),
+            (2, vec![(20, Some(80)), (7, Some(93))]),
+            "{path}"
+        );
+    }
+}
+
+#[test]
+fn the_routes_for_bans_require_the_token_and_reject_unknown_parameters() {
+    let node = Arc::new(FakeNode::new());
+    for request in [
+        get("/v1/bans"),
+        Request::post("/v1/limits/r/unban").body("{}").unwrap(),
+    ] {
+        assert_eq!(ask(&node, Some("secret"), request).0, StatusCode::UNAUTHORIZED);
+    }
+    for path in ["/v1/bans?limit=0", "/v1/bans?limit=1001", "/v1/bans?sort=share"] {
+        assert_eq!(ask(&node, None, get(path)).0, StatusCode::BAD_REQUEST, "{path}");
+    }
+    assert_eq!(
+        ask(&node, None, get("/v1/limits/r/unban")).0,
+        StatusCode::METHOD_NOT_ALLOWED
+    );
+    assert_eq!(
+        ask(&node, None, get("/v1/bans?limit=5")).2,
+        "{\"total\":0,\"bans\":[]}\n"
     );
 }

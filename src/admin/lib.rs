@@ -6,12 +6,14 @@
 
 mod api;
 pub mod audit;
+mod bans;
 pub mod burst_protection;
 mod limits;
 pub mod metrics;
 mod page;
 pub mod status;
 pub mod troubles;
+mod usage;
 pub mod views;
 
 use std::convert::Infallible;
@@ -37,7 +39,7 @@ use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
 
 use self::metrics::{Metrics, Scrape};
 use self::views::{
-    ForgetView, ModeView, PeersView, ResetRequest, ResetView, RosterView, RuleView, StatusView,
+    ForgetView, ModeView, PeersView, ResetRequest, ResetView, RosterView, RuleView, StatusView, UnbanView,
 };
 
 /// Most connections at once; more wait in the kernel's backlog. A few scrapers, probes and operators.
@@ -144,6 +146,13 @@ pub trait Node: Send + Sync + 'static {
     /// # Errors
     /// [`Refused`]; it keeps its counts.
     async fn reset(&self, rule: &str, who: ResetRequest) -> Result<ResetView, Refused>;
+    /// Lifts the ban of a client under a rule, on all nodes.
+    ///
+    /// # Errors
+    /// [`Refused`]; the ban stays.
+    async fn unban(&self, _rule: &str, _who: ResetRequest) -> Result<UnbanView, Refused> {
+        Err(Refused::Unavailable("bans are not supported".to_owned()))
+    }
     /// Who shares limits in bounded mode.
     ///
     /// # Errors

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 use weir_core::limit::{
-    Charge, DeniedKey, KeyHash, Limiter, Period, RowKey, RowRef, RowView, Rule, RuleId, Rules, UnixMillis,
-    WindowLimit, WindowState,
+    Charge, Counters, DeniedKey, KeyHash, Limiter, Period, RowKey, RowRef, RowView, Rule, RuleId, Rules,
+    UnixMillis, WindowLimit, WindowState,
 };
 use weir_core::readings::{RowCount, RowCounts};
 
+use super::usage::{Usage, has_only_windows};
 use super::views::{
     ClientView, ClientWindowView, LimitView, PreviewView, PreviewWindowView, RankedView, RankingView,
     ReplicaView, rfc3339,
@@ -28,7 +29,7 @@ impl Sweeps {
 
     /// [`sweep`], off the thread that answers probes. One that nobody waits for any more ends by itself, and holds the
     /// next up until then, so that they never pile up.
-    async fn run<T: Send + 'static>(
+    pub(super) async fn run<T: Send + 'static>(
         &self,
         node: &Arc<dyn Node>,
         sweep: impl FnOnce(&Limiter, UnixMillis) -> T + Send + 'static,
@@ -52,22 +53,29 @@ pub(super) enum Order {
     Share,
 }
 
+/// The sort key of an entry; the highest is shown first.
+type Rank = (u64, u64, u64);
+
 impl Order {
-    fn rank(self, row: &RowView, denials: &Denials) -> (u64, u64, u64) {
-        let total = row.total();
+    fn rank(self, used: u64, limit: Option<u64>, denials: impl FnOnce() -> u64) -> Rank {
         match self {
-            Self::Total => (0, 0, total),
-            Self::Share => (share(row), denials.get(&row.key).copied().unwrap_or(0), total),
+            Self::Total => (0, 0, used),
+            Self::Share => (share(used, limit), denials(), used),
         }
     }
 }
 
 /// In millionths; nothing of a rule that only other nodes have.
-fn share(row: &RowView) -> u64 {
-    let limit = row.limit.map_or(u128::MAX, |limit| u128::from(limit.max(1)));
-    let share = u128::from(row.total()) * 1_000_000 / limit;
+fn share(used: u64, limit: Option<u64>) -> u64 {
+    let limit = limit.map_or(u128::MAX, |limit| u128::from(limit.max(1)));
+    let share = u128::from(used) * 1_000_000 / limit;
     // Of those at their limit, none is fuller than another.
     u64::try_from(share.min(1_000_000)).unwrap_or(1_000_000)
+}
+
+/// Returns the hits of `row` that were not refunded.
+fn used(counters: &Counters, row: &RowView) -> u64 {
+    row.total().saturating_sub(counters.refunded(&row.key))
 }
 
 /// How often this node has denied a request, by the counter that was full.
@@ -88,59 +96,110 @@ fn denials(limiter: &Limiter, now: UnixMillis) -> Denials {
         .collect()
 }
 
+/// Returns the number of buckets, concurrency limits and queues in use, and the `shown` most used of them.
+fn sweep_usages(
+    limiter: &Limiter,
+    now: UnixMillis,
+    shown: usize,
+    order: Order,
+) -> (u64, Vec<(Rank, RankedView)>) {
+    // The start of the window identifies the kind of limit.
+    let denials = limiter.denied_keys().read(now).into_iter();
+    let denials: HashMap<_, _> = denials
+        .map(|denied| ((denied.rule, denied.key, denied.window.start), denied.count))
+        .collect();
+    let denials_of = |usage: &Usage| {
+        let start = usage.state.map(|state| state.window.start);
+        let count = start.and_then(|start| denials.get(&(usage.place, usage.key, start)));
+        count.copied().unwrap_or(0)
+    };
+    let mut live = 0;
+    let mut top = BTreeMap::new();
+    Usage::for_each(limiter, now, |usage| {
+        live += 1;
+        let rank = order.rank(usage.used, Some(usage.limit), || denials_of(&usage));
+        top.insert((Reverse(rank), live), usage);
+        if top.len() > shown {
+            top.pop_last();
+        }
+    });
+    let rules = limiter.rules();
+    let views = top.into_iter().filter_map(|((Reverse(rank), _), usage)| {
+        let rule = rules.get(usage.place)?;
+        let view = RankedView {
+            counted: usage.view(limiter, rule, now),
+            shadow: rule.options.shadow,
+            denied_here: denials_of(&usage),
+        };
+        Some((rank, view))
+    });
+    (live, views.collect())
+}
+
 /// What was found in the counters.
 struct Swept {
     live: u64,
     /// The most used.
-    top: Vec<(RowRef, RowView)>,
+    top: Vec<(Rank, RowRef, RowView)>,
     /// Those that count resets.
     resets: Vec<RowView>,
     denials: Denials,
 }
 
-/// The `shown` most used counters of windows that have not ended.
+/// The `shown` most used counters of windows that have not ended, buckets, concurrency limits and queues.
 pub(super) async fn most_used(
     node: &Arc<dyn Node>,
     sweeps: &Sweeps,
     shown: usize,
     order: Order,
 ) -> RankingView {
-    let swept = sweeps.run(node, move |limiter, now| sweep(limiter, now, shown, order));
+    let swept = sweeps.run(node, move |limiter, now| {
+        (
+            sweep(limiter, now, shown, order),
+            sweep_usages(limiter, now, shown, order),
+        )
+    });
+    let (swept, (live_usages, usages)) = swept.await;
     let Swept {
         live,
         top,
         resets,
         denials,
-    } = swept.await;
+    } = swept;
     let rules = node.limiter().rules();
     let periods = periods_by_id(&rules);
     let clients = reset_clients(&resets, &periods);
     let is_present = |row: &RowView| !matches!(clients.get(&row.key), Some(ResetCounter::Before));
-    let top: Vec<_> = top.into_iter().filter(|(_, row)| is_present(row)).collect();
-    let counts = node.row_counts(top.iter().map(|(row, _)| *row).collect()).await;
+    let top: Vec<_> = top.into_iter().filter(|(.., row)| is_present(row)).collect();
+    let counts = node
+        .row_counts(top.iter().map(|(_, row, _)| *row).collect())
+        .await;
     let mut counts = counts.into_iter();
-    let view = |(_, row): (RowRef, RowView)| {
+    let view = |(rank, _, row): (Rank, RowRef, RowView)| {
         let counts = counts.next().unwrap_or_default();
         let (key, resets) = match clients.get(&row.key) {
             Some(ResetCounter::Since { client, resets }) => (*client, *resets),
             _ => (row.key.key, 0),
         };
         let rule = periods.get(&row.key.rule).copied();
-        RankedView {
+        let view = RankedView {
             counted: LimitView {
                 key: key.to_string(),
                 name: node.limiter().names().name(key),
                 resets,
-                ..limit_view(&row, rule, counts)
+                ..limit_view(node.limiter().counters(), &row, rule, counts)
             },
             shadow: rule.is_some_and(|(rule, _)| rule.options.shadow),
             denied_here: denials.get(&row.key).copied().unwrap_or(0),
-        }
+        };
+        (rank, view)
     };
+    let mut limits: Vec<_> = top.into_iter().map(view).chain(usages).collect();
+    limits.sort_by_key(|(rank, _)| Reverse(*rank));
     RankingView {
         node_id: Some(node.peers().this.node.node_id),
-        live_keys: live,
-        limits: top.into_iter().map(view).collect(),
+        live_keys: live + live_usages,
+        limits: limits.into_iter().take(shown).map(|(_, view)| view).collect(),
         rules: node.rules(),
     }
 }
@@ -163,7 +222,11 @@ fn sweep(limiter: &Limiter, now: UnixMillis, shown: usize, order: Order) -> Swep
             return;
         }
         live += 1;
-        top.push((Reverse(order.rank(&view, &denials)), row));
+        let denied = || denials.get(&view.key).copied().unwrap_or(0);
+        top.push((
+            Reverse(order.rank(used(counters, &view), view.limit, denied)),
+            row,
+        ));
         if top.len() > shown {
             top.pop();
         }
@@ -173,7 +236,7 @@ fn sweep(limiter: &Limiter, now: UnixMillis, shown: usize, order: Order) -> Swep
     Swept {
         live,
         top: rows
-            .filter_map(|(_, row)| Some((row, counters.view(row)?)))
+            .filter_map(|(Reverse(rank), row)| Some((rank, row, counters.view(row)?)))
             .collect(),
         resets,
         denials,
@@ -219,12 +282,50 @@ fn reset_clients(
     clients
 }
 
-/// Every window that a client called `client` is counted in.
-pub(super) async fn client_view(node: &Arc<dyn Node>, client: &str) -> ClientView {
+/// Every limit that a client called `client` is counted in.
+pub(super) async fn client_view(node: &Arc<dyn Node>, sweeps: &Sweeps, client: &str) -> ClientView {
+    let keys = node.keys_of(client);
+    let mut windows = client_windows(node, &keys).await;
+    let rules = node.limiter().rules();
+    if keys
+        .iter()
+        .filter_map(|(place, _)| rules.get(*place))
+        .any(|rule| !has_only_windows(rule))
+    {
+        let usages = sweeps.run(node, move |limiter, now| client_usages(limiter, &keys, now));
+        windows.extend(usages.await);
+    }
+    ClientView {
+        client: client.to_owned(),
+        windows,
+    }
+}
+
+/// Returns the buckets, concurrency limits, queues and bans of `keys`.
+fn client_usages(limiter: &Limiter, keys: &[(usize, KeyHash)], now: UnixMillis) -> Vec<ClientWindowView> {
+    let (rules, loads) = (limiter.rules(), limiter.key_loads());
+    let mut views = Vec::new();
+    for &(place, key) in keys {
+        let Some(rule) = rules.get(place) else { continue };
+        let load = loads.iter().find(|load| (load.rule, load.key) == (place, key));
+        let usages = Usage::read(limiter, (place, rule), (key, load), now);
+        views.extend(usages.iter().map(|usage| ClientWindowView {
+            counted: usage.view(limiter, rule, now),
+            mode: rule.mode_in(limiter.mode()),
+            shadow: rule.options.shadow,
+            admits: usage.admits(rule),
+            reset_seconds: usage.state.map_or(0, |state| state.reset_seconds),
+        }));
+    }
+    views
+}
+
+/// Returns the windows of `keys`.
+async fn client_windows(node: &Arc<dyn Node>, keys: &[(usize, KeyHash)]) -> Vec<ClientWindowView> {
     let (limiter, now) = (node.limiter(), node.now());
     let rules = limiter.rules();
     let mut found = Vec::new();
-    for (place, key) in node.keys_of(client) {
+    for &(place, key) in keys {
         let Some((_, rule)) = rules.iter().find(|(known, _)| *known == place) else {
             continue;
         };
@@ -233,7 +334,12 @@ pub(super) async fn client_view(node: &Arc<dyn Node>, client: &str) -> ClientVie
             key,
             hits: rule.hits,
         };
-        for state in limiter.peek(&[charge], now).windows {
+        for state in limiter
+            .peek(&[charge], now)
+            .windows
+            .into_iter()
+            .filter(WindowState::is_window)
+        {
             let id = rule.id(state.period);
             let counters = limiter.counters();
             let row = counters.find(&RowKey {
@@ -250,7 +356,7 @@ pub(super) async fn client_view(node: &Arc<dyn Node>, client: &str) -> ClientVie
         let counts = row.map_or_else(Vec::new, |_| counts.next().unwrap_or_default());
         let row = row.and_then(|row| limiter.counters().view(row));
         let counted = match &row {
-            Some(row) => limit_view(row, Some((rule, state.period)), counts),
+            Some(row) => limit_view(limiter.counters(), row, Some((rule, state.period)), counts),
             None => uncounted(rule, &state),
         };
         ClientWindowView {
@@ -263,16 +369,13 @@ pub(super) async fn client_view(node: &Arc<dyn Node>, client: &str) -> ClientVie
                 remaining: Some(state.remaining),
                 ..counted
             },
-            mode: rule.mode.unwrap_or(limiter.mode()),
+            mode: rule.mode_in(limiter.mode()),
             shadow: rule.options.shadow,
             admits: state.remaining >= u64::from(rule.hits.get()),
             reset_seconds: state.reset_seconds,
         }
     };
-    ClientView {
-        client: client.to_owned(),
-        windows: found.into_iter().map(view).collect(),
-    }
+    found.into_iter().map(view).collect()
 }
 
 /// A window in which nobody has counted the client yet.
@@ -308,7 +411,7 @@ pub(super) async fn preview(
 ) -> Result<PreviewView, Refused> {
     let rules = node.limiter().rules();
     let known = rules.iter().find(|(_, known)| known.name == rule);
-    let (_, known) = known.ok_or_else(|| Refused::NotFound(format!("rule `{rule}` not found")))?;
+    let (rule_place, known) = known.ok_or_else(|| Refused::NotFound(format!("rule `{rule}` not found")))?;
     let mut changed: Vec<_> = windows
         .iter()
         .map(|window| PreviewWindowView {
@@ -318,20 +421,36 @@ pub(super) async fn preview(
             would_be_denied: 0,
         })
         .collect();
-    let limits: Vec<_> = windows
+    let ids: Vec<_> = windows
         .iter()
-        .map(|window| (known.id(window.period), window.limit.hits()))
+        .map(|window| window.is_window().then(|| known.id(window.period)))
         .collect();
+    let current = known.clone();
     let counted = sweeps.run(node, move |limiter, now| {
-        limiter.counters().for_each_live(|_, row| {
-            let place = limits.iter().position(|(id, _)| *id == row.key.rule);
+        let mut count = |place: usize, used: u64, limit: Option<u64>, changed_limit: u64| {
+            changed[place].clients += 1;
+            changed[place].denied += u64::from(limit.is_some_and(|limit| used >= limit));
+            changed[place].would_be_denied += u64::from(used >= changed_limit);
+        };
+        let counters = limiter.counters();
+        counters.for_each_live(|_, row| {
+            let place = ids.iter().position(|id| *id == Some(row.key.rule));
             let Some(place) = place.filter(|_| row.key.window.end > now) else {
                 return;
             };
-            let total = row.total();
-            changed[place].clients += 1;
-            changed[place].denied += u64::from(row.limit.is_some_and(|limit| total >= limit));
-            changed[place].would_be_denied += u64::from(total >= limits[place].1);
+            count(
+                place,
+                used(counters, &row),
+                row.limit,
+                windows[place].limit.hits(),
+            );
+        });
+        Usage::for_each(limiter, now, |usage| {
+            for (place, limit) in windows.iter().enumerate().filter(|_| usage.place == rule_place) {
+                if let Some(size) = usage.size_under(&current, *limit) {
+                    count(place, usage.used, Some(usage.limit), size);
+                }
+            }
         });
         changed
     });
@@ -345,8 +464,7 @@ pub(super) async fn preview(
 /// What each id stands for.
 pub(super) fn periods_by_id(rules: &Rules) -> HashMap<RuleId, (&Rule, Period)> {
     let windows = |rule: &'_ Rule| {
-        rule.windows
-            .iter()
+        rule.counted_windows()
             .map(|window| window.period)
             .collect::<Vec<_>>()
     };
@@ -358,7 +476,12 @@ pub(super) fn periods_by_id(rules: &Rules) -> HashMap<RuleId, (&Rule, Period)> {
         .collect()
 }
 
-fn limit_view(row: &RowView, rule: Option<(&Rule, Period)>, counts: RowCounts) -> LimitView {
+fn limit_view(
+    counters: &Counters,
+    row: &RowView,
+    rule: Option<(&Rule, Period)>,
+    counts: RowCounts,
+) -> LimitView {
     let (own, peers) = admitted(row, &counts);
     LimitView {
         rule: rule.map(|(rule, _)| rule.name.clone()),
@@ -372,8 +495,10 @@ fn limit_view(row: &RowView, rule: Option<(&Rule, Period)>, counts: RowCounts) -
         limit: row.limit,
         own,
         peers,
-        total: own.saturating_add(peers),
-        remaining: row.limit.map(|limit| limit.saturating_sub(row.total())),
+        total: own
+            .saturating_add(peers)
+            .saturating_sub(counters.refunded(&row.key)),
+        remaining: row.limit.map(|limit| limit.saturating_sub(used(counters, row))),
         rights: row.bounded.then(|| row.rights()),
         replicas: counts
             .into_iter()

@@ -199,6 +199,18 @@ fn of_troubles(nodes: &[NodeStatusView], insight: &Insight, findings: &mut Vec<F
                 format!("certificate reload failed on {nodes}; the previous certificates are still active"),
                 "run `weir check` on the affected nodes to see the error",
             ),
+            Trouble::BansDropped => finding(
+                Urgency::Now,
+                "bans-dropped",
+                format!("some clients were not banned because the counter table on {nodes} has no room for more bans"),
+                "increase `limits.max_keys`, or shorten `ban.for`; this finding clears 5 minutes after the last dropped ban",
+            ),
+            Trouble::KeysOverflow { rules } => finding(
+                Urgency::Now,
+                "keys-overflow",
+                format!("requests within the limits of rule {rules} were denied on {nodes}: there is no room for more keys"),
+                "increase `limits.max_keys`; this finding clears 5 minutes after the last such denial",
+            ),
             Trouble::PolicyNotEnforced { name, why } => kubernetes::not_enforced(name, why),
             Trouble::KubernetesForbidden { name } => kubernetes::forbidden(&nodes, name),
             Trouble::UpstreamFails { name, why } => finding(

@@ -46,6 +46,13 @@ pub enum Trouble {
         /// The affected peers.
         peers: String,
     },
+    /// Bans recently found no room in the counter table.
+    BansDropped,
+    /// Requests were recently denied because there was no room for their bucket, slots or queue.
+    KeysOverflow {
+        /// The rules.
+        rules: String,
+    },
 }
 
 impl Trouble {
@@ -57,7 +64,8 @@ impl Trouble {
         for trouble in &mut troubles {
             match trouble {
                 Self::ReloadRefused { why: text } | Self::KubernetesForbidden { name: text } => clip(text),
-                Self::CertificateRefused => {}
+                Self::CertificateRefused | Self::BansDropped => {}
+                Self::KeysOverflow { rules } => clip(rules),
                 Self::BurstProtectionDegraded { peers, .. } => clip(peers),
                 Self::UpstreamFails { name, why } | Self::PolicyNotEnforced { name, why } => {
                     [name, why].into_iter().for_each(clip);

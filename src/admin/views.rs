@@ -1,5 +1,6 @@
 //! The JSON that the admin API speaks, read by the commands that call it.
 
+mod bans;
 mod limits;
 mod status;
 
@@ -9,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use weir_core::limit::{SyncMode, UnixMillis};
 
+pub use bans::{BanView, BansView, UnbanView};
 pub use limits::{
     ChangeView, ClientView, ClientWindowView, PreviewView, PreviewWindowView, RankedView, RankingView,
     ResetRequest, ResetView, ResetWindowView, RuleSource, RuleView, WindowsRequest,
@@ -120,7 +122,7 @@ pub struct LimitView {
     pub key: String,
     /// The identity in readable form; `null` on a node that has not seen it lately.
     pub name: Option<String>,
-    /// Length of the window, such as `minute` or `10s`.
+    /// Length of the window, such as `minute` or `10s`. For other limits: `rate`, `concurrent`, `queue` or `ban`.
     pub period: Option<String>,
     /// First moment of the window, RFC 3339.
     pub window_start: String,
@@ -132,7 +134,7 @@ pub struct LimitView {
     pub own: u64,
     /// Hits admitted by the others, as far as known here.
     pub peers: u64,
-    /// Both together.
+    /// Both together, less refunds. For other limits: the tokens, slots or places in the queue that are in use.
     pub total: u64,
     /// What is left of the limit, as clients are told. In bounded mode none, too, once no live node has rights.
     pub remaining: Option<u64>,

@@ -23,6 +23,7 @@ use crate::replica::NodeId;
 
 pub use self::environment::UnknownVariables;
 pub(crate) use self::kong::{files as kong_files, read_kong};
+pub(super) use self::limits::{BanArgs, BanCommand};
 pub use self::limits::{LimitsArgs, LimitsCommand};
 pub use self::load::Loaded;
 pub use self::run::RunArgs;

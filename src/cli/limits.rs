@@ -1,5 +1,7 @@
 //! `weir limits`: what is limited, by how much, who has used it up, and how to change that while the cluster runs.
 
+pub(super) mod bans;
+mod peers;
 mod top;
 
 use std::fmt::Write as _;
@@ -9,10 +11,10 @@ use http::Method;
 use serde::Serialize;
 
 use crate::admin::views::{
-    ClientView, LimitView, LimitsView, PreviewView, ResetRequest, ResetView, RuleSource, RuleView,
-    WindowsRequest,
+    ClientView, ClientWindowView, LimitView, LimitsView, PreviewView, ResetRequest, ResetView, RuleSource,
+    RuleView, WindowsRequest,
 };
-use crate::limit::SyncMode;
+use crate::limit::{LimitKind, SyncMode, WindowLimit};
 
 use super::args::{LimitsArgs, LimitsCommand};
 use super::screen::{self, table, text};
@@ -176,7 +178,7 @@ fn after_reset(view: &ResetView) -> String {
     let left = view
         .windows
         .iter()
-        .map(|window| format!("{} of {}/{}", window.remaining, window.limit, window.period));
+        .map(|window| amount(window.remaining, window.limit, &window.period));
     let left: Vec<_> = left.collect();
     let doubt = if view.is_counted {
         ""
@@ -234,8 +236,66 @@ fn origin(rule: &RuleView) -> String {
 fn used(limit: &LimitView) -> String {
     let period = limit.period.as_deref().unwrap_or("?");
     match limit.limit {
-        Some(most) => format!("{} of {most}/{period}", limit.total),
+        Some(most) => amount(limit.total, most, period),
         None => format!("{} per {period}", limit.total),
+    }
+}
+
+/// Formats `count` of a `limit` in its unit. `period` is that of [`LimitView`].
+fn amount(count: u64, limit: u64, period: &str) -> String {
+    match period {
+        "rate" => format!("{count} of {limit} tokens"),
+        "concurrent" => format!("{count} of {limit} slots"),
+        "queue" => format!("{count} of {limit} queued"),
+        "ban" => "banned".to_owned(),
+        period => format!("{count} of {limit}/{period}"),
+    }
+}
+
+fn is_window(limit: &LimitView) -> bool {
+    !matches!(
+        limit.period.as_deref(),
+        Some("rate" | "concurrent" | "queue" | "ban")
+    )
+}
+
+/// Returns `reset`, or a dash for limits that free up when requests end.
+fn reset_of(limit: &LimitView, reset: String) -> String {
+    match limit.period.as_deref() {
+        Some("concurrent" | "queue") => "-".to_owned(),
+        _ => reset,
+    }
+}
+
+/// Describes what the next request of a client would meet.
+fn verdict(view: &ClientView) -> String {
+    let name = plain(&view.client);
+    let is = |window: &ClientWindowView, period: &str| window.counted.period.as_deref() == Some(period);
+    let stops = view
+        .windows
+        .iter()
+        .filter(|window| !window.admits && !window.shadow);
+    let Some(stop) = stops.max_by_key(|window| (is(window, "ban"), window.reset_seconds)) else {
+        return format!("The next request from {name} will be admitted.");
+    };
+    let rule = plain(stop.counted.rule.as_deref().unwrap_or("?"));
+    let time = lasting(Duration::from_secs(stop.reset_seconds));
+    if is(stop, "ban") {
+        return format!("{name} is banned by rule \"{rule}\" for another {time}.");
+    }
+    let has_queue = view
+        .windows
+        .iter()
+        .any(|window| is(window, "queue") && window.counted.rule == stop.counted.rule);
+    let queue = if has_queue {
+        " Its requests may wait in the rule's queue."
+    } else {
+        ""
+    };
+    if is(stop, "concurrent") {
+        format!("{name} is using all concurrency slots of rule \"{rule}\".{queue}")
+    } else {
+        format!("{name} is rate limited by rule \"{rule}\" for another {time}.{queue}")
     }
 }
 
@@ -247,23 +307,7 @@ fn of_client(view: &ClientView) -> String {
              that rules use\n"
         );
     }
-    let mut out = String::new();
-    let stop = view
-        .windows
-        .iter()
-        .filter(|window| !window.admits && !window.shadow)
-        .max_by_key(|window| window.reset_seconds);
-    // Writing to memory does not fail.
-    let _ = match stop {
-        Some(window) => writeln!(
-            out,
-            "{name} is rate limited by rule \"{}\" for another {}.",
-            plain(window.counted.rule.as_deref().unwrap_or("?")),
-            lasting(Duration::from_secs(window.reset_seconds))
-        ),
-        None => writeln!(out, "The next request from {name} will be admitted."),
-    };
-    out.push('\n');
+    let mut out = format!("{}\n\n", verdict(view));
     let mut table = table(["RULE", "USED", "REMAINING", "RESETS IN", "MODE", "ADMITTED BY"]);
     for window in &view.windows {
         let counted = &window.counted;
@@ -283,7 +327,7 @@ fn of_client(view: &ClientView) -> String {
                 counted.rule.clone().unwrap_or_default(),
                 used(counted),
                 counted.remaining.map_or(String::new(), |left| left.to_string()),
-                lasting(Duration::from_secs(window.reset_seconds)),
+                reset_of(counted, lasting(Duration::from_secs(window.reset_seconds))),
                 mode,
                 nodes.join(", "),
             ]
@@ -301,34 +345,36 @@ fn forecast(preview: &PreviewView) -> String {
         preview.windows.join(", ")
     );
     let mut table = table(["LIMIT", "CLIENTS", "DENIED NOW", "DENIED AFTER"]);
+    let known: Vec<WindowLimit> = preview
+        .windows
+        .iter()
+        .filter_map(|text| text.parse().ok())
+        .collect();
+    let mut dropped = known.clone();
     for window in &preview.changed {
         let counts = [window.clients, window.denied, window.would_be_denied].map(|count| count.to_string());
-        if preview
-            .windows
-            .iter()
-            .any(|known| period_of(known) == period_of(&window.window))
-        {
-            table.add_row([&window.window, &counts[0], &counts[1], &counts[2]]);
-        } else {
-            table.add_row([&window.window, "not counted yet", "-", "unknown"]);
-        }
+        let limit = window.window.parse::<WindowLimit>().ok();
+        dropped.retain(|known| limit.is_none_or(|limit| !known.replaces(limit)));
+        let cells = match limit {
+            Some(limit) if matches!(limit.kind(), LimitKind::Ban { .. }) => ["-"; 3],
+            Some(limit) if known.iter().any(|known| keeps_usage(*known, limit)) => {
+                counts.each_ref().map(String::as_str)
+            }
+            _ => ["not counted yet", "-", "unknown"],
+        };
+        table.add_row([window.window.as_str(), cells[0], cells[1], cells[2]]);
     }
     out.push_str(&text(&table));
-    let stays = |known: &&String| {
-        preview
-            .changed
-            .iter()
-            .any(|new| period_of(&new.window) == period_of(known))
-    };
-    for dropped in preview.windows.iter().filter(|known| !stays(known)) {
+    for dropped in dropped {
+        // Writing to memory does not fail.
         let _ = writeln!(out, "{dropped} would be removed; use --keep to retain it.");
     }
     out
 }
 
-/// `minute` of `5/minute`.
-fn period_of(window: &str) -> Option<&str> {
-    window.split_once(['/', ' '])?.1.split(' ').next()
+/// Returns whether `changed` takes over the usage of `known`. A bucket with another period starts full.
+fn keeps_usage(known: WindowLimit, changed: WindowLimit) -> bool {
+    known.replaces(changed) && (known.period == changed.period || changed.kind() == LimitKind::Queue)
 }
 
 #[cfg(test)]

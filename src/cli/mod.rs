@@ -21,6 +21,7 @@ mod screen;
 pub mod sim;
 pub mod status;
 
+use std::ffi::OsString;
 use std::future::Future;
 use std::process::ExitCode;
 
@@ -31,6 +32,16 @@ pub use weir_client::http;
 pub use weir_experiments::{compare, demo, echo};
 
 use self::args::{Cli, Command};
+
+/// Parses the command line `words` and runs its command. Exits the process for `--help` and for invalid arguments.
+#[doc(hidden)]
+#[must_use]
+pub fn main(words: &[OsString]) -> ExitCode {
+    if let Some(args) = args::BanArgs::read(words) {
+        return exit_code(block_on(limits::bans::run(args)).map(|()| ExitCode::SUCCESS));
+    }
+    run(Cli::read(words).unwrap_or_else(|error| error.exit()))
+}
 
 /// Runs one command to its end.
 #[must_use]
@@ -58,6 +69,10 @@ pub fn run(cli: Cli) -> ExitCode {
             .map_err(Into::into),
         Command::Man(args) => man::run(&args).map(|()| ExitCode::SUCCESS),
     };
+    exit_code(outcome)
+}
+
+fn exit_code(outcome: anyhow::Result<ExitCode>) -> ExitCode {
     outcome.unwrap_or_else(|error| {
         output::complain(format_args!("weir: {error:#}"));
         ExitCode::FAILURE

@@ -67,7 +67,7 @@ impl LeaseReading {
         let rules = limiter.rules();
         let uses_leases = rules
             .iter()
-            .any(|(_, rule)| rule.mode.unwrap_or(limiter.mode()) == SyncMode::Gossip);
+            .any(|(_, rule)| rule.mode_in(limiter.mode()) == SyncMode::Gossip);
         let links = health.links.iter().filter(|_| uses_leases);
         let degraded = links.filter_map(|link| {
             Some((

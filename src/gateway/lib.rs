@@ -4,6 +4,7 @@
 //! Start binds every address before it announces anything, so that a bad one is an error and not a
 //! flapping peer. Stop goes the other way round: readiness, clients, counts, membership.
 
+mod capacity;
 mod files;
 mod greeting;
 mod inspect;
@@ -12,6 +13,7 @@ mod limits;
 mod manifests;
 mod objects;
 mod observe;
+mod occupancy;
 mod reload;
 mod roster;
 mod snapshots;
@@ -268,6 +270,8 @@ impl Gateway {
             draining: Arc::clone(&draining),
             closed: Arc::clone(&closed),
             objects: objects.as_ref().map(Followed::seen),
+            occupancy: Arc::default(),
+            capacity: std::sync::Mutex::default(),
         };
         let addresses = Addresses {
             listen: proxy.addresses().to_vec(),
@@ -278,6 +282,7 @@ impl Gateway {
         let observed = Arc::new(observed);
         let mut telling = JoinSet::new();
         telling.spawn(observe::tell_readiness(Arc::clone(&observed)));
+        telling.spawn(Arc::clone(&observed.occupancy).sample(Arc::clone(&observed.limiter)));
         let admin = admin.serve(observed, config.load().admin.token.as_deref());
         Ok(Self {
             files: config.load().files_read_at_reload(),

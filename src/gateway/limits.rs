@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use super::observe::Observed;
 use weir_admin::views::{
-    ChangeView, ResetRequest, ResetView, ResetWindowView, RuleSource, RuleView, rfc3339,
+    ChangeView, ResetRequest, ResetView, ResetWindowView, RuleSource, RuleView, UnbanView, rfc3339,
 };
 use weir_admin::{LimitsChange, Node as _, Refused};
 use weir_cluster::{ClusterError, LimitChange, Member};
 use weir_core::limit::{
-    CountBy, KeyHash, ResetError, Rule, RuleScope, SyncMode, UnixMillis, WindowLimit, WindowState, Windows,
+    Charge, CountBy, KeyHash, LimitKind, ResetError, Rule, RuleScope, SyncMode, UnixMillis, WindowLimit,
+    WindowState, Windows,
 };
 use weir_ratelimit::{Clients, NoClient};
 use weir_settings::config::nearest;
@@ -62,7 +63,7 @@ impl Observed {
         let change = changes.get(&rule.name);
         let set = change.filter(|change| change.windows.is_some());
         let configured = self.limiter.configured_rule(&rule.name);
-        let mode = rule.mode.unwrap_or(self.limiter.mode());
+        let mode = rule.mode_in(self.limiter.mode());
         RuleView {
             name: rule.name.clone(),
             by: rule.count_by.to_string(),
@@ -216,7 +217,7 @@ impl Observed {
         let _ = tokio::time::timeout(TELL_TIMEOUT, self.cluster.flusher().request()).await;
         weir_io::log::info!(rule = name, %key, "client counters reset");
         let view = |window: &WindowState| ResetWindowView {
-            period: window.period.to_string(),
+            period: window.label(),
             window_end: rfc3339(window.window.end),
             limit: window.limit,
             remaining: window.remaining,
@@ -227,6 +228,51 @@ impl Observed {
             is_counted,
             windows: windows.iter().map(view).collect(),
         })
+    }
+
+    /// Handles `POST /v1/limits/RULE/unban`.
+    pub(super) async fn unban_client(&self, name: &str, who: ResetRequest) -> Result<UnbanView, Refused> {
+        let (place, rule) = self.find_rule(name)?;
+        if !rule
+            .windows
+            .iter()
+            .any(|limit| matches!(limit.kind(), LimitKind::Ban { .. }))
+        {
+            let problem =
+                format!("rule `{name}` has no `ban`; `weir limits bans` shows the rule of each ban");
+            return Err(Refused::Conflict(problem));
+        }
+        let (config, now) = (self.config.load_full(), self.now());
+        let clients = Clients {
+            limiter: &self.limiter,
+            config: &config,
+            now,
+        };
+        let key = key_of(&rule, clients, &who)?;
+        let was_banned = self.limiter.lift_ban(place, key, now);
+        let charge = Charge {
+            rule: place,
+            key,
+            hits: rule.hits,
+        };
+        if was_banned {
+            // Peers get it in any case; waiting lets the caller use any node right away.
+            let _ = tokio::time::timeout(TELL_TIMEOUT, self.cluster.flusher().request()).await;
+            weir_io::log::info!(rule = name, %key, "ban lifted");
+        } else if self
+            .limiter
+            .peek(&[charge], now)
+            .windows
+            .iter()
+            .any(WindowState::is_ban)
+        {
+            let problem =
+                "the ban was not lifted because the counter table is full; increase `limits.max_keys`";
+            return Err(Refused::Conflict(problem.to_owned()));
+        }
+        let mut view = UnbanView::default();
+        (view.rule, view.key, view.was_banned) = (name.to_owned(), key.to_string(), was_banned);
+        Ok(view)
     }
 
     /// Rules whose limits were changed in the running cluster.
@@ -289,7 +335,7 @@ fn unaware(members: &[Member], rule: &str, change: &LimitChange) -> Vec<String> 
     unaware.map(|member| member.replica.node.to_string()).collect()
 }
 
-/// The windows of `rule` with each of `windows` in place of the one of its length.
+/// The windows of `rule` with each of `windows` in place of the limit of the same kind and, for windows, the same length.
 fn amended(rule: &Rule, windows: Vec<String>) -> Result<Vec<String>, Refused> {
     let mut amended = texts(&rule.windows);
     for text in windows {

@@ -8,7 +8,9 @@ use weir_io::metrics::{Metric, MetricKind};
 use weir_proxy::ProxyMetrics;
 use weir_ratelimit::RatelimitMetrics;
 
+use super::capacity::CapacityReading;
 use super::leases::LeaseReading;
+use super::occupancy::Occupancy;
 use super::standing::Standing;
 
 const FILE: &str = "docs/metrics.md";
@@ -50,6 +52,8 @@ fn table() -> String {
     rows.extend(Metrics::TABLES.into_iter().flatten().map(row));
     rows.extend(Standing::METRICS.iter().map(row));
     rows.extend(LeaseReading::METRICS.iter().map(row));
+    rows.extend(Occupancy::METRICS.iter().map(row));
+    rows.extend(CapacityReading::METRICS.iter().map(row));
     rows.extend(ProxyMetrics::METRICS.iter().map(row));
     rows.extend(RatelimitMetrics::METRICS.iter().map(row));
     rows.extend(ApiserverMetrics::METRICS.iter().map(row));

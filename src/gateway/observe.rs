@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -12,8 +12,10 @@ use async_trait::async_trait;
 use tokio::time::MissedTickBehavior;
 
 use super::Shown;
+use super::capacity::{CapacityHistory, CapacityReading};
 use super::leases::LeaseReading;
 use super::objects::SeenObjects;
+use super::occupancy::Occupancy;
 use super::reload::ReloadCounts;
 use super::standing::Standing;
 use weir_admin::metrics::{
@@ -23,7 +25,7 @@ use weir_admin::status::Insight;
 use weir_admin::troubles::Trouble;
 use weir_admin::views::{
     ForgetView, ModeView, NameView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
-    RuleView, SelfView, StatusView, rfc3339,
+    RuleView, SelfView, StatusView, UnbanView, rfc3339,
 };
 use weir_admin::{self, LimitsChange, Node, Refused};
 use weir_apiserver::ApiserverMetrics;
@@ -56,6 +58,8 @@ pub(super) struct Observed {
     pub(super) closed: Arc<AtomicBool>,
     pub(super) keeper: Option<Arc<Keeper>>,
     pub(super) objects: Option<SeenObjects>,
+    pub(super) occupancy: Arc<Occupancy>,
+    pub(super) capacity: Mutex<CapacityHistory>,
 }
 
 #[async_trait]
@@ -209,6 +213,9 @@ impl Node for Observed {
         };
         scrape.add(Standing::METRICS, &standing)?;
         scrape.add(LeaseReading::METRICS, &self.leases())?;
+        scrape.add(Occupancy::METRICS, &self.occupancy)?;
+        let capacity = CapacityReading::new(&self.limiter, &self.proxy_metrics);
+        scrape.add(CapacityReading::METRICS, &capacity)?;
         scrape.add(ProxyMetrics::METRICS, &self.proxy_metrics)?;
         if let Some(service) = &self.ratelimit_metrics {
             scrape.add(RatelimitMetrics::METRICS, service)?;
@@ -263,6 +270,10 @@ impl Node for Observed {
         self.reset_client(rule, who).await
     }
 
+    async fn unban(&self, rule: &str, who: ResetRequest) -> Result<UnbanView, Refused> {
+        self.unban_client(rule, who).await
+    }
+
     async fn roster(&self) -> Result<RosterView, String> {
         let status = self.cluster.roster().await.map_err(|error| error.to_string())?;
         Ok(super::roster::view(&status))
@@ -303,9 +314,16 @@ impl Observed {
             .into_iter()
             .chain(certificate)
             .chain(self.leases().troubles())
+            .chain(self.capacity_troubles())
             .chain(objects)
             .chain(upstreams)
             .collect()
+    }
+
+    fn capacity_troubles(&self) -> Vec<Trouble> {
+        let reading = CapacityReading::new(&self.limiter, &self.proxy_metrics);
+        let mut history = self.capacity.lock().unwrap_or_else(PoisonError::into_inner);
+        history.troubles(reading, self.now())
     }
 
     fn leases(&self) -> LeaseReading {
@@ -451,7 +469,7 @@ fn decisions(proxy: &ProxySnapshot, limiter: &Limiter) -> Vec<DecisionCount> {
     let rules = limiter.rules();
     let mode = |name: &str| {
         let rule = rules.iter().find(|(_, rule)| rule.name == name);
-        rule.map(|(_, rule)| rule.mode.unwrap_or(limiter.mode()))
+        rule.map(|(_, rule)| rule.mode_in(limiter.mode()))
     };
     let counts = proxy.admitted_by_rule.iter().flat_map(|(name, admitted)| {
         let denials = proxy

@@ -324,6 +324,28 @@ impl ProxyMetrics {
                 to.one(overdue.sum::<u64>());
             },
         ),
+        counter(
+            "queue_waits",
+            &["outcome"],
+            "Requests that left a rule's queue: served, timed_out (denied) or client_gone",
+            |it, to| {
+                for end in [WaitEnd::Served, WaitEnd::TimedOut, WaitEnd::ClientGone] {
+                    to.of([end.label()], it.sum(|shard| &shard.queue_waits[end as usize]));
+                }
+            },
+        ),
+        histogram(
+            "queue_wait_seconds",
+            &[],
+            "Time requests spent in a rule's queue",
+            |it, to| {
+                let mut times = [0; LATENCY_BUCKETS.len() + 1];
+                for shard in &it.shards {
+                    add_all(&mut times, &shard.queue_time);
+                }
+                to.one(&HistogramReading::new(times, it.sum(|shard| &shard.queue_micros)));
+            },
+        ),
         gauge(
             "memory_budget_bytes",
             &[],
@@ -447,6 +469,12 @@ impl ProxyMetrics {
     /// What rules have denied.
     pub(super) fn denials(&self) -> &Denials {
         &self.denials
+    }
+
+    /// Returns the denials of each rule, without the cost of a [`ProxyMetrics::snapshot`].
+    #[must_use]
+    pub fn denial_readings(&self) -> Vec<DenialReading> {
+        self.denials.readings()
     }
 
     /// Reads these upstreams from now on.
@@ -619,6 +647,9 @@ pub(super) struct Shard {
     waits: [Count; WaitEnd::ALL.len()],
     wait_time: [Count; LATENCY_BUCKETS.len() + 1],
     wait_micros: Count,
+    queue_waits: [Count; WaitEnd::ALL.len()],
+    queue_time: [Count; LATENCY_BUCKETS.len() + 1],
+    queue_micros: Count,
     pub(super) confirmation_waits: ConfirmationWaits,
 }
 
@@ -633,6 +664,13 @@ impl Shard {
         self.waits[end as usize].add(1);
         self.wait_time[bucket_of(time)].add(1);
         self.wait_micros.add(micros(time));
+    }
+
+    /// Counts a request that left a rule's queue after `time`.
+    pub(super) fn queued(&self, end: WaitEnd, time: Duration) {
+        self.queue_waits[end as usize].add(1);
+        self.queue_time[bucket_of(time)].add(1);
+        self.queue_micros.add(micros(time));
     }
 
     pub(super) fn token_rejected(&self, reason: TokenRejection) {

@@ -41,6 +41,10 @@ impl WaitLog for Shard {
         self.waited(end, time);
     }
 
+    fn left_queue(&self, end: WaitEnd, time: Duration) {
+        self.queued(end, time);
+    }
+
     fn confirmations(&self) -> &ConfirmationWaits {
         &self.confirmation_waits
     }

@@ -3,7 +3,9 @@
 use thiserror::Error;
 
 use super::question::identity;
-use weir_core::limit::{CountBy, Identity, IdentityHasher, KeyHash, Limiter, RowKey, Rule, UnixMillis};
+use weir_core::limit::{
+    Charge, CountBy, Hits, Identity, IdentityHasher, KeyHash, Limiter, RowKey, Rule, UnixMillis,
+};
 use weir_settings::config::Config;
 use weir_settings::path::{PathError, RequestPath};
 
@@ -58,15 +60,34 @@ impl Clients<'_> {
         shown.map_or_else(|| self.hashed(rule, name), Ok)
     }
 
-    /// Whether this node knows of hits of `key` in a window of `rule` that runs.
+    /// Whether this node knows of hits of `key` in a window of `rule` that runs, or of its tokens, slots or ban.
     #[must_use]
     pub fn has_counted(&self, rule: &Rule, key: KeyHash) -> bool {
-        let mut rows = rule.windows.iter().map(|window| RowKey {
+        let mut rows = rule.counted_windows().map(|window| RowKey {
             rule: rule.id(window.period),
             window: window.period.window_at(self.now),
             key,
         });
-        rows.any(|row| self.limiter.counters().find(&row).is_some())
+        rows.any(|row| self.limiter.counters().find(&row).is_some()) || self.uses_other_limit(rule, key)
+    }
+
+    fn uses_other_limit(&self, rule: &Rule, key: KeyHash) -> bool {
+        if rule.windows.iter().all(|limit| limit.is_window()) {
+            return false;
+        }
+        let rules = self.limiter.rules();
+        let Some((place, _)) = rules.iter().find(|(_, known)| known.name == rule.name) else {
+            return false;
+        };
+        let charge = Charge {
+            rule: place,
+            key,
+            hits: Hits::ONE,
+        };
+        let states = self.limiter.peek(&[charge], self.now).windows;
+        states
+            .iter()
+            .any(|state| state.is_ban() || !state.is_window() && state.remaining < state.limit)
     }
 
     /// As `weir limits top` of this node names it. That may be less than the client has said of itself.

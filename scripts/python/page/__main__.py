@@ -191,6 +191,23 @@ def handles_a_large_configuration(report: Report, browser: Browser) -> None:
         is_for_everybody(report, browser, [node], "large, ")
 
 
+def lifts_a_ban(report: Report, browser: Browser) -> None:
+    rule = {"name": "login", "rate": "1/day", "burst": 2, "ban": {"after": "1/day", "for": "1h"}}
+    sections = {"routes": [{"name": "all", "path_prefix": "/", "respond": {"body": "ok"}}], "rules": [rule]}
+    with cluster("--sync-mode", "local", sections=sections) as [node]:
+        report.equal("the bucket runs out", [ask(node.listen, "/") for _ in range(3)], [200, 200, 429])
+        is_for_everybody(report, browser, [node], "ban, ")
+        complaints: list[str] = []
+        page = opened(browser, node, complaints, viewport=WIDE)
+        page.locator("#limits").get_by_text("2 of 2 tokens").wait_for()
+        page.get_by_role("button", name="Lift the ban of 127.0.0.1").click()
+        page.get_by_role("button", name="Lift ban").click()
+        page.get_by_text("Lifted the ban of 127.0.0.1.").wait_for()
+        page.get_by_text("No active bans.").wait_for()
+        report.equal("a ban is lifted without browser errors", complaints, [])
+        page.close()
+
+
 def pictures(browser: Browser, nodes: list[Node]) -> None:
     figures = root() / "docs" / "figures"
     page = opened(browser, nodes[0], [], viewport={"width": 1000, "height": 1600})
@@ -237,6 +254,7 @@ def main() -> None:
         is_guarded(report, browser, nodes)
         takes_a_token(report, browser)
         handles_a_large_configuration(report, browser)
+        lifts_a_ban(report, browser)
         browser.close()
     print(summary([report], "page"))
     sys.exit(1 if report.failed else 0)

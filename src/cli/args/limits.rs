@@ -1,14 +1,16 @@
 //! Flags of `weir limits`.
 
+use std::ffi::OsString;
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::{Args, CommandFactory as _, FromArgMatches as _, Subcommand};
 
-use super::AdminNode;
+use super::{AdminNode, Cli};
 use crate::limit::WindowLimit;
 
 /// Flags of `weir limits`.
 #[derive(Clone, Debug, Args)]
+#[command(subcommands = BanCommand::commands())]
 pub struct LimitsArgs {
     /// What to do [default: list].
     #[command(subcommand)]
@@ -35,7 +37,7 @@ pub enum LimitsCommand {
         #[arg(long, short)]
         watch: bool,
     },
-    /// Show one client's usage per window and per node, and whether it is rate limited.
+    /// Show one client's usage of each limit, and whether it is rate limited or banned.
     Show {
         /// Client to look up: an IP address, a header value or a consumer name.
         client: String,
@@ -47,10 +49,12 @@ pub enum LimitsCommand {
     Set {
         /// Name of the rule.
         rule: String,
-        /// New limits, such as `5/minute`. They replace all of the rule's limits unless --keep is set.
-        #[arg(required = true, value_name = "HITS/PERIOD")]
+        /// New limits, such as `5/minute`, `'10/second burst 50'`, `'20 concurrent'`, `'queue 200 for 1s'` or
+        /// `'ban 10m after 20/minute'`. They replace all of the rule's limits unless --keep is set. Its queue and
+        /// ban stay unless you give new ones.
+        #[arg(required = true, value_name = "LIMIT")]
         windows: Vec<WindowLimit>,
-        /// Keep the rule's limits for other periods.
+        /// Keep the rule's limits of other kinds and periods.
         #[arg(long)]
         keep: bool,
         /// Remove the override after this duration, such as `2h` (at most 30 days).
@@ -65,7 +69,7 @@ pub enum LimitsCommand {
         /// Name of the rule.
         rule: String,
     },
-    /// Reset one client's counters for a rule on all nodes.
+    /// Reset one client's counters, refill its bucket and lift its ban for a rule on all nodes.
     Reset {
         /// Name of the rule.
         rule: String,
@@ -76,4 +80,56 @@ pub enum LimitsCommand {
         #[arg(long, value_name = "HEX", conflicts_with = "client")]
         key: Option<String>,
     },
+}
+
+/// The subcommands for bans. They are separate because [`LimitsCommand`] is public and exhaustive.
+#[derive(Clone, Debug, Subcommand)]
+pub(in crate::cli) enum BanCommand {
+    /// List the active bans.
+    Bans {
+        /// Number of bans to show, 1 to 1000.
+        #[arg(long, short = 'n', value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=1000))]
+        count: u16,
+    },
+    /// Lift one client's ban for a rule on all nodes.
+    Unban {
+        /// Name of the rule.
+        rule: String,
+        /// Banned client: an IP address, a header value or a path. Omit it if the rule counts by `all`.
+        #[arg(value_name = "CLIENT")]
+        client: Option<String>,
+        /// Select the client by its key, as shown by `bans --json`.
+        #[arg(long, value_name = "HEX", conflicts_with = "client")]
+        key: Option<String>,
+    },
+}
+
+impl BanCommand {
+    fn commands() -> Vec<clap::Command> {
+        let parent = Self::augment_subcommands(clap::Command::new("limits"));
+        // After the other subcommands in the help.
+        parent
+            .get_subcommands()
+            .map(|command| command.clone().display_order(100))
+            .collect()
+    }
+}
+
+/// A [`BanCommand`] with the flags of `weir limits`.
+pub(in crate::cli) struct BanArgs {
+    pub(in crate::cli) command: BanCommand,
+    pub(in crate::cli) common: LimitsArgs,
+}
+
+impl BanArgs {
+    /// Parses the command line `words`. Returns `None` for other commands and for errors, which [`Cli::read`] reports.
+    pub(in crate::cli) fn read(words: &[OsString]) -> Option<Self> {
+        words.get(1).filter(|word| *word == "limits")?;
+        let matches = Cli::command().try_get_matches_from(words).ok()?;
+        let matches = matches.subcommand_matches("limits")?;
+        Some(Self {
+            command: BanCommand::from_arg_matches(matches).ok()?,
+            common: LimitsArgs::from_arg_matches(matches).ok()?,
+        })
+    }
 }

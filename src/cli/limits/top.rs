@@ -2,25 +2,18 @@
 //! gathered from there.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashMap};
-use std::net::SocketAddr;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
 use http::{Method, StatusCode};
 use serde::Serialize;
-use tokio::task::JoinSet;
 use weir_client::admin::AdminClient;
 use weir_client::http::success;
 use weir_core::text::plain;
 
-use super::used;
-use crate::admin::views::{LimitView, NodeState, NodeView, PeersView, RankedView, RankingView};
+use super::{is_window, peers, reset_of, used};
+use crate::admin::views::{LimitView, RankedView, RankingView};
 use crate::cli::args::AdminNode;
 use crate::cli::screen::{Shown, table, text};
-
-/// How many other nodes are asked, and how long they may take: it is a help, and nobody waits for it.
-const PEERS_MAX: usize = 16;
-const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The ranking of one node, with what others add to it.
 struct Ranking {
@@ -40,22 +33,15 @@ struct Row {
 /// The `count` fullest limits that `node` knows.
 pub(super) async fn look(asked: &AdminNode, node: &mut AdminClient, count: u16) -> anyhow::Result<Shown> {
     let mut ranking = Ranking::of(fullest(node, count).await?);
-    let peers: PeersView = node.ask(Method::GET, "/v1/peers", None::<()>).await?;
-    let live = peers.peers.iter().filter(|peer| peer.state == NodeState::Live);
-    let mut answers = JoinSet::new();
-    // Whoever can write gossip could have the token sent to himself.
-    if !ranking.rows.is_empty() && (asked.token.is_none() || peers.this.gossip_key.is_some()) {
-        for address in live.clone().filter_map(reachable_admin).take(PEERS_MAX) {
-            let mut peer = AdminClient::new(&address, asked.token.as_deref())?;
-            answers.spawn(async move { tokio::time::timeout(PEER_TIMEOUT, fullest(&mut peer, count)).await });
-        }
-    }
+    let ask = move |mut peer: AdminClient| async move { fullest(&mut peer, count).await };
+    let peers = peers::ask(asked, node, ask).await?;
     // Who does not answer is left out, and the screen says so.
-    for theirs in answers.join_all().await.into_iter().flatten().flatten() {
+    for theirs in peers.answers {
         ranking.add(theirs);
     }
+    ranking.rows.truncate(count.into());
     Ok(Shown {
-        text: ranking.screen(1 + live.count()),
+        text: ranking.screen(1 + peers.live),
         json: serde_json::to_string_pretty(&ranking.rows)?,
     })
 }
@@ -72,24 +58,19 @@ async fn fullest(node: &mut AdminClient, count: u16) -> anyhow::Result<RankingVi
     success(&answer)?.json()
 }
 
-/// The admin address of `peer`. One that listens on all addresses is reached where it gossips.
-fn reachable_admin(peer: &NodeView) -> Option<String> {
-    let mut admin: SocketAddr = peer.admin_address.as_ref()?.parse().ok()?;
-    if admin.ip().is_unspecified() {
-        let gossip: SocketAddr = peer.gossip_address.as_ref()?.parse().ok()?;
-        admin.set_ip(gossip.ip());
+impl Row {
+    fn of(ranked: RankedView) -> Self {
+        Self {
+            denied: ranked.denied_here,
+            ranked,
+        }
     }
-    Some(admin.to_string())
 }
 
 impl Ranking {
     fn of(view: RankingView) -> Self {
-        let row = |ranked: RankedView| Row {
-            denied: ranked.denied_here,
-            ranked,
-        };
         Self {
-            rows: view.limits.into_iter().map(row).collect(),
+            rows: view.limits.into_iter().map(Row::of).collect(),
             told_by: view.node_id.into_iter().collect(),
         }
     }
@@ -104,20 +85,33 @@ impl Ranking {
                 limit.key.clone(),
                 limit.rule.clone(),
                 limit.period.clone(),
-                limit.window_start.clone(),
+                is_window(limit).then(|| limit.window_start.clone()),
             )
         };
         let theirs = theirs.limits.into_iter().map(|row| (counter(&row.counted), row));
-        let mut theirs: HashMap<_, _> = theirs.collect();
+        let mut theirs: BTreeMap<_, _> = theirs.collect();
         for Row { ranked, denied } in &mut self.rows {
             if let Some(told) = theirs.remove(&counter(&ranked.counted)) {
                 *denied = denied.saturating_add(told.denied_here);
-                ranked.counted.name = ranked.counted.name.take().or(told.counted.name);
+                let name = ranked.counted.name.take().or_else(|| told.counted.name.clone());
+                // A queue is local, and a node without requests can lag behind on slots and tokens.
+                if !is_window(&told.counted) && told.counted.total > ranked.counted.total {
+                    ranked.counted = told.counted;
+                }
+                ranked.counted.name = name;
             }
         }
+        // A node has the windows of all keys, but other limits only for the keys that it has seen.
+        let others = theirs.into_values().filter(|row| !is_window(&row.counted));
+        self.rows.extend(others.map(Row::of));
         let is_full = |row: &Row| row.ranked.counted.remaining == Some(0);
-        self.rows
-            .sort_by_key(|row| Reverse(is_full(row).then_some(row.denied)));
+        self.rows.sort_by_key(|row| {
+            let limit = &row.ranked.counted;
+            Reverse((
+                is_full(row).then_some(row.denied),
+                percent(limit).map(|percent| percent.min(100)),
+            ))
+        });
     }
 
     /// For a cluster of so many `nodes`.
@@ -135,7 +129,7 @@ impl Ranking {
                 used(limit),
                 share(ranked),
                 denied.to_string(),
-                limit.window_end.clone(),
+                reset_of(limit, limit.window_end.clone()),
             ];
             table.add_row(cells.map(|cell| plain(&cell).into_owned()));
         }
@@ -156,12 +150,15 @@ impl Ranking {
 /// How much of the limit is used, and whether the client is denied.
 fn share(ranked: &RankedView) -> String {
     let limit = &ranked.counted;
-    match (limit.limit, limit.remaining) {
-        (_, Some(0)) if ranked.shadow => "would be denied".to_owned(),
-        (_, Some(0)) => "DENIED".to_owned(),
-        (Some(most), _) if most > 0 => format!("{} %", u128::from(limit.total) * 100 / u128::from(most)),
-        _ => String::new(),
+    match limit.remaining {
+        Some(0) if ranked.shadow => "would be denied".to_owned(),
+        Some(0) => "DENIED".to_owned(),
+        _ => percent(limit).map_or(String::new(), |percent| format!("{percent} %")),
     }
+}
+
+fn percent(limit: &LimitView) -> Option<u128> {
+    (u128::from(limit.total) * 100).checked_div(limit.limit?.into())
 }
 
 /// Its key, where the node has not seen it lately.
@@ -200,30 +197,30 @@ mod tests {
     }
 
     #[test]
+    fn slots_that_only_another_node_has_seen_are_added() {
+        let slots = |node, total| {
+            let mut view = told(node, [("z", 2), ("w", 0)]);
+            let limit = &mut view.limits[0].counted;
+            (limit.period, limit.window_start) = (Some("concurrent".to_owned()), node.to_owned());
+            (limit.total, limit.remaining) = (total, Some(5 - total));
+            view
+        };
+        let mut ranking = Ranking::of(told("a", [("x", 3), ("y", 1)]));
+        ranking.add(slots("b", 4));
+        ranking.add(slots("c", 5));
+        let screen = ranking.screen(3);
+        let lines: Vec<_> = screen.lines().collect();
+        assert_eq!(
+            (lines.len(), lines[1]),
+            (4, "z       r     5 of 5 slots  DENIED  4        -"),
+            "{screen}"
+        );
+    }
+
+    #[test]
     fn a_rule_that_only_observes_is_not_said_to_deny() {
         let mut row = told("a", [("x", 0), ("y", 0)]).limits.remove(0);
         row.shadow = true;
         assert_eq!(share(&row), "would be denied");
-    }
-
-    #[test]
-    fn a_peer_whose_admin_api_listens_everywhere_is_reached_where_it_gossips() {
-        let mut peer = NodeView {
-            node_id: "b".to_owned(),
-            generation: 1,
-            gossip_address: Some("10.0.0.7:7946".to_owned()),
-            admin_address: Some("0.0.0.0:8001".to_owned()),
-            listen_address: None,
-            state: NodeState::Live,
-            last_row_age_ms: None,
-            clock_offset_ms: None,
-            config_digest: None,
-            config_matches: true,
-            version: None,
-            mode: None,
-        };
-        assert_eq!(reachable_admin(&peer).as_deref(), Some("10.0.0.7:8001"));
-        peer.admin_address = Some("127.0.0.1:8011".to_owned());
-        assert_eq!(reachable_admin(&peer).as_deref(), Some("127.0.0.1:8011"));
     }
 }

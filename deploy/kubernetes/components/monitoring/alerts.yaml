@@ -149,6 +149,24 @@ spec:
             description: "New clients may be rate limited early. Increase `limits.max_keys` and the memory limit. See Sizing in docs/kubernetes.md."
             runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirtablefull
 
+        - alert: WeirBansDropped
+          expr: increase(weir_bans_dropped_total{job="weir"}[10m]) > 0
+          for: 1m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.instance }} has no room for more bans"
+            description: "Some clients that should be banned are not. Increase `limits.max_keys`, or shorten `ban.for`."
+            runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirbansdropped
+
+        - alert: WeirKeysOverflow
+          expr: increase(weir_rule_overflow_denied_total{job="weir"}[10m]) > 0
+          for: 1m
+          labels: {severity: warning}
+          annotations:
+            summary: "{{ $labels.instance }} has no room for more keys of rule {{ $labels.rule }}"
+            description: "Requests within their limits are denied. Increase `limits.max_keys` and the memory limit."
+            runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirkeysoverflow
+
         - alert: WeirForeignGossip
           expr: sum by (namespace, service) (rate(weir_gossip_dropped_total{job="weir", reason=~"too_short|unknown_version|protection_mismatch|unknown_key|bad_tag|wrong_cluster"}[5m])) > 0.2
           for: 10m

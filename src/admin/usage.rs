@@ -1,0 +1,141 @@
+//! The usage of token buckets, concurrency limits, queues and bans, in the form of a window's counter.
+
+use std::collections::BTreeMap;
+
+use weir_core::limit::{
+    Charge, KeyHash, KeyLoad, LimitKind, Limiter, Period, Rule, UnixMillis, WindowLimit, WindowState,
+};
+
+use super::views::{LimitView, rfc3339};
+
+/// The usage of one limit other than a window by one key.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Usage {
+    /// The place of the rule.
+    pub(super) place: usize,
+    pub(super) key: KeyHash,
+    /// `None` for the rule's queue.
+    pub(super) state: Option<WindowState>,
+    pub(super) limit: u64,
+    pub(super) used: u64,
+    /// The slots or queued requests on this node.
+    own: u64,
+}
+
+impl Usage {
+    /// Returns the usage of `key` under `rule`, which is at `place`. `load` has its requests on this node.
+    pub(super) fn read(
+        limiter: &Limiter,
+        (place, rule): (usize, &Rule),
+        (key, load): (KeyHash, Option<&KeyLoad>),
+        now: UnixMillis,
+    ) -> Vec<Self> {
+        let (slots, queued) = load.map_or((0, 0), |load| (load.slots, load.queued));
+        let charge = Charge {
+            rule: place,
+            key,
+            hits: rule.hits,
+        };
+        let states = limiter.peek(&[charge], now).windows.into_iter();
+        let of_states = states.filter(|state| !state.is_window()).map(|state| {
+            let used = state.limit.saturating_sub(state.remaining);
+            Self {
+                place,
+                key,
+                state: Some(state),
+                limit: state.limit,
+                used,
+                own: if state.is_concurrency() {
+                    slots.min(used)
+                } else {
+                    0
+                },
+            }
+        });
+        let queue = rule.windows.iter().find(|limit| limit.kind() == LimitKind::Queue);
+        let of_queue = queue.map(|queue| Self {
+            place,
+            key,
+            state: None,
+            limit: queue.limit.hits(),
+            used: queued,
+            own: queued,
+        });
+        of_states.chain(of_queue).collect()
+    }
+
+    /// Calls `visit` for every bucket, concurrency limit and queue that is in use on this node.
+    pub(super) fn for_each(limiter: &Limiter, now: UnixMillis, mut visit: impl FnMut(Self)) {
+        let rules = limiter.rules();
+        if rules.iter().all(|(_, rule)| has_only_windows(rule)) {
+            return;
+        }
+        for load in limiter.key_loads() {
+            let Some(rule) = rules.get(load.rule) else {
+                continue;
+            };
+            let all = Self::read(limiter, (load.rule, rule), (load.key, Some(&load)), now);
+            all.into_iter()
+                .filter(|usage| usage.used > 0)
+                .for_each(&mut visit);
+        }
+    }
+
+    pub(super) fn remaining(&self) -> u64 {
+        self.limit.saturating_sub(self.used)
+    }
+
+    /// Returns whether the limit would let a request of `rule` pass, or wait in the case of a queue.
+    pub(super) fn admits(&self, rule: &Rule) -> bool {
+        match self.state {
+            Some(state) if state.is_bucket() => state.remaining >= u64::from(rule.hits.get()),
+            Some(state) => state.remaining > 0,
+            // A full queue denies only requests that another limit has stopped.
+            None => true,
+        }
+    }
+
+    /// Returns the size of `changed`, if it would take over this usage of `rule`.
+    pub(super) fn size_under(&self, rule: &Rule, changed: WindowLimit) -> Option<u64> {
+        let is_kept = |known: &WindowLimit| known.replaces(changed) && known.period == changed.period;
+        match (changed.kind(), self.state) {
+            // A bucket with another period starts full.
+            (LimitKind::Bucket { burst }, Some(state)) if state.is_bucket() => {
+                rule.windows.iter().any(is_kept).then_some(burst)
+            }
+            (LimitKind::Concurrency, Some(state)) if state.is_concurrency() => Some(changed.limit.hits()),
+            (LimitKind::Queue, None) => Some(changed.limit.hits()),
+            _ => None,
+        }
+    }
+
+    pub(super) fn view(&self, limiter: &Limiter, rule: &Rule, now: UnixMillis) -> LimitView {
+        let is_bucket = self.state.is_some_and(|state| state.is_bucket());
+        LimitView {
+            rule: Some(rule.name.clone()),
+            by: Some(rule.count_by.to_string()),
+            key: self.key.to_string(),
+            name: limiter.names().name(self.key),
+            period: Some(
+                self.state
+                    .map_or_else(|| "queue".to_owned(), |state| state.label()),
+            ),
+            // Denials by these limits are counted per minute.
+            window_start: rfc3339(Period::Minute.window_at(now).start),
+            window_end: rfc3339(self.state.map_or(now, |state| state.window.end)),
+            limit: Some(self.limit),
+            own: self.own,
+            // A bucket does not record which node took its tokens.
+            peers: if is_bucket { 0 } else { self.used - self.own },
+            total: self.used,
+            remaining: Some(self.remaining()),
+            rights: None,
+            resets: 0,
+            replicas: BTreeMap::new(),
+        }
+    }
+}
+
+pub(super) fn has_only_windows(rule: &Rule) -> bool {
+    rule.windows.iter().all(|limit| limit.is_window())
+}

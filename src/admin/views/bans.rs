@@ -1,0 +1,41 @@
+//! Active bans, and the result of lifting one.
+
+use serde::{Deserialize, Serialize};
+
+/// `GET /v1/bans`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BansView {
+    /// The number of active bans, listed or not.
+    pub total: u64,
+    /// The bans that end last.
+    pub bans: Vec<BanView>,
+}
+
+/// One active ban.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BanView {
+    /// The name of the rule.
+    pub rule: String,
+    /// The client's key, 32 hex digits.
+    pub key: String,
+    /// The client's name; `null` on a node that has not seen it recently.
+    pub name: Option<String>,
+    /// The end of the ban, RFC 3339.
+    pub until: String,
+    /// Whether the rule is in shadow mode, so that the ban denies no request.
+    pub shadow: bool,
+}
+
+/// The response to `POST /v1/limits/RULE/unban`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UnbanView {
+    /// The name of the rule.
+    pub rule: String,
+    /// The client's key.
+    pub key: String,
+    /// Whether the client was banned. If not, its name may be wrong.
+    pub was_banned: bool,
+}

@@ -1,0 +1,107 @@
+//! `weir limits bans` and `weir limits unban`.
+
+use std::collections::HashMap;
+
+use http::Method;
+use weir_client::admin::AdminClient;
+use weir_core::text::plain;
+
+use super::{path_of, peers, show};
+use crate::admin::views::{BansView, ResetRequest, UnbanView};
+use crate::cli::args::{BanArgs, BanCommand};
+use crate::cli::screen::{table, text};
+
+/// Lists or lifts bans through the node at `--admin`.
+pub(in crate::cli) async fn run(BanArgs { command, common }: BanArgs) -> anyhow::Result<()> {
+    let mut node = common.node.client()?;
+    match command {
+        BanCommand::Bans { count } => {
+            let mut view = list(&mut node, count).await?;
+            if view.bans.iter().any(|ban| ban.name.is_none()) {
+                let ask = move |mut peer: AdminClient| async move { list(&mut peer, count).await };
+                add_names(&mut view, peers::ask(&common.node, &mut node, ask).await?.answers);
+            }
+            show(&common, &view, || listing(&view))
+        }
+        BanCommand::Unban { rule, client, key } => {
+            let path = format!("{}/unban", path_of(&rule));
+            let who = ResetRequest { client, key };
+            let view: UnbanView = node.ask(Method::POST, &path, Some(who)).await?;
+            show(&common, &view, || after_unban(&view))
+        }
+    }
+}
+
+async fn list(node: &mut AdminClient, count: u16) -> anyhow::Result<BansView> {
+    let view = node.ask_if_known(&format!("/v1/bans?limit={count}")).await?;
+    view.ok_or_else(|| {
+        anyhow::anyhow!(
+            "this node's version does not support bans: upgrade it, or select a newer node with --admin"
+        )
+    })
+}
+
+/// A node knows the names of the clients that it has seen.
+fn add_names(view: &mut BansView, others: Vec<BansView>) {
+    let bans = others.into_iter().flat_map(|other| other.bans);
+    let names: HashMap<_, _> = bans.filter_map(|ban| Some((ban.key, ban.name?))).collect();
+    for ban in view.bans.iter_mut().filter(|ban| ban.name.is_none()) {
+        ban.name = names.get(&ban.key).cloned();
+    }
+}
+
+fn listing(view: &BansView) -> String {
+    if view.bans.is_empty() {
+        return "no active bans\n".to_owned();
+    }
+    let mut table = table(["CLIENT", "RULE", "UNTIL"]);
+    for ban in &view.bans {
+        let client = ban.name.clone().unwrap_or_else(|| format!("key {}", ban.key));
+        let rule = format!("{}{}", ban.rule, if ban.shadow { " (shadow)" } else { "" });
+        table.add_row([&client, &rule, &ban.until].map(|cell| plain(cell)));
+    }
+    let mut out = text(&table);
+    if view.total > view.bans.len() as u64 {
+        let shown = view.bans.len();
+        out.push_str(&format!(
+            "\nShowing {shown} of {} bans; see --count.\n",
+            view.total
+        ));
+    }
+    out
+}
+
+fn after_unban(view: &UnbanView) -> String {
+    let outcome = if view.was_banned {
+        "ban lifted. The client's usage is unchanged; `weir limits reset` clears it"
+    } else {
+        "this client is not banned: check the name with `weir limits bans`"
+    };
+    format!("{}: {outcome}\n", plain(&view.rule))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn bans(names: [Option<&str>; 2]) -> BansView {
+        let ban = |key: &str, name: Option<&str>| json!({"rule": "r", "key": key, "name": name, "until": "T", "shadow": key == "b"});
+        serde_json::from_value(json!({"total": 3, "bans": [ban("a", names[0]), ban("b", names[1])]})).unwrap()
+    }
+
+    #[test]
+    fn names_come_from_any_node_and_a_partial_list_says_so() {
+        let mut view = bans([None, None]);
+        add_names(
+            &mut view,
+            vec![bans([Some("192.0.2.7"), None]), bans([None, None])],
+        );
+        assert_eq!(
+            listing(&view),
+            "CLIENT     RULE        UNTIL\n192.0.2.7  r           T\nkey b      r (shadow)  T\n\n\
+             Showing 2 of 3 bans; see --count.\n"
+        );
+    }
+}

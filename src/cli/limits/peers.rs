@@ -1,0 +1,85 @@
+//! Asks the other nodes of a cluster, which know the names and denials of their own clients.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use http::Method;
+use tokio::task::JoinSet;
+use weir_client::admin::AdminClient;
+
+use crate::admin::views::{NodeState, NodeView, PeersView};
+use crate::cli::args::AdminNode;
+
+/// How many other nodes are asked, and how long they may take: it is a help, and nobody waits for it.
+const PEERS_MAX: usize = 16;
+const PEER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The result of [`ask`].
+pub(super) struct Answers<T> {
+    /// Of the peers that answered in time.
+    pub(super) answers: Vec<T>,
+    /// The number of live peers.
+    pub(super) live: usize,
+}
+
+/// Puts `question` to the live peers of `node`.
+pub(super) async fn ask<T, F>(
+    asked: &AdminNode,
+    node: &mut AdminClient,
+    question: impl Fn(AdminClient) -> F,
+) -> anyhow::Result<Answers<T>>
+where
+    T: Send + 'static,
+    F: Future<Output = anyhow::Result<T>> + Send + 'static,
+{
+    let peers: PeersView = node.ask(Method::GET, "/v1/peers", None::<()>).await?;
+    let live = peers.peers.iter().filter(|peer| peer.state == NodeState::Live);
+    let mut answers = JoinSet::new();
+    // Whoever can write gossip could have the token sent to himself.
+    if asked.token.is_none() || peers.this.gossip_key.is_some() {
+        for address in live.clone().filter_map(reachable_admin).take(PEERS_MAX) {
+            let peer = AdminClient::new(&address, asked.token.as_deref())?;
+            answers.spawn(tokio::time::timeout(PEER_TIMEOUT, question(peer)));
+        }
+    }
+    Ok(Answers {
+        answers: answers.join_all().await.into_iter().flatten().flatten().collect(),
+        live: live.count(),
+    })
+}
+
+/// The admin address of `peer`. One that listens on all addresses is reached where it gossips.
+fn reachable_admin(peer: &NodeView) -> Option<String> {
+    let mut admin: SocketAddr = peer.admin_address.as_ref()?.parse().ok()?;
+    if admin.ip().is_unspecified() {
+        let gossip: SocketAddr = peer.gossip_address.as_ref()?.parse().ok()?;
+        admin.set_ip(gossip.ip());
+    }
+    Some(admin.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_peer_whose_admin_api_listens_everywhere_is_reached_where_it_gossips() {
+        let mut peer = NodeView {
+            node_id: "b".to_owned(),
+            generation: 1,
+            gossip_address: Some("10.0.0.7:7946".to_owned()),
+            admin_address: Some("0.0.0.0:8001".to_owned()),
+            listen_address: None,
+            state: NodeState::Live,
+            last_row_age_ms: None,
+            clock_offset_ms: None,
+            config_digest: None,
+            config_matches: true,
+            version: None,
+            mode: None,
+        };
+        assert_eq!(reachable_admin(&peer).as_deref(), Some("10.0.0.7:8001"));
+        peer.admin_address = Some("127.0.0.1:8011".to_owned());
+        assert_eq!(reachable_admin(&peer).as_deref(), Some("127.0.0.1:8011"));
+    }
+}

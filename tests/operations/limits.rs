@@ -1,0 +1,211 @@
+//! `weir limits` and the metrics with buckets, concurrency limits, queues, bans and billing periods.
+
+use serde_json::Value;
+
+use super::*;
+
+const BILLING: &str = "100/month-from-15@Europe/Berlin";
+
+/// Starts a node with `rules`, which joins `seed`.
+fn start(rules: &str, target: SocketAddr, seed: Option<&Node>) -> Node {
+    start_with(rules, "", target, seed)
+}
+
+/// Like [`start`], with further `sections` of the configuration.
+fn start_with(rules: &str, sections: &str, target: SocketAddr, seed: Option<&Node>) -> Node {
+    let (name, cluster) = seed.map_or(("a", String::new()), |seed| {
+        let peers = Node::get(seed.admin, "/v1/peers");
+        let peers: Value = serde_json::from_str(peers.split_once("\r\n\r\n").unwrap().1).unwrap();
+        (
+            "b",
+            format!("cluster: {{seeds: [{}]}}\n", peers["self"]["gossip_address"]),
+        )
+    });
+    let yaml = format!(
+        "node_id: {name}\nlisten: 127.0.0.1:0\nadmin: {{listen: '127.0.0.1:0'}}\n{cluster}\
+         upstreams: [{{name: u, targets: ['http://{target}']}}]\nrules: [{rules}]\n{sections}"
+    );
+    let node = Node::with(yaml, &[]);
+    node.becomes_ready();
+    node
+}
+
+/// Returns the output of `weir limits`, with single spaces between its columns.
+fn limits(node: &Node, arguments: &[&str]) -> String {
+    let output = Command::new(env!("CARGO_BIN_EXE_weir"))
+        .arg("limits")
+        .args(arguments)
+        .args(["--admin", &node.admin.to_string()])
+        .env_clear()
+        .output()
+        .unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let lines = text
+        .lines()
+        .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ") + "\n");
+    lines.collect()
+}
+
+#[track_caller]
+fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "no `{part}` in\n{text}");
+    }
+}
+
+#[track_caller]
+fn wait_for(read: impl Fn() -> String, parts: &[&str]) {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let text = read();
+        if parts.iter().all(|part| text.contains(part)) || Instant::now() > deadline {
+            return assert_has(&text, parts);
+        }
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
+fn status(node: &Node) -> String {
+    Node::get(node.listen, "/")[9..12].to_owned()
+}
+
+fn metrics(node: &Node) -> String {
+    Node::get(node.admin, "/metrics")
+}
+
+#[test]
+fn a_ban_is_listed_and_lifted_on_a_node_that_never_saw_the_client() {
+    let rules = "{name: r, windows: 1/year, ban: {after: 2/year, for: 1h}}, {name: plain, windows: 99/year}";
+    let target = upstream(|stream| stream);
+    let a = start(rules, target, None);
+    let b = start(rules, target, Some(&a));
+    assert_eq!(limits(&b, &["bans"]), "no active bans\n");
+    assert_eq!([(); 3].map(|()| status(&a)), ["200", "429", "429"]);
+    wait_for(|| limits(&b, &["bans"]), &["\n127.0.0.1 r 20"]);
+    assert_has(
+        &limits(&b, &["show", "127.0.0.1"]),
+        &["127.0.0.1 is banned by rule \"r\"", "\nr banned "],
+    );
+    wait_for(
+        || metrics(&b),
+        &["weir_bans_active{rule=\"r\"} 1\n", "weir_bans_issued_total 0\n"],
+    );
+    assert_has(
+        &metrics(&a),
+        &["weir_bans_issued_total 1\n", "weir_bans_dropped_total 0\n"],
+    );
+
+    assert_has(&limits(&b, &["unban", "r", "192.0.2.7"]), &["is not banned"]);
+    assert_has(&limits(&b, &["unban", "plain", "127.0.0.1"]), &["has no `ban`"]);
+    assert_has(&limits(&b, &["unban", "r", "nobody"]), &["invalid IP address"]);
+    assert_has(&limits(&b, &["bans", "-n", "0"]), &["1..=1000"]);
+    assert_has(&limits(&b, &["unban", "r", "127.0.0.1"]), &["r: ban lifted"]);
+    wait_for(|| limits(&a, &["bans"]), &["no active bans"]);
+    assert_has(
+        &limits(&a, &["show", "127.0.0.1"]),
+        &["is rate limited by rule \"r\""],
+    );
+    wait_for(|| metrics(&a), &["weir_bans_active{rule=\"r\"} 0\n"]);
+}
+
+#[test]
+fn a_bucket_and_a_billing_period_are_shown_previewed_changed_and_reset() {
+    let rules =
+        format!("{{name: r, by: 'header:host', rate: 1/day, burst: 3}}, {{name: bill, windows: {BILLING}}}");
+    let node = start(&rules, upstream(|stream| stream), None);
+    assert_has(&limits(&node, &[]), &["1/day burst 3", BILLING]);
+    assert_eq!([(); 4].map(|()| status(&node)), ["200", "200", "200", "429"]);
+    assert_has(
+        &limits(&node, &["top"]),
+        &[
+            "\nlocalhost r 3 of 3 tokens DENIED 1 ",
+            &format!("\n127.0.0.1 bill 3 of {BILLING} 3 % 0 "),
+        ],
+    );
+    assert_has(
+        &limits(&node, &["show", "localhost"]),
+        &["localhost is rate limited by rule \"r\" for another 2"],
+    );
+
+    let dry_run = |rule, limit| limits(&node, &["set", rule, limit, "--dry-run"]);
+    assert_has(&dry_run("r", "1/day burst 9"), &["\n1/day burst 9 1 1 0\n"]);
+    assert_has(&dry_run("r", "1/hour burst 9"), &["not counted yet"]);
+    assert_has(
+        &dry_run("r", "5/day"),
+        &["not counted yet", "1/day burst 3 would be removed"],
+    );
+    assert_has(
+        &dry_run("bill", "2/month-from-15@Europe/Berlin"),
+        &["Berlin 1 0 1\n"],
+    );
+
+    assert_eq!(
+        limits(&node, &["reset", "r", "localhost"]),
+        "r: reset; 3 of 3 tokens remaining\n"
+    );
+    assert_eq!(status(&node), "200");
+    assert_eq!(
+        limits(&node, &["set", "bill", "1/day burst 1", "--keep"]),
+        format!("bill: {BILLING}, 1/day burst 1, active\n")
+    );
+    assert_eq!([(); 2].map(|()| status(&node)), ["200", "429"]);
+}
+
+#[test]
+fn slots_and_queued_requests_are_shown_and_measured() {
+    let (release, released) = channel::<()>();
+    let target = upstream(move |stream| {
+        // Holds every request until `release` is dropped.
+        let _ = released.recv();
+        stream
+    });
+    let node = start(
+        "{name: r, concurrent: 1, queue: {wait: 5m, requests_max: 4}}",
+        target,
+        None,
+    );
+    let listen = node.listen;
+    let requests = [(); 3].map(|()| thread::spawn(move || Node::get(listen, "/")));
+    wait_for(
+        || metrics(&node),
+        &[
+            "weir_concurrency_slots_used{rule=\"r\"} 1\n",
+            "weir_queue_requests{rule=\"r\"} 2\n",
+        ],
+    );
+    assert_has(
+        &limits(&node, &["top"]),
+        &["127.0.0.1 r 1 of 1 slots", "127.0.0.1 r 2 of 4 queued 50 % 0 -"],
+    );
+    assert_has(
+        &limits(&node, &["show", "127.0.0.1"]),
+        &["all concurrency slots", "may wait", "2 of 4 queued"],
+    );
+    assert_has(
+        &limits(&node, &["set", "r", "2 concurrent", "--dry-run"]),
+        &["\n2 concurrent 1 1 0\n", "\nqueue 4 for 5m 1 0 0\n"],
+    );
+    drop(release);
+    for request in requests {
+        assert_has(&request.join().unwrap(), &["HTTP/1.1 200 "]);
+    }
+    wait_for(
+        || metrics(&node),
+        &[
+            "weir_concurrency_slots_used{rule=\"r\"} 0\n",
+            "weir_queue_waits_total{outcome=\"served\"} 2\n",
+            "weir_queue_wait_seconds_count 2\n",
+        ],
+    );
+}
+
+#[test]
+fn bans_that_find_no_room_are_reported() {
+    let rules = "{name: r, by: path, windows: 1/year, ban: {after: 1/year, for: 1h}}";
+    let node = start_with(rules, "limits: {max_keys: 1024}", upstream(|stream| stream), None);
+    for path in (0..300).flat_map(|number| [number; 2]) {
+        Node::get(node.listen, &format!("/{path}"));
+    }
+    assert!(!metrics(&node).contains("weir_bans_dropped_total 0\n"));
+    assert_has(&Node::get(node.admin, "/v1/status"), &["\"bans-dropped\""]);
+}
