@@ -69,7 +69,7 @@ fn a_policy_has_buckets_concurrency_queues_bans_and_billing_periods() {
     for (rule, expected) in [
         ("rate: 10/second, burst: 50", "10/second burst 50"),
         (
-            "concurrent: 20, queue: {wait: 1s, requests_max: 200}",
+            "concurrent: 20, queue: {wait: 1s, requestsMax: 200}",
             "20 concurrent, queue 200 for 1s",
         ),
         (
@@ -90,11 +90,11 @@ fn an_invalid_burst_queue_or_ban_leaves_the_other_limits_enforced() {
         ("rate: 1/day, burst: 32", "1/day burst 1"),
         ("rate: 9/fortnight, burst: 5, concurrent: 2", "2 concurrent"),
         (
-            "concurrent: 2, queue: {wait: 1h, requests_max: 5}",
+            "concurrent: 2, queue: {wait: 1h, requestsMax: 5}",
             "2 concurrent",
         ),
         (
-            "concurrent: 2, queue: {wait: 1s, requests_max: 0}",
+            "concurrent: 2, queue: {wait: 1s, requestsMax: 0}",
             "2 concurrent, queue 1000 for 1s",
         ),
         ("windows: 5/minute, ban: {after: 20/minute, for: 32d}", "5/minute"),
