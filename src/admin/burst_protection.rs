@@ -28,6 +28,8 @@ pub enum Degradation {
     OldFrameVersion,
     /// Requests were recently decided without a lease.
     Timeouts,
+    /// As [`Degradation::OldFrameVersion`], on a node with buckets or concurrency limits, which then apply per node.
+    LimitsNotShared,
 }
 
 impl Degradation {
@@ -73,6 +75,7 @@ impl Degradation {
             Self::ServiceWaitTooShort => "service-wait-too-short",
             Self::OldFrameVersion => "old-frame-version",
             Self::Timeouts => "timeouts",
+            Self::LimitsNotShared => "limits-not-shared",
         }
     }
 
@@ -104,6 +107,13 @@ impl Degradation {
             Self::OldFrameVersion => (
                 Urgency::Note,
                 format!("{nodes} cannot exchange leases with {peers}, which requires frame version 5"),
+                "finish the upgrade, and remove `sync.frame_version` from the configuration",
+            ),
+            Self::LimitsNotShared => (
+                Urgency::Now,
+                format!(
+                    "{nodes} enforces `rate` and `concurrent` separately from {peers}, because sharing them requires frame version 5"
+                ),
                 "finish the upgrade, and remove `sync.frame_version` from the configuration",
             ),
             Self::Timeouts => (

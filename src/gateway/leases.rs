@@ -8,7 +8,7 @@ use weir_admin::burst_protection::Degradation;
 use weir_admin::status::listed;
 use weir_admin::troubles::Trouble;
 use weir_core::limit::{Limiter, SyncMode, UnixMillis};
-use weir_core::replication::LeaseHealth;
+use weir_core::replication::{LeaseHealth, LinkState};
 use weir_io::metrics::{Metric, counter, gauge};
 use weir_settings::config::Config;
 
@@ -68,12 +68,14 @@ impl LeaseReading {
         let uses_leases = rules
             .iter()
             .any(|(_, rule)| rule.mode_in(limiter.mode()) == SyncMode::Gossip);
+        let has_pools = rules.iter().any(|(_, rule)| rule.needs_leases(limiter.mode()));
         let links = health.links.iter().filter(|_| uses_leases);
         let degraded = links.filter_map(|link| {
-            Some((
-                Degradation::of(link, wait, service_wait)?,
-                link.peer.node.to_string(),
-            ))
+            let reason = match link.state {
+                LinkState::Unsupported if has_pools => Degradation::LimitsNotShared,
+                _ => Degradation::of(link, wait, service_wait)?,
+            };
+            Some((reason, link.peer.node.to_string()))
         });
         let timed_out_at = limiter.counters().last_lease_timeout();
         Self {

@@ -11,8 +11,8 @@ use super::key::{RowKey, RuleId};
 pub(crate) enum Companion {
     /// Hits that were returned. Usage is the count minus the refunds.
     Refunds = b'f',
-    /// Hits whose responses have confirmed them. The rest of the usage belongs to requests in flight.
-    Settled = b's',
+    /// The hits of all holds. Each is refunded when its response counts the actual cost in the limit's own row.
+    Holds = b'h',
     /// The limit that the last request stated. Never replicated.
     StatedLimit = b'l',
     /// The level of a token bucket.
@@ -32,7 +32,7 @@ const KIND_SHIFT: u32 = 40;
 impl Companion {
     const ALL: [Self; 7] = [
         Self::Refunds,
-        Self::Settled,
+        Self::Holds,
         Self::StatedLimit,
         Self::Level,
         Self::Denials,

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use super::companion::Companion;
 use super::counters::{Counters, Counts, RowRef, Short};
 use super::decision::{Decision, DenialReason, Due, Outcome, WindowState};
 use super::mode::SyncMode;
@@ -18,7 +17,7 @@ use super::window::Window;
 /// nodes hold the tokens.
 const TRANSIENT_RETRY: Duration = Duration::from_secs(1);
 
-/// Hits that are unsettled for longer belong to a node that has crashed or predates holds, and will not be refunded.
+/// A hold that is older probably belongs to a node that has crashed, and will not be refunded.
 const HOLD_MAX: Duration = Duration::from_secs(60);
 
 /// Whether a step stops the request.
@@ -224,21 +223,13 @@ impl<'a> Look<'a> {
 
     /// Returns why a window without room denies: by hits that count, or by holds that may yet be refunded.
     fn reason_of_full(&self, counters: &Counters) -> DenialReason {
-        let is_recent = |row| {
-            self.now
-                < self
-                    .window
-                    .start
-                    .plus(Duration::from_millis(counters.last_hit_by(row, self.window)))
-                    .plus(HOLD_MAX)
-        };
+        let last_hit = |row| Duration::from_millis(counters.last_hit_by(row, self.window));
+        let is_recent = |row| self.now < self.window.start.plus(last_hit(row) + HOLD_MAX);
         if !self.step.entry.holds || !self.row.is_some_and(is_recent) {
             return DenialReason::Limit;
         }
-        let row = self.step.row_key(counters, self.window);
-        let settled = counters.counts_of(&row.companion(Companion::Settled));
-        let certain = settled.total_in(self.terms.mode) + counters.refunded(&row);
-        if certain + u64::from(self.step.charge.hits.get()) <= self.terms.room {
+        let refunded = counters.refunded(&self.step.row_key(counters, self.window));
+        if refunded + u64::from(self.step.charge.hits.get()) <= self.terms.room {
             DenialReason::InFlight
         } else {
             DenialReason::Limit
@@ -265,10 +256,7 @@ impl<'a> Look<'a> {
                 let counted = Counted {
                     previous: step.previous(counters, window, terms.mode),
                     current: Usage {
-                        hits: self
-                            .counts
-                            .total()
-                            .saturating_sub(counters.refunded(&step.row_key(counters, window))),
+                        hits: counters.net(&step.row_key(counters, window), self.counts.total()),
                         last_hit: self.row.map_or(0, |row| counters.last_hit(row, window)),
                     },
                 };

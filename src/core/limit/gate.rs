@@ -84,7 +84,8 @@ impl Gate {
                     });
                 }
                 LimitKind::Ban { duration } => {
-                    let id = rule.id_of("ban");
+                    // The bans of a dry run must not apply once the rule is enforced.
+                    let id = rule.id_of(if rule.options.shadow { "shadow-ban" } else { "ban" });
                     let mut schedule = Schedule::from(Policy { limit: hits, mode });
                     schedule.role = Role::Companion(id);
                     let denials = WindowEntry::new(id.companion(Companion::Denials), period, schedule);
@@ -123,6 +124,13 @@ impl Gate {
             shape: Shape::slots(1),
             mode: SyncMode::Local,
         }
+    }
+
+    /// Returns the ID and the shape of each of its pools, and whether that is in gossip mode.
+    pub(super) fn shapes(&self) -> impl Iterator<Item = (RuleId, (Shape, bool))> {
+        let pools = self.pools.iter();
+        let pools = pools.map(|pool| (pool.id, (pool.shape, pool.mode == SyncMode::Gossip)));
+        pools.chain(self.queue.map(|_| (self.turn, (Shape::slots(1), false))))
     }
 
     pub(super) fn turn_id(&self) -> RuleId {

@@ -1,7 +1,7 @@
 //! Holds: requests that are admitted before their cost is known.
 //!
-//! Such a request is counted like any other, so leases cover it and peers see it. Its response then refunds the hits that
-//! it did not cost, or counts the additional ones. A concurrent burst therefore cannot exceed the limit on any node.
+//! Such a request is counted like any other, but in a companion row, so leases cover it and peers see it. Its response then
+//! counts the actual cost in the limit's own row, and refunds the hold. Nodes that know no holds see only the costs.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 use super::companion::Companion;
 use super::counters::Counters;
 use super::decision::{Charge, WindowState};
-use super::key::RowKey;
+use super::key::{RowKey, RuleId};
 use super::mode::SyncMode;
 use super::pool::PoolRef;
 use super::rule::Hits;
@@ -39,9 +39,10 @@ struct Hold {
 }
 
 enum Place {
-    /// `carried` is the weight of the previous window.
+    /// `row` has the hold, and the row of `rule` gets the cost. `carried` is the weight of the previous window.
     Window {
         row: RowKey,
+        rule: RuleId,
         carried: u64,
     },
     Bucket(PoolRef),
@@ -82,6 +83,7 @@ impl Reservation {
             mode: terms.mode,
             place: Place::Window {
                 row: step.row_key(&self.counters, state.window),
+                rule: step.entry.id,
                 carried: step.carried(terms, &self.counters, state.window, self.since),
             },
         });
@@ -147,23 +149,23 @@ impl Hold {
                 let tokens = cost.cast_signed() - held.cast_signed();
                 settled.wakes_replication = bucket.charge(counters, tokens, since);
             }
-            Place::Window { row, carried } => {
-                let changes = [
-                    (row, cost.saturating_sub(held)),
-                    (row.companion(Companion::Refunds), held.saturating_sub(cost)),
-                    (row.companion(Companion::Settled), cost),
-                ];
-                for (row, hits) in changes {
-                    if hits > 0 && counters.add(&row, hits, since).is_some() {
-                        settled.changed.push(row);
+            Place::Window { row, rule, carried } => {
+                let costs = RowKey { rule, ..row };
+                // Under a rule that does not count responses, the hold is already in the limit's own row.
+                let (cost, held) = if costs == row {
+                    (cost.saturating_sub(held), held.saturating_sub(cost))
+                } else {
+                    (cost, held)
+                };
+                for (changed, hits) in [(costs, cost), (row.companion(Companion::Refunds), held)] {
+                    if hits > 0
+                        && let Some(added) = counters.add(&changed, hits, since)
+                    {
+                        counters.note_hit(added.slot, row.window, since);
+                        settled.changed.push(changed);
                     }
                 }
-                let refunded = counters.refunded(&row);
-                settled.used = carried
-                    + counters
-                        .counts_of(&row)
-                        .total_in(self.mode)
-                        .saturating_sub(refunded);
+                settled.used = carried + counters.net(&row, counters.counts_of(&row).total_in(self.mode));
             }
         }
         settled

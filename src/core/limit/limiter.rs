@@ -7,7 +7,7 @@
 mod gates;
 mod usage;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -584,12 +584,15 @@ impl Limiter {
         let mut amended = self.amended();
         let table = next(&mut amended, &self.table.load());
         let invalidates_leases = table.invalidates_leases(&self.table.load());
+        let shapes: HashMap<_, _> = table.gates().flat_map(|(_, gate)| gate.shapes()).collect();
         self.counters.set_schedules(table.schedules());
         self.generation.store(table.generation, SeqCst);
         self.table.store(Arc::new(table));
         // A decision under the former table may count a row as local after this walk passed it. It reads
         // the generation after counting, and then hands the row to replication itself.
         self.counters.mark_all_changed();
+        let (pools, now) = (self.counters.pools(), self.counters.last_told());
+        pools.set_limits(|id| shapes.get(&id).copied(), now);
         if invalidates_leases {
             self.counters.revoke_leases();
         }

@@ -164,6 +164,26 @@ fn hits_that_nobody_settles_stop_counting_as_in_flight() {
 }
 
 #[test]
+fn the_row_that_older_nodes_read_has_only_settled_costs() {
+    let limiter = limiter(vec![failures(&["5/minute"])], SyncMode::Gossip);
+    let counters = limiter.counters();
+    let key = RowKey {
+        rule: limiter.rules()[0].id(Period::Minute),
+        window: Period::Minute.window_at(NOW),
+        key: ALICE,
+    };
+    let row = counters.find_or_insert(&key, NOW).unwrap();
+    counters.store_peers(row, 3);
+    for cost in [0, 0, 0, 1, 0, 1] {
+        let (decision, reservation) = limiter.hold(&[charge(0)], NOW);
+        assert!(is_admitted(&decision));
+        let _ = limiter.settle(reservation, &mut [], |_, _| cost);
+    }
+    assert_eq!(counters.view(row).unwrap().own, 2);
+    assert_eq!(limiter.hold(&[charge(0)], NOW).0.reason, DenialReason::Limit);
+}
+
+#[test]
 fn a_refund_leaves_no_weight_on_the_next_sliding_window() {
     let mut rule = failures(&["10/minute"]);
     rule.options.algorithm = Algorithm::Sliding;
@@ -280,8 +300,7 @@ proptest! {
             key: ALICE,
         };
         let view = limiter.counters().view(limiter.counters().find(&key).unwrap()).unwrap();
-        let used = view.own - limiter.counters().refunded(&key);
-        prop_assert_eq!(used, failed.load(SeqCst));
-        prop_assert_eq!(used, limit, "all of it was used");
+        prop_assert_eq!(view.own, failed.load(SeqCst));
+        prop_assert_eq!(view.own, limit, "all of it was used");
     }
 }

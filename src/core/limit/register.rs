@@ -24,6 +24,9 @@ const TIME_BITS: u32 = 24;
 const TIME_MAX: u64 = (1 << TIME_BITS) - 1;
 const VERSION_MAX: u64 = 0xffff;
 
+/// A bucket fills in an eighth to a half of its window, so an empty one ranks like 8 to 32 hits.
+const LEVEL_RANKS: u64 = 64;
+
 /// The bans of one rule in one window take at most this part of the counter table.
 const BANS_TABLE_PART: u32 = 8;
 
@@ -141,8 +144,12 @@ impl Registers<'_> {
         let known = self.read(Companion::Level, window);
         let version = ((known >> TIME_BITS) + u64::from(time < known & TIME_MAX)).min(VERSION_MAX);
         let row = self.row(Companion::Level, window);
-        self.counters
-            .raise_register(&row, version << TIME_BITS | time, now);
+        if !self
+            .counters
+            .raise_register(&row, version << TIME_BITS | time, now)
+        {
+            self.counters.note_overflow();
+        }
     }
 
     fn row(self, kind: Companion, window: Window) -> RowKey {
@@ -158,7 +165,13 @@ impl Registers<'_> {
     }
 }
 
+/// Returns the rank of a level for eviction, comparable to a small count: the emptier the bucket, the higher.
+pub(super) fn level_worth(window: Window, value: u64, now: UnixMillis) -> u64 {
+    let refill = level_time(window, value).0.saturating_sub(now.0);
+    (LEVEL_RANKS * refill).div_ceil(window.end.0 - window.start.0)
+}
+
 fn level_time(window: Window, value: u64) -> UnixMillis {
-    // At most 24 and 33 bits.
+    // At most 24 and 35 bits.
     UnixMillis(window.start.0 + (((value & TIME_MAX) * (window.end.0 - window.start.0)) >> TIME_BITS))
 }

@@ -42,7 +42,11 @@ pub(super) enum Role {
     Plain,
     /// Hits of which some may have been refunded, or counted beyond the limit.
     Refundable,
-    /// Companions of the rows of this ID.
+    /// The costs that responses have reported. Requests are admitted by the row of their holds.
+    Settled,
+    /// The holds of the rows of this ID. They are refundable.
+    Holds(RuleId),
+    /// Other companions of the rows of this ID.
     Companion(RuleId),
 }
 

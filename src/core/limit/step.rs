@@ -2,7 +2,7 @@
 
 use smallvec::SmallVec;
 
-use super::counters::{Ask, Counters, Counts, OWN_MAX, Offer, Refusal, RowRef, Taking};
+use super::counters::{Ask, Counters, Counts, Offer, Refusal, RowRef, Taking};
 use super::decision::{Charge, WindowState};
 use super::key::{KeyHash, RowKey};
 use super::lead::Lead;
@@ -223,18 +223,14 @@ impl Step<'_> {
     /// Applies a stated limit, refunds and the previous window to the `terms` of the rule.
     #[inline(never)]
     fn adjusted(&self, mut terms: Terms, counters: &Counters, window: Window, now: UnixMillis) -> Terms {
-        let mut refunded = 0;
-        if self.entry.refunds {
-            let row = self.row_key(counters, window);
-            terms.limit = counters.stated_limit(&row).unwrap_or(terms.limit);
-            refunded = counters.refunded(&row);
-        }
-        let carried = self.carried(terms, counters, window, now);
-        terms.room = terms
+        let row = self.entry.refunds.then(|| self.row_key(counters, window));
+        terms.limit = row
+            .and_then(|row| counters.stated_limit(&row))
+            .unwrap_or(terms.limit);
+        let available = terms
             .limit
-            .saturating_sub(carried)
-            .saturating_add(refunded)
-            .min(OWN_MAX);
+            .saturating_sub(self.carried(terms, counters, window, now));
+        terms.room = row.map_or(available, |row| counters.room(&row, available));
         terms
     }
 
@@ -253,7 +249,7 @@ impl Step<'_> {
     /// Returns the row that it counts in during `window`.
     pub(super) fn row_key(&self, counters: &Counters, window: Window) -> RowKey {
         RowKey {
-            rule: self.entry.id,
+            rule: self.entry.counted_id(),
             window,
             key: self.key(counters, window),
         }

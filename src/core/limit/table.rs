@@ -137,7 +137,11 @@ impl RuleTable {
             schedule.sliding = slides.then_some(window.period);
             let holds = rule.options.hits.is_known_later();
             let refunds = holds || rule.count_by == CountBy::Descriptor;
-            schedule.role = if refunds { Role::Refundable } else { Role::Plain };
+            schedule.role = match (holds, refunds) {
+                (true, _) => Role::Settled,
+                (false, true) => Role::Refundable,
+                (false, false) => Role::Plain,
+            };
             WindowEntry {
                 slides,
                 holds,
@@ -222,13 +226,16 @@ impl RuleTable {
         let mut schedules: HashMap<_, _> = self.gates().flat_map(|(_, gate)| gate.schedules()).collect();
         for entry in self.all_windows() {
             schedules.insert(entry.id, entry.schedule.clone());
-            for kind in [Companion::Refunds, Companion::Settled]
-                .into_iter()
-                .filter(|_| entry.refunds)
-            {
+            let mut add = |kind, role| {
                 let mut schedule = entry.schedule.clone();
-                schedule.role = Role::Companion(entry.id);
+                schedule.role = role;
                 schedules.insert(entry.id.companion(kind), schedule);
+            };
+            if entry.holds {
+                add(Companion::Holds, Role::Holds(entry.id));
+            }
+            if entry.refunds {
+                add(Companion::Refunds, Role::Companion(entry.counted_id()));
             }
         }
         schedules
@@ -284,6 +291,15 @@ impl WindowEntry {
         }
     }
 
+    /// Returns the ID of the rows that requests count in when they are admitted.
+    pub(super) fn counted_id(&self) -> RuleId {
+        if self.holds {
+            self.id.companion(Companion::Holds)
+        } else {
+            self.id
+        }
+    }
+
     /// The group of the window that contains `now`; `None` at the bound of groups.
     #[inline]
     pub(super) fn group_at(&self, counters: &Counters, now: UnixMillis) -> Guard<Option<Arc<Group>>> {
@@ -296,7 +312,7 @@ impl WindowEntry {
 
     #[cold]
     fn turn(&self, counters: &Counters, now: UnixMillis) -> Option<Arc<Group>> {
-        let group = counters.group(self.id, self.period.window_at(now), Claim::Request, now);
+        let group = counters.group(self.counted_id(), self.period.window_at(now), Claim::Request, now);
         self.current.store(group.clone());
         if let Some(group) = &group {
             self.recent.store(group.window, group.salt());

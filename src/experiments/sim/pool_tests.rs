@@ -535,3 +535,57 @@ fn leases_follow_a_limit_that_requests_state() {
         cluster.run(SECOND);
     }
 }
+
+#[test]
+fn queued_requests_follow_a_change_of_their_rule() {
+    for size in [(1, 0), (3, 1)] {
+        for (before, after, admitted) in [
+            ("1 concurrent", Some("3 concurrent"), 3),
+            ("1 concurrent", None, 4),
+            ("1/minute burst 1", None, 4),
+            ("1/minute", Some("3/minute"), 3),
+        ] {
+            let mut cluster = Cluster::new(size, &[before, "queue 9 for 5m"]);
+            (0..4).for_each(|_| cluster.send(size.0 - 1, 1, 600 * SECOND));
+            cluster.run(SECOND);
+            assert_eq!(cluster.admitted(), 1);
+            for node in &cluster.world.nodes {
+                let rules = after.map(|limit| rule(&[limit, "queue 9 for 5m"]));
+                node.limiter
+                    .set_rules(rules.into_iter().collect(), cluster.wall());
+            }
+            cluster.run(SECOND);
+            assert_eq!(cluster.admitted(), admitted, "{before} to {after:?} on {size:?}");
+        }
+    }
+}
+
+#[test]
+fn a_lowered_limit_applies_although_a_holder_gets_no_new_request() {
+    let mut cluster = Cluster::new((3, 1), &["20 concurrent"]);
+    (0..5).for_each(|_| cluster.send(1, 1, 600 * SECOND));
+    cluster.run(SECOND);
+    for node in &cluster.world.nodes {
+        node.limiter
+            .set_rules(vec![rule(&["6 concurrent"])], cluster.wall());
+    }
+    cluster.run(SECOND);
+    for _ in 0..10 {
+        cluster.send(2, 1, 600 * SECOND);
+        cluster.run(100 * MS);
+    }
+    assert_eq!(cluster.admitted(), 6);
+}
+
+#[test]
+fn requests_that_waited_for_a_slot_are_still_paced() {
+    let mut cluster = Cluster::new((3, 1), &["5/second burst 1", "1 concurrent", "queue 50 for 1m"]);
+    cluster.send(0, 1, 5 * SECOND);
+    cluster.run(100 * MS);
+    assert_eq!(cluster.burst(12, 1, MS), 12);
+    let times: Vec<_> = cluster.admissions().map(|(at, _)| at).collect();
+    assert!(
+        times.windows(2).all(|pair| pair[1] - pair[0] > 190 * MS),
+        "{times:?}"
+    );
+}

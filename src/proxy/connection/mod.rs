@@ -69,6 +69,8 @@ pub(super) struct Connection {
     uploads: Rc<Uploads>,
     /// Bytes of those bodies that wait for their upstreams.
     upload_bytes: Cell<usize>,
+    /// Its HTTP/1 request waits for its limits.
+    pub(super) waits_for_limits: Cell<bool>,
     /// What it has to upstreams for itself.
     personal: Rc<Personal>,
 }
@@ -103,6 +105,7 @@ impl Connection {
             tunnel: RefCell::new(None),
             uploads: Rc::new(Uploads::new(patience)),
             upload_bytes: Cell::new(0),
+            waits_for_limits: Cell::new(false),
             personal: Rc::default(),
         }
     }

@@ -72,7 +72,9 @@ pub(super) async fn check(
     }
     let shard = received.connection.worker().shard();
     // Boxed, so that requests that wait for nothing carry none of it.
+    received.connection.waits_for_limits.set(true);
     let (decision, held) = Box::pin(wait_for_rights(shared, shard, charges, decision)).await;
+    received.connection.waits_for_limits.set(false);
     *slots = held;
     decision
 }

@@ -136,6 +136,20 @@ async fn a_queue_is_first_in_first_out_bounded_and_forgets_clients_that_disconne
 }
 
 #[tokio::test]
+async fn a_queued_upload_leaves_the_queue_when_its_client_disconnects() {
+    let gateway = start(&scripted().await, "concurrent: 1, queue: {wait: 5m}");
+    let _first = open(&gateway, "/hang", "").await;
+    load_becomes(&gateway, (1, 0)).await;
+    for (declared, sent) in [(100, 100), (500_000, 500_000), (500_000, 20_000)] {
+        let mut client = open(&gateway, "/", &format!("Content-Length: {declared}\r\n")).await;
+        within(client.send(&"a".repeat(sent))).await;
+        load_becomes(&gateway, (1, 1)).await;
+        drop(client);
+        load_becomes(&gateway, (1, 0)).await;
+    }
+}
+
+#[tokio::test]
 async fn a_queued_request_is_denied_when_its_wait_is_over() {
     let gateway = start(&scripted().await, "concurrent: 1, queue: {wait: 100ms}");
     let _first = open(&gateway, "/hang", "").await;

@@ -20,6 +20,8 @@ use crate::limit::time::Now;
 
 /// A queued request retries this often while a window's room depends on other requests or nodes.
 const TRANSIENT_RETRY: Duration = Duration::from_millis(20);
+/// It retries at least this often, to notice a reset or a raised limit.
+const SLEEP_MAX: Duration = Duration::from_millis(250);
 /// Queued requests retry at a random time within this many round trips. Otherwise the arbiter's own would always win.
 const JITTER_ROUND_TRIPS: u32 = 4;
 
@@ -160,9 +162,12 @@ impl Gated {
                 busy = busy.or(Some(charge));
             }
         }
-        // A request holds nothing else while it is in its first queue. All requests take slots in the same order.
-        self.pools
-            .sort_by_key(|next| (next.queue.is_none(), !next.pool.shape.is_bucket(), next.pool.id));
+        // Queues come first, so that a waiting request holds little. Among them slots precede tokens, or requests would collect
+        // tokens while they wait and start at once. All requests take slots in the same order.
+        self.pools.sort_by_key(|next| {
+            let is_queued = next.queue.is_some();
+            (!is_queued, next.pool.shape.is_bucket() == is_queued, next.pool.id)
+        });
         match busy {
             Some(charge) => self.join_queue(admission, request, charge),
             None => Stage::Attempt,
@@ -256,6 +261,17 @@ impl Gated {
         let Some(&Planned { charge, pool, .. }) = self.pools.get(self.states.len()) else {
             return self.ask_windows(admission, request);
         };
+        // The rule may have changed while the request waited for an earlier pool.
+        let mut current = request
+            .table
+            .gate(charge.rule)
+            .into_iter()
+            .flat_map(|gate| &gate.pools);
+        let Some(&pool) = current.find(|current| current.id == pool.id) else {
+            self.pools.remove(self.states.len());
+            return self.ask_next(admission, request);
+        };
+        self.pools[self.states.len()].pool = pool;
         let (counters, now) = (request.limiter.counters(), request.now);
         let queue = self.queue_of(request, charge.rule);
         let (wait, time) = match (queue, self.limits) {
@@ -394,7 +410,7 @@ impl Gated {
             });
         let spread = limiter.counters().round_trip() * JITTER_ROUND_TRIPS;
         let jitter = spread.mul_f64(fraction(now, limiter.counters().lead()));
-        (wait < queue.wait).then(|| (*charge, (wait + jitter).min(queue.wait)))
+        (wait < queue.wait).then(|| (*charge, (wait.min(SLEEP_MAX) + jitter).min(queue.wait)))
     }
 
     /// Completes the decision in `admission`. `end` applies if it is a denial.

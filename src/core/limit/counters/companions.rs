@@ -3,7 +3,7 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
-use super::{Claim, Counters, Counts, RowRef, RowView};
+use super::{Claim, Counters, Counts, OWN_MAX, RowRef};
 use crate::limit::companion::Companion;
 use crate::limit::key::{RowKey, RuleId};
 use crate::limit::mode::SyncMode;
@@ -42,7 +42,7 @@ impl Counters {
     /// Returns the part of the hits of a row that was refunded.
     #[must_use]
     pub fn refunded(&self, key: &RowKey) -> u64 {
-        if !self.companions.has_refunds.load(Relaxed) {
+        if !self.is_refundable(key.rule) {
             return 0;
         }
         let refunds = self.counts_of(&key.companion(Companion::Refunds));
@@ -57,25 +57,59 @@ impl Counters {
 
     /// Returns whether the rows of `rule` have refunds, and can count beyond their limit.
     pub(crate) fn is_refundable(&self, rule: RuleId) -> bool {
-        self.companions.has_refunds.load(Relaxed) && self.policies.role(rule) == Some(Role::Refundable)
+        matches!(self.special_role(rule), Some(Role::Refundable | Role::Holds(_)))
+    }
+
+    /// Returns whether requests obtain leases for the rows of `rule`.
+    pub(crate) fn is_leased(&self, rule: RuleId) -> bool {
+        match rule.companion_kind() {
+            Some(kind) => kind == Companion::Holds,
+            None => self.special_role(rule) != Some(Role::Settled),
+        }
+    }
+
+    /// Returns the role of `rule`, unless no rule has refunds.
+    fn special_role(&self, rule: RuleId) -> Option<Role> {
+        let has_refunds = self.companions.has_refunds.load(Relaxed);
+        has_refunds.then(|| self.policies.role(rule)).flatten()
+    }
+
+    /// Returns the costs that responses have reported, if `key` is a row of holds.
+    pub(in crate::limit) fn settled(&self, key: &RowKey) -> u64 {
+        let Some(Role::Holds(rule)) = self.special_role(key.rule) else {
+            return 0;
+        };
+        let policy = self.policies.of(rule, key.window);
+        let counts = self.counts_of(&RowKey { rule, ..*key });
+        counts.total_in(policy.map_or(SyncMode::Local, |policy| policy.mode))
+    }
+
+    /// Returns the most that the row of `key` may count, if `available` hits of the limit belong to its window.
+    pub(crate) fn room(&self, key: &RowKey, available: u64) -> u64 {
+        // A response counts its cost before it refunds its hold, so this order never misses both.
+        let refunded = self.refunded(key);
+        (available + refunded)
+            .saturating_sub(self.settled(key))
+            .min(OWN_MAX)
+    }
+
+    /// Returns the hits that count against the limit, if the row of `key` has this `total`.
+    pub(in crate::limit) fn net(&self, key: &RowKey, total: u64) -> u64 {
+        total.saturating_sub(self.refunded(key)) + self.settled(key)
     }
 
     /// Returns the row that a companion row belongs to.
     pub(crate) fn parent(&self, companion: &RowKey) -> Option<RowKey> {
         match self.policies.role(companion.rule)? {
-            Role::Companion(rule) => Some(RowKey { rule, ..*companion }),
-            Role::Plain | Role::Refundable => None,
+            Role::Companion(rule) | Role::Holds(rule) => Some(RowKey { rule, ..*companion }),
+            Role::Plain | Role::Refundable | Role::Settled => None,
         }
     }
 
-    /// Returns the admitted hits that `view` stands for and their policy; `None` if it holds other numbers.
-    pub(crate) fn for_audit(&self, view: RowView) -> Option<(RowView, Policy)> {
-        let key = match view.key.rule.companion_kind() {
-            Some(Companion::Settled) => self.parent(&view.key)?,
-            None if !self.is_refundable(view.key.rule) => view.key,
-            _ => return None,
-        };
-        Some((RowView { key, ..view }, self.decided_by(key.rule, key.window)?))
+    /// Returns the policy to audit a row by; `None` if it holds other numbers than admitted hits.
+    pub(crate) fn audited_by(&self, key: &RowKey) -> Option<Policy> {
+        let is_audited = !key.rule.is_companion() && !self.is_refundable(key.rule);
+        self.decided_by(key.rule, key.window).filter(|_| is_audited)
     }
 
     pub(in crate::limit) fn has_stated_limits(&self) -> bool {
@@ -143,7 +177,7 @@ impl Counters {
 
     /// Returns the row of `key`, creating it if necessary. `now` may be the start of a long request.
     fn local_row(&self, key: &RowKey, now: UnixMillis) -> Option<RowRef> {
-        let now = now.max(UnixMillis(self.told.load(Relaxed)).min(key.window.end));
+        let now = now.max(self.last_told().min(key.window.end));
         let group = self.group(key.rule, key.window, Claim::Request, now)?;
         self.row_for(&group, group.fingerprint(key.key), now)
     }

@@ -12,6 +12,7 @@ use crossbeam_queue::SegQueue;
 use super::slot::Counts;
 use crate::limit::companion::Companion;
 use crate::limit::key::{KeyHash, RuleId};
+use crate::limit::register::level_worth;
 use crate::limit::time::UnixMillis;
 use crate::limit::window::Window;
 
@@ -128,11 +129,12 @@ impl Group {
     }
 
     /// Returns the value of a row for eviction: the lowest goes first.
-    pub(super) fn worth(&self, counts: Counts) -> u64 {
+    pub(super) fn worth(&self, counts: Counts, now: UnixMillis) -> u64 {
         match self.rule.companion_kind() {
             Some(Companion::Ban | Companion::Lift) => u64::MAX,
-            // It holds a time, not hits.
-            Some(Companion::Level) => 1,
+            Some(Companion::Level) => {
+                level_worth(self.window, counts.own.max(counts.peers.unsigned_abs()), now)
+            }
             _ => counts.total(),
         }
     }

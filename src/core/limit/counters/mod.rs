@@ -41,7 +41,8 @@ pub use self::rights::Short;
 use self::rights::{FirstShare, Rights};
 pub(super) use self::rows::{Backoff, Located, Refusal};
 use self::rows::{Made, Newborn, Reading, Rows};
-pub(super) use self::slot::{Ask, Counts, LAST_HIT_MAX, OWN_MAX, Offer, Taking};
+use self::slot::OWN_MAX;
+pub(super) use self::slot::{Ask, Counts, LAST_HIT_MAX, Offer, Taking};
 pub use self::view::{CounterStats, RowRef, RowView, TableFull};
 use super::companion::Companion;
 use super::key::{KeyHash, RowKey, RuleId};
@@ -511,7 +512,7 @@ impl Counters {
     #[must_use]
     pub fn weight(&self, view: &RowView, now: UnixMillis) -> u64 {
         let total = view.own.saturating_add(view.peers);
-        let total = total.saturating_sub(self.refunded(&view.key));
+        let total = self.net(&view.key, total);
         if !view.slides() {
             return total;
         }
@@ -529,6 +530,7 @@ impl Counters {
         let Some(window) = self.policies.window_before(key.rule, key.window) else {
             return 0;
         };
+        let key = &self.parent(key).unwrap_or(*key);
         let policy = self.policies.of(key.rule, window);
         let mode = policy.map_or(SyncMode::default(), |policy| policy.mode);
         let group = self.find_group(key.rule, window);
@@ -738,14 +740,21 @@ impl Counters {
 
     /// Puts `next` in force. Called by one thread at a time.
     pub(super) fn set_schedules(&self, next: HashMap<RuleId, Schedule>) {
-        let has_refunds = next.values().any(|schedule| schedule.role == Role::Refundable);
+        let has_refunds = next
+            .values()
+            .any(|schedule| matches!(schedule.role, Role::Refundable | Role::Settled));
         self.companions.has_refunds.store(has_refunds, Relaxed);
-        self.policies.replace(next, UnixMillis(self.told.load(Relaxed)));
+        self.policies.replace(next, self.last_told());
     }
 
     /// Tells the time. Changes count as made when it was last told, so whoever judges windows tells it all the time.
     pub fn note_time(&self, now: UnixMillis) {
         self.told.store(now.0, Relaxed);
+    }
+
+    /// Returns the time of the last [`Counters::note_time`].
+    pub(super) fn last_told(&self) -> UnixMillis {
+        UnixMillis(self.told.load(Relaxed))
     }
 
     /// What `window` of `rule` was decided by; where that changed meanwhile, the highest limit and the loosest mode that

@@ -508,7 +508,7 @@ impl Rows {
         // What this node admitted must not be forgotten for what a peer says, and rights not at all.
         let spared = running && (claim == Claim::Peer && counts.own > 0 || group.is_bounded());
         let victim = Victim {
-            rank: (running, group.worth(counts)),
+            rank: (running, group.worth(counts, now)),
             slot,
         };
         (!spared).then_some(Assessed { victim, state, group })

@@ -50,7 +50,7 @@ const EPOCH_MASK: u32 = 0x1ff;
 const LIVE: u64 = 1;
 /// Most that a row can consume. Rights that go back and forth between replicas add to `own` each time, so
 /// that it may pass the limit; beyond this they are of no use any more.
-pub(in crate::limit) const OWN_MAX: u64 = (1 << (64 - OWN_SHIFT)) - 1;
+pub(super) const OWN_MAX: u64 = (1 << (64 - OWN_SHIFT)) - 1;
 
 const _: () = assert!(
     Limit::MAX <= OWN_MAX,

@@ -111,6 +111,26 @@ impl Pools {
         }
     }
 
+    /// Applies changed rules to the pools that are in use. `limit_of` returns the shape of a limit and whether it is in gossip
+    /// mode, or `None` if the limit is gone.
+    pub(super) fn set_limits(&self, limit_of: impl Fn(RuleId) -> Option<(Shape, bool)>, now: UnixMillis) {
+        for shard in &self.shards {
+            for (key, entry) in &mut lock(shard).pools {
+                if let Some((shape, is_gossip)) = limit_of(key.rule) {
+                    let sharing = self.sharing(is_gossip);
+                    if (entry.pool.shape(), entry.is_gossip) != (shape, is_gossip) {
+                        entry.is_gossip = is_gossip;
+                        entry.pool.resize(shape);
+                        entry.pool.handle_membership(sharing);
+                    }
+                } else {
+                    entry.pool.admit_all(self.sharing(entry.is_gossip), now);
+                }
+                self.list(*key, entry);
+            }
+        }
+    }
+
     pub(crate) fn has_urgent(&self) -> bool {
         !self.urgent.is_empty()
     }
@@ -164,12 +184,12 @@ impl Pools {
     /// Lists a pool for the gossip thread if necessary. Returns whether that thread must be woken.
     fn list(&self, key: PoolKey, entry: &mut Entry) -> bool {
         let urgency = entry.pool.unreported();
-        if urgency <= entry.listed {
-            return false;
-        }
-        entry.listed = urgency;
         let is_urgent = urgency == Urgency::Now;
-        if is_urgent { &self.urgent } else { &self.lazy }.push(key);
+        if urgency > entry.listed {
+            entry.listed = urgency;
+            if is_urgent { &self.urgent } else { &self.lazy }.push(key);
+        }
+        // A request that was dropped may have listed it, and could wake nobody.
         is_urgent
     }
 

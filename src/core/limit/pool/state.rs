@@ -93,8 +93,30 @@ impl Pool {
     /// Brings the pool up to `now` under the current parameters of its limit.
     pub(super) fn update(&mut self, shape: Shape, now: UnixMillis) {
         self.level.refill(self.shape, now);
-        if std::mem::replace(&mut self.shape, shape) != shape {
-            self.surrender();
+        self.resize(shape);
+    }
+
+    /// Applies new parameters. The waiting requests are decided by them.
+    pub(super) fn resize(&mut self, shape: Shape) {
+        if std::mem::replace(&mut self.shape, shape) == shape {
+            return;
+        }
+        self.surrender();
+        self.waiters.deny_above(shape.capacity);
+        self.waiters.wake_first();
+        if self.account.is_some() {
+            self.report_by(Urgency::Now);
+        }
+    }
+
+    /// The limit is gone: grants all waiting requests.
+    pub(super) fn admit_all(&mut self, sharing: Sharing, now: UnixMillis) {
+        while let Some(&Waiter { ticket, cost, .. }) = self.waiters.first() {
+            self.waiters.remove(ticket);
+            self.spend(cost, sharing, now);
+            if self.account.is_some() {
+                self.report_by(Urgency::Now);
+            }
         }
     }
 

@@ -90,17 +90,27 @@ impl Waiters {
     pub(super) fn deny(&mut self, ticket: u64, available: u64) -> bool {
         let before = self.waiting.len();
         if self.queued < before && self.first().is_some_and(|first| first.ticket < ticket) {
-            self.waiting.retain(|waiter| {
-                let stays = waiter.ticket >= ticket || waiter.is_queued || waiter.cost <= available;
-                if !stays {
-                    self.cost -= waiter.cost;
-                    self.denied.insert(waiter.ticket);
-                    waiter.wake();
-                }
-                stays
-            });
+            self.deny_where(|waiter| waiter.ticket < ticket && !waiter.is_queued && waiter.cost > available);
         }
         self.waiting.len() < before
+    }
+
+    /// Denies the requests that cost more than `capacity`, queued or not.
+    pub(super) fn deny_above(&mut self, capacity: u64) {
+        self.deny_where(|waiter| waiter.cost > capacity);
+    }
+
+    fn deny_where(&mut self, is_denied: impl Fn(&Waiter) -> bool) {
+        self.waiting.retain(|waiter| {
+            let is_denied = is_denied(waiter);
+            if is_denied {
+                self.cost -= waiter.cost;
+                self.queued -= usize::from(waiter.is_queued);
+                self.denied.insert(waiter.ticket);
+                waiter.wake();
+            }
+            !is_denied
+        });
     }
 
     /// Returns whether a request was denied, and forgets that.

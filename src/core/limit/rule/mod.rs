@@ -123,6 +123,14 @@ impl Rule {
         self.options.decides_plainly() && self.windows.iter().all(|window| window.is_window())
     }
 
+    /// Returns whether it has a bucket or a concurrency limit that nodes share where the cluster's mode is `mode`.
+    #[must_use]
+    pub fn needs_leases(&self, mode: SyncMode) -> bool {
+        let is_pool =
+            |limit: &WindowLimit| matches!(limit.kind(), LimitKind::Bucket { .. } | LimitKind::Concurrency);
+        self.mode_in(mode) == SyncMode::Gossip && self.windows.iter().any(is_pool)
+    }
+
     /// Returns the key of the setting that `mode` cannot honor, and the reason.
     #[must_use]
     pub fn objection_to(&self, mode: SyncMode) -> Option<(&'static str, &'static str)> {

@@ -170,10 +170,11 @@ impl WireMessage {
                     COUNT_MAX
                 };
                 is_valid_shape(report.shape)
+                    && report.granted <= POOL_GRANTED_MAX
                     && report.used.cast_unsigned() <= used_max
                     && report.unused.max(report.wanted).max(report.next_cost) <= POOL_AMOUNT_MAX
             }
-            LeaseMessage::PoolGrant(_) => true,
+            LeaseMessage::PoolGrant(grant) => grant.granted <= POOL_GRANTED_MAX,
             LeaseMessage::PoolRecall(recall) => is_valid_shape(recall.shape),
         };
         if !is_valid {
@@ -190,6 +191,8 @@ impl WireMessage {
 
 /// The cost of all requests that can wait for one pool.
 const POOL_AMOUNT_MAX: u64 = 1 << 46;
+/// The grants of one term: billions of requests of the largest cost, and far from overflow.
+const POOL_GRANTED_MAX: u64 = 1 << 62;
 
 fn is_valid_shape(shape: Shape) -> bool {
     let periods = if shape.is_bucket() {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::limit::lease::{self, Lease};
 use crate::limit::{Counters, Demand, Now, RowKey, RowRef, RowView, SyncMode};
-use crate::replication::codec::{COUNT_MAX, LeaseGrant, LeaseMessage, Verdict};
+use crate::replication::codec::{LeaseGrant, LeaseMessage, Verdict};
 use crate::replication::log::OriginIndex;
 
 use super::account::{Account, Usage};
@@ -53,8 +53,7 @@ impl Reading {
         } else {
             0
         };
-        let room = view.limit?.saturating_sub(carried);
-        let room = room.saturating_add(counters.refunded(&view.key)).min(COUNT_MAX);
+        let room = counters.room(&view.key, view.limit?.saturating_sub(carried));
         let explicit = counters.lease(row);
         let lease = Lease {
             ceiling: lease::ceiling(explicit, view.peers, room, nodes),
@@ -92,7 +91,7 @@ impl Leases {
         is_own: bool,
         now: Now,
     ) {
-        if view.key.rule.is_companion() {
+        if !counters.is_leased(view.key.rule) {
             return;
         }
         if self.ledgers.has_timers() && self.ledgers.timer(&view.key).is_some() {

@@ -21,6 +21,8 @@ const IMPLICIT_PAUSE: Duration = Duration::from_secs(1);
 const SUCCESSION_LASTS: Duration = Duration::from_secs(5);
 /// The slots of a silent node are written off after this time, even if other nodes still hear from it.
 const WRITE_OFF_AFTER: Duration = Duration::from_secs(4);
+/// Queued requests repeat their report this often, in case a grant was lost or the arbiter has failed.
+const PARKED_INTERVAL: Duration = Duration::from_millis(250);
 /// A refund is replicated once it shortens the refill by this much.
 const SAVED_STEP: Duration = Duration::from_millis(100);
 
@@ -129,7 +131,7 @@ impl Leases {
     /// Sends a report if one is due, and sets the timer of the next.
     fn review_pool(&mut self, counters: &Counters, key: PoolKey, trigger: Trigger, now: Now) {
         let (pools, arbiter) = (counters.pools(), self.peers.arbiter(key.key));
-        let holdings = &mut self.pools.holdings;
+        let (holdings, retry_interval) = (&mut self.pools.holdings, self.peers.retry_interval(arbiter));
         let reviewed = pools.with(key, None, |pool, sharing| {
             if !pool.has_account() {
                 return None;
@@ -143,22 +145,17 @@ impl Leases {
             let report = is_due
                 .then(|| pool.report(pools.next_serial(), trigger != Trigger::Change, sharing, now.wall));
             holding.attempts += u32::from(trigger == Trigger::Timer && pool.awaits_answer());
-            // Requests in a queue repeat their report only in case a grant was lost.
-            let attempts = if pool.is_acknowledged() {
-                u32::MAX
+            let retry = backoff(retry_interval, holding.attempts);
+            let retry = if pool.is_parked() {
+                retry.max(PARKED_INTERVAL)
             } else {
-                holding.attempts
+                retry
             };
-            Some((
-                report,
-                pool.awaits_answer().then_some(attempts),
-                pool.close_after(),
-            ))
+            Some((report, pool.awaits_answer().then_some(retry), pool.close_after()))
         });
-        let Some((report, attempts, close_after)) = reviewed.flatten() else {
+        let Some((report, retry, close_after)) = reviewed.flatten() else {
             return self.pools.holdings.remove(&key);
         };
-        let retry = attempts.map(|attempts| backoff(self.peers.retry_interval(arbiter), attempts));
         let timer = retry
             .or(close_after)
             .map(|after| now.monotonic.saturating_add(after));

@@ -80,7 +80,12 @@ impl Replication {
         if !view.replicated || view.own <= view.published {
             return;
         }
-        if let Some(kind) = view.key.rule.companion_kind() {
+        if let Some(kind) = view
+            .key
+            .rule
+            .companion_kind()
+            .filter(|kind| *kind != Companion::Holds)
+        {
             let urgency = self.companion_urgency(kind, view, now);
             return self.unsent.list(row, urgency, &mut self.rows);
         }
@@ -123,8 +128,8 @@ impl Replication {
             )
         };
         let is_due = match kind {
-            Companion::Refunds | Companion::Settled => is_significant().unwrap_or(false),
-            Companion::Denials | Companion::Ban | Companion::Lift => true,
+            Companion::Refunds => is_significant().unwrap_or(false),
+            Companion::Holds | Companion::Denials | Companion::Ban | Companion::Lift => true,
             Companion::Level | Companion::StatedLimit => false,
         };
         if self.leaving || is_due && self.origins.has_peers() && view.mode != Some(SyncMode::Local) {

@@ -100,10 +100,8 @@ impl Replication {
         let is_kept = |end| counters.keeps_ended(end);
         for row in self.rows.take_expired(expired, is_kept, SWEEP_MAX) {
             self.drop_row(row);
-            if let Some((view, policy)) = self
-                .counters
-                .view(row)
-                .and_then(|view| self.counters.for_audit(view))
+            if let Some(view) = self.counters.view(row)
+                && let Some(policy) = self.counters.audited_by(&view.key)
             {
                 self.audit.judge(&view, policy);
             }

@@ -17,9 +17,12 @@ use crate::connection::Connection;
 use crate::downstream::guard::Guard;
 use crate::downstream::preface::Prefixed;
 use crate::http1::{Decoder, Unread, Unsent};
+use crate::memory::Pressure;
 
 /// No more of a body is read before somebody asks for it.
 const AHEAD_BYTES_MAX: usize = 8 * 1024;
+/// The same for a queued request. A disconnect shows only behind the body, and must be seen before the request is charged.
+const QUEUED_AHEAD_BYTES_MAX: usize = 1024 * 1024;
 
 /// A connection of whose requests only those pass that are as RFC 9112 has them.
 pub(super) type Guarded = TokioIo<Guard<Prefixed>>;
@@ -153,9 +156,12 @@ impl Wires {
             self.wake_reader_if_broken();
             return Poll::Pending;
         }
+        let is_queued = self.connection.waits_for_limits.get();
         // Of the next request, no more is read than shows that the client is there.
         let enough = if self.body == Decoder::Over {
             1
+        } else if is_queued && self.connection.worker().memory().pressure() == Pressure::Normal {
+            QUEUED_AHEAD_BYTES_MAX
         } else {
             AHEAD_BYTES_MAX
         };
@@ -167,7 +173,7 @@ impl Wires {
             match ready!(polled) {
                 Ok(()) => {}
                 // Its reader finds that out, and the client is told why.
-                Err(error) if self.is_broken_off() => self.failure = Some(error.kind()),
+                Err(error) if self.is_broken_off() && !is_queued => self.failure = Some(error.kind()),
                 Err(error) => return Poll::Ready(error),
             }
         }

@@ -115,3 +115,26 @@ fn a_live_change_can_set_any_kind_and_keeps_the_ban() {
         .unwrap_err();
     assert!(refusal.contains("bounded mode cannot"), "{refusal}");
 }
+
+#[test]
+fn settings_that_disable_leases_are_warned_about() {
+    for (sync, keys, expected) in [
+        ("frame_version: 4", "concurrent: 2", Some("sync.frame_version")),
+        (
+            "confirmation_wait: 0s",
+            "rate: 2/second",
+            Some("sync.confirmation_wait"),
+        ),
+        ("frame_version: 4", "concurrent: 2, mode: local", None),
+        ("frame_version: 4", "windows: 2/second", None),
+    ] {
+        let text = with_base(&format!("sync: {{{sync}}}\nrules: [{{name: a, {keys}}}]\n"));
+        let layer = crate::config::Layer::from_yaml("w.yaml", &text).unwrap();
+        let warnings = Config::from_yaml("w.yaml", &text).unwrap().warnings(&layer);
+        assert_eq!(
+            warnings.first().map(|warning| warning.key.as_str()),
+            expected,
+            "{sync}, {keys}"
+        );
+    }
+}

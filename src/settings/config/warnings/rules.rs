@@ -7,6 +7,7 @@ use super::authentication::accepts_tokens;
 use super::paths::pattern_syntax;
 use crate::config::{Config, PathMatch, RouteConfig, shown};
 use weir_core::limit::{CountBy, Rule, RuleScope, Who};
+use weir_core::replication::codec::FRAME_VERSION_LEASES;
 
 /// Headers that name the client's address, and that any client can set.
 const ADDRESS_HEADERS: [&str; 5] = [
@@ -23,6 +24,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     for (key, named) in everywhere {
         check_paths(named, key, || config.routes.iter().collect(), warnings);
     }
+    check_sharing(config, warnings);
     // Overrides precede their rule, and share its position in the file.
     let mut index = 0;
     for rule in limits
@@ -44,6 +46,26 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             index += 1;
         }
     }
+}
+
+/// Buckets and concurrency limits are cluster-wide only through leases.
+fn check_sharing(config: &Config, warnings: &mut Warnings<'_>) {
+    let mut rules = config.limits.rules.iter();
+    let Some(rule) = rules.find(|rule| rule.needs_leases(config.sync.mode)) else {
+        return;
+    };
+    let (key, effect) = if config.sync.frame_version < FRAME_VERSION_LEASES {
+        ("sync.frame_version", "each node enforces separately")
+    } else if config.sync.confirmation_wait.is_zero() {
+        ("sync.confirmation_wait", "simultaneous requests can exceed")
+    } else {
+        return;
+    };
+    let problem = format!(
+        "{effect} the `rate` or `concurrent` of rule `{}`",
+        shown(&rule.name)
+    );
+    warnings.add(key, problem, "remove this key");
 }
 
 fn routes_of<'c>(config: &'c Config, rule: &Rule) -> Vec<&'c RouteConfig> {

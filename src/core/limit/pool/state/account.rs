@@ -52,7 +52,7 @@ impl Account {
 
     /// Takes back slots that requests have released. Returns false if they go to the arbiter instead.
     pub(super) fn release(&mut self, slots: u64) -> bool {
-        self.unused += if self.may_keep { slots } else { 0 };
+        self.unused = self.unused.saturating_add(if self.may_keep { slots } else { 0 });
         self.may_keep
     }
 }
@@ -72,7 +72,12 @@ impl Pool {
         self.waiters.len() > 0 || !self.is_acknowledged()
     }
 
-    pub(crate) fn is_acknowledged(&self) -> bool {
+    /// Returns whether the arbiter knows all waiting requests, and all of them are in the rule's queue.
+    pub(crate) fn is_parked(&self) -> bool {
+        self.is_acknowledged() && self.waiters.queued() == self.waiters.len()
+    }
+
+    fn is_acknowledged(&self) -> bool {
         self.account
             .as_ref()
             .is_none_or(|account| account.acknowledged >= account.sent)
@@ -208,7 +213,7 @@ impl Pool {
         }
     }
 
-    /// The number of nodes has changed, and with it the implicit lease.
+    /// The number of nodes or the limit has changed, and with it the implicit lease.
     pub(in crate::limit::pool) fn handle_membership(&mut self, sharing: Sharing) {
         if !sharing.is_shared() {
             (self.account, self.unreported, self.charged) = (None, Urgency::Never, self.used);
