@@ -598,7 +598,8 @@ impl World {
                 }
             }
             Event::Wake { node } => {
-                self.nodes[node].wake_at = None;
+                // A superseded wake-up keeps the planned one. Otherwise it would plan a duplicate, and so would that.
+                self.nodes[node].wake_at.take_if(|planned| *planned <= self.now);
                 if self.nodes[node].alive && !self.nodes[node].is_hostile {
                     let now = self.nodes[node].now(self.now);
                     self.nodes[node].replication.handle_timeout(now);
