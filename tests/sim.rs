@@ -7,7 +7,8 @@ use serde_json::Value;
 fn sim(flags: &str) -> Output {
     Command::new(env!("CARGO_BIN_EXE_weir"))
         .arg("sim")
-        .args(flags.split_whitespace())
+        // An underscore stands for a space within a value.
+        .args(flags.split_whitespace().map(|word| word.replace('_', " ")))
         .env_clear()
         .output()
         .expect("the binary was built with this test")
@@ -71,6 +72,43 @@ fn a_burst_in_gossip_mode_is_simulated_with_burst_protection() {
 }
 
 #[test]
+fn a_bucket_is_judged_against_a_central_one_for_each_client() {
+    let flags = "--limit 20/second_burst_50 --clients 4 --rate 800 --duration 3s --json";
+    let gossip = report(flags);
+    assert_eq!((&gossip["limit"], &gossip["burst"]), (&20.into(), &50.into()));
+    // Each client gets the burst and three seconds of the rate.
+    assert!(
+        (428..=440).contains(&gossip["admitted"].as_u64().unwrap()),
+        "{gossip}"
+    );
+    for name in ["ratio", "worst_ratio"] {
+        assert!(
+            (0.98..=1.02).contains(&gossip[name].as_f64().unwrap()),
+            "{gossip}"
+        );
+    }
+    let local = report(&format!("{flags} --mode local"));
+    assert!(
+        (2.9..=3.05).contains(&local["ratio"].as_f64().unwrap()),
+        "{local}"
+    );
+}
+
+#[test]
+fn a_concurrency_limit_is_judged_by_the_peak_of_each_client_at_the_upstream() {
+    let flags = "--limit 10_concurrent --clients 4 --rate 800 --duration 3s --json";
+    let gossip = report(flags);
+    assert_eq!(gossip["upstream_peak"], 10, "{gossip}");
+    assert!(
+        (0.97..=1.02).contains(&gossip["ratio"].as_f64().unwrap()),
+        "{gossip}"
+    );
+    assert_eq!(report(&format!("{flags} --mode local"))["upstream_peak"], 30);
+    let fast = report(&format!("{flags} --upstream-delay 1ms"));
+    assert_eq!(fast["admitted"], fast["offered"], "{fast}");
+}
+
+#[test]
 fn a_seed_repeats_a_run_and_another_seed_does_not() {
     for pattern in ["even", "zipf", "one", "burst"] {
         let flags = format!("{SMALL} --pattern {pattern} --seed");
@@ -106,6 +144,28 @@ fn a_bad_value_is_refused_with_the_flag_and_the_remedy() {
         ("--nodes 0", "--nodes", "1..=1000"),
         ("--nodes 1001", "--nodes", "1..=1000"),
         ("--limit 5", "--limit", "5/minute"),
+        ("--limit queue_5_for_1s", "--limit", "not a limit by itself"),
+        (
+            "--limit ban_1m_after_5/second",
+            "--limit",
+            "not a limit by itself",
+        ),
+        (
+            "--limit 5/second_burst_9 --mode bounded",
+            "--mode gossip",
+            "cannot refill",
+        ),
+        (
+            "--limit 5_concurrent --mode bounded",
+            "--mode gossip",
+            "silent node",
+        ),
+        ("--upstream-delay 1s", "--upstream-delay", "20 concurrent"),
+        (
+            "--limit 5_concurrent --upstream-delay 0s",
+            "--upstream-delay",
+            "1ms to 2s",
+        ),
         ("--rate 0", "--rate", "1..="),
         ("--pattern fair", "--pattern", "`zipf`"),
         ("--clients 0", "--clients", "1..="),

@@ -4,19 +4,21 @@ use std::io::{self, Write as _};
 
 use comfy_table::{CellAlignment, Table, presets};
 
+use weir_core::limit::WindowLimit;
+
 use super::args::SimArgs;
-use crate::sim::{Plan, PlanReport};
+use crate::sim::{Plan, PlanOutcome, PlanReport};
 
 /// Simulates and prints the result.
 ///
 /// # Errors
 /// When the flags together ask for more than a simulation may take, or standard output is closed.
 pub fn run(args: &SimArgs) -> anyhow::Result<()> {
-    let report = plan(args).run()?;
+    let outcome = plan(args).run_with(args.upstream_delay)?;
     let text = if args.json {
-        serde_json::to_string(&report)?
+        serde_json::to_string(&outcome)?
     } else {
-        table(&report).to_string()
+        table(&outcome, args.limit).to_string()
     };
     writeln!(io::stdout(), "{text}")?;
     Ok(())
@@ -37,7 +39,19 @@ fn plan(args: &SimArgs) -> Plan {
     }
 }
 
-fn table(report: &PlanReport) -> Table {
+fn table(outcome: &PlanOutcome, limit: WindowLimit) -> Table {
+    let report = &outcome.report;
+    let (ratio, worst) = if limit.is_window() {
+        ("ratio to one exact counter", "worst client, ratio to the limit")
+    } else {
+        (
+            "ratio to one exact limiter",
+            "worst client, ratio to that limiter",
+        )
+    };
+    let peak = outcome
+        .upstream_peak
+        .map(|peak| ("worst client, peak at the upstream", peak.to_string()));
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED);
     let [p50, p99] = report
@@ -51,14 +65,13 @@ fn table(report: &PlanReport) -> Table {
             "pattern",
             format!("{}, clients: {}", report.pattern, report.clients),
         ),
-        ("limit", format!("{}/{}", report.limit, report.period)),
+        ("limit", limit.to_string()),
         ("offered", report.offered.to_string()),
         ("admitted", report.admitted.to_string()),
-        ("ratio to one exact counter", format!("{:.4}", report.ratio)),
-        (
-            "worst client, ratio to the limit",
-            format!("{:.4}", report.worst_ratio),
-        ),
+        (ratio, format!("{:.4}", report.ratio)),
+        (worst, format!("{:.4}", report.worst_ratio)),
+    ];
+    let overhead = [
         ("convergence near the limit, p50", p50),
         ("convergence near the limit, p99", p99),
         (
@@ -74,7 +87,7 @@ fn table(report: &PlanReport) -> Table {
             format!("{:.2}", report.datagrams_per_request),
         ),
     ];
-    for (what, value) in rows.into_iter().chain(waits(report)) {
+    for (what, value) in rows.into_iter().chain(peak).chain(overhead).chain(waits(report)) {
         table.add_row([what.to_owned(), value]);
     }
     if let Some(column) = table.column_mut(1) {

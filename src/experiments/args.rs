@@ -44,9 +44,13 @@ pub struct SimArgs {
     /// Number of nodes, 1 to 1000.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub nodes: u16,
-    /// Rate limit per client.
-    #[arg(long, value_name = "HITS/PERIOD", default_value = "1000/minute")]
+    /// Limit per client: a window such as `1000/minute`, a token bucket such as `10/second burst 50`, or a
+    /// concurrency limit such as `20 concurrent`.
+    #[arg(long, value_name = "LIMIT", default_value = "1000/minute")]
     pub limit: WindowLimit,
+    /// Response time of the upstream for a concurrency limit, 1ms to 2s [default: 500ms].
+    #[arg(long, value_name = "DURATION", value_parser = upstream_delay)]
+    pub upstream_delay: Option<Duration>,
     /// Total requests per second across all clients and nodes, 1 to 1000000.
     #[arg(long, value_name = "N", default_value_t = 2000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub rate: u32,
@@ -67,7 +71,8 @@ pub struct SimArgs {
     /// Sync mode: `local`, `gossip` or `bounded`. In bounded mode, requests wait up to 20 ms for tokens.
     #[arg(long, value_name = "MODE", default_value = "gossip")]
     pub mode: SyncMode,
-    /// Duration of the traffic from the start of a window, at most 1h [default: one window, at most 1m].
+    /// Duration of the traffic from the start of a window, at most 1h [default: one window, at most 1m; 10s for
+    /// a token bucket or concurrency limit].
     #[arg(long, value_name = "DURATION", value_parser = sim_duration)]
     pub duration: Option<Duration>,
     /// Random seed. The same seed produces the same result.
@@ -76,6 +81,11 @@ pub struct SimArgs {
     /// Print the result as one JSON object.
     #[arg(long)]
     pub json: bool,
+}
+
+fn upstream_delay(text: &str) -> Result<Duration, String> {
+    // With the longest wait for a lease, a response still arrives within the timeout of the HTTP client.
+    bounded(text, Duration::from_millis(1), Duration::from_secs(2))
 }
 
 fn sim_delay(text: &str) -> Result<Duration, String> {

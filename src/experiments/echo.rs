@@ -1,14 +1,15 @@
 //! `weir echo`: an upstream that answers 200 with what it received. For demonstrations and tests.
 
+use std::collections::HashMap;
 use std::convert::Infallible;
 use std::io::{self, Write};
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, HeaderValue};
+use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
@@ -22,6 +23,10 @@ use tokio::sync::Semaphore;
 
 /// Answers `{"requests": N}` and is not counted itself.
 const COUNT_PATH: &str = "/_echo/count";
+/// Answers `{"peak": N}`, the most requests of one client that were in flight at once, and is not counted itself.
+const PEAK_PATH: &str = "/_echo/peak";
+/// Identifies the client for [`PEAK_PATH`].
+pub(crate) const CLIENT_HEADER: HeaderName = HeaderName::from_static("x-client");
 /// Most connections at once.
 const CONNECTIONS_MAX: usize = 4096;
 /// Longest wait for a request head, and pause after an accept that failed for want of resources.
@@ -59,18 +64,55 @@ fn announce(address: SocketAddr) -> io::Result<()> {
 }
 
 /// What all connections share.
+#[derive(Default)]
 struct Echo {
     /// Requests received, but those for [`COUNT_PATH`].
     requests: AtomicU64,
     /// How long an answer waits.
     delay: Duration,
+    /// Requests in flight, by client. Idle clients have no entry.
+    in_flight: Mutex<HashMap<Option<HeaderValue>, u64>>,
+    /// The highest count that `in_flight` has had.
+    peak: AtomicU64,
+}
+
+/// Counts a request as in flight until it is answered or cancelled.
+struct InFlight<'a> {
+    echo: &'a Echo,
+    client: Option<HeaderValue>,
+}
+
+impl Echo {
+    fn begin(&self, client: Option<HeaderValue>) -> InFlight<'_> {
+        let mut in_flight = self.in_flight();
+        let count = in_flight.entry(client.clone()).or_default();
+        *count += 1;
+        self.peak.fetch_max(*count, Relaxed);
+        InFlight { echo: self, client }
+    }
+
+    fn in_flight(&self) -> MutexGuard<'_, HashMap<Option<HeaderValue>, u64>> {
+        self.in_flight.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for InFlight<'_> {
+    fn drop(&mut self) {
+        let mut in_flight = self.echo.in_flight();
+        match in_flight.get_mut(&self.client) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => {
+                in_flight.remove(&self.client);
+            }
+        }
+    }
 }
 
 /// Answers on `listener` until the future is dropped.
 async fn serve(listener: TcpListener, delay: Duration) {
     let echo = Arc::new(Echo {
-        requests: AtomicU64::new(0),
         delay,
+        ..Echo::default()
     });
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
@@ -114,6 +156,10 @@ async fn answer(request: Request<Incoming>, echo: &Echo) -> Response<Full<Bytes>
             &json!({ "requests": echo.requests.load(Relaxed) }),
         );
     }
+    if request.uri().path() == PEAK_PATH {
+        return json_response(StatusCode::OK, &json!({ "peak": echo.peak.load(Relaxed) }));
+    }
+    let _in_flight = echo.begin(request.headers().get(CLIENT_HEADER).cloned());
     let count = echo.requests.fetch_add(1, Relaxed) + 1;
     if !echo.delay.is_zero() {
         tokio::time::sleep(echo.delay).await;
@@ -175,6 +221,16 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
+
+    #[test]
+    fn the_peak_is_per_client_and_idle_clients_are_forgotten() {
+        let echo = Echo::default();
+        let begin = |client| echo.begin(Some(HeaderValue::from_static(client)));
+        drop(["a", "b", "a", "c"].map(begin));
+        drop(["a", "b"].map(begin));
+        assert_eq!(echo.peak.load(Relaxed), 2);
+        assert!(echo.in_flight().is_empty());
+    }
 
     #[tokio::test]
     async fn it_tells_what_it_received_and_counts_requests_but_not_questions() {

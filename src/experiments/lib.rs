@@ -9,5 +9,6 @@ pub mod args;
 pub mod compare;
 pub mod demo;
 pub mod echo;
+mod exact;
 mod lab;
 pub mod sim;

@@ -6,7 +6,8 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::compare::{Contestant, Fault, Pattern};
-use weir_core::limit::{CountBy, WindowLimit};
+use crate::exact::UPSTREAM_DELAY;
+use weir_core::limit::{CountBy, LimitKind, Period, WindowLimit};
 
 /// Flags of `weir compare`.
 #[derive(Clone, Debug, Args)]
@@ -14,9 +15,14 @@ pub struct CompareArgs {
     /// Number of nodes to start as separate processes, 1 to 20.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=20))]
     pub nodes: u16,
-    /// Rate limit per client. With --target, it must match the limit configured in that cluster.
-    #[arg(long, value_name = "HITS/PERIOD", default_value = "100/10s")]
+    /// Limit per client: a window such as `100/10s`, a token bucket such as `10/second burst 50`, or a
+    /// concurrency limit such as `20 concurrent`. With --target, it must match the limit configured in that
+    /// cluster.
+    #[arg(long, value_name = "LIMIT", default_value = "100/10s")]
     pub limit: WindowLimit,
+    /// Response time of the upstream for a concurrency limit, 1ms to 2s [default: 500ms].
+    #[arg(long, value_name = "DURATION", value_parser = super::upstream_delay)]
+    pub upstream_delay: Option<Duration>,
     /// Key that the limit counts by: ip, header:NAME, cookie:NAME, query:NAME, path, method, route, upstream,
     /// consumer, credential, claim:NAME or all. Combine keys with `+`.
     #[arg(long, value_name = "KEY", default_value = "header:x-client")]
@@ -38,7 +44,7 @@ pub struct CompareArgs {
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub clients: u32,
     /// Modes to compare, in order: `local`, `gossip`, `bounded`, `eventual` (gossip without burst protection) or
-    /// `redis` (requires --redis).
+    /// `redis` (requires --redis). The default omits `bounded` for a token bucket or concurrency limit.
     #[arg(
         long,
         value_name = "MODE",
@@ -83,6 +89,21 @@ impl CompareArgs {
         let variable = || std::env::var("WEIR_ADMIN_TOKEN").ok();
         let token = self.admin_token.clone().or_else(variable);
         token.filter(|token| !token.is_empty())
+    }
+
+    /// Returns the period by which traffic is scheduled: the window, or one second for other limits.
+    pub(crate) fn traffic_period(&self) -> Period {
+        if self.limit.is_window() {
+            self.limit.period
+        } else {
+            Period::Second
+        }
+    }
+
+    /// Returns the response time of the upstream, if the limit is a concurrency limit.
+    pub(crate) fn slot_time(&self) -> Option<Duration> {
+        let delay = self.upstream_delay.unwrap_or(UPSTREAM_DELAY);
+        (self.limit.kind() == LimitKind::Concurrency).then_some(delay)
     }
 }
 

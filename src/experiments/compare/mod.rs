@@ -29,8 +29,10 @@ use anyhow::{Context as _, ensure};
 pub use self::fault::Fault;
 pub use self::plan::{Contestant, Pattern};
 use crate::args::CompareArgs;
+use crate::exact;
 use crate::lab::interruption;
 use weir_client::mode;
+use weir_core::limit::{LimitKind, SyncMode, WindowLimit};
 
 use progress::ProgressLine;
 use report::Comparison;
@@ -40,6 +42,14 @@ use run::ContestantResult;
 const WINDOW_MAX: Duration = Duration::from_secs(60);
 /// Most requests of a run: what is noted of them has to fit in memory.
 const REQUESTS_MAX: u64 = 3_000_000;
+/// Most requests that wait for a slow upstream. Each takes a connection, and a process often has only 1,024 files.
+const IN_FLIGHT_MAX: u64 = 500;
+/// The default of `--modes`.
+const DEFAULT_MODES: [Contestant; 3] = [
+    Contestant::Mode(SyncMode::Local),
+    Contestant::Mode(SyncMode::Gossip),
+    Contestant::Mode(SyncMode::Bounded),
+];
 
 /// Compares, and prints the result. All processes that it started are gone when this returns.
 ///
@@ -48,7 +58,10 @@ const REQUESTS_MAX: u64 = 3_000_000;
 /// the upstream received differ; or it was interrupted.
 pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
     check(args)?;
-    let (modes, token) = (contestants(args), args.token());
+    let ((modes, omitted), token) = (contestants(args)?, args.token());
+    for reason in omitted {
+        writeln!(io::stderr(), "weir: {reason}")?;
+    }
     let former = match &args.admin {
         Some(admin) => Some((admin, mode::in_force(admin, token.as_deref()).await?)),
         None => None,
@@ -88,16 +101,85 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A running cluster whose mode nobody may change is measured once.
-fn contestants(args: &CompareArgs) -> Vec<Contestant> {
+/// Returns the modes to measure, and the reasons for omitting default modes. A running cluster whose mode nobody may
+/// change is measured once.
+fn contestants(args: &CompareArgs) -> anyhow::Result<(Vec<Contestant>, Vec<String>)> {
     if !args.targets.is_empty() && args.admin.is_none() {
-        return vec![Contestant::AsItIs];
+        return Ok((vec![Contestant::AsItIs], Vec::new()));
     }
-    args.modes.clone()
+    let (mut modes, mut omitted) = (Vec::new(), Vec::new());
+    for contestant in &args.modes {
+        let checked = match contestant {
+            Contestant::Mode(mode) => exact::check_mode(args.limit, *mode),
+            _ => Ok(()),
+        };
+        match checked {
+            Ok(()) => modes.push(*contestant),
+            Err(reason) if args.modes == DEFAULT_MODES => {
+                omitted.push(format!("skipping the mode `{contestant}`: {reason}"));
+            }
+            Err(reason) => anyhow::bail!("{reason}; remove `{contestant}` from --modes"),
+        }
+    }
+    Ok((modes, omitted))
+}
+
+/// Returns the time in which an empty bucket fills; `None` for other limits.
+fn refill_time(limit: WindowLimit) -> Option<Duration> {
+    let LimitKind::Bucket { burst } = limit.kind() else {
+        return None;
+    };
+    Some(
+        limit
+            .period
+            .nominal()
+            .mul_f64(burst as f64 / limit.limit.hits() as f64),
+    )
+}
+
+/// Returns the most requests that wait for the slow upstream of a concurrency limit, if every node counts alone.
+fn in_flight_max(args: &CompareArgs) -> u64 {
+    let seconds = args.slot_time().unwrap_or_default().as_secs_f64();
+    let seconds = if args.pattern == Pattern::Burst {
+        seconds.ceil()
+    } else {
+        seconds
+    };
+    let slots = args
+        .limit
+        .limit
+        .hits()
+        .saturating_mul(u64::from(args.clients) * u64::from(args.nodes));
+    slots.min((f64::from(args.rate) * seconds).ceil() as u64)
+}
+
+/// Checks that the limit can be measured with the other flags.
+fn check_limit(args: &CompareArgs) -> anyhow::Result<()> {
+    exact::check_limit(args.limit, args.upstream_delay)?;
+    if args.modes.contains(&Contestant::Redis) {
+        reference::check_limit(args.limit)?;
+    }
+    let (limit, in_flight) = (args.limit, in_flight_max(args));
+    ensure!(
+        args.targets.is_empty() || args.slot_time().is_none(),
+        "`{limit}` is measured at an upstream that this command starts: omit --target"
+    );
+    ensure!(
+        args.targets.is_empty() || refill_time(limit).is_none_or(|time| time <= WINDOW_MAX),
+        "the bucket of `{limit}` refills too slowly, because each run waits until it is full: use one that \
+         refills within a minute, or omit --target"
+    );
+    ensure!(
+        in_flight <= IN_FLIGHT_MAX,
+        "too many requests could be in flight ({in_flight}): lower --limit, --rate or --upstream-delay to \
+         have at most {IN_FLIGHT_MAX}"
+    );
+    Ok(())
 }
 
 fn check(args: &CompareArgs) -> anyhow::Result<()> {
-    let window = args.limit.period.nominal();
+    check_limit(args)?;
+    let window = args.traffic_period().nominal();
     ensure!(
         window <= WINDOW_MAX,
         "the window of `{}` is too long, because each run waits for a new window: use at most one minute, \
@@ -172,6 +254,48 @@ mod tests {
         fs::write(at("page.html"), "the last one").unwrap();
         checked(&["--report", &at("page.html")]).unwrap();
         assert_eq!(fs::read_to_string(at("page.html")).unwrap(), "the last one");
+    }
+
+    #[test]
+    fn bounded_mode_is_omitted_by_default_and_refused_on_request() {
+        assert_eq!(contestants(&CompareArgs::of(&[])).unwrap().0, DEFAULT_MODES);
+        for limit in ["10/hour burst 50", "20 concurrent"] {
+            checked(&["--limit", limit]).unwrap();
+            let (modes, omitted) = contestants(&CompareArgs::of(&["--limit", limit])).unwrap();
+            assert_eq!(modes, DEFAULT_MODES[..2]);
+            assert!(omitted[0].contains("partition"), "{omitted:?}");
+            let asked = CompareArgs::of(&["--limit", limit, "--modes", "gossip,bounded"]);
+            let error = contestants(&asked).unwrap_err().to_string();
+            assert!(error.contains("remove `bounded` from --modes"), "{error}");
+        }
+    }
+
+    #[test]
+    fn limits_that_cannot_be_measured_are_refused_with_the_remedy() {
+        for (limit, flags, part) in [
+            ("queue 5 for 1s", "", "not a limit by itself"),
+            ("ban 1m after 5/second", "", "not a limit by itself"),
+            ("5/second", "--upstream-delay 1s", "has no effect"),
+            (
+                "5/second burst 9",
+                "--modes redis --redis 127.0.0.1:1",
+                "only in windows",
+            ),
+            ("5 concurrent", "--target http://127.0.0.1:1", "omit --target"),
+            (
+                "5/minute burst 6",
+                "--target http://127.0.0.1:1",
+                "within a minute",
+            ),
+            ("200 concurrent", "--rate 2000", "in flight (600)"),
+        ] {
+            let flags: Vec<_> = ["--limit", limit]
+                .into_iter()
+                .chain(flags.split_whitespace())
+                .collect();
+            let error = checked(&flags).unwrap_err().to_string();
+            assert!(error.contains(part), "{error}");
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use super::fault;
 use super::gossip::Sample;
 use super::plot::{self, DiagramLine};
-use super::report::{COLUMNS, Comparison, row};
+use super::report::{Comparison, row};
 use super::run::ContestantResult;
 
 const STYLE: &str = include_str!("page.css");
@@ -36,12 +36,12 @@ pub(super) fn html(comparison: &Comparison) -> anyhow::Result<String> {
             body {
                 h1 { "Sync mode comparison on " (first.nodes) @if first.nodes == 1 { " node" } @else { " nodes" } }
                 p {
-                    "The limit is " (first.limit) " requests per client per " (first.window_s) " s. "
+                    "The limit is " (comparison.limit) " per client. "
                     "Each mode received the same " (first.tally.offered) " requests. "
                     "Requests count as admitted if " (witness)
-                    ". A ratio of 1 matches a single exact counter."
+                    ". A ratio of 1 matches a single exact limiter."
                 }
-                (table(&comparison.runs))
+                (table(comparison))
                 @for (title, explanation, figures) in &pictures {
                     section {
                         h2 { (title) }
@@ -70,13 +70,13 @@ pub(super) fn html(comparison: &Comparison) -> anyhow::Result<String> {
     Ok(page.into_string())
 }
 
-fn table(runs: &[ContestantResult]) -> Markup {
+fn table(comparison: &Comparison) -> Markup {
     html! {
         div.scroll {
             table {
-                thead { tr { @for column in COLUMNS { th scope="col" { (column) } } } }
+                thead { tr { @for column in comparison.columns() { th scope="col" { (column) } } } }
                 tbody {
-                    @for run in runs {
+                    @for run in &comparison.runs {
                         tr {
                             @for (place, cell) in row(run).into_iter().enumerate() {
                                 @if place == 0 { th scope="row" { (cell) } } @else { td { (cell) } }
@@ -130,8 +130,9 @@ fn pictures(comparison: &Comparison) -> Result<Vec<PageSection>, Box<dyn Error +
         .iter()
         .any(|run| !plot::shaded(run.mode, &comparison.faults, duration).is_empty());
     let explanation = html! {
-        "Requests admitted in the current window, stacked by node with the first node at the bottom. The \
-         line marks the limit"
+        "Requests admitted " @if comparison.limit.is_window() { "in the current window" } @else { "so far" }
+        ", stacked by node with the first node at the bottom. The line marks "
+        @if comparison.limit.is_window() { "the limit" } @else { "the total of an exact limiter" }
         @if is_shaded { ", and shading marks an injected fault" }
         ". "
         @if loss > 0.0 {
@@ -224,11 +225,12 @@ mod tests {
             pattern: args.pattern,
             nodes: 3,
             limit: 100,
-            window_s: 10.0,
+            window_s: Some(10.0),
             windows: 1,
             clients: 1,
             tally: WindowTally::default(),
             upstream_received,
+            upstream_peak: None,
             unanswered: 0,
             latency_ms: None,
             limited_ms: None,

@@ -92,14 +92,19 @@ pub(super) fn admitted(run: &ContestantResult, faults: &[Fault], duration: Durat
         let area = SVGBackend::with_string(&mut svg, SIZE).into_drawing_area();
         let seconds = duration.as_secs_f64();
         let mut chart = chart(&area, 0.0..seconds, 0.0..top)?;
-        mesh(&mut chart, "seconds", "admitted in current window")?;
+        let counted = if run.windows == 0 {
+            "admitted so far"
+        } else {
+            "admitted in current window"
+        };
+        mesh(&mut chart, "seconds", counted)?;
         // From the highest sum down, so that each covers what is below it.
         let curves = stacked(run, duration);
         for (node, points) in curves.iter().enumerate().rev() {
             let area = AreaSeries::new(points.iter().copied(), 0.0, series(node).filled());
             chart.draw_series(area.border_style(PAPER.stroke_width(1)))?;
         }
-        let limit = (run.limit * u64::from(run.clients)) as f64;
+        let limit = run.allowance() as f64;
         let line = [(0.0, limit), (seconds, limit)];
         for style in [PAPER.stroke_width(4), LIMIT.stroke_width(2)] {
             chart.draw_series(LineSeries::new(line, style))?;
@@ -134,7 +139,7 @@ pub(super) fn shaded(mode: Contestant, faults: &[Fault], duration: Duration) -> 
 pub(super) fn top(runs: &[ContestantResult], duration: Duration) -> f64 {
     let peak = |run: &ContestantResult| {
         let last = stacked(run, duration).pop().unwrap_or_default();
-        let limit = (run.limit * u64::from(run.clients)) as f64;
+        let limit = run.allowance() as f64;
         last.into_iter().map(|(_, count)| count).fold(limit, f64::max)
     };
     runs.iter().map(peak).fold(1.0, f64::max) * 1.08

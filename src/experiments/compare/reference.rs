@@ -51,8 +51,9 @@ struct Counter {
 /// Serves on a free port of loopback until it is ended, and prints where.
 ///
 /// # Errors
-/// Redis does not answer, or no port is free.
+/// The limit is not a window, Redis does not answer, or no port is free.
 pub async fn run(args: &ReferenceArgs) -> anyhow::Result<()> {
+    args.limit.map_or(Ok(()), check_limit)?;
     let counter = match (&args.redis, args.limit) {
         (Some(redis), Some(limit)) => Some(Counter::connect(redis, limit).await?),
         _ => None,
@@ -76,6 +77,16 @@ pub async fn run(args: &ReferenceArgs) -> anyhow::Result<()> {
             let _ = http1.serve_connection(TokioIo::new(stream), service).await;
         });
     }
+}
+
+/// Checks that this gateway can enforce `limit`.
+pub(super) fn check_limit(limit: WindowLimit) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        limit.is_window(),
+        "the Redis reference gateway counts only in windows and cannot enforce `{limit}`: use a --limit such as \
+         `100/10s`, or remove the mode `redis` and --redis"
+    );
+    Ok(())
 }
 
 impl Reference {

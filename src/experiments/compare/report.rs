@@ -4,6 +4,7 @@ use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
 
 use crate::args::CompareArgs;
+use weir_core::limit::WindowLimit;
 
 use super::fault::Fault;
 use super::run::ContestantResult;
@@ -23,6 +24,9 @@ pub(super) struct Comparison {
     /// For the pictures; in words they are in `command`.
     #[serde(skip)]
     pub(super) faults: Vec<Fault>,
+    /// Also in `command`.
+    #[serde(skip)]
+    pub(super) limit: WindowLimit,
 }
 
 impl Comparison {
@@ -34,6 +38,7 @@ impl Comparison {
             runs,
             duration_s: args.duration.as_secs_f64(),
             faults: args.faults.clone(),
+            limit: args.limit,
         }
     }
 
@@ -42,9 +47,9 @@ impl Comparison {
         let mut table = Table::new();
         table.load_style(presets::UTF8_FULL_CONDENSED);
         let runs: Vec<_> = self.runs.iter().map(row).collect();
-        for (place, name) in COLUMNS.iter().enumerate() {
+        for (place, name) in self.columns().into_iter().enumerate() {
             let cells = runs.iter().map(|run| run[place].clone());
-            let line = std::iter::once((*name).to_owned()).chain(cells);
+            let line = std::iter::once(name.to_owned()).chain(cells);
             if place == 0 {
                 table.set_header(line);
             } else {
@@ -56,26 +61,20 @@ impl Comparison {
         }
         table
     }
+
+    /// Returns the names of the cells of a [`row`].
+    pub(super) fn columns(&self) -> Vec<&'static str> {
+        let first = self.runs.first().map(cells).unwrap_or_default();
+        first.into_iter().map(|(name, _)| name).collect()
+    }
 }
 
-/// What is told of each run, by [`row`].
-pub(super) const COLUMNS: [&str; 12] = [
-    "mode",
-    "offered",
-    "limit",
-    "admitted",
-    "ratio",
-    "worst window",
-    "over-admitted",
-    "under-admitted",
-    "added latency p50/p99 ms",
-    "gossip kB/s",
-    "datagrams/s",
-    "convergence p50/p99 ms",
-];
+/// One run, in the order of [`Comparison::columns`].
+pub(super) fn row(run: &ContestantResult) -> Vec<String> {
+    cells(run).into_iter().map(|(_, cell)| cell).collect()
+}
 
-/// One run, in the order of [`COLUMNS`].
-pub(super) fn row(run: &ContestantResult) -> [String; 12] {
+fn cells(run: &ContestantResult) -> Vec<(&'static str, String)> {
     let tally = &run.tally;
     let both = |times: Option<Percentiles>| {
         times.map_or_else(
@@ -85,20 +84,31 @@ pub(super) fn row(run: &ContestantResult) -> [String; 12] {
     };
     let rate =
         |rate: Option<f64>, of: f64| rate.map_or_else(|| "–".to_owned(), |rate| format!("{:.1}", rate / of));
-    [
-        run.mode.to_string(),
-        tally.offered.to_string(),
-        (run.limit * run.windows as u64 * u64::from(run.clients)).to_string(),
-        tally.admitted.to_string(),
-        format!("{:.3}", tally.ratio),
-        format!("{:.3}", tally.worst_window_ratio),
-        tally.over_admission.to_string(),
-        tally.under_admission.to_string(),
-        both(run.latency_ms),
-        rate(run.gossip_bytes_per_second, 1_000.0),
-        rate(run.gossip_datagrams_per_second, 1.0),
-        both(run.convergence_ms),
-    ]
+    let (limit, worst) = match run.windows {
+        0 => ("exact limiter", "worst client"),
+        _ => ("limit", "worst window"),
+    };
+    let mut cells = vec![
+        ("mode", run.mode.to_string()),
+        ("offered", tally.offered.to_string()),
+        (limit, (run.allowance() * run.windows.max(1) as u64).to_string()),
+        ("admitted", tally.admitted.to_string()),
+        ("ratio", format!("{:.3}", tally.ratio)),
+        (worst, format!("{:.3}", tally.worst_window_ratio)),
+        ("over-admitted", tally.over_admission.to_string()),
+        ("under-admitted", tally.under_admission.to_string()),
+    ];
+    cells.extend(
+        run.upstream_peak
+            .map(|peak| ("peak at the upstream", peak.to_string())),
+    );
+    cells.extend([
+        ("added latency p50/p99 ms", both(run.latency_ms)),
+        ("gossip kB/s", rate(run.gossip_bytes_per_second, 1_000.0)),
+        ("datagrams/s", rate(run.gossip_datagrams_per_second, 1.0)),
+        ("convergence p50/p99 ms", both(run.convergence_ms)),
+    ]);
+    cells
 }
 
 /// The command that compares the same again.
@@ -112,6 +122,12 @@ fn command(args: &CompareArgs) -> String {
         flag("target", args.targets.join(","));
     }
     flag("limit", args.limit.to_string());
+    if let Some(delay) = args.slot_time() {
+        flag(
+            "upstream-delay",
+            humantime::format_duration(delay).to_string().replace(' ', ""),
+        );
+    }
     flag("limit-by", args.limit_by.to_string());
     flag("rate", args.rate.to_string());
     flag(

@@ -9,6 +9,7 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
 
 use crate::args::CompareArgs;
+use crate::exact::ExactLimiter;
 use crate::lab::{Processes, Upstream, wall_clock};
 use weir_client::mode;
 use weir_core::limit::{SyncMode, UnixMillis};
@@ -39,16 +40,20 @@ pub(super) struct ContestantResult {
     pub(super) mode: Contestant,
     pub(super) pattern: Pattern,
     pub(super) nodes: usize,
-    /// Of each client in each window.
+    /// Of each client: per window, the rate of a bucket, or the requests in flight.
     pub(super) limit: u64,
-    pub(super) window_s: f64,
-    /// How many windows count.
+    /// The period of `limit`; `null` for a concurrency limit.
+    pub(super) window_s: Option<f64>,
+    /// How many windows count; 0 if the limit has none.
     pub(super) windows: usize,
     pub(super) clients: u32,
     #[serde(flatten)]
     pub(super) tally: WindowTally,
     /// Requests that the upstream received in all, in the windows that count and outside; `null` with --target.
     pub(super) upstream_received: Option<u64>,
+    /// The most requests of one client in flight at the upstream. Only for a concurrency limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) upstream_peak: Option<u64>,
     /// Requests that a fault left without an answer.
     pub(super) unanswered: u64,
     /// How much longer an answer with the limit took than one without it, asked for right beside it: percentiles of the
@@ -68,6 +73,16 @@ pub(super) struct ContestantResult {
     /// For the pictures.
     #[serde(skip)]
     pub(super) details: Details,
+}
+
+impl ContestantResult {
+    /// Returns the limit of all clients in one window, or the admissions of an exact limiter if there are no windows.
+    pub(super) fn allowance(&self) -> u64 {
+        match self.windows {
+            0 => self.tally.exact(),
+            _ => self.limit * u64::from(self.clients),
+        }
+    }
 }
 
 /// What a run's pictures are drawn from.
@@ -127,7 +142,9 @@ async fn ready_at(
     if let (Contestant::Mode(SyncMode::Bounded), Some(cluster)) = (contestant, &stage.cluster) {
         cluster.shares(&mut stage.processes).await?;
     }
-    let now = wall_clock();
+    // In a running cluster, earlier traffic may have emptied the buckets.
+    let refill = super::refill_time(args.limit).filter(|_| !args.targets.is_empty());
+    let now = wall_clock().plus(refill.unwrap_or_default());
     let (Contestant::Mode(mode), Some(admin)) = (contestant, &args.admin) else {
         return Ok(now);
     };
@@ -148,18 +165,19 @@ async fn measure(
     ready: UnixMillis,
     progress: &ProgressLine,
 ) -> anyhow::Result<Option<ContestantResult>> {
-    let period = args.limit.period;
+    let period = args.traffic_period();
+    let exact = ExactLimiter::new(args.limit, args.slot_time().unwrap_or_default());
     let limit = args.limit.limit.hits();
     progress.say(&format!("{contestant}: measuring latency"));
     let latencies = match &stage.upstream {
-        Some(_) => latencies(&stage.listens, limit).await?,
+        Some(_) => latencies(&stage.listens, args.limit.cost_max().unwrap_or(limit)).await?,
         None => Latencies::default(),
     };
     let weir_nodes = stage.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
     // Before the traffic, so that what the nodes tell each other meanwhile is about nothing else.
     let convergence = match contestant {
         Contestant::Mode(SyncMode::Gossip | SyncMode::Bounded) | Contestant::Eventual
-            if weir_nodes.len() > 1 =>
+            if weir_nodes.len() > 1 && args.limit.is_window() =>
         {
             progress.say(&format!("{contestant}: measuring convergence"));
             convergence(weir_nodes, period).await?
@@ -168,11 +186,12 @@ async fn measure(
     };
     progress.say(&format!("{contestant}: waiting for the next window"));
     let first = first_window(period, ready.max(wall_clock().plus(CONNECTING)));
-    let windows = counted(first, period, args.duration);
+    let mut windows = counted(first, period, args.duration);
     let begin = Instant::now() + first.start.since(wall_clock()) + OFFSET;
     let end = begin + args.duration;
     let arrivals = traffic(args, stage.listens.len()).arrivals(first, period);
-    let nodes = Nodes::new(stage.listens.clone(), args.limit_by.clone(), period);
+    let in_flight = usize::try_from(super::in_flight_max(args))?;
+    let nodes = Nodes::new(stage.listens.clone(), args.limit_by.clone(), period, in_flight);
     nodes.connect(at_once(&arrivals)).await?;
     let before = received(stage.upstream.as_ref()).await?;
     ensure!(
@@ -199,6 +218,20 @@ async fn measure(
     let after = received(stage.upstream.as_ref()).await?;
     let arrived = before.zip(after).map(|(before, after)| after - before);
     let unanswered = reconcile(&mut exchanges, arrived, !args.faults.is_empty())?;
+    let tally = if let Some(exact) = &exact {
+        windows.clear();
+        // The charts then show the whole run as one window.
+        for exchange in &mut exchanges {
+            exchange.window = first.start;
+        }
+        WindowTally::replayed(&exchanges, exact)
+    } else {
+        WindowTally::new(&exchanges, &windows, limit)
+    };
+    let upstream_peak = match (&stage.upstream, args.slot_time()) {
+        (Some(upstream), Some(_)) => Some(upstream.peak().await?),
+        _ => None,
+    };
     let mut details = Details {
         exchanges,
         latencies,
@@ -210,11 +243,15 @@ async fn measure(
         pattern: args.pattern,
         nodes: stage.listens.len(),
         limit,
-        window_s: period.nominal().as_secs_f64(),
+        window_s: args
+            .slot_time()
+            .is_none()
+            .then(|| args.limit.period.nominal().as_secs_f64()),
         windows: windows.len(),
         clients: args.clients,
-        tally: WindowTally::new(&details.exchanges, &windows, limit),
+        tally,
         upstream_received: arrived,
+        upstream_peak,
         unanswered,
         latency_ms: Percentiles::of(&mut details.latencies.added),
         limited_ms: Percentiles::of(&mut details.latencies.limited),

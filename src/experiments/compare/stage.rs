@@ -32,17 +32,23 @@ impl Stage {
     pub(super) async fn start(contestant: Contestant, args: &CompareArgs) -> anyhow::Result<Self> {
         let mut stage = Self::default();
         let upstream = Upstream::start(&mut stage.processes).await?;
+        // The latency probes keep the fast upstream.
+        let slow = match args.slot_time() {
+            Some(delay) => Some(Upstream::start_as(&mut stage.processes, "the slow upstream", delay).await?),
+            None => None,
+        };
+        let config = config(args, slow.as_ref().unwrap_or(&upstream), &upstream);
         match contestant {
-            Contestant::Mode(mode) => stage.start_cluster(mode, &[], &upstream, args).await?,
+            Contestant::Mode(mode) => stage.start_cluster(mode, &[], &config, args).await?,
             Contestant::Eventual => {
                 let flags = ["--confirmation-wait", "0s"];
                 stage
-                    .start_cluster(SyncMode::Gossip, &flags, &upstream, args)
+                    .start_cluster(SyncMode::Gossip, &flags, &config, args)
                     .await?;
             }
             Contestant::Redis | Contestant::AsItIs => stage.start_references(&upstream, args).await?,
         }
-        stage.upstream = Some(upstream);
+        stage.upstream = Some(slow.unwrap_or(upstream));
         Ok(stage)
     }
 
@@ -66,7 +72,7 @@ impl Stage {
         &mut self,
         mode: SyncMode,
         more_flags: &[&str],
-        upstream: &Upstream,
+        config: &str,
         args: &CompareArgs,
     ) -> anyhow::Result<()> {
         let mut gossip = Gossip::on_free_ports(args.nodes)?;
@@ -84,7 +90,7 @@ impl Stage {
             .map(|flag| (*flag).to_owned())
             .collect();
         let setup = Setup {
-            config: &config(args, &upstream.address),
+            config,
             flags: &flags,
             gossip,
         };
@@ -123,13 +129,23 @@ fn gateway_name(number: usize) -> String {
 }
 
 /// The file of every node: the rule that is judged on every path but those of the probes, which have their own.
-fn config(args: &CompareArgs, upstream: &str) -> String {
-    let (nodes, limit, by, period) = (args.nodes, args.limit, &args.limit_by, args.limit.period);
+fn config(args: &CompareArgs, judged: &Upstream, probed: &Upstream) -> String {
+    let (nodes, limit, by, period) = (args.nodes, args.limit, &args.limit_by, args.traffic_period());
+    let (judged, probed) = (&judged.address, &probed.address);
+    // Otherwise the probes warm up the connections for the traffic that is judged.
+    let (upstream, more) = if judged == probed {
+        ("upstream", String::new())
+    } else {
+        (
+            "slow",
+            format!(", {{name: slow, targets: [\"http://{judged}\"]}}"),
+        )
+    };
     let mut yaml = format!(
         "bounded: {{skew: 500ms, min_roster: {nodes}}}\n\
          proxy: {{trusted_proxies: [127.0.0.1]}}\n\
-         upstreams: [{{name: upstream, targets: [\"http://{upstream}\"]}}]\n\
-         routes:\n  - {{name: judged, path_prefix: /, upstream: upstream}}\n"
+         upstreams: [{{name: upstream, targets: [\"http://{probed}\"]}}{more}]\n\
+         routes:\n  - {{name: judged, path_prefix: /, upstream: {upstream}}}\n"
     );
     for name in ["free", "latency", NEAR] {
         let _ = writeln!(

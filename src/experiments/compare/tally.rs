@@ -7,6 +7,8 @@ use serde::Serialize;
 
 use weir_core::limit::{UnixMillis, Window};
 
+use crate::exact::ExactLimiter;
+
 use super::traffic::{Exchange, ExchangeOutcome};
 
 /// What was offered and admitted in the windows that count.
@@ -26,11 +28,13 @@ pub(super) struct WindowTally {
     pub(super) under_admission: u64,
 }
 
-/// Of a client in a window.
+/// Of a client in a window, or in the whole run if the limit has no windows.
 #[derive(Clone, Copy, Default)]
 struct ClientWindow {
     offered: u64,
     admitted: u64,
+    /// Admitted by an exact limiter.
+    exact: u64,
 }
 
 impl WindowTally {
@@ -42,19 +46,43 @@ impl WindowTally {
             let count = counts.entry((exchange.window, exchange.client)).or_default();
             count.offered += 1;
             count.admitted += u64::from(exchange.outcome == ExchangeOutcome::Admitted);
+            count.exact = count.offered.min(limit);
         }
+        Self::sum(counts.into_values())
+    }
+
+    /// Counts all `exchanges`, and replays each client's in the order of sending against a copy of `limiter`.
+    pub(super) fn replayed(exchanges: &[Exchange], limiter: &ExactLimiter) -> Self {
+        let mut exchanges: Vec<_> = exchanges.iter().collect();
+        exchanges.sort_by_key(|one| (one.client, one.sent));
+        let clients = exchanges.chunk_by(|one, next| one.client == next.client);
+        Self::sum(clients.map(|exchanges| {
+            let (mut limiter, mut count) = (limiter.clone(), ClientWindow::default());
+            for exchange in exchanges {
+                count.offered += 1;
+                count.admitted += u64::from(exchange.outcome == ExchangeOutcome::Admitted);
+                count.exact += u64::from(limiter.admits(exchange.sent));
+            }
+            count
+        }))
+    }
+
+    /// Returns the requests that an exact limiter admits.
+    pub(super) fn exact(&self) -> u64 {
+        self.admitted + self.under_admission - self.over_admission
+    }
+
+    fn sum(counts: impl Iterator<Item = ClientWindow>) -> Self {
         let mut tally = Self::default();
-        let mut exact = 0;
-        for count in counts.values() {
-            let fitting = count.offered.min(limit);
-            exact += fitting;
+        for count in counts {
+            let fitting = count.exact;
             tally.offered += count.offered;
             tally.admitted += count.admitted;
             tally.over_admission += count.admitted.saturating_sub(fitting);
             tally.under_admission += fitting.saturating_sub(count.admitted);
             tally.worst_window_ratio = tally.worst_window_ratio.max(ratio(count.admitted, fitting));
         }
-        tally.ratio = ratio(tally.admitted, exact);
+        tally.ratio = ratio(tally.admitted, tally.exact());
         tally
     }
 }
@@ -139,6 +167,32 @@ mod tests {
         };
         assert_eq!(tally, expected);
         assert_eq!(WindowTally::new(&[], &[], 2), WindowTally::default());
+    }
+
+    #[test]
+    fn each_client_is_replayed_in_order_against_its_own_bucket() {
+        use ExchangeOutcome::{Admitted, Denied};
+        let exchanges = [
+            (1_000, 0, Admitted),
+            (0, 0, Admitted),
+            (500, 0, Admitted),
+            (0, 1, Admitted),
+            (2_000, 1, Denied),
+        ];
+        let exchanges = exchanges.map(|(sent, client, outcome)| Exchange {
+            sent: Duration::from_millis(sent),
+            ..exchange(0, client, outcome)
+        });
+        let bucket = ExactLimiter::new("1/second burst 1".parse().unwrap(), Duration::ZERO).unwrap();
+        let expected = WindowTally {
+            offered: 5,
+            admitted: 4,
+            ratio: 1.0,
+            worst_window_ratio: 1.5,
+            over_admission: 1,
+            under_admission: 1,
+        };
+        assert_eq!(WindowTally::replayed(&exchanges, &bucket), expected);
     }
 
     #[test]

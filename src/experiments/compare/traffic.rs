@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{COOKIE, HeaderMap, HeaderName, HeaderValue};
+use http::header::{COOKIE, HeaderMap, HeaderValue};
 use http::{Method, StatusCode};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -23,9 +23,9 @@ use weir_core::limit::{CountBy, Period, UnixMillis};
 use super::plan::Arrival;
 
 /// What tells clients apart unless the limit goes by something else; the Redis gateway always counts by it.
-pub(super) const CLIENT_HEADER: HeaderName = HeaderName::from_static("x-client");
+pub(super) use crate::echo::CLIENT_HEADER;
 
-/// Most connections to one node.
+/// Most connections to one node, besides those that wait for a slow upstream.
 const CONNECTIONS_MAX: usize = 128;
 
 /// After so many requests that are due at once, others get to run.
@@ -68,12 +68,13 @@ struct IdleConnections {
 }
 
 impl Nodes {
-    /// The nodes at `addresses`, whose limit goes `by` something, in windows of `period`.
-    pub(super) fn new(addresses: Vec<String>, by: CountBy, period: Period) -> Self {
+    /// The nodes at `addresses`, whose limit goes `by` something, in windows of `period`. Up to `in_flight`
+    /// requests wait for a slow upstream.
+    pub(super) fn new(addresses: Vec<String>, by: CountBy, period: Period, in_flight: usize) -> Self {
         let pool = |address| IdleConnections {
             address,
             idle: Mutex::default(),
-            slots: Semaphore::new(CONNECTIONS_MAX),
+            slots: Semaphore::new(CONNECTIONS_MAX + in_flight),
         };
         Self {
             pools: addresses.into_iter().map(pool).collect(),

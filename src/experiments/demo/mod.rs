@@ -63,6 +63,11 @@ struct DemoPlan {
 impl DemoPlan {
     fn new(args: &DemoArgs) -> anyhow::Result<Self> {
         let (nodes, limit) = (args.nodes, args.limit);
+        ensure!(
+            limit.is_window(),
+            "the demo shows only windows, not `{limit}`: use a --limit such as `5/minute`, or run `weir compare` \
+             for a token bucket or concurrency limit"
+        );
         let scenes = [Pattern::Sequential, Pattern::Burst]
             .map(|pattern| MODES.map(|mode| Scene::new(mode, pattern, nodes, limit)))
             .concat();
@@ -194,5 +199,18 @@ mod tests {
         assert!(plan(3, "1001/hour").is_err());
         assert!(plan(3, "5/second").is_ok());
         assert!(plan(3, "500/second").is_err());
+    }
+
+    #[test]
+    fn limits_other_than_windows_are_refused() {
+        for limit in [
+            "5/minute burst 5",
+            "5 concurrent",
+            "queue 5 for 1m",
+            "ban 1m after 5/minute",
+        ] {
+            let error = plan(3, limit).unwrap_err().to_string();
+            assert!(error.contains("only windows"), "{error}");
+        }
     }
 }

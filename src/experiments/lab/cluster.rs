@@ -84,8 +84,18 @@ impl Gossip {
 impl Upstream {
     /// Starts one.
     pub(crate) async fn start(processes: &mut Processes) -> anyhow::Result<Self> {
-        let echo = ["echo", "--listen", "127.0.0.1:0"].map(str::to_owned);
-        let address = processes.start("the upstream", &echo, "listening on ").await?;
+        Self::start_as(processes, "the upstream", Duration::ZERO).await
+    }
+
+    /// Starts one that responds after `delay`, as the process `name`.
+    pub(crate) async fn start_as(
+        processes: &mut Processes,
+        name: &str,
+        delay: Duration,
+    ) -> anyhow::Result<Self> {
+        let delay = humantime::format_duration(delay).to_string();
+        let echo = ["echo", "--listen", "127.0.0.1:0", "--delay", &delay].map(str::to_owned);
+        let address = processes.start(name, &echo, "listening on ").await?;
         Ok(Self {
             address: authority(&address).to_owned(),
         })
@@ -93,9 +103,18 @@ impl Upstream {
 
     /// How many requests it has received.
     pub(crate) async fn requests(&self) -> anyhow::Result<u64> {
-        let answer = Client::new(&self.address)?.get("/_echo/count").await?;
+        self.read("/_echo/count", "requests").await
+    }
+
+    /// Returns the most requests of one client that it had in flight at once.
+    pub(crate) async fn peak(&self) -> anyhow::Result<u64> {
+        self.read("/_echo/peak", "peak").await
+    }
+
+    async fn read(&self, path: &str, field: &str) -> anyhow::Result<u64> {
+        let answer = Client::new(&self.address)?.get(path).await?;
         let count: Value = answer.json()?;
-        count["requests"]
+        count[field]
             .as_u64()
             .with_context(|| format!("invalid request count from the upstream: {count}"))
     }

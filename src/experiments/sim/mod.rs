@@ -3,6 +3,8 @@
 //! Deterministic: one seed decides every delay, loss, fault and request, so a run can be repeated to the
 //! event. Owns the virtual world; the code under test is the code that production runs.
 
+#[cfg(test)]
+mod algorithm_tests;
 mod bounded;
 #[cfg(test)]
 mod burst_tests;
@@ -34,7 +36,7 @@ pub use fault::{Fault, FaultReport};
 pub use flood::Flood;
 pub use network::{Link, Network};
 pub use oracle::{Oracle, Violation};
-pub use plan::{Convergence, Pattern, Plan, PlanError, PlanReport, Waits};
+pub use plan::{Convergence, Pattern, Plan, PlanError, PlanOutcome, PlanReport, Waits};
 pub use resets::{ResetReport, run_resets};
 pub use rumours::BoundedWorld;
 pub use sabotage::Sabotage;

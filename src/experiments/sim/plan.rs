@@ -1,6 +1,6 @@
 //! Planning: how well would so many nodes keep this limit under this traffic on this network?
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
@@ -11,10 +11,12 @@ use serde::Serialize;
 use thiserror::Error;
 
 use weir_core::limit::{
-    Charge, Hits, KeyHash, RowKey, Rule, RuleError, SyncMode, UnixMillis, WaitLimits, WindowLimit,
+    Charge, Hits, KeyHash, LimitKind, RowKey, Rule, RuleError, SyncMode, UnixMillis, WaitLimits, WindowLimit,
 };
 
 use weir_core::bounded::{RosterConfig, RosterRecord};
+
+use crate::exact::{self, ExactLimiter, UPSTREAM_DELAY};
 
 use super::network::Link;
 use super::node::EPOCH;
@@ -35,6 +37,12 @@ const PEER_COUNTS_MAX: u64 = 60_000_000;
 
 /// Before the traffic, for the nodes to find each other.
 const WARM_UP: Duration = Duration::from_secs(1);
+
+/// The same for buckets and concurrency limits, which also need their arbiter to have settled.
+const POOL_WARM_UP: Duration = Duration::from_secs(6);
+
+/// The default duration for limits without windows.
+const POOL_DURATION: Duration = Duration::from_secs(10);
 
 /// After the traffic, what is still on its way is waited for so long.
 const TAIL: Duration = WaitLimits::CAP;
@@ -121,9 +129,9 @@ pub struct PlanReport {
     pub mode: SyncMode,
     /// How requests came.
     pub pattern: Pattern,
-    /// The limit in hits.
+    /// The limit in hits: per window, the rate of a bucket, or the requests in flight.
     pub limit: u64,
-    /// Its period, as in `1000/minute`.
+    /// Its period, as in `1000/minute`; empty for a concurrency limit.
     pub period: String,
     /// Clients.
     pub clients: u32,
@@ -133,7 +141,7 @@ pub struct PlanReport {
     pub admitted: u64,
     /// `admitted` over what a single exact counter would have admitted of the same requests.
     pub ratio: f64,
-    /// The most that one client got in one window, over the limit.
+    /// The most that one client got in one window, over the limit. Without windows, the highest `ratio` of a client.
     pub worst_ratio: f64,
     /// From an admission within the last tenth of its limit until every node knew of it; `None` where no
     /// client came so far, or nodes count alone.
@@ -149,6 +157,21 @@ pub struct PlanReport {
     pub waits: Option<Waits>,
     /// The seed.
     pub seed: u64,
+}
+
+/// A [`PlanReport`] with the results that are specific to token buckets and concurrency limits.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct PlanOutcome {
+    /// The results for every kind of limit.
+    #[serde(flatten)]
+    pub report: PlanReport,
+    /// The size of the token bucket.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub burst: Option<u64>,
+    /// For a concurrency limit, the most requests of one client in flight at the upstream.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upstream_peak: Option<usize>,
 }
 
 /// Requests that waited for a lease in gossip mode, or for tokens in bounded mode.
@@ -232,8 +255,32 @@ impl Plan {
     /// Runs the plan.
     ///
     /// # Errors
-    /// When it asks for more than fits, naming the flag to change.
+    /// When it asks for more than fits, naming the flag to change. A limit that cannot be simulated is a
+    /// [`PlanError::Violation`] at time zero.
     pub fn run(&self) -> Result<PlanReport, PlanError> {
+        self.check(None).map_err(|error| Violation {
+            at: Duration::ZERO,
+            what: error.to_string(),
+        })?;
+        Ok(self.simulate(UPSTREAM_DELAY)?.report)
+    }
+
+    /// Runs the plan. Under a concurrency limit, each admitted request takes `upstream_delay`, by default 500 ms.
+    ///
+    /// # Errors
+    /// A [`PlanError`], or the limit cannot be simulated in this mode or with an `upstream_delay`.
+    pub fn run_with(&self, upstream_delay: Option<Duration>) -> anyhow::Result<PlanOutcome> {
+        self.check(upstream_delay)?;
+        Ok(self.simulate(upstream_delay.unwrap_or(UPSTREAM_DELAY))?)
+    }
+
+    fn check(&self, upstream_delay: Option<Duration>) -> anyhow::Result<()> {
+        exact::check_limit(self.limit, upstream_delay)?;
+        exact::check_mode(self.limit, self.mode)
+            .map_err(|reason| anyhow::anyhow!("{reason}; use --mode gossip"))
+    }
+
+    fn simulate(&self, upstream_delay: Duration) -> Result<PlanOutcome, PlanError> {
         let most = RosterRecord::ENTRIES_MAX;
         if self.mode == SyncMode::Bounded && usize::from(self.nodes) > most {
             return Err(PlanError::Members {
@@ -248,11 +295,15 @@ impl Plan {
             world: World::new(self.world(clients), self.seed),
             traffic: Traffic::new(self, clients),
             offered: HashMap::new(),
+            exact: ExactLimiter::new(self.limit, upstream_delay),
+            replayed: HashMap::new(),
             duration,
+            upstream_delay,
         };
+        run.world.waits.admitted = run.exact.is_some().then(BTreeMap::new);
         run.world.set_confirmation_patience(WaitLimits::CAP);
         run.world.waits.measures_convergence = self.mode == SyncMode::Gossip;
-        run.world.run_until(WARM_UP)?;
+        run.world.run_until(self.warm_up())?;
         let before = (run.world.bytes_sent(), run.world.datagrams_sent());
         run.offer_all()?;
         let sent = (
@@ -263,12 +314,32 @@ impl Plan {
         while (run.world.is_following() || run.world.waiting() > 0) && run.world.now() < end {
             run.world.run_until(run.world.now() + STEP)?;
         }
-        Ok(run.report(clients, sent))
+        Ok(PlanOutcome {
+            report: run.report(clients, sent),
+            burst: self.limit.cost_max().filter(|_| !self.limit.is_window()),
+            upstream_peak: self.is_concurrency().then_some(run.world.waits.slots.peak),
+        })
+    }
+
+    fn is_concurrency(&self) -> bool {
+        self.limit.kind() == LimitKind::Concurrency
+    }
+
+    fn warm_up(&self) -> Duration {
+        if self.limit.is_window() {
+            WARM_UP
+        } else {
+            POOL_WARM_UP
+        }
     }
 
     fn duration(&self) -> Result<Duration, PlanError> {
         let window = self.limit.period.nominal().min(Duration::from_secs(60));
-        let duration = self.duration.unwrap_or(window);
+        let duration = self.duration.unwrap_or(if self.limit.is_window() {
+            window
+        } else {
+            POOL_DURATION
+        });
         let most = Duration::from_secs_f64(REQUESTS_MAX / f64::from(self.rate.max(1)));
         if duration > most {
             return Err(PlanError::Requests {
@@ -309,7 +380,9 @@ impl Plan {
 
     fn world(&self, clients: u32) -> WorldConfig {
         let rule = Rule::new("planned", [self.limit]);
-        let keys = u64::from(clients) * self.windows_held() * 2;
+        // A bucket or concurrency limit takes the room of four rows.
+        let rows = if self.limit.is_window() { 1 } else { 4 };
+        let keys = u64::from(clients) * self.windows_held() * 2 * rows;
         let window = self.limit.period.window_at(EPOCH);
         WorldConfig {
             max_keys: u32::try_from(keys).unwrap_or(u32::MAX).max(256),
@@ -321,7 +394,7 @@ impl Plan {
             },
             judge: false,
             bounded: self.bounded(),
-            starts_at: UnixMillis(window.end.0 - WARM_UP.as_millis() as u64),
+            starts_at: UnixMillis(window.end.0 - self.warm_up().as_millis() as u64),
             ..WorldConfig::quiet(usize::from(self.nodes), vec![rule], self.mode)
         }
     }
@@ -347,22 +420,29 @@ struct Run<'a> {
     plan: &'a Plan,
     world: World,
     traffic: Traffic,
+    /// For a window: the requests offered.
     offered: HashMap<RowKey, u64>,
+    /// For other limits: the reference for a new client.
+    exact: Option<ExactLimiter>,
+    /// Each client's reference, and the requests that it has admitted.
+    replayed: HashMap<KeyHash, (ExactLimiter, u64)>,
     duration: Duration,
+    upstream_delay: Duration,
 }
 
 impl Run<'_> {
     fn offer_all(&mut self) -> Result<(), PlanError> {
-        let mut checked = WARM_UP;
+        let start = self.plan.warm_up();
+        let mut checked = start;
         loop {
             let (at, key, node) = self.traffic.next();
-            let until = (WARM_UP + at).min(WARM_UP + self.duration);
+            let until = (start + at).min(start + self.duration);
             while checked + STEP < until {
                 checked += STEP;
                 self.world.run_until(checked)?;
                 if self.world.datagrams_sent() > DATAGRAMS_MAX {
                     return Err(PlanError::Datagrams {
-                        at: checked - WARM_UP,
+                        at: checked - start,
                         duration: self.duration,
                     });
                 }
@@ -376,20 +456,26 @@ impl Run<'_> {
     }
 
     fn offer(&mut self, node: usize, key: KeyHash) -> Result<(), PlanError> {
-        let period = self.plan.limit.period;
-        let row = RowKey {
-            rule: self.world.rule(0).id(period),
-            window: period.window_at(self.world.true_wall()),
-            key,
-        };
-        *self.offered.entry(row).or_default() += 1;
+        if let Some(exact) = &self.exact {
+            let (limiter, admitted) = self.replayed.entry(key).or_insert_with(|| (exact.clone(), 0));
+            *admitted += u64::from(limiter.admits(self.world.now()));
+        } else {
+            let period = self.plan.limit.period;
+            let row = RowKey {
+                rule: self.world.rule(0).id(period),
+                window: period.window_at(self.world.true_wall()),
+                key,
+            };
+            *self.offered.entry(row).or_default() += 1;
+        }
         let charge = Charge {
             rule: 0,
             key,
             hits: Hits::ONE,
         };
         let wait = WaitLimits::for_tokens(PATIENCE, 2 * self.plan.delay);
-        self.world.arrive(node, Request::of(charge, wait))?;
+        self.world
+            .arrive_for(node, Request::of(charge, wait), self.upstream_delay)?;
         Ok(())
     }
 
@@ -405,23 +491,44 @@ impl Run<'_> {
         })
     }
 
-    fn report(&self, clients: u32, sent: (u64, u64)) -> PlanReport {
+    /// Returns the requests that an exact limiter admits, and [`PlanReport::worst_ratio`].
+    fn accuracy(&self) -> (u64, f64) {
+        if let Some(admitted) = &self.world.waits.admitted {
+            let ratios = self.replayed.iter().map(|(key, (_, exact))| {
+                admitted.get(key).copied().unwrap_or(0) as f64 / (*exact).max(1) as f64
+            });
+            let ideal = self.replayed.values().map(|(_, exact)| exact).sum();
+            return (ideal, ratios.fold(0.0, f64::max));
+        }
         let limit = self.plan.limit.limit.hits();
-        let ideal: u64 = self.offered.values().map(|offered| (*offered).min(limit)).sum();
+        let ideal = self.offered.values().map(|offered| (*offered).min(limit)).sum();
+        let most = self
+            .offered
+            .keys()
+            .map(|row| self.world.oracle.admitted(row))
+            .max();
+        (ideal, most.unwrap_or(0) as f64 / limit as f64)
+    }
+
+    fn report(&self, clients: u32, sent: (u64, u64)) -> PlanReport {
+        let (ideal, worst_ratio) = self.accuracy();
         let oracle = &self.world.oracle;
-        let most = self.offered.keys().map(|row| oracle.admitted(row)).max();
         let node_seconds = f64::from(self.plan.nodes) * self.duration.as_secs_f64();
         PlanReport {
             nodes: self.plan.nodes,
             mode: self.plan.mode,
             pattern: self.plan.pattern,
-            limit,
-            period: self.plan.limit.period.to_string(),
+            limit: self.plan.limit.limit.hits(),
+            period: if self.plan.is_concurrency() {
+                String::new()
+            } else {
+                self.plan.limit.period.to_string()
+            },
             clients,
             offered: oracle.offered,
             admitted: oracle.total,
             ratio: rounded(oracle.total as f64 / ideal.max(1) as f64, 4),
-            worst_ratio: rounded(most.unwrap_or(0) as f64 / limit as f64, 4),
+            worst_ratio: rounded(worst_ratio, 4),
             convergence_ms: percentiles(self.world.convergence_times()),
             bytes_per_node_per_second: rounded(sent.0 as f64 / node_seconds, 1),
             datagrams_per_node_per_second: rounded(sent.1 as f64 / node_seconds, 1),

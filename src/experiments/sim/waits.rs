@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use weir_core::limit::{Admission, AdmissionEnd, Charge, Decision, Outcome, RowKey, WaitLimits};
+use weir_core::limit::{Admission, AdmissionEnd, Charge, Decision, KeyHash, Outcome, RowKey, WaitLimits};
 
 use super::judge::Touched;
 use super::oracle::Violation;
@@ -108,6 +108,8 @@ pub(super) struct Waits {
     pub(super) measures_convergence: bool,
     /// Every final decision with its time and node, if they are kept.
     pub(super) log: Option<Vec<(Duration, usize, Decision)>>,
+    /// The admitted requests of each client, if they are kept.
+    pub(super) admitted: Option<BTreeMap<KeyHash, u64>>,
     pub(super) slots: Slots,
 }
 
@@ -300,7 +302,9 @@ impl World {
             };
             times.push(self.now - since);
         }
-        self.hold_slots(node, permit, lasts);
+        if let Some(charge) = request.charges.first() {
+            self.hold_slots(node, charge.key, permit, lasts);
+        }
         self.record(node, &request.charges, &decision)
     }
 
@@ -337,6 +341,9 @@ impl World {
             }
         }
         self.oracle.total += u64::from(is_admitted);
+        if let (Some(admitted), Some(charge)) = (&mut self.waits.admitted, charges.first()) {
+            *admitted.entry(charge.key).or_default() += u64::from(is_admitted);
+        }
         if let Some(log) = &mut self.waits.log {
             log.push((self.now, node, decision.clone()));
         }

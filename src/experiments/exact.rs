@@ -1,0 +1,132 @@
+//! An exact central limiter: the reference for token buckets and concurrency limits. Pure.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use anyhow::{bail, ensure};
+
+use weir_core::limit::{LimitKind, SyncMode, WindowLimit};
+
+/// The default of `--upstream-delay`.
+pub(crate) const UPSTREAM_DELAY: Duration = Duration::from_millis(500);
+
+/// The state of one client.
+#[derive(Clone, Debug)]
+pub(crate) enum ExactLimiter {
+    /// Times are in nanoseconds multiplied by `rate`, so that the cost of a token is an integer.
+    Bucket {
+        rate: u128,
+        token: u128,
+        burst: u128,
+        full_at: u128,
+    },
+    Concurrency {
+        limit: u64,
+        upstream_delay: Duration,
+        /// When the requests in flight end, in order.
+        ends: VecDeque<Duration>,
+    },
+}
+
+impl ExactLimiter {
+    /// Returns a full bucket or an idle concurrency limit; `None` for other kinds of limits.
+    pub(crate) fn new(limit: WindowLimit, upstream_delay: Duration) -> Option<Self> {
+        match limit.kind() {
+            LimitKind::Bucket { burst } => Some(Self::Bucket {
+                rate: limit.limit.hits().into(),
+                token: limit.period.nominal().as_nanos(),
+                burst: burst.into(),
+                full_at: 0,
+            }),
+            LimitKind::Concurrency => Some(Self::Concurrency {
+                limit: limit.limit.hits(),
+                upstream_delay,
+                ends: VecDeque::new(),
+            }),
+            _ => None,
+        }
+    }
+
+    /// Decides a request that arrives `at` this time. Times must not decrease.
+    pub(crate) fn admits(&mut self, at: Duration) -> bool {
+        match self {
+            Self::Bucket {
+                rate,
+                token,
+                burst,
+                full_at,
+            } => {
+                let now = at.as_nanos() * *rate;
+                let next = now.max(*full_at) + *token;
+                let fits = next - now <= *burst * *token;
+                if fits {
+                    *full_at = next;
+                }
+                fits
+            }
+            Self::Concurrency {
+                limit,
+                upstream_delay,
+                ends,
+            } => {
+                ends.drain(..ends.partition_point(|end| *end <= at));
+                let fits = (ends.len() as u64) < *limit;
+                if fits {
+                    ends.push_back(at + *upstream_delay);
+                }
+                fits
+            }
+        }
+    }
+}
+
+/// Checks that there is a reference for `limit`, and that `upstream_delay` has an effect if it is set.
+pub(crate) fn check_limit(limit: WindowLimit, upstream_delay: Option<Duration>) -> anyhow::Result<()> {
+    ensure!(
+        limit.is_window() || ExactLimiter::new(limit, Duration::ZERO).is_some(),
+        "--limit `{limit}` is not a limit by itself and cannot be measured: use a value such as `100/10s`, \
+         `10/second burst 50` or `20 concurrent`"
+    );
+    ensure!(
+        upstream_delay.is_none() || limit.kind() == LimitKind::Concurrency,
+        "--upstream-delay has no effect on `{limit}`: remove it, or use a --limit such as `20 concurrent`"
+    );
+    Ok(())
+}
+
+/// Checks that `mode` can enforce `limit`.
+pub(crate) fn check_mode(limit: WindowLimit, mode: SyncMode) -> anyhow::Result<()> {
+    if let Some((_, reason)) = limit.objection_to(mode) {
+        bail!("cannot enforce `{limit}`: {reason}");
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the arrival times, in milliseconds, of the requests that are admitted.
+    fn admitted(limit: &str, arrivals: &[u64]) -> Vec<u64> {
+        let mut limiter = ExactLimiter::new(limit.parse().unwrap(), Duration::from_millis(100)).unwrap();
+        let arrivals = arrivals.iter().copied();
+        arrivals
+            .filter(|at| limiter.admits(Duration::from_millis(*at)))
+            .collect()
+    }
+
+    #[test]
+    fn a_bucket_starts_full_keeps_fractions_and_holds_only_its_burst() {
+        let arrivals = [0, 0, 0, 333, 334, 666, 667, 1_000, 9_000, 9_000, 9_000];
+        assert_eq!(
+            admitted("3/second burst 2", &arrivals),
+            [0, 0, 334, 667, 1_000, 9_000, 9_000]
+        );
+    }
+
+    #[test]
+    fn a_slot_is_free_when_its_response_ends() {
+        let arrivals = [0, 10, 20, 99, 100, 105, 110];
+        assert_eq!(admitted("2 concurrent", &arrivals), [0, 10, 100, 110]);
+    }
+}
