@@ -10,6 +10,8 @@
 //! - [`ports`]: ports that stay free while a node is down.
 //! - [`upstream`]: the oracle. It knows how many requests were truly admitted.
 //! - [`client`]: a keep-alive client, and what it reads off each answer.
+//! - [`connection`]: a minimal client that can disconnect or keep a WebSocket open.
+//! - [`probes`]: free concurrency slots and active bans, as a client sees them.
 //! - [`caller`]: a client that calls on while nodes come and go.
 //! - [`tally`]: answers, counted by the window that the node reported.
 //! - [`service`]: what clients reach nodes through, by their readiness.
@@ -46,6 +48,7 @@ pub mod caller;
 pub mod client;
 pub mod clock;
 pub mod cluster;
+pub mod connection;
 pub mod disk;
 pub mod dns;
 mod dns_cache;
@@ -57,6 +60,7 @@ pub mod node;
 pub mod pods;
 pub mod ports;
 pub mod prerequisite;
+pub mod probes;
 pub mod process;
 pub mod service;
 pub mod tally;

@@ -4,12 +4,14 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::Incoming;
+use hyper::header::{CONNECTION, UPGRADE};
 use hyper::service::service_fn;
-use hyper::{Request, Response};
+use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -21,7 +23,10 @@ use crate::clock::now;
 /// The request header that numbers requests, for [`Upstream::arrivals`].
 pub const NUMBER_HEADER: &str = "x-number";
 
-/// An HTTP/1.1 server that counts requests by client and can hold its answers back.
+/// The request header that delays the response by a number of milliseconds.
+pub const DELAY_HEADER: &str = "x-delay";
+
+/// An HTTP/1.1 server that counts requests by client, can hold its answers back, and accepts upgrades.
 #[derive(Debug)]
 pub struct Upstream {
     address: SocketAddr,
@@ -51,6 +56,8 @@ struct State {
 struct Counts {
     by_client: HashMap<String, u64>,
     waiting: usize,
+    /// The requests of each client that are in progress, and the most so far.
+    concurrent: HashMap<String, (usize, usize)>,
     /// When a request arrived, by its number.
     arrivals: HashMap<u64, u64>,
 }
@@ -95,6 +102,16 @@ impl Upstream {
         self.state.counts().by_client.get(identity).copied().unwrap_or(0)
     }
 
+    /// Returns the most requests of the client `identity` that have waited for their response at once.
+    #[must_use]
+    pub fn peak(&self, identity: &str) -> usize {
+        self.state
+            .counts()
+            .concurrent
+            .get(identity)
+            .map_or(0, |(_, peak)| *peak)
+    }
+
     /// When which request arrived.
     #[must_use]
     pub fn arrivals(&self) -> Arrivals {
@@ -130,6 +147,30 @@ impl State {
     }
 }
 
+/// Counts a request as concurrent until it is answered or its connection closes.
+struct InProgress<'a> {
+    state: &'a State,
+    client: String,
+}
+
+impl<'a> InProgress<'a> {
+    fn begin(state: &'a State, client: String) -> Self {
+        let mut counts = state.counts();
+        let (current, peak) = counts.concurrent.entry(client.clone()).or_default();
+        *current += 1;
+        *peak = (*peak).max(*current);
+        Self { state, client }
+    }
+}
+
+impl Drop for InProgress<'_> {
+    fn drop(&mut self) {
+        if let Some((current, _)) = self.state.counts().concurrent.get_mut(&self.client) {
+            *current -= 1;
+        }
+    }
+}
+
 async fn serve(listener: TcpListener, state: Arc<State>) {
     // They end with the server, as those of a process do.
     let mut connections = JoinSet::new();
@@ -144,6 +185,7 @@ async fn connection(stream: TcpStream, state: Arc<State>) {
     // A gateway that was killed breaks its connections; that is what some scenarios are about.
     let _ = hyper::server::conn::http1::Builder::new()
         .serve_connection(TokioIo::new(stream), service)
+        .with_upgrades()
         .await;
 }
 
@@ -153,6 +195,7 @@ async fn answer(request: Request<Incoming>, state: &State) -> Result<Response<Fu
         .get(CLIENT_HEADER)
         .map_or(&b""[..], |value| value.as_bytes());
     let client = String::from_utf8_lossy(client).into_owned();
+    let _in_progress = InProgress::begin(state, client.clone());
     let number = request.headers().get(NUMBER_HEADER);
     let number = number.and_then(|value| value.to_str().ok()?.parse().ok());
     {
@@ -164,5 +207,26 @@ async fn answer(request: Request<Incoming>, state: &State) -> Result<Response<Fu
     // The sender lives in `state`, so the wait cannot fail.
     let _ = state.held.subscribe().wait_for(|held| !held).await;
     state.counts().waiting -= 1;
+    let delay = request.headers().get(DELAY_HEADER);
+    if let Some(millis @ 1..) = delay.and_then(|value| value.to_str().ok()?.parse::<u64>().ok()) {
+        tokio::time::sleep(Duration::from_millis(millis)).await;
+    }
+    if request.headers().contains_key(UPGRADE) {
+        return Ok(upgrade(request));
+    }
     Ok(Response::new(Full::from("hello\n")))
+}
+
+/// Accepts an upgrade, and keeps the connection open until the peer closes it.
+fn upgrade(request: Request<Incoming>) -> Response<Full<Bytes>> {
+    let response = Response::builder()
+        .status(StatusCode::SWITCHING_PROTOCOLS)
+        .header(CONNECTION, "upgrade")
+        .header(UPGRADE, request.headers()[UPGRADE].clone());
+    tokio::spawn(async move {
+        if let Ok(socket) = hyper::upgrade::on(request).await {
+            let _ = tokio::io::copy(&mut TokioIo::new(socket), &mut tokio::io::sink()).await;
+        }
+    });
+    response.body(Full::default()).expect("the headers are valid")
 }

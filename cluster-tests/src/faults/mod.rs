@@ -8,6 +8,7 @@
 //! - [`load`]: clients that ask on whatever happens.
 //! - [`ledger`]: what clients saw and what the upstream received.
 //! - [`judge`]: what each mode promises, and whether it was kept. Pure.
+//! - `kinds`: the clients and checks of token buckets, queues, concurrency limits and bans.
 //! - [`injury`]: how each fault is made, and seen to have happened.
 //! - [`recovery`]: how soon all is well again.
 //! - [`run`]: the order of all this.
@@ -15,6 +16,7 @@
 
 pub mod injury;
 pub mod judge;
+mod kinds;
 pub mod ledger;
 pub mod load;
 pub mod plan;

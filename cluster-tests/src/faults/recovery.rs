@@ -98,7 +98,10 @@ async fn totals(cluster: &Cluster, client: &str) -> Result<u64, String> {
         let view = node.json("/v1/limits?limit=1000").await?;
         let limits = view["limits"].as_array().ok_or("/v1/limits: no list")?;
         let text = |limit: &Value, field: &str| limit[field].as_str().unwrap_or_default().to_owned();
-        let shared = limits.iter().filter(|limit| limit["rule"] != "local");
+        let rules = [Subject::Gossip, Subject::Bounded, Subject::Quota].map(Subject::name);
+        let shared = limits
+            .iter()
+            .filter(|limit| rules.iter().any(|rule| limit["rule"] == *rule));
         let of = |limit| {
             (
                 text(limit, "rule"),

@@ -13,6 +13,7 @@ use tokio::time::sleep;
 
 use super::injury::Injuries;
 use super::judge::{Spell, Stall, judge};
+use super::kinds::{self, Clients};
 use super::ledger::{Admission, Place};
 use super::load::Load;
 use super::plan::{Kind, Round, letter};
@@ -117,6 +118,7 @@ impl Run {
     pub async fn carry_out(&mut self, round: &Round) {
         self.report.rounds += 1;
         self.load.begin(self.report.rounds);
+        let clients = Clients::start(&self.cluster, self.report.rounds, round).await;
         let began = now();
         let begins = round.moves.iter().map(|one| (one.from, true, one.fault));
         let ends = round.moves.iter().map(|one| (one.until, false, one.fault));
@@ -143,6 +145,9 @@ impl Run {
         self.remember(round, began);
         let kinds = round.moves.iter().map(|one| one.fault.kind);
         self.report.recovered(kinds, &recovery);
+        for violation in clients.finish(&self.cluster, round).await {
+            self.found(&violation, round);
+        }
         self.question(round, began).await;
     }
 
@@ -336,7 +341,8 @@ async fn listen(admin: SocketAddr, told: Arc<Mutex<BTreeMap<u64, f64>>>) {
 }
 
 fn configuration() -> String {
-    let (routes, rules): (String, String) = Subject::ALL.into_iter().map(Subject::yaml).unzip();
+    let windows = Subject::ALL.into_iter().map(Subject::yaml);
+    let (routes, rules): (String, String) = windows.chain(kinds::yaml()).unzip();
     format!(
         "bounded: {{skew: 500ms, retire_on_restart: true}}\n\
          limits: {{snapshot: {{path: {DISK_PLACE}/counts, interval: 1s}}}}\n\

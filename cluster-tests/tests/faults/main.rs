@@ -114,12 +114,17 @@ async fn no_random_fault_breaks_a_promise() {
 #[tokio::test]
 async fn the_judge_sees_nodes_that_count_apart() {
     cluster_tests::require!(Namespaces, FakeTime);
-    let apart = |yaml: String| yaml.replace("name: gossip, mode: gossip", "name: gossip, mode: local");
+    let apart = |yaml: String| {
+        yaml.replace("name: gossip, mode: gossip", "name: gossip, mode: local")
+            .replace("route: bucket,", "route: bucket, mode: local,")
+    };
     let mut run = Run::start_with(0, apart).await;
     run.carry_out(&Round::default()).await;
     let report = run.finish().await;
-    let over = report.found.iter().filter(|found| found.contains("over: gossip"));
-    assert!(over.count() > 0, "{report}\n{:?}", report.found);
+    for over in ["over: gossip", "over: bucket"] {
+        let is_found = report.found.iter().any(|found| found.contains(over));
+        assert!(is_found, "{over}: {report}\n{:?}", report.found);
+    }
     assert!(
         !report.found.iter().any(|found| found.contains("over: bounded")),
         "{:?}",

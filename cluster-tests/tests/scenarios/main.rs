@@ -14,6 +14,7 @@ mod dns;
 mod kong;
 mod kubernetes;
 mod limit;
+mod limit_kinds;
 mod listeners;
 mod live_limits;
 mod membership;

@@ -99,12 +99,17 @@ async fn a_billing_period_is_replicated_changed_reset_and_restored() {
 
 #[tokio::test]
 async fn in_bounded_mode_a_billing_period_admits_exactly_its_limit() {
-    let cluster = Cluster::with_limit(9)
+    // Only a node that starts alone gets the tokens of the current period. The others ask it for theirs.
+    let mut cluster = Cluster::with_limit(9)
         .limit(9, "year@Asia/Kathmandu")
+        .nodes(1)
         .mode("bounded")
-        .config("bounded: {allow_long_windows: true}\n")
+        .config("bounded: {allow_long_windows: true, wait: 2s}\n")
         .start()
         .await;
+    cluster.join();
+    cluster.join();
+    cluster.formed().await;
     let tally = Client::new("client")
         .patient_round_robin(&cluster, &cluster.nodes, 15)
         .await;
