@@ -1,0 +1,50 @@
+//! The time until a ban is active on all nodes.
+
+use std::time::Duration;
+
+use cluster_tests::connection::Connection;
+use cluster_tests::{Cluster, DEADLINE, probes};
+use futures_util::future::{join, join_all};
+use tokio::time::{Instant, sleep};
+
+use crate::Column;
+
+const BANS: usize = 10;
+const PROBE_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Measures from sending the request that causes a ban to receiving a denial from the last node.
+pub(crate) async fn propagation(cluster: &Cluster) -> Column {
+    let (nodes, mut times) = (cluster.addresses(), Vec::new());
+    for number in 0..BANS {
+        let (identity, mut connections) = (format!("banned-{number}"), Vec::new());
+        for &node in &nodes {
+            let first = probes::request(node, "ban", &identity, "").await;
+            let (status, connection) = first.expect("the node responds");
+            assert_eq!(status, 200);
+            connections.push(connection);
+        }
+        let began = Instant::now();
+        let denials = connections.into_iter().map(async |mut connection: Connection| {
+            while connection
+                .get("ban", &identity, "")
+                .await
+                .expect("the node responds")
+                != 429
+            {
+                assert!(began.elapsed() < DEADLINE, "a node never enforces the ban");
+                sleep(PROBE_INTERVAL).await;
+            }
+            began.elapsed()
+        });
+        let ban = probes::ban(nodes[number % nodes.len()], "ban", &identity);
+        let (banned, denials) = join(ban, join_all(denials)).await;
+        banned.expect("the client is banned");
+        times.extend(denials.into_iter().max());
+    }
+    times.sort_unstable();
+    let (median, worst) = (times[BANS / 2].as_millis(), times[BANS - 1].as_millis());
+    vec![(
+        format!("Ban active on all nodes: median, worst of {BANS}"),
+        format!("{median} ms, {worst} ms"),
+    )]
+}

@@ -1,0 +1,140 @@
+//! Open-loop traffic patterns, and the exact central limiter that they are compared with.
+
+use std::net::SocketAddr;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use cluster_tests::Cluster;
+use cluster_tests::connection::Connection;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+use tokio::time::{Instant, sleep_until};
+
+/// The limit, in requests per second.
+pub(crate) const RATE: f64 = 50.0;
+pub(crate) const BURST: f64 = 50.0;
+
+const OVERLOAD: f64 = 3.0;
+const BURST_REQUESTS: usize = 200;
+/// Long enough to drain the queue and refill the bucket.
+const BURST_INTERVAL_SECONDS: f64 = 1.5;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pattern {
+    Bursts,
+    /// Poisson arrivals at random nodes.
+    Overload,
+    /// The same, with 90% at the node that started last.
+    Skewed,
+}
+
+impl Pattern {
+    pub(crate) const ALL: [Self; 3] = [Self::Bursts, Self::Overload, Self::Skewed];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Bursts => "bursts",
+            Self::Overload => "threefold overload",
+            Self::Skewed => "90% on one node",
+        }
+    }
+
+    /// Returns the time and the node of each request.
+    fn schedule(self, nodes: usize, seconds: f64) -> Vec<(f64, usize)> {
+        let (mut rng, mut time, mut requests) = (StdRng::seed_from_u64(self as u64), 0.0, Vec::new());
+        if self == Self::Bursts {
+            // A burst must not delay the first requests of the other patterns, whose buckets are full.
+            time = BURST_INTERVAL_SECONDS / 2.0;
+        }
+        while time < seconds {
+            if self == Self::Bursts {
+                requests.extend((0..BURST_REQUESTS).map(|number| (time, number % nodes)));
+                time += BURST_INTERVAL_SECONDS;
+                continue;
+            }
+            let node = match self {
+                Self::Skewed if rng.random_bool(0.9) => nodes - 1,
+                Self::Skewed => rng.random_range(0..nodes - 1),
+                _ => rng.random_range(0..nodes),
+            };
+            requests.push((time, node));
+            time -= (1.0 - rng.random::<f64>()).ln() / (OVERLOAD * RATE);
+        }
+        requests
+    }
+
+    /// Sends the pattern for `seconds`, and returns the actual send time and the latency of each request, in order.
+    pub(crate) async fn run(
+        self,
+        cluster: &Cluster,
+        request: (&str, &str, &str),
+        seconds: f64,
+    ) -> Vec<(Instant, Duration)> {
+        let mut pools = Vec::new();
+        for address in cluster.addresses() {
+            pools.push(Pool::open(address, BURST_REQUESTS.div_ceil(cluster.nodes.len())).await);
+        }
+        let start = Instant::now() + Duration::from_millis(300);
+        let requests = self
+            .schedule(pools.len(), seconds)
+            .into_iter()
+            .map(async |(time, node)| {
+                sleep_until(start + Duration::from_secs_f64(time)).await;
+                pools[node].send(request).await
+            });
+        let mut sent: Vec<_> = requests.collect::<FuturesUnordered<_>>().collect().await;
+        sent.sort_unstable();
+        sent
+    }
+}
+
+/// The idle connections to one node.
+struct Pool {
+    address: SocketAddr,
+    idle: Mutex<Vec<Connection>>,
+}
+
+impl Pool {
+    async fn open(address: SocketAddr, connections: usize) -> Self {
+        let mut idle = Vec::new();
+        for _ in 0..connections {
+            idle.push(Connection::open(address).await.expect("the node listens"));
+        }
+        let idle = Mutex::new(idle);
+        Self { address, idle }
+    }
+
+    /// Returns the time at which the request was sent, and its latency.
+    async fn send(&self, (route, identity, headers): (&str, &str, &str)) -> (Instant, Duration) {
+        let idle = self.idle.lock().expect("no holder of this lock panics").pop();
+        let mut connection = match idle {
+            Some(connection) => connection,
+            None => Connection::open(self.address).await.expect("the node listens"),
+        };
+        let sent = Instant::now();
+        let status = connection.get(route, identity, headers).await;
+        assert!(matches!(status, Ok(200 | 429)), "{status:?}");
+        self.idle
+            .lock()
+            .expect("no holder of this lock panics")
+            .push(connection);
+        (sent, sent.elapsed())
+    }
+}
+
+/// Returns how many requests one token bucket admits if each can wait `wait` seconds in its queue.
+pub(crate) fn exact(sent: &[(Instant, Duration)], burst: f64, wait: f64) -> u32 {
+    let (mut tokens, mut last, mut admitted) = (burst, sent[0].0, 0);
+    for &(time, _) in sent {
+        tokens = burst.min(tokens + RATE * (time - last).as_secs_f64());
+        last = time;
+        // Queued requests are a debt of tokens.
+        if tokens + RATE * wait >= 1.0 {
+            tokens -= 1.0;
+            admitted += 1;
+        }
+    }
+    admitted
+}

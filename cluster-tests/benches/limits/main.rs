@@ -1,0 +1,157 @@
+//! Token buckets, queues, concurrency limits and bans on real nodes: `scripts/bench-limits` runs it. Arguments select parts.
+
+#![expect(clippy::disallowed_methods, reason = "a benchmark measures with real clocks")]
+
+mod bans;
+mod load;
+mod slots;
+
+use std::time::Duration;
+
+use cluster_tests::upstream::DELAY_HEADER;
+use cluster_tests::wire::Weather;
+use cluster_tests::{Cluster, probes};
+use futures_util::future::join_all;
+use tokio::time::sleep;
+
+use self::load::{BURST, Pattern, RATE};
+use self::slots::SLOTS;
+
+const PARTS: [&str; 6] = ["bucket", "queue", "concurrency", "ban", "crash", "leak"];
+/// The nodes of each cluster, and the one-way latency of its links in milliseconds.
+const CLUSTERS: [(usize, u64); 4] = [(3, 0), (3, 20), (10, 0), (10, 20)];
+/// The clusters that run the leak test, which takes as long as all other parts.
+const LEAK_CLUSTERS: [(usize, u64); 2] = [(3, 20), (10, 0)];
+
+const QUEUE_BURST: f64 = 10.0;
+const QUEUE_WAIT_SECONDS: f64 = 1.0;
+const RATE_SECONDS: f64 = 6.0;
+const CONCURRENCY_SECONDS: f64 = 3.0;
+
+/// After the start, for the nodes to measure their round-trip times.
+const QUIET: Duration = Duration::from_millis(1_500);
+
+/// The name of each measurement, and its result.
+type Column = Vec<(String, String)>;
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() {
+    // cargo adds flags of its own.
+    let named: Vec<_> = std::env::args()
+        .skip(1)
+        .filter(|name| !name.starts_with('-'))
+        .collect();
+    if let Some(unknown) = named.iter().find(|name| !PARTS.contains(&name.as_str())) {
+        eprintln!("unknown part `{unknown}`: expected any of {}", PARTS.join(", "));
+        std::process::exit(2);
+    }
+    let mut rows: Vec<(String, Vec<String>)> = Vec::new();
+    for (at, (nodes, latency)) in CLUSTERS.into_iter().enumerate() {
+        let mut parts = PARTS.to_vec();
+        parts.retain(|part| named.is_empty() || named.iter().any(|name| name == part));
+        parts.retain(|part| *part != "leak" || LEAK_CLUSTERS.contains(&(nodes, latency)));
+        if parts.is_empty() {
+            continue;
+        }
+        let mut cluster = start(nodes, latency).await;
+        for part in parts {
+            for (name, result) in measure(part, &mut cluster).await {
+                eprintln!("{nodes} nodes, {latency} ms: {name}: {result}");
+                let row = rows
+                    .iter()
+                    .position(|(known, _)| *known == name)
+                    .unwrap_or_else(|| {
+                        rows.push((name, vec!["not run".to_owned(); CLUSTERS.len()]));
+                        rows.len() - 1
+                    });
+                rows[row].1[at] = result;
+            }
+        }
+    }
+    let titles = CLUSTERS.map(|(nodes, latency)| format!("{nodes} nodes, {latency} ms"));
+    println!("| One-way latency | {} |", titles.join(" | "));
+    println!("|---|{}", "---|".repeat(titles.len()));
+    for (name, results) in rows {
+        println!("| {name} | {} |", results.join(" | "));
+    }
+}
+
+async fn start(nodes: usize, latency: u64) -> Cluster {
+    let queue = format!("queue: {{wait: {QUEUE_WAIT_SECONDS}s, requests_max: 200}}");
+    let config = probes::configuration(&[
+        ("bucket", &format!("rate: {RATE}/second, burst: {BURST}")),
+        (
+            "queue",
+            &format!("rate: {RATE}/second, burst: {QUEUE_BURST}, {queue}"),
+        ),
+        ("slots", &format!("concurrent: {SLOTS}")),
+        ("waiting", &format!("concurrent: {SLOTS}, queue: {{wait: 100ms}}")),
+        ("ban", probes::BAN_RULE),
+    ]);
+    let builder = Cluster::with_limit(1)
+        .unlimited()
+        .config(&config)
+        .nodes(nodes)
+        .workers(1);
+    let mut cluster = if latency > 0 { builder.wired(1) } else { builder }
+        .launch()
+        .await;
+    if latency > 0 {
+        cluster.wire().set_weather(Weather {
+            distance: Duration::from_millis(latency),
+            ..Weather::default()
+        });
+    }
+    cluster.formed().await;
+    sleep(QUIET).await;
+    cluster
+}
+
+async fn measure(part: &str, cluster: &mut Cluster) -> Column {
+    match part {
+        "bucket" => rates(cluster, "bucket", BURST, 0.0).await,
+        "queue" => rates(cluster, "queue", QUEUE_BURST, QUEUE_WAIT_SECONDS).await,
+        "concurrency" => peaks(cluster).await,
+        "ban" => bans::propagation(cluster).await,
+        "crash" => slots::crashes(cluster).await,
+        _ => slots::leaks(cluster).await,
+    }
+}
+
+/// Runs all patterns at once, each under its own key, and compares them with an exact limiter.
+async fn rates(cluster: &Cluster, route: &'static str, burst: f64, wait: f64) -> Column {
+    let cells = Pattern::ALL.map(async |pattern| {
+        let identity = format!("{route}-{pattern:?}");
+        let sent = pattern.run(cluster, (route, &identity, ""), RATE_SECONDS).await;
+        let (admitted, exact) = (cluster.upstream.count(&identity), load::exact(&sent, burst, wait));
+        let row = (
+            format!("Admitted / exact: {route}, {}", pattern.name()),
+            format!("{:.3} ({admitted}/{exact})", admitted as f64 / f64::from(exact)),
+        );
+        (row, sent.iter().map(|(_, latency)| *latency).max())
+    });
+    let (mut column, latencies): (Column, Vec<_>) = join_all(cells).await.into_iter().unzip();
+    // Nodes that fall behind the load see it spread over more time, which raises the ratios.
+    let slowest = latencies.into_iter().flatten().max().unwrap_or_default();
+    column.push((
+        format!("Slowest response: {route}"),
+        format!("{} ms", slowest.as_millis()),
+    ));
+    column
+}
+
+async fn peaks(cluster: &Cluster) -> Column {
+    // With this response time, the slots serve the same rate as the bucket.
+    let delay = format!("{DELAY_HEADER}: {:.0}\r\n", 1e3 * SLOTS as f64 / RATE);
+    let cells = Pattern::ALL.map(async |pattern| {
+        let identity = format!("slots-{pattern:?}");
+        pattern
+            .run(cluster, ("slots", &identity, &delay), CONCURRENCY_SECONDS)
+            .await;
+        (
+            format!("Peak concurrency, limit {SLOTS}: {}", pattern.name()),
+            cluster.upstream.peak(&identity).to_string(),
+        )
+    });
+    join_all(cells).await
+}
