@@ -40,6 +40,9 @@ use self::args::{Cli, Command};
 #[doc(hidden)]
 #[must_use]
 pub fn main(words: &[OsString]) -> ExitCode {
+    if let Some(args) = args::BanArgs::read(words) {
+        return exit_code(block_on(limits::bans::run(args)).map(|()| ExitCode::SUCCESS));
+    }
     match args::RatelimitArgs::read(words) {
         Some(args) => exit_code(ratelimit::run(&args.unwrap_or_else(|error| error.exit()))),
         None => run(Cli::read(words).unwrap_or_else(|error| error.exit())),

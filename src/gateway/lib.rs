@@ -4,6 +4,7 @@
 //! Start binds every address before it announces anything, so that a bad one is an error and not a
 //! flapping peer. Stop goes the other way round: readiness, clients, counts, membership.
 
+mod capacity;
 mod files;
 mod greeting;
 mod inspect;
@@ -14,6 +15,7 @@ mod manifests;
 #[cfg_attr(not(feature = "kubernetes"), path = "objects_disabled.rs")]
 mod objects;
 mod observe;
+mod occupancy;
 mod reload;
 mod roster;
 mod snapshots;
@@ -296,6 +298,8 @@ impl Gateway {
             draining: Arc::clone(&draining),
             closed: Arc::clone(&closed),
             objects: objects.as_ref().map(Followed::seen),
+            occupancy: Arc::default(),
+            capacity: std::sync::Mutex::default(),
         };
         let addresses = Addresses {
             listen: proxy.addresses().to_vec(),
@@ -306,6 +310,7 @@ impl Gateway {
         let observed = Arc::new(observed);
         let mut telling = JoinSet::new();
         telling.spawn(observe::tell_readiness(Arc::clone(&observed)));
+        telling.spawn(Arc::clone(&observed.occupancy).sample(Arc::clone(&observed.limiter)));
         let admin = admin.serve(Arc::clone(&observed) as _, config.load().admin.token.as_deref());
         Ok(Self {
             files: config.load().files_read_at_reload(),

@@ -17,9 +17,12 @@ use crate::connection::Connection;
 use crate::downstream::preface::Prefixed;
 use crate::expectation::waits_for_leave;
 use crate::http1::{BodyReader, Limits, RequestReader, Unread, Unsent};
+use crate::memory::Pressure;
 
 /// No more of a body is read before somebody asks for it.
 const AHEAD_BYTES_MAX: usize = 8 * 1024;
+/// The same for a queued request. A disconnect shows only behind the body, and must be seen before the request is charged.
+const QUEUED_AHEAD_BYTES_MAX: usize = 1024 * 1024;
 
 /// Both directions of a connection.
 pub(super) struct Wires {
@@ -182,8 +185,15 @@ impl Wires {
             self.wake_reader_if_broken();
             return Poll::Pending;
         }
+        let is_queued = self.connection.waits_for_limits.get();
         // Of the next request, no more is read than shows that the client is there.
-        let enough = if self.has_body_left() { AHEAD_BYTES_MAX } else { 1 };
+        let enough = if !self.has_body_left() {
+            1
+        } else if is_queued && self.connection.worker().memory().pressure() == Pressure::Normal {
+            QUEUED_AHEAD_BYTES_MAX
+        } else {
+            AHEAD_BYTES_MAX
+        };
         while self.failure.is_none() && self.leave != Leave::Awaited && self.unread.bytes.len() < enough {
             let polled = self.poll_fill(cx);
             // Nobody waits for the body now, so this time is not held against the client.
@@ -192,7 +202,7 @@ impl Wires {
             match ready!(polled) {
                 Ok(()) => self.note_buffered_body(),
                 // Its reader finds that out, and the client is told why.
-                Err(error) if self.is_broken_off() => self.failure = Some(error.kind()),
+                Err(error) if self.is_broken_off() && !is_queued => self.failure = Some(error.kind()),
                 Err(error) => return Poll::Ready(error),
             }
         }
