@@ -77,5 +77,5 @@ fn path() -> PathBuf {
 }
 
 fn read() -> String {
-    std::fs::read_to_string(path()).unwrap()
+    std::fs::read_to_string(path()).expect("the manual is in the repository")
 }

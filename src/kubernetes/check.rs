@@ -121,6 +121,16 @@ impl Manifests {
     #[must_use]
     pub fn check(mut self, options: &Options) -> ManifestReport {
         self.objects.mark_partial();
+        let used = options.nginx_config_map.name();
+        for (kind, name) in self.sources.keys() {
+            let is_of_controller = name.name.contains("nginx") && name.name.ends_with("controller");
+            if *kind == Kind::ConfigMap && *name != used && is_of_controller {
+                self.warnings.push(format!(
+                    "ConfigMap {name} may restrict access but is not used; if it is that of ingress-nginx, set \
+                     `kubernetes.nginx_config_map`"
+                ));
+            }
+        }
         let assumptions = assume::classes(&mut self.objects, options);
         let options = &Options {
             is_trial: false,

@@ -119,6 +119,7 @@ pub(crate) fn build<'r>(
         .collect();
     let mut table = Table::default();
     let mut room = Room::new(claims.iter().map(|claims| claims.closed.len()).sum());
+    let mut wanted = Vec::new();
     for (place, route) in routes.iter().enumerate() {
         for (index, rule) in route.rules.iter().enumerate() {
             let pieces = pieces(place, rule, &sockets, &mut claims, &of_host);
@@ -130,13 +131,22 @@ pub(crate) fn build<'r>(
                     ..proxy_route((route, rule), number, piece, listeners, gateways)
                 })
                 .collect();
-            if room.take(&new) {
-                table.routes.extend(new);
-            } else {
-                table.left_out.insert((place, index));
-            }
+            wanted.push(((place, index), new));
         }
     }
+    // Room goes to the oldest objects, whatever their precedence.
+    wanted.sort_by_cached_key(|((place, _), _)| {
+        let route = &routes[*place];
+        (route.metadata.creation_timestamp.clone(), route.name)
+    });
+    for (source, new) in wanted {
+        if room.take(&new) {
+            table.routes.extend(new);
+        } else {
+            table.left_out.insert(source);
+        }
+    }
+    table.routes.sort_by_key(|route| route.source);
     for (socket, claims) in sockets.iter().zip(&claims) {
         table.routes.extend(claims.closing_routes(socket));
     }

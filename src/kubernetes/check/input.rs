@@ -146,6 +146,10 @@ fn validate(kind: Kind, name: &Name, object: &Value) -> Result<(), String> {
             "the annotation `{key}` is not a string; put its value in quotes"
         ));
     }
+    let mut data = object["data"].as_object().into_iter().flatten();
+    if let Some((key, _)) = data.find(|(_, value)| kind == Kind::ConfigMap && !value.is_string()) {
+        return Err(format!("the value of `{key}` is not a string; put it in quotes"));
+    }
     let spec = &object["spec"];
     if kind == Kind::Ingress && spec["rules"][0].is_null() && spec["defaultBackend"].is_null() {
         return Err("an Ingress needs `spec.rules` or `spec.defaultBackend`".to_owned());

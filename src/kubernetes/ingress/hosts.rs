@@ -85,6 +85,15 @@ impl<'i> Hosts<'i> {
         for key in shared {
             hosts.entry(key).and_modify(|host| host.is_covered = true);
         }
+        share_protection(&mut hosts, ingresses);
+        // ingress-nginx drops an alias that is the host of an Ingress.
+        let names: BTreeSet<Hostname> = hosts
+            .keys()
+            .filter_map(|(_, name)| Hostname::read(name))
+            .collect();
+        for host in hosts.values_mut() {
+            host.aliases.retain(|alias| !names.contains(alias));
+        }
         Self(hosts)
     }
 
@@ -161,6 +170,34 @@ impl<'i> Host<'i> {
     /// The canary of `path`, and its own entry for that path.
     pub(super) fn canary(&self, path: &'i IngressPath) -> Option<(&'i Ingress<'i>, &'i IngressPath)> {
         self.canaries.get(&(&*path.path, &*path.path_type)).copied()
+    }
+}
+
+/// Lets access controls hold across both classes while a namespace moves its Ingresses from ingress-nginx to another.
+fn share_protection<'i>(hosts: &mut BTreeMap<(Group<'i>, &'i str), Host<'i>>, ingresses: &'i [Ingress<'i>]) {
+    for ingress in ingresses {
+        let namespace = Some(&*ingress.object.name.namespace);
+        for rule in &ingress.object.spec.rules {
+            let keys = [(None, &*rule.host), (namespace, &*rule.host)];
+            if ingress.ways.is_protected() {
+                let other = (namespace.filter(|_| ingress.ways.is_nginx), &*rule.host);
+                hosts
+                    .entry(other)
+                    .and_modify(|host| host.passthrough.guard(ingress));
+            }
+            if ingress.ways.is_nginx
+                && let (Some(nginx), Some(own)) = (hosts.get(&keys[0]), hosts.get(&keys[1]))
+            {
+                let has_patterns = nginx.has_patterns || own.has_patterns;
+                let closed = nginx.closed.clone().or_else(|| own.closed.clone());
+                for key in keys {
+                    hosts.entry(key).and_modify(|host| {
+                        host.has_patterns = has_patterns;
+                        host.closed.clone_from(&closed);
+                    });
+                }
+            }
+        }
     }
 }
 

@@ -69,6 +69,8 @@ pub(super) fn read(
         ways.advice
             .push(format!("`{key}` is ignored, as in ingress-nginx"));
     }
+    let allowlist = annotations.get(&format!("{PREFIX}allowlist-source-range"));
+    let has_empty_allowlist = allowlist.is_some_and(|list| list.trim().is_empty());
     let own = annotations
         .iter()
         .filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?, value.trim())));
@@ -82,6 +84,10 @@ pub(super) fn read(
     // ingress-nginx ignores the other annotations of a canary.
     if annotations.flag("canary") == Some(true) {
         return canary::read(&annotations, ways);
+    }
+    // An unset Helm value yields this, and ingress-nginx then denies all clients.
+    if has_empty_allowlist && annotations.own("whitelist-source-range").is_none() {
+        ways.close_because("`allowlist-source-range` has no address");
     }
     if let Some(defaults) = defaults {
         defaults.apply(ways);
@@ -125,7 +131,10 @@ impl<'a> Annotations<'a> {
                 Handling::Unenforced => ways.lack_limit(&annotation, note),
                 Handling::Ignored => ways.lack(&annotation, note),
                 Handling::Snippet(Scope::Ingress) if snippet::apply(value, ways) => {}
-                Handling::Snippet(_) if snippet::is_harmless(value) => {
+                Handling::Snippet(scope) if snippet::is_harmless(value) => {
+                    if matches!(scope, Scope::Ingress) {
+                        snippet::protect_headers(value, ways);
+                    }
                     ways.lack(&annotation, &format!("it is ignored; {note}"));
                 }
                 Handling::Closes(scope) | Handling::Snippet(scope) => {

@@ -32,6 +32,11 @@ impl<'i> Passthrough<'i> {
         self.ingresses.push(ingress);
     }
 
+    /// Adds a protected Ingress of another class, which passthrough must not bypass.
+    pub(super) fn guard(&mut self, ingress: &'i Ingress<'i>) {
+        self.ingresses.push(ingress);
+    }
+
     /// The Ingress whose backend gets the TLS connections of `host`, if passthrough is requested.
     ///
     /// # Errors

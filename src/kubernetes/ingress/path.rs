@@ -73,6 +73,9 @@ impl<'o> Ingress<'o> {
         route.rules = self.canary_rules(&mut main, path, backends, &mut route.notes);
         route.rules.push(main);
         self.add_redirects(&mut route.rules, path, &matched);
+        if self.ways.is_protected() {
+            route.rules.extend(refuse_encoded(&path.label, &matched));
+        }
         let upstreams = route.rules.iter().flat_map(|rule| rule.action.upstreams());
         route.services = upstreams.map(|one| one.service.clone()).collect();
         crate::kong::apply_annotations(&mut route);
@@ -105,7 +108,8 @@ impl<'o> Ingress<'o> {
         let Some(one) = of.path else {
             return Ok((Path::Prefix("/".to_owned()), None));
         };
-        let path = if one.path.is_empty() { "/" } else { &one.path };
+        let written = encoded(if one.path.is_empty() { "/" } else { &one.path });
+        let path = written.as_str();
         // cert-manager's solver uses the type ImplementationSpecific, and must not lose to a regular expression of the same host.
         let exact = Path::Exact(path.to_owned());
         if one.path_type != "Prefix" && exact.is_acme_challenge() {
@@ -348,4 +352,31 @@ impl<'o> Ingress<'o> {
 
 pub(super) fn is_root(path: &IngressPath) -> bool {
     matches!(&*path.path, "" | "/")
+}
+
+/// Returns `path` as requests spell it. nginx decodes them instead.
+fn encoded(path: &str) -> String {
+    let spelled = |byte: u8| match byte {
+        b' ' | 0x80.. => format!("%{byte:02X}"),
+        _ => char::from(byte).to_string(),
+    };
+    path.bytes().map(spelled).collect()
+}
+
+/// Returns a rule that rejects percent-encoded spellings of a protected path. A backend takes `/%40me` for `/@me`.
+fn refuse_encoded(label: &str, matched: &Path) -> Option<Rule> {
+    const SPELLINGS_MAX: usize = 64;
+    let (Path::Exact(text) | Path::Prefix(text) | Path::Start(text)) = matched else {
+        return None;
+    };
+    let reserved = text
+        .bytes()
+        .enumerate()
+        .filter(|(_, byte)| b"!$&'()*+,;=:@".contains(byte));
+    let spellings = reserved.map(|(at, byte)| Match {
+        path: Path::Start(format!("{}%{byte:02X}", &text[..at])),
+        ..Match::default()
+    });
+    let spellings: Vec<_> = spellings.take(SPELLINGS_MAX).collect();
+    (!spellings.is_empty()).then(|| Rule::new(format!("{label}-encoded"), spellings, Action::failing(400)))
 }

@@ -1,6 +1,6 @@
 //! The certificates of the listener that all Ingresses share.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Ingress, Ingresses, Told};
 use crate::certificates::{Certificate, Keychain};
@@ -59,7 +59,17 @@ impl Ingresses<'_> {
 
     /// The certificates that they name, each for the hosts that no older one has.
     fn own_certificates(&self, keychain: Keychain<'_>, told: &mut Told) -> Vec<Certificate> {
-        let mut taken = BTreeSet::new();
+        let mut taken = BTreeSet::<Hostname>::new();
+        // Only a namespace with a rule for a host may set its certificate, if there is such a namespace.
+        let mut users = BTreeMap::<&str, BTreeSet<&str>>::new();
+        for Ingress { object, .. } in &self.0 {
+            for rule in &object.spec.rules {
+                users
+                    .entry(&*rule.host)
+                    .or_default()
+                    .insert(&*object.name.namespace);
+            }
+        }
         let (mut certificates, mut by_own_names) = (Vec::new(), Vec::new());
         for ingress in &self.0 {
             let name = ingress.object.name;
@@ -74,13 +84,24 @@ impl Ingresses<'_> {
                     name: tls.secret_name.clone(),
                     ..Reference::default()
                 };
-                let hosts = tls.hosts.iter().filter_map(|host| Hostname::read(host));
-                let hosts: Vec<_> = hosts.filter(|host| taken.insert(host.clone())).collect();
+                let is_own = |host: &&String| {
+                    users
+                        .get(host.as_str())
+                        .is_none_or(|all| all.contains(&*name.namespace))
+                };
+                let hosts: BTreeSet<_> = tls
+                    .hosts
+                    .iter()
+                    .filter(is_own)
+                    .filter_map(|host| Hostname::read(host))
+                    .collect();
+                let hosts: Vec<_> = hosts.into_iter().filter(|host| !taken.contains(host)).collect();
                 if hosts.is_empty() && !tls.hosts.is_empty() {
                     continue;
                 }
                 match keychain.certificate(&reference, &name.namespace) {
                     Ok(certificate) => {
+                        taken.extend(hosts.iter().cloned());
                         // ingress-nginx also uses it for an unlisted host that it is valid for.
                         if ingress.ways.is_nginx && !hosts.is_empty() && ingress.has_unlisted_host() {
                             by_own_names.push(certificate.clone());

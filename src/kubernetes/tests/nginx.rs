@@ -554,3 +554,61 @@ fn limits_become_buckets_and_concurrency_limits_in_every_sync_mode() {
         assert_eq!(cluster.unenforced(), [""; 0], "{mode}");
     }
 }
+
+#[test]
+fn an_alias_never_takes_the_host_of_another_ingress() {
+    let cluster = cluster(&[
+        ingress("alias", "server-alias: 'b.test,c.test'", "a.test/api one", ""),
+        ingress("owner", "", "b.test/ two", ""),
+    ]);
+    let answers = ["b.test/api", "c.test/api"].map(|url| cluster.ask(HTTP, url));
+    assert_eq!(answers, ["infra_two_8080", "infra_one_8080"]);
+}
+
+#[test]
+fn access_controls_hold_while_a_host_has_ingresses_of_two_classes() {
+    let native =
+        |annotations, url| ingress("native", annotations, url, "").replace("Name: nginx", "Name: weir");
+    let patterns = cluster(&[
+        ingress("all", "use-regex: 'true'", "a.test/(.*) one", ""),
+        native("allowlist-source-range: 10.0.0.0/8", "a.test/admin two"),
+    ]);
+    assert_eq!(patterns.ask(HTTP, "a.test/admin"), "infra_two_8080");
+    let closed = cluster(&[
+        ingress("all", "auth-tls-secret: infra/ca", "a.test/ one", ""),
+        native("", "a.test/api two"),
+    ]);
+    assert_eq!(closed.ask(HTTP, "a.test/api"), "503");
+}
+
+#[test]
+fn a_protected_path_is_not_open_under_another_spelling() {
+    let guard = "allowlist-source-range: 10.0.0.0/8";
+    let cluster = cluster(&[
+        ingress("open", "", "a.test/ one", ""),
+        ingress("accent", guard, "a.test/café two", ""),
+        ingress("sign", guard, "a.test/@me two", ""),
+    ]);
+    let answers = ["a.test/caf%C3%A9", "a.test/@me", "a.test/%40me"].map(|url| cluster.ask(HTTP, url));
+    assert_eq!(answers, ["infra_two_8080", "infra_two_8080", "400"]);
+}
+
+#[test]
+fn an_empty_allowlist_closes_the_path() {
+    let (cluster, _) = single("allowlist-source-range: ''");
+    assert_eq!(cluster.ask(HTTP, "a.test/"), "503");
+}
+
+#[test]
+fn clients_cannot_forge_a_header_that_an_ignored_snippet_sets() {
+    let snippet = "proxy_set_header X-User $remote_user; proxy_set_header X-Role guest; gzip on;";
+    let on_ingress = single(&format!("configuration-snippet: '{snippet}'")).1;
+    let everywhere = cluster(&[
+        config_map(&format!("location-snippet: '{snippet}'")),
+        ingress("web", "", "a.test/ one", ""),
+    ]);
+    for route in [on_ingress, everywhere.route("ingress_infra_web_0-0")] {
+        assert_eq!(route["request_headers"]["remove"], json!(["X-User"]));
+        assert_eq!(route["request_headers"]["set"]["X-Role"], "guest");
+    }
+}

@@ -89,10 +89,7 @@ fn an_invalid_burst_queue_or_ban_leaves_the_other_limits_enforced() {
         ("rate: 10/second, burst: 0", "10/second burst 10"),
         ("rate: 1/day, burst: 32", "1/day burst 1"),
         ("rate: 9/fortnight, burst: 5, concurrent: 2", "2 concurrent"),
-        (
-            "concurrent: 2, queue: {wait: 1h, requestsMax: 5}",
-            "2 concurrent",
-        ),
+        ("concurrent: 2, queue: {wait: 1h, requestsMax: 5}", "2 concurrent"),
         (
             "concurrent: 2, queue: {wait: 1s, requestsMax: 0}",
             "2 concurrent, queue 1000 for 1s",

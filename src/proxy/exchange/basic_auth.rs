@@ -58,7 +58,10 @@ pub(super) async fn check(config: &BasicAuth, headers: &HeaderMap, client: IpAdd
         Some((name, password)) => match config.user(&name) {
             Ok(user) => VERIFIER.verify(user, password, client).await?,
             // An unknown name takes as long as a wrong password.
-            Err(Some(decoy)) => VERIFIER.verify(decoy, vec![0], client).await.map(|_| false)?,
+            Err(Some(decoy)) => {
+                let wrong = vec![0; password.len().max(1)];
+                VERIFIER.verify(decoy, wrong, client).await.map(|_| false)?
+            }
             Err(None) => false,
         },
     };

@@ -180,11 +180,11 @@ impl Leases {
         };
         match message {
             LeaseMessage::PoolReport(report) => {
-                self.handle_pool_report(known.counters, from, pool, &report, now)
+                self.handle_pool_report(known.counters, from, pool, &report, now);
             }
             LeaseMessage::PoolGrant(grant) => self.handle_pool_grant(known.counters, pool, &grant, now),
             LeaseMessage::PoolRecall(recall) => {
-                self.handle_pool_recall(known.counters, from, pool, recall, now)
+                self.handle_pool_recall(known.counters, from, pool, recall, now);
             }
             LeaseMessage::Grant(grant) => self.handle_grant(known.counters, from, key, grant, now),
             LeaseMessage::Report(report) => {

@@ -152,6 +152,9 @@ impl Defaults {
             .or(ways.https_status);
         ways.hsts = self.hsts();
         ways.request_headers = Headers::forwarded();
+        if let Some(snippet) = self.get("location-snippet") {
+            snippet::protect_headers(snippet, ways);
+        }
     }
 
     fn hsts(&self) -> Option<String> {

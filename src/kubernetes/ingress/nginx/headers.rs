@@ -64,6 +64,19 @@ impl Headers {
         }
     }
 
+    /// Sets a header, or else removes the client's, unless Weir sets it or `value` is the client's anyway.
+    pub(super) fn set_or_remove(&mut self, name: &str, value: &str) {
+        let is_own = BUILT_IN.iter().any(|(known, _)| known.eq_ignore_ascii_case(name))
+            || self.0.iter().any(|(known, _)| known.eq_ignore_ascii_case(name));
+        if !is_own
+            && !value.starts_with("$http_")
+            && self.change(name, Change::Set(value.to_owned())).is_none()
+        {
+            // Fails for the headers that a route cannot change either.
+            let _ = self.change(name, Change::Remove);
+        }
+    }
+
     /// Applies the `change` of a snippet. `None` if no route can do that.
     fn change(&mut self, name: &str, change: Change) -> Option<()> {
         let value = match &change {

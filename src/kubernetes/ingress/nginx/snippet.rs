@@ -49,6 +49,17 @@ pub(super) fn apply(snippet: &str, ways: &mut Ways) -> bool {
     directives(snippet).is_some_and(|directives| apply_snippet(&directives, ways).is_some())
 }
 
+/// Keeps clients from forging the request headers that an ignored snippet sets.
+pub(super) fn protect_headers(snippet: &str, ways: &mut Ways) {
+    for words in directives(snippet).unwrap_or_default() {
+        if let [directive, name, value] = &words[..]
+            && directive == "proxy_set_header"
+        {
+            ways.request_headers.set_or_remove(name, value);
+        }
+    }
+}
+
 pub(super) fn is_harmless(snippet: &str) -> bool {
     directives(snippet).is_some_and(|directives| directives.iter().all(|words| is_harmless_directive(words)))
 }

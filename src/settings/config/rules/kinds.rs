@@ -113,7 +113,7 @@ pub(super) fn add_json(limits: &[WindowLimit], json: &mut Value) {
             LimitKind::Bucket { burst } => (json["rate"], json["burst"]) = (per_period.into(), burst.into()),
             LimitKind::Concurrency => json["concurrent"] = hits.into(),
             LimitKind::Queue => {
-                json["queue"] = json!({ "wait": text(limit.period.nominal()), "requests_max": hits })
+                json["queue"] = json!({ "wait": text(limit.period.nominal()), "requests_max": hits });
             }
             LimitKind::Ban { duration } => {
                 json["ban"] = json!({ "after": per_period, "for": format!("{}s", duration.as_secs()) });
