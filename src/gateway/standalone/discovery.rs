@@ -18,6 +18,8 @@ const EARLY: (usize, Duration) = (120, Duration::from_millis(500));
 const INTERVAL: Duration = Duration::from_secs(5);
 /// A replica with another key stays reported for this many rounds, because not every round reaches it.
 const MISMATCH_ROUNDS: u32 = 6;
+/// A replica that answers discovery for this long without becoming a peer is reported. Exceeds the default drain delay.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(15);
 
 pub(super) async fn first_seeds(service: &Standalone, name: Option<&str>) -> Vec<SocketAddr> {
     match name {
@@ -32,7 +34,7 @@ pub(super) async fn follow(
     name: String,
     seeds: watch::Sender<Vec<SocketAddr>>,
 ) {
-    let mut rounds_to_report = 0;
+    let (mut rounds_to_report, mut apart) = (0, Duration::ZERO);
     for pause in std::iter::repeat_n(EARLY.1, EARLY.0).chain(std::iter::repeat(INTERVAL)) {
         tokio::time::sleep(pause).await;
         let replies = service.list_peers(&name, CALLS).await;
@@ -40,9 +42,21 @@ pub(super) async fn follow(
         seeds.send_if_modified(|seeds| std::mem::replace(seeds, found) != *seeds);
         // During a key rotation, live peers can encrypt with different keys.
         let (own, live) = (fingerprint(&cluster), live_peers(&cluster));
-        let others = replies.iter().filter(|reply| reply.fingerprint != own);
-        let mut strangers = others.filter_map(|reply| reply.addresses().next());
-        match strangers.find(|address| !live.contains(address) && *address != cluster.gossip_address()) {
+        let is_stranger = |reply: &&PeerList| {
+            let address = reply.addresses().next();
+            address.is_some_and(|address| !live.contains(&address) && address != cluster.gossip_address())
+        };
+        let strangers = || replies.iter().filter(is_stranger);
+        apart = if strangers().any(|reply| reply.fingerprint == own) {
+            (apart + pause).min(UNREACHABLE_AFTER)
+        } else {
+            apart.saturating_sub(pause)
+        };
+        if apart == UNREACHABLE_AFTER || apart.is_zero() {
+            let detail = (!apart.is_zero()).then(|| format!("found through {name}"));
+            service.problems.set(Problem::PeerUnreachable, detail);
+        }
+        match strangers().find(|reply| reply.fingerprint != own) {
             Some(_) => {
                 rounds_to_report = MISMATCH_ROUNDS;
                 service

@@ -41,6 +41,7 @@ pub(super) async fn follow(service: &Standalone, files: &Files, updates: mpsc::S
         let is_changed = loaded.as_ref() != Some(&current);
         let is_settled = loaded.is_none() || previous.as_ref() == Some(&current);
         let is_unwatched = files.watch_root
+            && service.tree.load().is_some()
             && loaded
                 .as_ref()
                 .is_some_and(|loaded| loaded.root == current.root && loaded.files.is_ok());
@@ -110,11 +111,11 @@ fn read_directory(settings: &Files) -> Result<BTreeMap<PathBuf, String>, ConfigE
         if metadata.is_dir() {
             pending.extend(list(&path, settings.ignore_dotfiles).map_err(failed)?);
         } else if metadata.is_file() {
-            let mut text = String::new();
+            let mut content = Vec::new();
             let read = fs::File::open(&path)
-                .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_string(&mut text));
+                .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_end(&mut content));
             bytes += read.map_err(failed)?;
-            files.insert(path.clone(), text);
+            files.insert(path.clone(), decode(content).map_err(failed)?);
         }
         if bytes > BYTES_MAX || seen.len() + pending.len() > ENTRIES_MAX {
             let bound = format!("the directory has more than {ENTRIES_MAX} entries or {BYTES_MAX} bytes");
@@ -122,6 +123,17 @@ fn read_directory(settings: &Files) -> Result<BTreeMap<PathBuf, String>, ConfigE
         }
     }
     Ok(files)
+}
+
+/// Decodes UTF-8, or UTF-16 with a byte order mark, as Go's YAML library does.
+fn decode(bytes: Vec<u8>) -> io::Result<String> {
+    let unit: fn([u8; 2]) -> u16 = match bytes.first_chunk::<2>() {
+        Some([0xFF, 0xFE]) => u16::from_le_bytes,
+        Some([0xFE, 0xFF]) => u16::from_be_bytes,
+        _ => return String::from_utf8(bytes).map_err(io::Error::other),
+    };
+    let units: Vec<_> = bytes[2..].as_chunks::<2>().0.iter().copied().map(unit).collect();
+    String::from_utf16(&units).map_err(io::Error::other)
 }
 
 /// Lists a directory in reverse order. The `..data` and `..TIMESTAMP` entries of a ConfigMap are always skipped.
@@ -136,4 +148,18 @@ fn list(directory: &Path, ignore_dotfiles: bool) -> io::Result<Vec<PathBuf>> {
     }
     paths.sort_unstable_by(|a, b| b.cmp(a));
     Ok(paths)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn utf16_is_decoded_in_either_byte_order() {
+        let units = || "\u{feff}domain: é".encode_utf16();
+        for bytes in [
+            units().flat_map(u16::to_le_bytes).collect(),
+            units().flat_map(u16::to_be_bytes).collect(),
+        ] {
+            assert_eq!(super::decode(bytes).unwrap(), "domain: é");
+        }
+    }
 }

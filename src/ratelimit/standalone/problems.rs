@@ -13,6 +13,8 @@ pub enum Problem {
     NoConfiguration,
     /// Another replica encrypts gossip with a different key.
     GossipKeyDiffers,
+    /// Another replica answers discovery, but not gossip.
+    PeerUnreachable,
     /// Replicas share no secret.
     GossipUnencrypted,
     /// The xDS stream is down.
@@ -32,6 +34,7 @@ impl Problem {
         match self {
             Self::NoConfiguration => "no-configuration",
             Self::GossipKeyDiffers => "gossip-key-differs",
+            Self::PeerUnreachable => "peer-unreachable",
             Self::GossipUnencrypted => "gossip-unencrypted",
             Self::XdsDisconnected => "xds-disconnected",
             Self::ChangeIgnored => "change-ignored",
@@ -43,7 +46,10 @@ impl Problem {
     /// Returns whether limits are not enforced as written right now.
     #[must_use]
     pub fn is_urgent(self) -> bool {
-        matches!(self, Self::NoConfiguration | Self::GossipKeyDiffers)
+        matches!(
+            self,
+            Self::NoConfiguration | Self::GossipKeyDiffers | Self::PeerUnreachable
+        )
     }
 
     /// Returns the effect and the remedy.
@@ -58,6 +64,10 @@ impl Problem {
                 "another replica has a different gossip key or cluster ID and counts separately",
                 "give all replicas the same TLS key, or set WEIR_GOSSIP_KEY; after a certificate renewal, this \
                  clears within a few minutes",
+            ),
+            Self::PeerUnreachable => (
+                "another replica answers discovery but not gossip, and counts separately",
+                "allow UDP 7946 between the replicas, and give each its own WEIR_NODE_ID and the same WEIR_CLUSTER_ID",
             ),
             Self::GossipUnencrypted => (
                 "gossip is not encrypted, so anyone who can reach its UDP port can read and forge counters",
