@@ -209,6 +209,16 @@ fn a_bucket_admits_what_a_central_one_does() {
 }
 
 #[test]
+fn a_burst_gets_no_tokens_that_arrive_while_it_waits_for_a_recall() {
+    for size in [(3, 40), (10, 40)] {
+        let mut cluster = Cluster::new(size, &["50/second burst 50"]);
+        let admitted = cluster.burst(150, 1, Duration::ZERO);
+        // One token arrives while the requests travel to the arbiter.
+        assert!((50..=51).contains(&admitted), "{size:?}: {admitted}");
+    }
+}
+
+#[test]
 fn traffic_far_below_a_limit_does_not_wait() {
     for limit in ["1000/second burst 1000", "200 concurrent"] {
         let mut cluster = Cluster::new((10, 40), &[limit]);

@@ -104,6 +104,7 @@ impl PoolLedger {
     }
 
     pub(super) fn handle_report(&mut self, node: OriginIndex, report: &PoolReport, now: Now) {
+        let is_deciding = self.is_deciding();
         let at = self.position(node).unwrap_or_else(|at| {
             self.entries.insert(at, Entry::new(node));
             at
@@ -122,8 +123,10 @@ impl PoolLedger {
         (entry.needs_answer, entry.is_closed) = (report.term > 0, false);
         // Tokens that were spent a while ago have partly been refilled.
         let spent_at = now.wall.minus(Duration::from_millis(report.idle_millis));
-        self.level
-            .refill_until(self.shape, if report.wanted > 0 { now.wall } else { spent_at });
+        if !is_deciding {
+            self.level
+                .refill_until(self.shape, if report.wanted > 0 { now.wall } else { spent_at });
+        }
         self.shape = report.shape;
         entry.settle(&mut self.level, self.shape);
         if is_new_term && self.is_successor {
@@ -150,7 +153,9 @@ impl PoolLedger {
         now: Now,
         messages: &mut Messages,
     ) -> Option<Duration> {
-        self.level.refill(self.shape, now.wall);
+        if !self.is_deciding() {
+            self.level.refill(self.shape, now.wall);
+        }
         let is_round_over = self.continue_round(view.cluster, now.monotonic, messages);
         let (mut free, is_overcommitted) = self.free(view);
         self.serve(&mut free, view.cluster);
@@ -179,6 +184,14 @@ impl PoolLedger {
         }
         self.answer(free, is_contended, view.cluster, messages);
         self.next_timeout(wants_round, view, now.monotonic)
+    }
+
+    /// Returns whether requests that cannot queue wait for a round. They must not get the tokens that arrive meanwhile, so the
+    /// refill is postponed.
+    fn is_deciding(&self) -> bool {
+        self.round.is_some()
+            && self.entries.iter().any(|entry| entry.overdue > 0)
+            && self.entries.iter().all(|entry| !entry.report.has_queued)
     }
 
     /// Returns the slots or tokens that no node has leased, and whether the leases exceed the pool.
