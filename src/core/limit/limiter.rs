@@ -304,7 +304,7 @@ impl Limiter {
     }
 
     /// Hands a row that was counted in by `terms` to replication.
-    #[inline]
+    #[inline(always)]
     fn counted(&self, table: &RuleTable, step: &Step<'_>, terms: Terms, slot: u32, counts: Counts) -> Due {
         if terms.mode == SyncMode::Local {
             // The mode may have changed meanwhile, or stand in for bounded.

@@ -99,7 +99,7 @@ impl Step<'_> {
 
     /// Asks the window for room. What has no rights is decided by the fallback of a replica without a share, if
     /// there is one.
-    #[inline]
+    #[inline(always)]
     pub(super) fn offer(&self, counters: &Counters, taking: Taking, now: UnixMillis) -> Answer {
         let answer = self.offer_by(counters, taking, now, None);
         match answer {
@@ -123,7 +123,7 @@ impl Step<'_> {
     }
 
     /// Asks the window for room, by its own mode unless another is given.
-    #[inline]
+    #[inline(always)]
     fn offer_by(
         &self,
         counters: &Counters,

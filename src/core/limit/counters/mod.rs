@@ -136,7 +136,7 @@ impl Counters {
     }
 
     /// Offers hits to the row of `ask`; `None` when there is none.
-    #[inline]
+    #[inline(always)]
     pub(super) fn offer_existing(&self, ask: &Ask, taking: Taking) -> Option<(u32, Offer)> {
         self.rows.offer(ask, taking)
     }

@@ -205,7 +205,7 @@ impl Rows {
     // Counting.
 
     /// Offers hits to the row of `ask`; `None` when there is none.
-    #[inline]
+    #[inline(always)]
     pub(super) fn offer(&self, ask: &Ask, taking: Taking) -> Option<(u32, Offer)> {
         let (slot, _) = self.locate(ask.fingerprint)?;
         let offer = self.slots[slot].offer(ask, taking);

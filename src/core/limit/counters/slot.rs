@@ -336,7 +336,7 @@ impl Slot {
     /// of gossip mode alone; in bounded mode if own + pending + hits ≤ allowance. That own is more than `limit`
     /// then says that rights went to and fro: each grant adds to it. In gossip mode the hits must also fit
     /// the lease.
-    #[inline]
+    #[inline(always)]
     pub(in crate::limit) fn offer(&self, ask: &Ask, taking: Taking) -> Offer {
         let mut state = self.state();
         if !state.is_live() || !self.matches(ask.fingerprint) {
