@@ -24,7 +24,10 @@ fn whole(server: &str) -> Value {
         "cluster": {}, "sync": {}, "bounded": {}, "dns": {}, "proxy": {}, "access_log": {}, "tracing": {}, "reload": {},
         "limits": { "snapshot": { "path": "counts" } },
         "consumers": [{ "name": "app", "tokens": [{ "issuer": "id", "secret": "at-least-32-bytes-of-a-secret-key" }] }],
-        "rules": [{ "name": "all", "by": "ip", "denied": { "message": "denied" } }],
+        "rules": [{
+            "name": "all", "by": "ip", "denied": { "message": "denied" },
+            "queue": {}, "ban": { "after": "1M/minute" }, "overrides": [{ "name": "other", "for": "192.0.2.1" }],
+        }],
         "ratelimit": { "domains": [{ "domain": "d", "descriptors": [
             { "key": "k", "rate_limit": { "unit": "minute", "name": "n" } },
         ] }] },
@@ -127,6 +130,10 @@ fn at(end: End, schema: &Value) -> Value {
     // What a request costs has to fit the limit: five of them do.
     let hits = config["rules"][0]["hits"].as_u64().expect("a number");
     config["rules"][0]["windows"] = format!("{}/year", 5 * hits).into();
+    // The bucket refills by one request per millisecond.
+    let rate = format!("{}/second", 1_000 * hits);
+    config["rules"][0]["rate"] = rate.as_str().into();
+    config["rules"][0]["overrides"][0]["rate"] = rate.into();
     config
 }
 
