@@ -306,7 +306,9 @@ pub(super) fn log_filter(text: &str) -> Result<String, Wrong> {
     }
     // Building an `EnvFilter` would print advice about Cargo features for `trace`, which release builds compile out.
     let mut directives = text.split(',').filter(|part| !part.is_empty());
-    if directives.any(|part| part.parse::<Directive>().is_err()) {
+    // The parser slices the untrimmed text by positions in the trimmed one, and can panic inside a character.
+    let could_panic = |part: &str| part.starts_with(char::is_whitespace) && !part.is_ascii();
+    if directives.any(|part| could_panic(part) || part.parse::<Directive>().is_err()) {
         return wrong(
             format!("invalid log filter `{}`", shown(text)),
             "use a level or per-target levels, such as `info` or `info,weir=debug`",

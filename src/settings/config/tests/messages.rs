@@ -383,3 +383,9 @@ fn lists_are_bounded_and_errors_are_counted_beyond_a_hundred() {
     assert_eq!(errors.as_slice().len(), 100);
     assert!(errors.to_string().ends_with("\nand 50 more"));
 }
+
+#[test]
+fn a_log_filter_with_a_leading_space_and_a_multibyte_character_is_an_error() {
+    let errors = errors(&with_base("log: {filter: ' é=debug'}\n"));
+    assert!(errors[0].contains("invalid log filter"), "{errors:?}");
+}
