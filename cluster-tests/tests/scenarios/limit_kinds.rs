@@ -28,7 +28,7 @@ async fn burst(nodes: &[SocketAddr], identity: &str, headers: &str, requests: us
     let connections = join_all(connections).await.into_iter();
     let statuses = connections.map(async |connection| connection?.get(ROUTE, identity, headers).await);
     let statuses: Result<Vec<_>, _> = join_all(statuses).await.into_iter().collect();
-    let statuses = statuses.unwrap();
+    let statuses = statuses.expect("every node responds");
     assert!(
         statuses.iter().all(|got| [status, 429].contains(got)),
         "{statuses:?}"
@@ -114,14 +114,14 @@ async fn a_ban_applies_on_all_nodes_and_survives_a_rolling_restart() {
     probes::ban(nodes[1], ROUTE, "client").await.unwrap();
     let is_everywhere = async || probes::banned_on_all(&nodes, ROUTE, "client").await;
     wait_until("all nodes enforce the ban", DEADLINE, is_everywhere).await;
-    for index in 0..nodes.len() {
+    for (index, &address) in nodes.iter().enumerate() {
         let node = &mut cluster.nodes[index];
         node.terminate();
         assert!(node.exited().await.success());
         node.start();
         cluster.formed().await;
         wait_until("the ban outlives the restart", DEADLINE, is_everywhere).await;
-        assert_eq!(probes::is_banned(nodes[index], ROUTE, "other").await, Ok(false));
+        assert_eq!(probes::is_banned(address, ROUTE, "other").await, Ok(false));
     }
 }
 
