@@ -29,6 +29,8 @@ pub(crate) struct Chunks {
     limits: Limits,
     /// Validated bytes of the trailer section, which stays buffered until it is complete.
     trailer_bytes: usize,
+    /// The progress of [`BodyReader::ends_within`] since input was last consumed: its scanner, and its offset in the buffer.
+    ahead: Option<Result<(ChunkScanner, usize), Violation>>,
 }
 
 impl BodyReader {
@@ -45,6 +47,7 @@ impl BodyReader {
             scanner,
             limits: *limits,
             trailer_bytes: 0,
+            ahead: None,
         }))
     }
 
@@ -60,20 +63,16 @@ impl BodyReader {
         }
     }
 
-    /// Looks ahead: whether `unread` has all the rest of the body.
+    /// Looks ahead: whether `unread` has all the rest of the body. Only new bytes are scanned, so `unread` may only grow
+    /// between calls of [`Self::next`].
     ///
     /// # Errors
     /// The buffered part is invalid.
-    pub(crate) fn ends_within(&self, unread: &[u8]) -> Result<bool, Violation> {
+    pub(crate) fn ends_within(&mut self, unread: &[u8]) -> Result<bool, Violation> {
         match self {
             Self::Over => Ok(true),
             Self::Length(left) => Ok(*left <= unread.len() as u64),
-            Self::Chunked(chunks) => {
-                let mut scanner = chunks.scanner;
-                let rest = unread.get(chunks.trailer_bytes..).unwrap_or_default();
-                scanner.scan(rest, &chunks.limits).1?;
-                Ok(scanner.is_over())
-            }
+            Self::Chunked(chunks) => chunks.ends_within(unread),
             Self::UntilClose => Ok(false),
             Self::Broken(violation) => Err(*violation),
         }
@@ -108,7 +107,15 @@ impl BodyReader {
 }
 
 impl Chunks {
+    fn ends_within(&mut self, unread: &[u8]) -> Result<bool, Violation> {
+        let (mut scanner, at) = self.ahead.unwrap_or(Ok((self.scanner, self.trailer_bytes)))?;
+        let (scanned, result) = scanner.scan(unread.get(at..).unwrap_or_default(), &self.limits);
+        self.ahead = Some(result.map(|()| (scanner, at + scanned)));
+        result.map(|()| scanner.is_over())
+    }
+
     fn next(&mut self, unread: &mut BytesMut) -> Result<Option<Frame<Bytes>>, Violation> {
+        self.ahead = None;
         loop {
             let part = self.scanner.part();
             let rest = unread.get(self.trailer_bytes..).unwrap_or_default();
@@ -211,6 +218,25 @@ mod tests {
                 assert_eq!(read(&text, size), expected, "{size}");
             }
         }
+    }
+
+    #[test]
+    fn looking_ahead_scans_each_byte_once() {
+        let text = format!("{CHUNKS}X-Sum: 1\r\n\r\n");
+        let (mut body, mut unread) = (response_body(), Vec::new());
+        for byte in text.bytes() {
+            // A second scan would reject the bytes that are overwritten here.
+            unread.fill(0);
+            unread.push(byte);
+            assert_eq!(body.ends_within(&unread), Ok(unread.len() == text.len()));
+        }
+    }
+
+    #[test]
+    fn looking_ahead_remembers_a_violation() {
+        let mut body = response_body();
+        assert_eq!(body.ends_within(b"2\n"), Err(Violation::Chunk));
+        assert_eq!(body.ends_within(b"2\n\r\nok\r\n0\r\n\r\n"), Err(Violation::Chunk));
     }
 
     #[test]

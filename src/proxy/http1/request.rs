@@ -69,7 +69,7 @@ impl RequestReader {
             *request.version_mut() = Version::HTTP_10;
         }
         head.fill(request.headers_mut(), ADDED_FIELDS)?;
-        let body = head.request_body(&self.limits);
+        let mut body = head.request_body(&self.limits);
         body.ends_within(unread)?;
         Ok(Some(body))
     }

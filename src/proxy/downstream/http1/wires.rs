@@ -210,11 +210,11 @@ impl Wires {
     }
 
     /// Whether the end of what can be read lies within the body of a request.
-    fn is_broken_off(&self) -> bool {
+    fn is_broken_off(&mut self) -> bool {
         self.has_body_left() && (!self.has_body_arrived() || self.connection.ledger().broken().is_some())
     }
 
-    fn has_body_arrived(&self) -> bool {
+    fn has_body_arrived(&mut self) -> bool {
         self.body.ends_within(&self.unread.bytes) == Ok(true)
     }
 
@@ -239,8 +239,9 @@ impl Wires {
     }
 
     /// Tells the heartbeat whether the client still owes a part of the body.
-    fn note_buffered_body(&self) {
-        self.connection.ledger().set_body(!self.has_body_arrived(), false);
+    fn note_buffered_body(&mut self) {
+        let has_arrived = self.has_body_arrived();
+        self.connection.ledger().set_body(!has_arrived, false);
     }
 
     /// Takes the next frame of the body from the buffer.
