@@ -12,7 +12,7 @@ use weir_core::limit::{
 };
 use weir_core::readings::{RowCount, RowCounts};
 
-use super::usage::{Usage, has_only_windows};
+use super::usage::Usage;
 use super::views::{
     ClientView, ClientWindowView, LimitView, PreviewView, PreviewWindowView, RankedView, RankingView,
     ReplicaView, rfc3339,
@@ -290,7 +290,7 @@ pub(super) async fn client_view(node: &Arc<dyn Node>, sweeps: &Sweeps, client: &
     if keys
         .iter()
         .filter_map(|(place, _)| rules.get(*place))
-        .any(|rule| !has_only_windows(rule))
+        .any(|rule| !rule.has_only_windows())
     {
         let usages = sweeps.run(node, move |limiter, now| client_usages(limiter, &keys, now));
         windows.extend(usages.await);

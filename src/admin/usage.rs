@@ -67,7 +67,7 @@ impl Usage {
     /// Calls `visit` for every bucket, concurrency limit and queue that is in use on this node.
     pub(super) fn for_each(limiter: &Limiter, now: UnixMillis, mut visit: impl FnMut(Self)) {
         let rules = limiter.rules();
-        if rules.iter().all(|(_, rule)| has_only_windows(rule)) {
+        if rules.iter().all(|(_, rule)| rule.has_only_windows()) {
             return;
         }
         for load in limiter.key_loads() {
@@ -134,8 +134,4 @@ impl Usage {
             replicas: BTreeMap::new(),
         }
     }
-}
-
-pub(super) fn has_only_windows(rule: &Rule) -> bool {
-    rule.windows.iter().all(|limit| limit.is_window())
 }

@@ -48,7 +48,7 @@ impl CapacityReading {
         let rules = limiter.rules();
         let overflow_denials = rules
             .iter()
-            .filter(|(_, rule)| rule.windows.iter().any(|limit| !limit.is_window()))
+            .filter(|(_, rule)| !rule.has_only_windows())
             .map(|(_, rule)| (rule.name.clone(), overflows.get(&rule.name).copied().unwrap_or(0)));
         let bans = limiter.ban_stats();
         Self {

@@ -72,7 +72,7 @@ impl Clients<'_> {
     }
 
     fn uses_other_limit(&self, rule: &Rule, key: KeyHash) -> bool {
-        if rule.windows.iter().all(|limit| limit.is_window()) {
+        if rule.has_only_windows() {
             return false;
         }
         let rules = self.limiter.rules();

@@ -51,6 +51,9 @@ pub(super) struct BanEntry {
 impl Gate {
     /// Returns the gate of `rule` in `mode`; `None` if it has only windows.
     pub(super) fn of(rule: &Rule, mode: SyncMode) -> Option<Self> {
+        if rule.has_only_windows() {
+            return None;
+        }
         let mode = mode.min(SyncMode::Gossip);
         let mut gate = Self {
             pools: SmallVec::new(),
@@ -97,10 +100,7 @@ impl Gate {
                 }
             }
         }
-        rule.windows
-            .iter()
-            .any(|limit| !limit.is_window())
-            .then_some(gate)
+        Some(gate)
     }
 
     /// Returns the schedules of its companion rows, which say whether those are replicated.

@@ -120,7 +120,13 @@ impl Rule {
     /// Returns whether requests are decided by windows alone, at the rule's number of hits, and need no further attention.
     #[must_use]
     pub fn decides_plainly(&self) -> bool {
-        self.options.decides_plainly() && self.windows.iter().all(|window| window.is_window())
+        self.options.decides_plainly() && self.has_only_windows()
+    }
+
+    /// Returns whether it has no bucket, concurrency limit, queue or ban.
+    #[must_use]
+    pub fn has_only_windows(&self) -> bool {
+        self.windows.iter().all(|limit| limit.is_window())
     }
 
     /// Returns whether it has a bucket or a concurrency limit that nodes share where the cluster's mode is `mode`.
