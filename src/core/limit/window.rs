@@ -159,9 +159,22 @@ impl fmt::Display for Period {
         if let Some(calendar) = Calendar::unpack(*self) {
             return calendar.fmt(f);
         }
-        // Days are the largest unit here: humantime would write 31 days as a month of 30.44 and a rest.
-        let mut rest = u64::try_from(self.nominal().as_millis()).unwrap_or(u64::MAX);
-        for (length, name) in [(DAY, "d"), (HOUR, "h"), (MINUTE, "m"), (SECOND, "s"), (1, "ms")] {
+        DurationText(self.nominal()).fmt(f)
+    }
+}
+
+/// A duration without spaces. Days are the largest unit: humantime would write 31 days as a month of 30.44 and a remainder.
+pub(super) struct DurationText(pub(super) Duration);
+
+impl fmt::Display for DurationText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.0.is_zero() {
+            return f.write_str("0s");
+        }
+        let mut rest = self.0.as_nanos();
+        let units = [(DAY, "d"), (HOUR, "h"), (MINUTE, "m"), (SECOND, "s"), (1, "ms")];
+        let units = units.map(|(millis, name)| (u128::from(millis) * 1_000_000, name));
+        for (length, name) in units.into_iter().chain([(1_000, "us"), (1, "ns")]) {
             if rest >= length {
                 write!(f, "{}{name}", rest / length)?;
                 rest %= length;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::amount::{Limit, WindowLimit, number_of};
 use crate::limit::mode::SyncMode;
 use crate::limit::rule_error::RuleError;
-use crate::limit::window::Period;
+use crate::limit::window::{DurationText, Period};
 
 /// The meaning of the number and the period of a [`WindowLimit`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -214,23 +214,6 @@ impl fmt::Display for WindowLimit {
             LimitKind::Queue => write!(f, "queue {hits} for {}", DurationText(period.nominal())),
             LimitKind::Ban { duration } => write!(f, "ban {} after {hits}/{period}", DurationText(duration)),
         }
-    }
-}
-
-/// A duration without spaces, in days at most: humantime writes 31 days as a month and a remainder.
-struct DurationText(Duration);
-
-impl fmt::Display for DurationText {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let days = self.0.as_secs() / 86_400;
-        let rest = self.0 - Duration::from_secs(days * 86_400);
-        if days > 0 {
-            write!(f, "{days}d")?;
-        }
-        if days == 0 || !rest.is_zero() {
-            f.write_str(&humantime::format_duration(rest).to_string().replace(' ', ""))?;
-        }
-        Ok(())
     }
 }
 
