@@ -46,16 +46,10 @@ pub(super) async fn admit<'c>(
     if plan.is_empty() {
         return target(identified, routed.step(destination)?);
     }
+    let host = host_name(routed.host);
     let subject = Subject {
-        client: received.client_ip(request.headers()),
         caller: identified.caller.clone(),
-        method: request.method(),
-        headers: request.headers(),
-        host: &host_name(routed.host),
-        path: routed.path.counted(),
-        query: request.uri().query().unwrap_or_default(),
-        route: &routed.route.name,
-        upstream: received.shared().name_of(destination),
+        ..routed.subject(destination, &host)
     };
     let charges = bill.charges(received, plan, &subject)?;
     if charges.is_empty() {

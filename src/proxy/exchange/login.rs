@@ -174,8 +174,7 @@ fn with_subject<R>(
     destination: &Destination,
     read: impl FnOnce(&Subject<'_>) -> R,
 ) -> R {
-    let (received, request) = (routed.received, routed.request);
-    let mut headers = Cow::Borrowed(request.headers());
+    let mut headers = Cow::Borrowed(routed.request.headers());
     for name in routed
         .route
         .external_auth
@@ -187,14 +186,7 @@ fn with_subject<R>(
         }
     }
     read(&Subject {
-        client: received.client_ip(request.headers()),
-        caller: None,
-        method: request.method(),
         headers: &headers,
-        host: &host_name(routed.host),
-        path: routed.path.counted(),
-        query: request.uri().query().unwrap_or_default(),
-        route: &routed.route.name,
-        upstream: received.shared().name_of(destination),
+        ..routed.subject(destination, &host_name(routed.host))
     })
 }

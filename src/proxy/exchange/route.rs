@@ -9,6 +9,7 @@ use super::events;
 use super::log::Report;
 use super::receive::Received;
 use crate::body::Inbound;
+use crate::charge::Subject;
 use crate::forwarding::client_scheme;
 use crate::respond::Refusal;
 use crate::route::{Asked, Destination, RouteState, Step, Visitor, Wanted, make_no_difference};
@@ -81,6 +82,23 @@ pub(super) fn route<'r, 'c>(
 }
 
 impl<'c> Routed<'_, 'c> {
+    /// Returns the request as rules see it without a caller. `host` is the `host_name` of its Host field.
+    #[inline]
+    pub(super) fn subject<'a>(&'a self, destination: &'a Destination, host: &'a str) -> Subject<'a> {
+        let (received, request) = (self.received, self.request);
+        Subject {
+            client: received.client_ip(request.headers()),
+            caller: None,
+            method: request.method(),
+            headers: request.headers(),
+            host,
+            path: self.path.counted(),
+            query: request.uri().query().unwrap_or_default(),
+            route: &self.route.name,
+            upstream: received.shared().name_of(destination),
+        }
+    }
+
     /// Where it goes: where several upstreams share the requests of its route, to the one whose turn it is.
     pub(super) fn next_destination(&self) -> &'c Destination {
         let worker = self.received.connection.worker();
