@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::task::JoinSet;
-use weir_cluster::{Cluster, ClusterHandle, LeaveOutcome, Presence};
+use weir_cluster::{Cluster, ClusterHandle, LeaveOutcome};
 use weir_core::limit::{Charge, Decision, Due, Limiter};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_io::admission::{
@@ -137,11 +137,8 @@ impl Node {
     }
 
     pub(crate) fn live_peers(&self) -> usize {
-        let members = self.cluster.members().into_iter();
-        members
-            .filter(|member| member.live && member.attributes.presence == Presence::Staying)
-            .filter(|member| member.replica.node != self.config.node_id)
-            .count()
+        let members = self.cluster.members();
+        members.iter().filter(|member| member.is_staying_peer()).count()
     }
 
     pub(crate) fn lease_timeouts(&self) -> u64 {
