@@ -88,6 +88,8 @@ async fn run(service: Arc<Standalone>, mut config: Config, placement: &Placement
         seeds: seeds.subscribe(),
     };
     let mut gateway = Gateway::start_with(config.clone(), Some(attachment)).await?;
+    // Every update replaces the rules, so later copies of the configuration do not need these.
+    config.limits.rules = Vec::new();
     gateway.serve_standalone(&service, sockets)?;
     if let Some(name) = peer_service {
         tasks.spawn(discovery::follow(

@@ -105,17 +105,14 @@ impl<'o> Ingresses<'o> {
             }
             all.push(Ingress { object, origin, ways });
         }
-        all.sort_by(|a, b| {
+        all.sort_by_cached_key(|one| {
             // Among equally old ones, ingress-nginx prefers the last name.
-            let key = |one: &Ingress<'o>| {
-                let reversed = one.ways.is_nginx.then(|| Reverse(one.object.name.to_string()));
-                (
-                    one.object.metadata.creation_timestamp.clone(),
-                    reversed,
-                    one.object.name,
-                )
-            };
-            key(a).cmp(&key(b))
+            let reversed = one.ways.is_nginx.then(|| Reverse(one.object.name.to_string()));
+            (
+                one.object.metadata.creation_timestamp.clone(),
+                reversed,
+                one.object.name,
+            )
         });
         Self(all)
     }

@@ -70,13 +70,15 @@ async fn place_gossip(config: &mut Config, ip: IpAddr) {
     if !ip.is_unspecified() || config.cluster.advertise.is_some() {
         return;
     }
-    // The port only selects a route, and cannot be 0.
-    let mut probe = config.clone();
-    probe.cluster.gossip.set_port(1);
-    let pod_ip = std::env::var("POD_IP").ok().and_then(|text| text.parse().ok());
-    let own = pod_ip.or(weir_cluster::find_advertise(&probe)
-        .await
-        .map(|address| address.ip()));
+    let mut own = std::env::var("POD_IP").ok().and_then(|text| text.parse().ok());
+    if own.is_none() {
+        // The port only selects a route, and cannot be 0.
+        let mut probe = config.clone();
+        probe.cluster.gossip.set_port(1);
+        own = weir_cluster::find_advertise(&probe)
+            .await
+            .map(|address| address.ip());
+    }
     let own: IpAddr = own.unwrap_or(Ipv4Addr::LOCALHOST.into());
     if own.is_ipv4() {
         config.cluster.gossip.set_ip(Ipv4Addr::UNSPECIFIED.into());
