@@ -172,6 +172,10 @@ class Process:
         """The memory that the process and its children have in RAM."""
         return sum(int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * PAGE_BYTES for pid in self.pids())
 
+    def peak_resident_bytes(self) -> int:
+        """The highest resident memory so far of the process alone (proc(5): VmHWM)."""
+        return int(re.findall(r"VmHWM:\s*(\d+) kB", Path(f"/proc/{self.pid}/status").read_text())[0]) * 1024
+
     def signal(self, number: int) -> None:
         """Sends a signal to the process alone."""
         self._child.send_signal(number)
@@ -246,9 +250,7 @@ class Weir(Process):
         return url(self.address)
 
     def metric(self, name: str, label: str = "") -> float:
-        """The sum of the samples of a metric that have `label`, such as `outcome="applied"`."""
-        samples = re.findall(rf"^{re.escape(name)}(\{{.*\}})? (\S+)", metrics(self.admin), re.MULTILINE)
-        return sum(float(value) for labels, value in samples if label in labels)
+        return metric(self.admin, name, label)
 
 
 def gateway_config(upstream: Address, **sections: Any) -> dict[str, Any]:
@@ -293,6 +295,12 @@ def http_status(address: Address, path: str) -> int | None:
         return error.code
     except OSError:
         return None
+
+
+def metric(admin: Address, name: str, label: str = "") -> float:
+    """The sum of the samples of a metric that have `label`, such as `outcome="applied"`."""
+    samples = re.findall(rf"^{re.escape(name)}(\{{.*\}})? (\S+)", metrics(admin), re.MULTILINE)
+    return sum(float(value) for labels, value in samples if label in labels)
 
 
 def metrics(admin: Address) -> str:

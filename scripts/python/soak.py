@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import re
 import sys
 import tempfile
 import time
@@ -40,11 +39,6 @@ def config(http: Address, grpc: Address, certificate: Certificate, generation: i
     }
 
 
-def peak_bytes(process: Process) -> int:
-    status = Path(f"/proc/{process.pid}/status").read_text()
-    return int(re.findall(r"VmHWM:\s*(\d+) kB", status)[0]) * 1024
-
-
 def soak(report: Report, seconds: float, certificate: Certificate) -> None:
     with traffic.servers() as (http, grpc), Weir(config(http, grpc, certificate, 0)) as weir:
         command = traffic.command("soak", f"{seconds:g}", *weir.addresses, certificate.cert)
@@ -63,7 +57,7 @@ def soak(report: Report, seconds: float, certificate: Certificate) -> None:
         traffic.record(report, clients.log.read_text())
         applied = weir.metric("weir_config_reloads_total", 'outcome="applied"')
         report.check("every reload was applied", applied == reloads, f"{applied:.0f} of {reloads}")
-        peak = peak_bytes(weir)
+        peak = weir.peak_resident_bytes()
         report.check("peak resident memory is under 512 MiB", peak < MEMORY_LIMIT, f"{peak / MIB:.0f} MiB")
         with suppress(TimeoutError):
             wait_until("the connections are closed", lambda: weir.metric("weir_connections") == 0, seconds=120)

@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::plan::{Kind, Round};
+use super::recovery::eventually;
 use crate::connection::Connection;
 use crate::upstream::DELAY_HEADER;
 use crate::{Cluster, probes};
@@ -26,8 +27,6 @@ const HELD: usize = 2;
 /// Between two requests of a client. Each node alone gets more than the rate.
 const PAUSE: Duration = Duration::from_millis(150);
 const DISCONNECTING: f64 = 0.2;
-/// How long slots and bans can take to be right after the nodes have found each other again.
-const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Returns the routes and the rules.
 pub(super) fn yaml() -> [(String, String); 4] {
@@ -134,16 +133,6 @@ fn most_admitted(round: &Round, seconds: f64) -> f64 {
     let is_split = round.moves.iter().any(|one| splits(one.fault.kind));
     let sides = if is_split { 2.0 } else { 1.0 };
     sides * (RATE * seconds + 2.0 * BURST) + 2.0 * BURST * round.moves.len() as f64
-}
-
-async fn eventually<T>(probe: impl AsyncFn() -> Result<T, String>) -> Result<T, String> {
-    let since = Instant::now();
-    loop {
-        match probe().await {
-            Err(_) if since.elapsed() < DEADLINE => sleep(PAUSE).await,
-            result => return result,
-        }
-    }
 }
 
 /// Sends requests to `node` until it is cancelled.

@@ -80,12 +80,16 @@ async fn is_well(subject: Subject, cluster: &Cluster) -> Result<(), String> {
 /// # Errors
 /// What differs after the deadline.
 pub async fn agree(cluster: &Cluster, client: &str) -> Result<u64, String> {
+    eventually(async || totals(cluster, client).await).await
+}
+
+/// Repeats `probe` for as long as replicated state can take to converge after the nodes have found each other again.
+pub(super) async fn eventually<T>(probe: impl AsyncFn() -> Result<T, String>) -> Result<T, String> {
     let since = now();
     loop {
-        match totals(cluster, client).await {
-            Ok(total) => return Ok(total),
-            Err(why) if now() - since > DEADLINE / 4 => return Err(why),
-            Err(_) => sleep(PAUSE).await,
+        match probe().await {
+            Err(_) if now() - since <= DEADLINE / 4 => sleep(PAUSE).await,
+            result => return result,
         }
     }
 }

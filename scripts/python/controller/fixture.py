@@ -12,7 +12,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 from conformance.report import Report
-from processes import LOOPBACK, Address, Process, free_address, http_status, metrics, wait_until, weir_binary
+from processes import LOOPBACK, Address, Process, free_address, http_status, metric, wait_until, weir_binary
 
 from . import objects
 from .api import Object
@@ -75,8 +75,7 @@ class Pod(Process):
         return http_status(self.admin, "/readyz") == 200
 
     def metric(self, name: str) -> float:
-        lines = (line.rpartition(" ") for line in metrics(self.admin).splitlines())
-        return sum(float(value) for key, _, value in lines if key.partition("{")[0] == name)
+        return metric(self.admin, name)
 
     def cli(self, *args: str) -> str:
         """The output of a `weir` command for this pod."""

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import base64
-import re
-from pathlib import Path
 
 from conformance.report import Report
 from processes import wait_until
@@ -12,7 +10,7 @@ from processes import wait_until
 from . import objects
 from .api import Object
 from .control_plane import ControlPlane
-from .fixture import Pod, Site, await_reply
+from .fixture import Site, await_reply
 
 MIB = 1 << 20
 GROWTH_MAX = 20 * MIB
@@ -26,7 +24,7 @@ def run(report: Report, plane: ControlPlane, quick: bool) -> None:
         api.apply(objects.route(namespace, "app"))
         running = site.pod()
         await_reply(site.address(running), "/app")
-        before = peak(running)
+        before = running.peak_resident_bytes()
         api.create_all(unrelated(namespace, number) for number in range(count))
 
         # Watches deliver in order, so the pod has seen all Secrets once it uses a newer one.
@@ -40,7 +38,7 @@ def run(report: Report, plane: ControlPlane, quick: bool) -> None:
             api.apply(objects.make("v1", "Secret", namespace, "last", labels=labels, stringData={"key": key}))
             await_reply(site.address(running), "/last", apikey=key)
         for name, pod in (("running", running), ("new", site.pod(2))):
-            growth = peak(pod) - before
+            growth = pod.peak_resident_bytes() - before
             detail = f"{growth / MIB:+.1f} MiB at its peak"
             report.check(f"{count} unrelated objects cost a {name} pod at most 20 MiB", growth <= GROWTH_MAX, detail)
         wait_until("the cache is written", pod.copy.exists)
@@ -53,8 +51,3 @@ def unrelated(namespace: str, number: int) -> Object:
     kind, value = ("Secret", base64.b64encode(text.encode()).decode()) if number % 2 else ("ConfigMap", text)
     annotations = {"kubectl.kubernetes.io/last-applied-configuration": text}
     return objects.make("v1", kind, namespace, f"{NAME}-{number}", annotations=annotations, data={"text": value})
-
-
-def peak(pod: Pod) -> int:
-    """The highest resident memory so far (proc(5): VmHWM)."""
-    return int(re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{pod.pid}/status").read_text())[0]) * 1024

@@ -12,7 +12,7 @@ from processes import free_address, wait_until
 from . import objects
 from .control_plane import ControlPlane
 from .fixture import Backend, Site, await_reply, get, traffic
-from .memory import MIB, peak
+from .memory import MIB
 
 ROUTES = 1_000
 PROBES = 50
@@ -56,7 +56,8 @@ def routes(report: Report, site: Site) -> None:
 
         wait_until("the new route is served", is_served)
         seconds.append(time.monotonic() - start)
-    detail = f"median {statistics.median(seconds):.2f} s, most {max(seconds):.2f} s, peak {peak(pod) / MIB:.0f} MiB"
+    peak = pod.peak_resident_bytes()
+    detail = f"median {statistics.median(seconds):.2f} s, most {max(seconds):.2f} s, peak {peak / MIB:.0f} MiB"
     report.check("a new route goes from 404 to 200 without another status", set(statuses) <= {200, 404}, detail)
 
     with traffic(address, "/r0") as statuses:
@@ -82,7 +83,7 @@ def listener_sets(report: Report, site: Site) -> None:
     start = time.monotonic()
     for name in reversed(names):
         await_reply(address, f"/{name}", Host=f"{name}.test")
-    detail = f"{time.monotonic() - start:.1f} s after the last change, peak {peak(pod) / MIB:.0f} MiB"
+    detail = f"{time.monotonic() - start:.1f} s after the last change, peak {pod.peak_resident_bytes() / MIB:.0f} MiB"
     report.check(f"{LISTENER_SETS} ListenerSets are served", True, detail)
 
 

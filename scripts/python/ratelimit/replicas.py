@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import signal
 import statistics
 import time
@@ -14,7 +13,7 @@ import grpc
 
 from conformance.report import Report
 from conformance.services import get
-from processes import Address, free_address, metrics, wait_until
+from processes import Address, free_address, metric, wait_until
 
 from . import protobuf
 from .balancer import balancer
@@ -131,8 +130,7 @@ def bursts(report: Report, replicas: list[Replica]) -> None:
 
 
 def lease_timeouts(replicas: list[Replica]) -> int:
-    pages = "".join(metrics(replica.admin) for replica in replicas)
-    return sum(map(int, re.findall(r"^weir_ratelimit_confirmation_waits_overdue_total (\d+)", pages, re.MULTILINE)))
+    return int(sum(metric(replica.admin, "weir_ratelimit_confirmation_waits_overdue_total") for replica in replicas))
 
 
 def frozen_peer(report: Report, asked: Replica, frozen: Replica) -> None:

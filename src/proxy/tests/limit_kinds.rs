@@ -37,12 +37,7 @@ async fn load_becomes(gateway: &Gateway, expected: (u64, u64)) {
         let loads = gateway.shared.limiter().key_loads();
         loads.first().map_or((0, 0), |load| (load.slots, load.queued))
     };
-    within(async {
-        while load() != expected {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-    })
-    .await;
+    eventually("the load is as expected", async || load() == expected).await;
 }
 
 async fn open(gateway: &Gateway, path: &str, fields: &str) -> Peer {
