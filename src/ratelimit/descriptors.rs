@@ -1,4 +1,4 @@
-//! The descriptor tree, bound to the rules in force. Pure.
+//! The descriptor tree, bound to the active rules. Pure.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -43,7 +43,7 @@ pub(super) enum KnownLimit {
 }
 
 impl Descriptors {
-    /// Binds `tree`, whose rules are among those in force.
+    /// Binds `tree`, whose rules are among the active ones.
     pub(super) fn new(tree: Arc<Tree>, rules: &Rules) -> Self {
         let counting = rules
             .iter()

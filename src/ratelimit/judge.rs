@@ -129,7 +129,7 @@ impl Judge {
         }
     }
 
-    /// Puts `config` in force. The limiter has its rules already.
+    /// Applies `config`. The limiter has its rules already.
     pub(super) fn follow(&self, config: &Config) {
         self.edition
             .store(Arc::new(Edition::new(config, &self.limiter, self.standalone())));

@@ -196,7 +196,7 @@ impl Admission {
         progress
     }
 
-    /// Decides the windows anew, with fresh deadlines.
+    /// Decides the windows again, with fresh deadlines.
     fn restart_windows(&mut self, request: Request<'_>) {
         (self.lease_deadline, self.token_deadline, self.token_end) = (None, None, None);
         self.moves = 0;

@@ -453,7 +453,7 @@ impl Limiter {
             .max()
     }
 
-    /// Returns the table for a request that has waited since `first` was in force. After two changes of the rules, a
+    /// Returns the table for a request that has waited since `first` was active. After two changes of the rules, a
     /// place in its `charges` can belong to another rule.
     pub(super) fn table_for(&self, first: Option<&Arc<RuleTable>>, charges: &[Charge]) -> Arc<RuleTable> {
         let table = self.table.load();
@@ -610,7 +610,7 @@ impl Limiter {
 
     // Clients: how one starts anew, and what they are called.
 
-    /// Lets the client of `key` start anew in every window of the rule at `place` that runs at `now`, fills its bucket, lifts
+    /// Resets the client of `key` in every window of the rule at `place` that runs at `now`, fills its bucket, lifts
     /// its ban, and returns how its limits stand. The caller then wakes replication, and other nodes follow as soon as they hear of it.
     ///
     /// # Errors

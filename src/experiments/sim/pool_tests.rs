@@ -501,7 +501,7 @@ fn a_ban_reaches_all_nodes_outlives_them_and_can_be_lifted() {
         assert!(limiter.lift_ban(0, KEY, now));
         cluster.run(200 * MS);
         assert_eq!(cluster.ask(nodes[1]).outcome, Outcome::Admitted);
-        // The denials start anew.
+        // The count of denials is reset.
         let bans: Vec<_> = (0..6).map(|_| is_banned(&mut cluster, nodes[2])).collect();
         assert_eq!(bans, [false, false, false, false, false, true]);
         cluster.run(601 * SECOND);

@@ -42,12 +42,12 @@ pub(super) async fn follow(
         seeds.send_if_modified(|seeds| std::mem::replace(seeds, found) != *seeds);
         // During a key rotation, live peers can encrypt with different keys.
         let (own, live) = (fingerprint(&cluster), live_peers(&cluster));
-        let is_stranger = |reply: &&PeerList| {
+        let is_non_member = |reply: &&PeerList| {
             let address = reply.addresses().next();
             address.is_some_and(|address| !live.contains(&address) && address != cluster.gossip_address())
         };
-        let strangers = || replies.iter().filter(is_stranger);
-        apart = if strangers().any(|reply| reply.fingerprint == own) {
+        let non_members = || replies.iter().filter(is_non_member);
+        apart = if non_members().any(|reply| reply.fingerprint == own) {
             (apart + pause).min(UNREACHABLE_AFTER)
         } else {
             apart.saturating_sub(pause)
@@ -56,7 +56,7 @@ pub(super) async fn follow(
             let detail = (!apart.is_zero()).then(|| format!("found through {name}"));
             service.problems.set(Problem::PeerUnreachable, detail);
         }
-        match strangers().find(|reply| reply.fingerprint != own) {
+        match non_members().find(|reply| reply.fingerprint != own) {
             Some(_) => {
                 rounds_to_report = MISMATCH_ROUNDS;
                 service

@@ -1,4 +1,4 @@
-//! The messages between the holders of a pool and its arbiter (docs/internals/protocol.md, §15).
+//! The messages between the holders of a pool and its arbiter (docs/internals/protocol.md, §16).
 //!
 //! A report is a complete snapshot, and grants are cumulative, so loss, duplication and reordering are harmless.
 

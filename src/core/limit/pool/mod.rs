@@ -189,7 +189,7 @@ impl Pools {
             entry.listed = urgency;
             if is_urgent { &self.urgent } else { &self.lazy }.push(key);
         }
-        // A request that was dropped may have listed it, and could wake nobody.
+        // A request that was dropped may have listed it, without waking that thread.
         is_urgent
     }
 
