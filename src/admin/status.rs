@@ -211,6 +211,18 @@ fn of_troubles(nodes: &[NodeStatusView], insight: &Insight, findings: &mut Vec<F
                 format!("requests within the limits of rule {rules} were denied on {nodes}: there is no room for more keys"),
                 "increase `limits.max_keys`; this finding clears 5 minutes after the last such denial",
             ),
+            Trouble::BucketsDropped => finding(
+                Urgency::Now,
+                "buckets-dropped",
+                format!("some token buckets may have refilled early because {nodes} had no room for their levels"),
+                "increase `limits.max_keys`; this finding clears 5 minutes after the last dropped level",
+            ),
+            Trouble::ConcurrencyNotEnforced { rules } => finding(
+                Urgency::Now,
+                "concurrency-not-enforced",
+                format!("requests on {nodes} do not count toward the concurrency limit of rule {rules}: embedded nodes hold no slots"),
+                "remove the concurrency limit with `weir limits set` or `weir limits unset`, or give the application its own rule",
+            ),
             Trouble::PolicyNotEnforced { name, why } => kubernetes::not_enforced(name, why),
             Trouble::KubernetesForbidden { name } => kubernetes::forbidden(&nodes, name),
             Trouble::UpstreamFails { name, why } => finding(

@@ -53,6 +53,13 @@ pub enum Trouble {
         /// The rules.
         rules: String,
     },
+    /// Levels of token buckets recently found no room.
+    BucketsDropped,
+    /// An embedded node uses rules that were given a concurrency limit at runtime. `weir-embed` writes this itself.
+    ConcurrencyNotEnforced {
+        /// The rules.
+        rules: String,
+    },
 }
 
 impl Trouble {
@@ -64,8 +71,8 @@ impl Trouble {
         for trouble in &mut troubles {
             match trouble {
                 Self::ReloadRefused { why: text } | Self::KubernetesForbidden { name: text } => clip(text),
-                Self::CertificateRefused | Self::BansDropped => {}
-                Self::KeysOverflow { rules } => clip(rules),
+                Self::CertificateRefused | Self::BansDropped | Self::BucketsDropped => {}
+                Self::KeysOverflow { rules } | Self::ConcurrencyNotEnforced { rules } => clip(rules),
                 Self::BurstProtectionDegraded { peers, .. } => clip(peers),
                 Self::UpstreamFails { name, why } | Self::PolicyNotEnforced { name, why } => {
                     [name, why].into_iter().for_each(clip);

@@ -32,6 +32,7 @@ mod layer;
 mod limiter;
 mod node;
 mod rule;
+mod unenforced;
 
 pub use builder::Builder;
 pub use decision::Decision;

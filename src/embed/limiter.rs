@@ -112,6 +112,13 @@ impl RateLimiter {
         self.node.lease_timeouts()
     }
 
+    /// Returns the rules in use that `weir limits set` has given a concurrency limit. Requests on this node do not count toward
+    /// that limit; the other limits of the rule apply.
+    #[must_use]
+    pub fn unenforced_rules(&self) -> Vec<String> {
+        self.node.used_rules.unenforced()
+    }
+
     /// Sends the final counts, waits up to three seconds for peers to acknowledge them, and leaves the cluster.
     ///
     /// Call it after in-flight requests have finished. Later checks fail with [`Error::Stopped`], and layers return 503.
@@ -124,7 +131,10 @@ impl RateLimiter {
 
     fn rule(&self, name: &str) -> Result<&KeyedRule, Error> {
         match self.rules.get(name) {
-            Some(Ok(rule)) => Ok(rule),
+            Some(Ok(rule)) => {
+                self.node.used_rules.insert(rule.place());
+                Ok(rule)
+            }
             Some(Err(reason)) => Err(Error::UnsupportedRule {
                 rule: name.to_owned(),
                 reason: reason.clone(),

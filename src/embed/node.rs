@@ -16,6 +16,7 @@ use weir_io::clock::{since_epoch, wall_clock};
 use weir_settings::config::Config;
 
 use crate::Error;
+use crate::unenforced::{self, UsedRules};
 
 /// Longest wait for peers to acknowledge the final counts. The gateway waits as long.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -25,10 +26,11 @@ pub(crate) struct Node {
     pub(crate) config: Config,
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) cluster: Arc<ClusterHandle>,
+    pub(crate) used_rules: Arc<UsedRules>,
     on_due: OnDue,
     waits: Waits,
     is_stopped: Arc<AtomicBool>,
-    /// Watches for a failure of the gossip thread; aborted on drop.
+    /// Watches for a failure of the gossip thread, and for unenforced limits; aborted on drop.
     _watchdog: JoinSet<()>,
 }
 
@@ -77,11 +79,14 @@ impl Node {
         let is_stopped = Arc::<AtomicBool>::default();
         let mut watchdog = JoinSet::new();
         watchdog.spawn(stop_on_failure(Arc::clone(&cluster), Arc::clone(&is_stopped)));
+        let used_rules = Arc::new(UsedRules::new(Arc::clone(&limiter)));
+        watchdog.spawn(unenforced::report(Arc::clone(&used_rules), Arc::clone(&cluster)));
         let flusher = cluster.flusher();
         Ok(Self {
             config,
             limiter,
             cluster,
+            used_rules,
             on_due: Arc::new(move || -> Announced { Box::pin(flusher.request()) }),
             waits: Waits::default(),
             is_stopped,
@@ -110,7 +115,7 @@ impl Node {
         })
     }
 
-    /// Continues an [`Attempt::Pending`]: waits for fresh counts, for a lease or tokens, and until a due count has been sent.
+    /// Continues an [`Attempt::Pending`]: waits for fresh counts, in queues, for a lease or tokens, and until a due count has been sent.
     pub(crate) async fn finish(&self, charges: &[Charge], attempted: Option<Decision>) -> Decision {
         let limiter = &*self.limiter;
         let mut decision = match attempted {
@@ -127,7 +132,8 @@ impl Node {
                 patience: self.config.bounded.wait_at(limiter.counters().round_trip()),
                 confirmation_patience: self.config.sync.confirmation_wait,
             };
-            decision = rights.wait(&self.waits, charges, decision).await;
+            // Concurrency slots are released at once, and `unenforced` reports that.
+            (decision, _) = rights.admit(&self.waits, charges, decision).await;
         }
         if let Some(sent) = announce(decision.due, &self.on_due) {
             // After the timeout, the count is still sent; only the response no longer waits for it.

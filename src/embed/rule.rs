@@ -97,6 +97,11 @@ impl KeyedRule {
         Ok(Some(self.charge(&self.prefixes.identity(address))))
     }
 
+    /// Returns its place in the limiter.
+    pub(crate) fn place(&self) -> usize {
+        self.place
+    }
+
     /// Returns the rule if it has this place in the limiter.
     pub(crate) fn at(&self, place: usize) -> Option<&Rule> {
         (self.place == place).then_some(&self.rule)

@@ -1,4 +1,4 @@
-//! Bans and keys that found no room in their table, as metrics and as findings of `weir status`.
+//! Bans, bucket levels and keys that found no room in their table, as metrics and as findings of `weir status`.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -9,13 +9,14 @@ use weir_core::limit::{DenialReason, Limiter, UnixMillis};
 use weir_io::metrics::{Metric, counter};
 use weir_proxy::ProxyMetrics;
 
-/// A dropped ban or an overflow stays in `weir status` for this long.
+/// A dropped ban or level, or an overflow, stays in `weir status` for this long.
 const NOTICE: Duration = Duration::from_secs(300);
 
 /// Totals since the start of the node.
 pub(super) struct CapacityReading {
     bans_issued: u64,
     bans_dropped: u64,
+    levels_dropped: u64,
     /// For each rule with more than windows.
     overflow_denials: Vec<(String, u64)>,
 }
@@ -30,6 +31,12 @@ impl CapacityReading {
             &[],
             "Attempts to ban a key that failed because the counter table had no room",
             |it, to| to.one(it.bans_dropped),
+        ),
+        counter(
+            "bucket_levels_dropped",
+            &[],
+            "Token bucket levels dropped for lack of room, so that the bucket may have refilled early",
+            |it, to| to.one(it.levels_dropped),
         ),
         counter(
             "rule_overflow_denied",
@@ -54,6 +61,7 @@ impl CapacityReading {
         Self {
             bans_issued: bans.issued,
             bans_dropped: bans.dropped,
+            levels_dropped: limiter.counters().bucket_levels_dropped(),
             overflow_denials: overflow_denials.collect(),
         }
     }
@@ -63,6 +71,7 @@ impl CapacityReading {
 #[derive(Default)]
 pub(super) struct CapacityHistory {
     bans_dropped: Total,
+    levels_dropped: Total,
     overflow_denials: HashMap<String, Total>,
 }
 
@@ -88,6 +97,9 @@ impl CapacityHistory {
         let mut troubles = Vec::new();
         if self.bans_dropped.is_rising(reading.bans_dropped, now) {
             troubles.push(Trouble::BansDropped);
+        }
+        if self.levels_dropped.is_rising(reading.levels_dropped, now) {
+            troubles.push(Trouble::BucketsDropped);
         }
         let mut rules = Vec::new();
         for (rule, count) in reading.overflow_denials {
@@ -120,6 +132,7 @@ mod tests {
             let reading = CapacityReading {
                 bans_issued: 9,
                 bans_dropped,
+                levels_dropped: 0,
                 overflow_denials: vec![("idle".to_owned(), 0), ("busy".to_owned(), overflows)],
             };
             history.troubles(reading, UnixMillis(seconds * 1000))

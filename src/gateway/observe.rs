@@ -214,7 +214,12 @@ impl Node for Observed {
 
     fn add_metrics(&self, scrape: &mut Scrape<'_>) -> fmt::Result {
         let set = self.cluster.mode();
+        let is_not_enforcing = |text: &&String| {
+            let mut troubles = Trouble::from_text(text).into_iter();
+            troubles.any(|trouble| matches!(trouble, Trouble::ConcurrencyNotEnforced { .. }))
+        };
         let standing = Standing {
+            peers_not_enforcing: self.cluster.troubles().values().filter(is_not_enforcing).count() as u64,
             is_mode_overridden: set.version > 0 && set.mode != self.config.load().sync.mode,
             fullest: weir_admin::audit::fullest(&self.cluster.status().audit, &self.limiter),
         };

@@ -10,6 +10,8 @@ pub(super) struct Standing {
     pub(super) is_mode_overridden: bool,
     /// The fullest client of each rule and period.
     pub(super) fullest: Vec<Fullest>,
+    /// Live embedded nodes that use a rule whose concurrency limit they cannot enforce.
+    pub(super) peers_not_enforcing: u64,
 }
 
 impl Standing {
@@ -29,6 +31,12 @@ impl Standing {
                     to.of([fullest.rule.as_str(), fullest.period.as_str()], fullest.ratio);
                 }
             },
+        ),
+        gauge(
+            "peers_concurrency_not_enforced",
+            &[],
+            "Embedded nodes that use a rule with a concurrency limit, which they do not enforce",
+            |it, to| to.one(it.peers_not_enforcing),
         ),
     ];
 }

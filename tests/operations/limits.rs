@@ -209,3 +209,20 @@ fn bans_that_find_no_room_are_reported() {
     assert!(!metrics(&node).contains("weir_bans_dropped_total 0\n"));
     assert_has(&Node::get(node.admin, "/v1/status"), &["\"bans-dropped\""]);
 }
+
+#[test]
+fn bucket_levels_that_find_no_room_are_reported() {
+    let rules = "{name: r, by: path, rate: 1/hour, burst: 2}";
+    let node = start_with(rules, "limits: {max_keys: 1024}", upstream(|stream| stream), None);
+    let request_paths = |numbers: std::ops::Range<u32>| {
+        for number in numbers {
+            Node::get(node.listen, &format!("/{number}"));
+        }
+    };
+    request_paths(0..100);
+    assert_has(&metrics(&node), &["weir_bucket_levels_dropped_total 0\n"]);
+    assert!(!Node::get(node.admin, "/v1/status").contains("buckets-dropped"));
+    request_paths(100..1200);
+    assert!(!metrics(&node).contains("weir_bucket_levels_dropped_total 0\n"));
+    assert_has(&Node::get(node.admin, "/v1/status"), &["\"buckets-dropped\""]);
+}

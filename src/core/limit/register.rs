@@ -149,6 +149,7 @@ impl Registers<'_> {
             .raise_register(&row, version << TIME_BITS | time, now)
         {
             self.counters.note_overflow();
+            self.counters.pools().note_dropped_level();
         }
     }
 

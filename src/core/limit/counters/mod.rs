@@ -788,6 +788,12 @@ impl Counters {
         self.rows.live()
     }
 
+    /// Returns how often the level of a token bucket was dropped for lack of room, so that the bucket may have refilled early.
+    #[must_use]
+    pub fn bucket_levels_dropped(&self) -> u64 {
+        self.rows.levels_evicted() + self.pools().levels_dropped()
+    }
+
     /// Totals for metrics.
     #[must_use]
     pub fn stats(&self) -> CounterStats {

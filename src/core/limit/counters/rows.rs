@@ -38,6 +38,7 @@ use super::resets::Resets;
 use super::slot::{Ask, Counts, Offer, Slot, State, Taking};
 use super::slots::Slots;
 use super::view::RowRef;
+use crate::limit::companion::Companion;
 use crate::limit::key::KeyHash;
 use crate::limit::time::UnixMillis;
 use crate::limit::window::Window;
@@ -58,6 +59,7 @@ pub(super) struct Rows {
     kept_from: AtomicU64,
     kept_to: AtomicU64,
     evicted: AtomicU64,
+    levels_evicted: AtomicU64,
     refused: AtomicU64,
     sample_cursor: AtomicU32,
     sweep_cursor: AtomicU32,
@@ -111,6 +113,7 @@ impl Rows {
             kept_from: AtomicU64::new(0),
             kept_to: AtomicU64::new(0),
             evicted: AtomicU64::new(0),
+            levels_evicted: AtomicU64::new(0),
             refused: AtomicU64::new(0),
             sample_cursor: AtomicU32::new(0),
             sweep_cursor: AtomicU32::new(0),
@@ -292,6 +295,11 @@ impl Rows {
     /// Rows evicted since start.
     pub(super) fn evicted(&self) -> u64 {
         self.evicted.load(Relaxed)
+    }
+
+    /// Levels of token buckets that were evicted before the bucket was full, since start.
+    pub(super) fn levels_evicted(&self) -> u64 {
+        self.levels_evicted.load(Relaxed)
     }
 
     /// New rows refused since start.
@@ -516,12 +524,15 @@ impl Rows {
 
     /// Evicts the row in `slot`; false when it changed meanwhile. Its slot is the caller's then.
     fn evict(&self, slot: u32, claim: Claim, now: UnixMillis) -> bool {
-        let Some(Assessed { state, group, .. }) = self.assess(slot, claim, now) else {
+        let Some(Assessed { victim, state, group }) = self.assess(slot, claim, now) else {
             return false;
         };
         let evicted = self.remove(slot, state, &group, true);
         if evicted {
             self.evicted.fetch_add(1, Relaxed);
+            if group.rule.companion_kind() == Some(Companion::Level) && matches!(victim.rank, (true, 1..)) {
+                self.levels_evicted.fetch_add(1, Relaxed);
+            }
         }
         evicted
     }

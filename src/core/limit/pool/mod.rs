@@ -54,6 +54,7 @@ pub(crate) struct Pools {
     has_implicit: AtomicBool,
     urgent: SegQueue<PoolKey>,
     lazy: SegQueue<PoolKey>,
+    levels_dropped: AtomicU64,
 }
 
 #[derive(Default)]
@@ -84,12 +85,22 @@ impl Pools {
             has_implicit: AtomicBool::new(false),
             urgent: SegQueue::new(),
             lazy: SegQueue::new(),
+            levels_dropped: AtomicU64::new(0),
         }
     }
 
     /// Returns the most pools that the table holds.
     pub(crate) fn capacity(&self) -> usize {
         self.shard_max * SHARDS
+    }
+
+    /// Returns how many levels of buckets that were not full had room neither here nor in a register.
+    pub(super) fn levels_dropped(&self) -> u64 {
+        self.levels_dropped.load(Relaxed)
+    }
+
+    pub(super) fn note_dropped_level(&self) {
+        self.levels_dropped.fetch_add(1, Relaxed);
     }
 
     /// Returns the next serial number. Call it under the lock of a pool, so that its requests and reports are in order.
@@ -202,13 +213,20 @@ impl Pools {
         new: impl FnOnce() -> Pool,
     ) -> Option<&'s mut Entry> {
         if !shard.pools.contains_key(&key) {
-            (0..SWEPT_PER_INSERT).for_each(|_| shard.sweep(|pool| pool.is_idle(now)));
+            for _ in 0..SWEPT_PER_INSERT {
+                shard.sweep(|pool| pool.is_idle(now));
+            }
             for _ in 0..SWEPT_WHEN_FULL {
                 if shard.pools.len() < self.shard_max {
                     break;
                 }
-                // The level of a bucket is in its register, and the arbiter polls the holders of slots.
-                shard.sweep(|_| true);
+                // The arbiter polls the holders of slots, and the level of a bucket is in its register unless it is nearly full.
+                if let Some(dropped) = shard.sweep(|_| true)
+                    && dropped.has_unsaved_level(now)
+                    && !self.sharing(dropped.is_gossip).is_shared()
+                {
+                    self.note_dropped_level();
+                }
             }
             if shard.pools.len() >= self.shard_max {
                 return None;
@@ -231,19 +249,27 @@ impl Pools {
     }
 }
 
+impl Entry {
+    fn has_unsaved_level(&self, now: UnixMillis) -> bool {
+        let shape = self.pool.shape();
+        let full_at = self.pool.level().full_at(shape);
+        shape.is_bucket() && now < full_at && full_at < now.plus(SAVED_FROM)
+    }
+}
+
 impl Shard {
-    /// Removes the next pool in order if no request refers to it and it `may_go`.
-    fn sweep(&mut self, may_go: impl Fn(&Pool) -> bool) {
-        let Some(key) = self.order.pop_front() else { return };
+    /// Removes and returns the next pool in order if no request refers to it and it `may_go`.
+    fn sweep(&mut self, may_go: impl Fn(&Pool) -> bool) -> Option<Box<Entry>> {
+        let key = self.order.pop_front()?;
         let is_removable = self
             .pools
             .get(&key)
             .is_none_or(|entry| entry.claims == 0 && may_go(&entry.pool));
         if is_removable {
-            self.pools.remove(&key);
-        } else {
-            self.order.push_back(key);
+            return self.pools.remove(&key);
         }
+        self.order.push_back(key);
+        None
     }
 }
 

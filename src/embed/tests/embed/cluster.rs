@@ -90,12 +90,8 @@ async fn three_copies_of_the_axum_example_admit_5_of_18() {
 
 #[tokio::test]
 async fn an_application_shares_a_limit_with_a_gateway_node() {
-    let cluster = Cluster::with_limit(5).nodes(1).start().await;
+    let (cluster, limiter) = gateway_and_application().await;
     let gateway = &cluster.nodes[0];
-    let builder = node("app").rule("default", &format!("header:{CLIENT_HEADER}"), ["5/year"]);
-    let limiter = builder.seeds([gateway.gossip()]).start().await.unwrap();
-    has_peers(&limiter, 1).await;
-    sees(gateway, &["app"]).await;
 
     let (mut client, layer) = (Client::new("alice"), layer(&limiter, &["default"]));
     let mut admitted = Vec::new();
@@ -117,18 +113,7 @@ async fn an_application_shares_a_limit_with_a_gateway_node() {
         "{peer}"
     );
 
-    let admin = gateway.admin().to_string();
-    let set = cluster_tests::binary::run(&["limits", "set", "default", "50/year", "--admin", &admin]);
-    assert!(set.status.success(), "{set:?}");
-    wait_until(
-        "the application has the new limit",
-        DEADLINE,
-        async || match limiter.check("default", "bob").await.unwrap().limit() {
-            50 => Ok(()),
-            limit => Err(format!("its limit is {limit}")),
-        },
-    )
-    .await;
+    set_limits(&cluster, &limiter, &["50/year"], 50).await;
 
     limiter.shutdown().await.unwrap();
     sees(gateway, &[""; 0]).await;
@@ -185,4 +170,69 @@ async fn in_bounded_mode_one_node_can_spend_the_tokens_of_its_peer() {
             .ok_or(format!("{admitted} admitted"))
     })
     .await;
+}
+
+/// Starts a gateway node, and an application with the gateway's rule `default`.
+async fn gateway_and_application() -> (Cluster, RateLimiter) {
+    let cluster = Cluster::with_limit(5).nodes(1).start().await;
+    let builder = node("app").rule("default", &format!("header:{CLIENT_HEADER}"), ["5/year"]);
+    let limiter = builder.seeds([cluster.nodes[0].gossip()]).start().await.unwrap();
+    has_peers(&limiter, 1).await;
+    sees(&cluster.nodes[0], &["app"]).await;
+    (cluster, limiter)
+}
+
+/// Gives the rule `default` these `limits`, and waits until the application has one with the number `limit`.
+async fn set_limits(cluster: &Cluster, limiter: &RateLimiter, limits: &[&str], limit: u64) {
+    let admin = cluster.nodes[0].admin().to_string();
+    let set =
+        cluster_tests::binary::run(&[&["limits", "set", "default", "--admin", &admin], limits].concat());
+    assert!(set.status.success(), "{set:?}");
+    let mut probes = 0;
+    wait_until("the application has the new limit", DEADLINE, async || {
+        probes += 1;
+        match limiter
+            .check("default", &format!("probe-{probes}"))
+            .await
+            .unwrap()
+            .limit()
+        {
+            found if found == limit => Ok(()),
+            found => Err(format!("its limit is {found}")),
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_concurrency_limit_that_is_set_at_runtime_is_reported_until_it_is_removed() {
+    let (cluster, limiter) = gateway_and_application().await;
+    let gateway = &cluster.nodes[0];
+    let cases: [(&[&str], u64, &[&str]); 2] =
+        [(&["20 concurrent"], 20, &["default"]), (&["50/year"], 50, &[])];
+    for (limits, limit, unenforced) in cases {
+        set_limits(&cluster, &limiter, limits, limit).await;
+        assert_eq!(limiter.unenforced_rules(), unenforced);
+        wait_until("the gateway reports the same", DEADLINE, async || {
+            let status = gateway.json("/v1/status").await?.to_string();
+            let is_reported =
+                status.contains("on app do not count toward the concurrency limit of rule default");
+            (is_reported != unenforced.is_empty()).then_some(()).ok_or(status)
+        })
+        .await;
+        let peers = gateway.metric("weir_peers_concurrency_not_enforced", "").await;
+        assert_eq!(peers, Ok(unenforced.len() as f64));
+    }
+}
+
+#[tokio::test]
+async fn requests_wait_in_a_queue_that_is_set_at_runtime() {
+    let (cluster, limiter) = gateway_and_application().await;
+    set_limits(&cluster, &limiter, &["5/second burst 1", "queue 10 for 20s"], 1).await;
+    let layer = layer(&limiter, &["default"]);
+    for _ in 0..2 {
+        assert!(admits(&limiter, "default", "alice").await);
+        assert_eq!(send(&layer, &[(CLIENT_HEADER, "alice")]).await.status(), 200);
+    }
+    assert!(limiter.unenforced_rules().is_empty());
 }
