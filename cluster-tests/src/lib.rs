@@ -83,5 +83,5 @@ pub use pods::Pods;
 pub use process::Process;
 pub use tally::Tally;
 pub use upstream::Upstream;
-pub use wait::{DEADLINE, wait_until};
+pub use wait::{DEADLINE, wait_until, while_rising};
 pub use wire::Wire;

@@ -1,5 +1,7 @@
 //! Conditions with deadlines.
 
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 /// How long a condition may take that takes well under a second on an idle machine: generous, since
@@ -25,5 +27,44 @@ pub async fn wait_until<T>(
             Err(why) if Instant::now() >= end => panic!("{what}: not within {deadline:?}: {why}"),
             Err(_) => tokio::time::sleep(POLL).await,
         }
+    }
+}
+
+/// Runs `work`, which may take any time as long as `progress` keeps rising.
+///
+/// # Panics
+/// `progress`, which counts `what`, has not changed for `deadline`.
+pub async fn while_rising<T>(
+    what: &str,
+    deadline: Duration,
+    progress: &AtomicUsize,
+    work: impl Future<Output = T>,
+) -> T {
+    let mut work = std::pin::pin!(work);
+    loop {
+        let before = progress.load(Relaxed);
+        if let Ok(result) = tokio::time::timeout(deadline, &mut work).await {
+            return result;
+        }
+        assert!(
+            progress.load(Relaxed) > before,
+            "{what}: stuck at {before} for {deadline:?}"
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    #[should_panic(expected = "steps: stuck at 1")]
+    async fn work_fails_once_its_progress_has_stopped() {
+        let steps = AtomicUsize::new(0);
+        let work = async {
+            steps.fetch_add(1, Relaxed);
+            std::future::pending::<()>().await;
+        };
+        while_rising("steps", POLL, &steps, work).await;
     }
 }

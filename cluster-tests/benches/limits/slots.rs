@@ -9,7 +9,7 @@ use std::time::Duration;
 use cluster_tests::connection::{Connection, WEBSOCKET};
 use cluster_tests::probes::{take_exactly, take_slots};
 use cluster_tests::upstream::DELAY_HEADER;
-use cluster_tests::{Cluster, DEADLINE, wait_until};
+use cluster_tests::{Cluster, DEADLINE, wait_until, while_rising};
 use futures_util::future::join_all;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -34,6 +34,14 @@ const DISCONNECTING: f64 = 0.1;
 const UPGRADING: f64 = 0.02;
 /// A slot that has not returned this long after the last request has leaked.
 const LEAKED_AFTER: Duration = Duration::from_secs(5);
+const RETRY: Duration = Duration::from_millis(10);
+
+/// The requests of all clients.
+#[derive(Default)]
+struct Progress {
+    sent: AtomicUsize,
+    answered: AtomicUsize,
+}
 
 /// Kills a node that holds all slots of a key, and measures until the others have taken them. The oldest node is the arbiter.
 pub(crate) async fn crashes(cluster: &mut Cluster) -> Column {
@@ -67,27 +75,27 @@ pub(crate) async fn crashes(cluster: &mut Cluster) -> Column {
 
 /// Sends requests with random disconnects while nodes are killed, and then counts the free slots.
 pub(crate) async fn leaks(cluster: &mut Cluster) -> Column {
-    let (nodes, sent) = (cluster.addresses(), Arc::new(AtomicUsize::new(0)));
+    let (nodes, progress) = (cluster.addresses(), Arc::new(Progress::default()));
     let mut clients = JoinSet::new();
     for seed in 0..CLIENTS {
-        clients.spawn(call(
-            nodes.clone(),
-            Arc::clone(&sent),
-            StdRng::seed_from_u64(seed),
-        ));
+        let rng = StdRng::seed_from_u64(seed);
+        clients.spawn(call(nodes.clone(), Arc::clone(&progress), rng));
     }
-    // A restart would erase a leak, so one node is never killed.
-    let mut rng = StdRng::seed_from_u64(CLIENTS);
-    for kill in 1..=KILLS {
-        while sent.load(Relaxed) < REQUESTS * kill / (KILLS + 1) {
-            sleep(Duration::from_millis(10)).await;
+    let load = async {
+        // A restart would erase a leak, so one node is never killed.
+        let mut rng = StdRng::seed_from_u64(CLIENTS);
+        for kill in 1..=KILLS {
+            while progress.sent.load(Relaxed) < REQUESTS * kill / (KILLS + 1) {
+                sleep(RETRY).await;
+            }
+            let node = &mut cluster.nodes[rng.random_range(1..nodes.len())];
+            node.kill();
+            node.start();
+            node.ready().await;
         }
-        let node = &mut cluster.nodes[rng.random_range(1..nodes.len())];
-        node.kill();
-        node.start();
-        node.ready().await;
-    }
-    clients.join_all().await;
+        clients.join_all().await;
+    };
+    while_rising("answered requests", DEADLINE, &progress.answered, load).await;
     cluster.formed().await;
     let ended = Instant::now();
     let missing = KEYS.map(async |(route, identity)| {
@@ -112,9 +120,11 @@ pub(crate) async fn leaks(cluster: &mut Cluster) -> Column {
     )]
 }
 
-async fn call(nodes: Vec<SocketAddr>, sent: Arc<AtomicUsize>, mut rng: StdRng) {
+async fn call(nodes: Vec<SocketAddr>, progress: Arc<Progress>, mut rng: StdRng) {
+    let Progress { sent, answered } = &*progress;
     while sent.load(Relaxed) < REQUESTS {
         let Ok(mut connection) = Connection::open(nodes[rng.random_range(0..nodes.len())]).await else {
+            sleep(RETRY).await;
             continue;
         };
         while sent.fetch_add(1, Relaxed) < REQUESTS {
@@ -134,6 +144,7 @@ async fn call(nodes: Vec<SocketAddr>, sent: Arc<AtomicUsize>, mut rng: StdRng) {
             if !matches!(status, Ok(Ok(200 | 429))) {
                 break;
             }
+            answered.fetch_add(1, Relaxed);
         }
     }
 }
