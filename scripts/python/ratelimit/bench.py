@@ -45,14 +45,15 @@ def with_redis(binary: Path, env: dict[str, str], cpu: int) -> Iterator[Running]
 
 
 def measure(running: Running, requests: list[bytes], rate: int, seconds: float) -> list[float]:
-    """Calls per second, p50 and p99 in milliseconds, and CPU microseconds per call."""
+    """Calls per second, p50, p99 and the p99 of the send delay in milliseconds, and CPU microseconds per call."""
     addresses, processes = running
     generate(addresses, requests, rate, WARM_UP_SECONDS)
     before = sum(process.cpu_time().total for process in processes)
-    latencies = generate(addresses, requests, rate, seconds)
+    latencies, delays = generate(addresses, requests, rate, seconds)
     used = sum(process.cpu_time().total for process in processes) - before
-    percentiles = statistics.quantiles(latencies, n=100)
-    return [len(latencies) / seconds, percentiles[49] * 1e3, percentiles[98] * 1e3, used * 1e6 / len(latencies)]
+    percentiles, delay = statistics.quantiles(latencies, n=100), statistics.quantiles(delays, n=100)[98]
+    times = (1e3 * time for time in (percentiles[49], percentiles[98], delay))
+    return [len(latencies) / seconds, *times, used * 1e6 / len(latencies)]
 
 
 def main() -> None:
@@ -80,10 +81,10 @@ def main() -> None:
                 with start() as running:
                     rounds[name].append(measure(running, requests, args.rate, args.seconds))
     print(f"{args.rate:,} calls per second offered; medians of {args.rounds} rounds of {args.seconds:g} s\n")
-    print("| Service | Calls per second | p50 | p99 | CPU per call |\n|---|---|---|---|---|")
+    print("| Service | Calls per second | p50 | p99 | p99 send delay | CPU per call |\n|---|---|---|---|---|---|")
     for name, results in rounds.items():
-        rate, p50, p99, cpu = map(statistics.median, zip(*results, strict=True))
-        print(f"| {name} | {rate:,.0f} | {p50:.2f} ms | {p99:.2f} ms | {cpu:.0f} µs |")
+        rate, p50, p99, delay, cpu = map(statistics.median, zip(*results, strict=True))
+        print(f"| {name} | {rate:,.0f} | {p50:.2f} ms | {p99:.2f} ms | {delay:.2f} ms | {cpu:.0f} µs |")
 
 
 if __name__ == "__main__":

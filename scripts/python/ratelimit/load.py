@@ -11,6 +11,7 @@ import socket
 import struct
 import time
 from contextlib import ExitStack, closing
+from typing import NamedTuple
 
 from processes import Address
 
@@ -30,6 +31,14 @@ FIELDS = (
     ("te", "trailers"),
 )
 OK = b"\x08\x01"
+
+
+class Timings(NamedTuple):
+    """Seconds from the scheduled start of each call."""
+
+    answered: list[float]
+    # Large values mean that the generator was stalled, or that the server was too far behind.
+    sent: list[float]
 
 
 def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
@@ -94,13 +103,14 @@ class Connection:
         self._socket.close()
 
 
-def generate(addresses: list[Address], requests: list[bytes], rate: int, seconds: float) -> list[float]:
-    """Sends `requests` in turn over one connection per address, and returns the latency of each call in seconds.
+def generate(addresses: list[Address], requests: list[bytes], rate: int, seconds: float) -> Timings:
+    """Sends `requests` in turn over one connection per address.
 
     A server that cannot keep up gets fewer calls. Fails unless every call is admitted.
     """
     messages = [b"\0" + len(request).to_bytes(4) + request for request in requests]
     latencies: list[float] = []
+    delays: list[float] = []
     with ExitStack() as stack:
         connections = [stack.enter_context(closing(Connection(address, latencies))) for address in addresses]
         gc.disable()
@@ -110,12 +120,14 @@ def generate(addresses: list[Address], requests: list[bytes], rate: int, seconds
             if now > start + seconds + 30:
                 raise TimeoutError("calls were not answered")
             scheduled = start + sent / rate
-            if scheduled <= now < start + seconds:
-                sent += connections[sent % len(connections)].send(messages[sent % len(messages)], scheduled)
+            is_due = scheduled <= now < start + seconds
+            if is_due and connections[sent % len(connections)].send(messages[sent % len(messages)], scheduled):
+                delays.append(now - scheduled)
+                sent += 1
             for connection in connections:
                 if connection.in_flight:
                     connection.receive()
         admitted = sum(connection.admitted for connection in connections)
     if admitted != sent:
         raise RuntimeError(f"only {admitted} of {sent} calls were admitted")
-    return latencies
+    return Timings(latencies, delays)
