@@ -1,12 +1,14 @@
 //! Counts the descriptors of a `ShouldRateLimit` call, each by itself, within Envoy's timeout.
 //!
 //! Hits that may fit take the ordinary decision, so leases and tokens protect the limit. Hits that are denied are then
-//! counted beyond it.
+//! counted beyond it, but only once the admitted hits leave no room for them. Counted any earlier, they would deny the calls
+//! that hold or wait for the rest of the limit.
 
 #![expect(clippy::disallowed_methods, reason = "a shell: waits end by the real clock")]
 
 use std::future::poll_fn;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -23,6 +25,11 @@ use super::judge::Judge;
 const PAUSE_WAIT_MAX: Duration = Duration::from_millis(5);
 /// All waits of a call in gossip mode end within this time. Envoy's timeout is 20 ms, and includes the network.
 const WAITS_MAX: Duration = Duration::from_millis(12);
+/// The pauses, in milliseconds, after which denied hits try again to be counted. Together they exceed the timeout of a peer.
+const RECOUNT_PAUSES: [u64; 6] = [10, 20, 40, 80, 160, 320];
+/// Replication is woken after this many descriptors. Left to its tick, it takes in 1,000 changed counters at a time at 10,000
+/// calls per second, and calls on the same core wait almost a millisecond for that.
+pub(super) const DESCRIPTORS_PER_WAKE: u64 = 128;
 
 /// More hits count as this many, which exceeds every limit of envoyproxy/ratelimit.
 const HITS_MAX: u64 = 1 << 32;
@@ -90,8 +97,7 @@ impl Judge {
         let due = counts
             .iter()
             .map(|counted| counted.decision.due)
-            .max()
-            .unwrap_or(Due::No);
+            .fold(self.due_by_volume(counts.len() as u64), Due::max);
         if let Some(announced) = announce(due, self.on_due()) {
             // The caller may ask another node next, on behalf of the same client.
             let _ = timeout_at(
@@ -101,6 +107,15 @@ impl Judge {
             .await;
         }
         counts
+    }
+
+    fn due_by_volume(&self, descriptors: u64) -> Due {
+        let before = self.descriptors_counted().fetch_add(descriptors, Relaxed);
+        if before % DESCRIPTORS_PER_WAKE + descriptors >= DESCRIPTORS_PER_WAKE {
+            Due::Wake
+        } else {
+            Due::No
+        }
     }
 
     async fn count_all(
@@ -205,10 +220,13 @@ impl Judge {
             !decision.short.is_empty(),
             decision.reason == DenialReason::NoShare,
         );
-        let known = self.check(demand);
-        if known.decision.windows.iter().all(|state| hits <= state.remaining) {
-            self.count_later(*demand, hits);
-            return Counted { decision, ..known };
+        let now = self.state_limit(demand);
+        if !limiter.exceeds_counted(demand.rule, demand.key, hits, now) {
+            self.count_later(*demand, hits, now);
+            return Counted {
+                decision,
+                ..self.check(demand)
+            };
         }
         let counted = self.adjust(demand, Adjustment::Count(hits));
         decision.due = decision.due.max(counted.decision.due);
@@ -219,16 +237,17 @@ impl Judge {
         Counted { decision, ..counted }
     }
 
-    /// Counts hits that fit the known count, but were denied because other calls hold the rest of the limit. Counted at
-    /// once, they would take the place of those calls.
-    fn count_later(&self, demand: Demand, hits: u64) {
-        let (limiter, on_due, now) = (
-            Arc::clone(self.limiter()),
-            Arc::clone(self.on_due()),
-            wall_clock(),
-        );
+    /// Counts hits that were denied at `now` because other calls hold the rest of the limit, after those calls. If their counts
+    /// do not arrive, as when a node has failed, the hits are counted after the last pause.
+    fn count_later(&self, demand: Demand, hits: u64, now: UnixMillis) {
+        let (limiter, on_due) = (Arc::clone(self.limiter()), Arc::clone(self.on_due()));
         tokio::spawn(async move {
-            tokio::time::sleep(2 * WAITS_MAX).await;
+            for pause in RECOUNT_PAUSES {
+                tokio::time::sleep(Duration::from_millis(pause)).await;
+                if limiter.exceeds_counted(demand.rule, demand.key, hits, now) {
+                    break;
+                }
+            }
             let usage = limiter.adjust(demand.rule, demand.key, Adjustment::Count(hits), now);
             drop(announce(usage.due, &on_due));
         });

@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -96,6 +97,8 @@ pub(super) struct Judge {
     confirmation_patience: Duration,
     edition: ArcSwap<Edition>,
     metrics: Arc<RatelimitMetrics>,
+    /// Of all of Envoy's calls.
+    descriptors_counted: AtomicU64,
     /// Set in `weir ratelimit`.
     standalone: Option<Arc<Standalone>>,
 }
@@ -122,6 +125,7 @@ impl Judge {
             metrics: standalone
                 .as_ref()
                 .map_or_else(Arc::default, |standalone| Arc::clone(&standalone.metrics)),
+            descriptors_counted: AtomicU64::new(0),
             hasher: IdentityHasher::new(config.identity_key()),
             limiter,
             on_due,
@@ -149,6 +153,10 @@ impl Judge {
 
     pub(super) fn hasher(&self) -> &IdentityHasher {
         &self.hasher
+    }
+
+    pub(super) fn descriptors_counted(&self) -> &AtomicU64 {
+        &self.descriptors_counted
     }
 
     pub(super) fn on_due(&self) -> &OnDue {

@@ -1,5 +1,6 @@
 //! The service over real sockets, and what it decides.
 
+mod burst;
 mod check;
 
 use std::collections::HashMap;
@@ -535,4 +536,14 @@ async fn of_two_descriptors_of_one_rule_a_denial_is_counted_for_the_one_that_is_
     assert_eq!((denied.len(), denied[0].count), (1, 2), "{denied:?}");
     let name = service.limiter.names().name(denied[0].key).unwrap();
     assert!(name.contains("192.0.2.7"), "{name}");
+}
+
+#[tokio::test]
+async fn replication_takes_in_small_counts_in_small_batches() {
+    let service = Service::start(&DOMAIN.replace("[3/month, 5/year]", "[1000000/year]"));
+    for call in 0..counting::DESCRIPTORS_PER_WAKE / 2 {
+        let client = |host| descriptor(&[("address", &format!("172.16.{call}.{host}"))]);
+        service.ask(&about(&[1, 2, 3, 4].map(client))).await;
+    }
+    assert_eq!(service.woken.len(), 2);
 }

@@ -19,10 +19,11 @@ def field(number: int, value: int | str | bytes) -> bytes:
     return varint(number << 3 | 2) + varint(len(data)) + data
 
 
-def request(domain: str, *descriptors: list[tuple[str, str]]) -> bytes:
+def request(domain: str, *descriptors: list[tuple[str, str]], hits: int = 0) -> bytes:
     """A `RateLimitRequest`."""
     encoded = (b"".join(field(1, field(1, key) + field(2, value)) for key, value in each) for each in descriptors)
-    return field(1, domain) + b"".join(field(2, descriptor) for descriptor in encoded)
+    addend = field(3, hits) if hits else b""
+    return field(1, domain) + b"".join(field(2, descriptor) for descriptor in encoded) + addend
 
 
 def config(domain: str, *descriptors: bytes) -> bytes:

@@ -57,12 +57,31 @@ def three(env: dict[str, str]) -> Iterator[Deployment]:
 
 
 def run(report: Report) -> None:
-    rolling_update(report)
-    with config_map("edge", limit("user", LIMIT), limit("few", 2)) as files, three(files.env) as deployment:
+    # Another cluster ID drops gossip as a firewall would. The finding takes 15 s to appear and to clear, so other checks run meanwhile.
+    with config_map("edge") as files, Replica(files.env | {"WEIR_CLUSTER_ID": "other"}) as other:
+        other.await_health()
+        with Replica(files.env | other.joining()) as replica:
+            replica.await_health()
+            report.check("a new peer is not reported at once", not reports_unreachable(replica), "")
+            rolling_update(report)
+            wait_until("the peer without gossip is reported", partial(reports_unreachable, replica), 60)
+            report.equal("a replica that answers only discovery is reported, and is no peer", replica.live_peers(), 0)
+            other.stop()
+            with_files(report)
+            wait_until("the finding clears without that peer", lambda: not reports_unreachable(replica), 60)
+
+
+def reports_unreachable(replica: Replica) -> bool:
+    return "peer-unreachable" in replica.findings()
+
+
+def with_files(report: Report) -> None:
+    others = (limit("few", 2), limit("tokens", 100))
+    with config_map("edge", limit("user", LIMIT), *others) as files, three(files.env) as deployment:
         replicas = deployment.replicas
         with envoy([replica.grpc for replica in replicas], ROUTES) as front:
             report.equal("files: one limit", admitted(front, "a", 2 * LIMIT), LIMIT)
-            files.write({"domain": "edge", "descriptors": [limit("user", 3 * LIMIT), limit("few", 2)]})
+            files.write({"domain": "edge", "descriptors": [limit("user", 3 * LIMIT), *others]})
             wait_until(
                 "all have the new limit", lambda: all(each.remaining("edge", "user") == LIMIT for each in replicas)
             )
@@ -71,7 +90,8 @@ def run(report: Report) -> None:
             wait_until("the error is reported", lambda: "reload-refused" in replicas[0].findings())
             report.equal("an invalid ConfigMap keeps the rules", admitted(front, "a", 3), 0)
         limit_in_request(report, replicas)
-        bursts(report, replicas)
+        bursts(report, replicas, "few", cost=1, fitting=2)
+        bursts(report, replicas, "tokens", cost=7, fitting=14)
         frozen_peer(report, replicas[0], replicas[1])
 
 
@@ -113,20 +133,21 @@ def limit_in_request(report: Report, replicas: list[Replica]) -> None:
         report.equal(f"one limit in the request for `{key}`", statuses.count(200), 20)
 
 
-def bursts(report: Report, replicas: list[Replica]) -> None:
-    """30 simultaneous calls against a limit of 2, for each of 15 keys."""
+def bursts(report: Report, replicas: list[Replica], rule: str, cost: int, fitting: int) -> None:
+    """30 simultaneous calls, of which `fitting` fit the limit, for each of 15 keys."""
     with ExitStack() as stack:
         channels = [stack.enter_context(grpc.insecure_channel("{}:{}".format(*each.grpc))) for each in replicas]
         methods = [channel.unary_unary(protobuf.SHOULD_RATE_LIMIT) for channel in channels]
         passed, before = [], lease_timeouts(replicas)
         for key in range(15):
-            request = protobuf.request("edge", [("few", f"burst-{key}")])
+            request = protobuf.request("edge", [(rule, f"burst-{key}")], hits=cost)
             calls = [method.future(request, timeout=10) for method in methods * 10]
             passed.append(sum(call.result()[:2] == b"\x08\x01" for call in calls))
     # On a busy machine, a call whose lease takes over 10 ms is decided without it.
     late = lease_timeouts(replicas) - before
-    is_exact = min(passed) >= 2 and sum(passed) <= 2 * len(passed) + late
-    report.check("a burst gets the limit, and more only after lease timeouts", is_exact, f"{passed}, {late} timeouts")
+    is_exact = min(passed) >= fitting and sum(passed) <= fitting * len(passed) + late
+    name = f"a burst with cost {cost} gets the limit, and more only after lease timeouts"
+    report.check(name, is_exact, f"{passed}, {late} timeouts")
 
 
 def lease_timeouts(replicas: list[Replica]) -> int:

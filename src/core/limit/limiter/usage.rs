@@ -7,6 +7,7 @@ use smallvec::SmallVec;
 
 use super::Limiter;
 use crate::limit::companion::Companion;
+use crate::limit::counters::Counts;
 use crate::limit::decision::{Charge, Decision, Due, Outcome, WindowState};
 use crate::limit::hold::Reservation;
 use crate::limit::key::{KeyHash, RowKey};
@@ -88,6 +89,26 @@ impl Limiter {
             usage.used.push(used);
         }
         usage
+    }
+
+    /// Returns whether `hits` exceed a window of the rule at `place` on top of the counted hits of `key`. Unlike a decision,
+    /// this ignores hits that an arbiter has granted to other nodes, which may not have spent them yet.
+    #[must_use]
+    pub fn exceeds_counted(&self, place: usize, key: KeyHash, hits: u64, now: UnixMillis) -> bool {
+        let counters = &*self.counters;
+        let charge = &Charge {
+            rule: place,
+            key,
+            hits: Hits::ONE,
+        };
+        self.table.load().windows(place).iter().any(|entry| {
+            let (lead, window) = (Lead::FREE, entry.period.window_at(now));
+            let step = Step { entry, charge, lead };
+            let terms = step.terms(counters, window, None, now);
+            let counts = counters.counts_of(&step.row_key(counters, window));
+            let counted = Counts { lease: 0, ..counts }.total_in(terms.mode);
+            counted.saturating_add(hits) > terms.room
+        })
     }
 
     /// Replaces the limit of `key` in the current windows of the rule at `place`, or restores it with `None`. Applies to
