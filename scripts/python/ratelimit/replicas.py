@@ -57,7 +57,8 @@ def three(env: dict[str, str]) -> Iterator[Deployment]:
 
 
 def run(report: Report) -> None:
-    # Another cluster ID drops gossip as a firewall would. The finding takes 15 s to appear and to clear, so other checks run meanwhile.
+    # Another cluster ID drops gossip as a firewall would.
+    # The finding takes 15 s to appear and to clear, so other checks run meanwhile.
     with config_map("edge") as files, Replica(files.env | {"WEIR_CLUSTER_ID": "other"}) as other:
         other.await_health()
         with Replica(files.env | other.joining()) as replica:

@@ -433,3 +433,23 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_bucket_that_the_full_pool_table_refills_early_is_counted() {
+    // It refills too quickly for its level to be saved in a register.
+    let rule = Rule::new("r", ["1/second burst 1".parse().unwrap()]);
+    let limiter = Limiter::new(vec![rule], SyncMode::Local, Significance::default(), 64);
+    let admits = |key: u128| {
+        let charge = Charge {
+            rule: 0,
+            key: KeyHash(key),
+            hits: Hits::ONE,
+        };
+        limiter.check(&[charge], UnixMillis(1_000_000)).outcome == Outcome::Admitted
+    };
+    // Keys of one shard, which holds 1,024.
+    assert!((0..1_024).all(|number| admits(number << 6)));
+    assert_eq!(limiter.counters().bucket_levels_dropped(), 0);
+    assert!(admits(1_024 << 6));
+    assert_eq!(limiter.counters().bucket_levels_dropped(), 1);
+}
