@@ -294,10 +294,16 @@ fn manifests_come_from_directories_and_standard_input_and_only_strict_fails_on_c
         text.ends_with("1 working, 0 different, 1 closed, 0 skipped\n"),
         "{text}"
     );
+    assert!(
+        text.contains("minor difference: HTTPS gets no self-signed"),
+        "{text}"
+    );
+    assert_eq!(text.matches("backends get `Via`").count(), 1, "{text}");
     let output = check_manifests(&[folder, "-", "--strict", "--json"], &closed);
     let json: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!((output.status.code(), &json["ok"]), (Some(1), &false.into()));
     assert_eq!(json["objects"][1]["result"], "closed");
+    assert!(json["differences"][0].is_string() && json["objects"][0]["differences"][0].is_string());
     assert!(check_manifests(&[folder, "--strict"], "").status.success());
 }
 

@@ -11,6 +11,7 @@ use weir_settings::document::Item;
 use crate::attachment;
 use crate::backends::Backends;
 use crate::certificates::Keychain;
+use crate::check::Outcomes;
 use crate::events::{Event, News};
 use crate::filters::unsupported;
 use crate::gateways::{self, Gateway};
@@ -177,19 +178,30 @@ pub struct Status<S = Json> {
 /// Works out what `objects` come to. The same objects and options have the same answer.
 #[must_use]
 pub fn answer(objects: &Objects, options: &Options) -> Answer {
-    translate(objects, options, None)
+    translate(objects, options, None, None)
+}
+
+/// The same, with the outcome for the routes of each object.
+pub(crate) fn answer_with_outcomes(objects: &Objects, options: &Options) -> (Answer, Outcomes) {
+    let mut outcomes = Outcomes::default();
+    (translate(objects, options, None, Some(&mut outcomes)), outcomes)
 }
 
 /// The same, with the configuration as a tree that can be written out.
 #[cfg(test)]
 pub(crate) fn worked_out(objects: &Objects, options: &Options) -> (Item, Answer) {
     let mut document = Item::section(&Origin::Nowhere);
-    let answer = translate(objects, options, Some(&mut document));
+    let answer = translate(objects, options, Some(&mut document), None);
     (document, answer)
 }
 
 /// Translates `objects`, and stores the document that the configuration was read from in `source`.
-fn translate(objects: &Objects, options: &Options, source: Option<&mut Item>) -> Answer {
+fn translate(
+    objects: &Objects,
+    options: &Options,
+    source: Option<&mut Item>,
+    outcomes: Option<&mut Outcomes>,
+) -> Answer {
     let mut gaps = Gaps::default();
     let mut notes = Vec::new();
     let grants = Grants::read(objects, &mut notes);
@@ -239,7 +251,9 @@ fn translate(objects: &Objects, options: &Options, source: Option<&mut Item>) ->
     told.append(&mut terms.differences);
     gaps.extend(terms.unenforced.drain(..));
     let mut limits = Limits::read(objects, &mut notes);
-    let table = table::build(&gateways, &entrances, &routes, &attachments, &limits);
+    let mut table = table::build(&gateways, &entrances, &routes, &attachments, &limits);
+    let restricted = ingresses.restricted();
+    let exposed = table.close_exposed(&routes, &restricted);
     let mut common = options.modes();
     for (key, item) in terms.common.iter().filter(|(key, _)| *key != "all_routes") {
         common.put(*key, item.clone());
@@ -266,14 +280,18 @@ fn translate(objects: &Objects, options: &Options, source: Option<&mut Item>) ->
     if let Some(source) = source {
         *source = validated.repaired.unwrap_or_else(assemble);
     }
-    let rejected = report_rejections(validated.rejections, &table.routes, &mut told, &mut gaps);
+    let mut rejected = report_rejections(validated.rejections, &table.routes, &mut told, &mut gaps);
+    rejected.extend(exposed);
+    if let (Some(outcomes), Ok(config)) = (outcomes, &validated.config) {
+        *outcomes = Outcomes::new((&routes, &attachments), &table, (&reached, &rejected), config);
+    }
     for (route, rule) in table.left_out {
         routes[route].rules[rule].leave_out();
     }
     for ((route, rule), message) in rejected {
         routes[route].rules[rule].refuse(unsupported(message));
     }
-    report_broken_guards(&routes, &ingresses.restricted(), &mut gaps);
+    report_broken_guards(&routes, &restricted, &mut gaps);
     let configuration = validated.config.map_err(|errors| {
         notes.push(format!(
             "invalid configuration from Kubernetes resources; keeping the previous one: {errors}"

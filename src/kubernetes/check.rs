@@ -1,18 +1,23 @@
 //! `weir check --manifests`: runs the controller's translation on manifests instead of a cluster, and judges each object by the result.
 
 mod assume;
+mod causes;
 mod input;
+mod syntax;
+mod validation;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use weir_settings::config::RouteAction;
-
-use crate::answer::{Answer, Options, answer};
+use crate::answer::{Answer, Options, answer_with_outcomes};
 use crate::events::ADVISORY;
+use crate::ingress::{Review, differences, review};
 use crate::objects::{Kind, Name, ObjectKey, Objects};
+pub(crate) use causes::Outcomes;
 pub use input::MANIFEST_BYTES_MAX;
+
+const NO_REQUESTS: &str = "it gets no requests: other routes with the same hosts and matches take precedence, or its listener is not served";
 
 /// Manifests from any number of files.
 #[derive(Debug, Default)]
@@ -35,6 +40,8 @@ pub struct ManifestReport {
     pub unchecked: Vec<String>,
     /// Guesses about classes that are not in the input.
     pub assumptions: Vec<String>,
+    /// Minor differences from ingress-nginx that apply to all of its Ingresses. Empty if there is no such Ingress.
+    pub differences: Vec<String>,
     /// Problems that belong to no single object.
     pub warnings: Vec<String>,
 }
@@ -53,6 +60,8 @@ pub struct CheckedObject {
     pub result: Verdict,
     /// Why it is not working.
     pub reasons: Vec<String>,
+    /// Minor differences from ingress-nginx, which do not affect the result.
+    pub differences: Vec<String>,
     /// Advice that does not affect the result.
     pub notes: Vec<String>,
 }
@@ -76,11 +85,13 @@ impl Manifests {
     /// Adds the objects in `text`, which is YAML or JSON from `source`.
     ///
     /// # Errors
-    /// The text cannot be parsed. None of its objects is added then.
-    pub fn add(&mut self, source: &str, text: &str) -> Result<(), String> {
-        let (documents, count) = input::read(text)?;
-        self.count += count;
-        for document in documents {
+    /// The parts that cannot be parsed, each with `source` and its place. All other objects are added.
+    pub fn add(&mut self, source: &str, text: &str) -> Result<(), Vec<String>> {
+        let input = input::read(text);
+        let located = |message: &String| format!("{source}: {message}");
+        self.count += input.count;
+        self.warnings.extend(input.warnings.iter().map(located));
+        for document in input.documents {
             let name = document.name;
             match document.content {
                 Ok((kind, object)) => {
@@ -104,11 +115,15 @@ impl Manifests {
                     source: source.to_owned(),
                     result: Verdict::Closed,
                     reasons: vec![reason],
+                    differences: Vec::new(),
                     notes: Vec::new(),
                 }),
             }
         }
-        Ok(())
+        match &input.errors[..] {
+            [] => Ok(()),
+            errors => Err(errors.iter().map(located).collect()),
+        }
     }
 
     /// Whether no Kubernetes object of any kind was found.
@@ -136,8 +151,10 @@ impl Manifests {
             is_trial: false,
             ..options.clone()
         };
-        let answer = answer(&self.objects, options);
-        let mut findings = Findings::new(&answer, crate::ingress::adopted(&self.objects, options));
+        let (answer, outcomes) = answer_with_outcomes(&self.objects, options);
+        let ingresses = review(&self.objects, options);
+        let has_nginx = ingresses.values().any(|ingress| ingress.is_nginx);
+        let mut findings = Findings::new(&answer, outcomes, ingresses);
         let judge = |(key, source): (&ObjectKey, &String)| findings.judge(key, source, &self.objects);
         let mut objects: Vec<_> = self.sources.iter().filter_map(judge).collect();
         objects.append(&mut self.unsupported);
@@ -147,6 +164,10 @@ impl Manifests {
             objects,
             unchecked: assume::unchecked(&self.objects, options, answer.configuration.as_ref()),
             assumptions,
+            differences: differences::common()
+                .filter(|_| has_nginx)
+                .map(str::to_owned)
+                .collect(),
             warnings: self.warnings,
         }
     }
@@ -159,17 +180,17 @@ struct Findings<'a> {
     advice: BTreeMap<(Kind, &'a Name), Vec<&'a str>>,
     /// The objects with a status from Weir.
     accepted: BTreeSet<(Kind, &'a Name)>,
-    /// The Ingresses of Weir's classes, and whether each is a canary, which has no routes.
-    ingresses: BTreeMap<&'a Name, bool>,
-    /// The objects with routes, and whether any of those answers with a server error.
-    routed: BTreeMap<ObjectKey, bool>,
+    /// The Ingresses of Weir's classes.
+    ingresses: BTreeMap<&'a Name, Review>,
+    outcomes: Outcomes,
     /// The notes that no object has claimed yet.
     notes: BTreeSet<&'a str>,
 }
 
 impl<'a> Findings<'a> {
-    fn new(answer: &'a Answer, ingresses: BTreeMap<&'a Name, bool>) -> Self {
+    fn new(answer: &'a Answer, outcomes: Outcomes, ingresses: BTreeMap<&'a Name, Review>) -> Self {
         let mut findings = Self {
+            outcomes,
             ingresses,
             accepted: answer.statuses.iter().map(|one| (one.kind, &one.name)).collect(),
             notes: answer.notes.iter().map(String::as_str).collect(),
@@ -191,13 +212,6 @@ impl<'a> Findings<'a> {
                 .entry((gap.kind, &gap.name))
                 .or_insert_with(|| vec![&gap.message]);
         }
-        for route in answer.configuration.iter().flat_map(|config| &config.routes) {
-            let fails =
-                matches!(&route.action, RouteAction::Respond(response) if response.status.is_server_error());
-            if let Some(key) = source_of(&route.name) {
-                *findings.routed.entry(key).or_default() |= fails;
-            }
-        }
         findings
     }
 
@@ -208,33 +222,50 @@ impl<'a> Findings<'a> {
             let list = lists.get(&(kind, name)).into_iter().flatten();
             list.map(|text| (*text).to_owned()).collect()
         };
-        let (mut reasons, notes) = (texts(&self.problems), texts(&self.advice));
-        let is_route = matches!(kind, Kind::HttpRoute | Kind::GrpcRoute)
-            || self.ingresses.get(name) == Some(&false) && kind == Kind::Ingress;
+        let (mut reasons, mut notes) = (texts(&self.problems), texts(&self.advice));
+        let ingress = self.ingresses.get(name).filter(|_| kind == Kind::Ingress);
+        let needs_routes =
+            matches!(kind, Kind::HttpRoute | Kind::GrpcRoute) || ingress.is_some_and(|one| one.needs_routes);
+        let differences = ingress.iter().flat_map(|one| &one.differences);
+        let differences = differences.map(|text| (*text).to_owned()).collect();
+        let mut shadowed = ingress.map(|one| one.shadowed.clone()).unwrap_or_default();
+        // Those of a protected Ingress have Events.
+        shadowed.retain(|text| !reasons.iter().any(|reason| reason.starts_with(text)));
+        let outcome = self.outcomes.take(key);
         let result = if let Some(error) = self.take_parse_error(key) {
             reasons.push(format!("invalid object: {error}"));
             Verdict::Closed
         } else if let Some((result, reason)) = self.foreign(key, objects) {
             reasons.push(reason);
             result
-        } else if self.routed.get(key) == Some(&true) {
-            if reasons.is_empty() {
-                reasons.push("a plugin or policy of this route rejects its requests".to_owned());
+        } else if outcome.fails {
+            let causes = outcome
+                .causes
+                .into_iter()
+                .filter(|cause| !reasons.contains(cause));
+            reasons.extend(causes.collect::<Vec<_>>());
+            Verdict::Closed
+        } else if needs_routes && !outcome.has_routes {
+            reasons.append(&mut shadowed);
+            if outcome.is_accepted {
+                reasons.push(NO_REQUESTS.to_owned());
+            } else if reasons.is_empty() {
+                reasons.push("it has no rule that can be served; see the warnings".to_owned());
             }
             Verdict::Closed
         } else if reasons.is_empty() {
             is_reported(kind).then_some(Verdict::Working)?
-        } else if is_route && !self.routed.contains_key(key) {
-            Verdict::Closed
         } else {
             Verdict::Different
         };
+        notes.append(&mut shadowed);
         Some(CheckedObject {
             kind: kind.resource().kind.to_owned(),
             name: name.to_string(),
             source: source.to_owned(),
             result,
             reasons,
+            differences,
             notes,
         })
     }
@@ -306,16 +337,4 @@ fn is_reported(kind: Kind) -> bool {
             | Kind::Secret
             | Kind::Service
     )
-}
-
-/// The object of a proxy route called `KIND_NAMESPACE_NAME_…`. Kubernetes names have no underscores.
-fn source_of(route: &str) -> Option<ObjectKey> {
-    let mut parts = route.split('_');
-    let kind = match parts.next()? {
-        "grpc" => Kind::GrpcRoute,
-        "http" => Kind::HttpRoute,
-        "ingress" => Kind::Ingress,
-        _ => return None,
-    };
-    Some((kind, Name::new(parts.next()?, parts.next()?)))
 }

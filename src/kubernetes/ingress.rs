@@ -3,12 +3,16 @@
 //! Those of ingress-nginx and of Kong are taken over with their annotations. What an annotation asks for that Weir does not do is
 //! told; where it may have kept callers out, its paths are closed.
 
+pub(crate) mod differences;
+mod encoding;
 mod hosts;
 mod kong;
 mod nginx;
 mod passthrough;
 mod path;
+mod precedence;
 mod redirects;
+mod review;
 mod tls;
 mod ways;
 
@@ -27,7 +31,7 @@ use crate::objects::{GATEWAY_API, Kind, Name, ObjectKey, Objects, origin};
 use crate::routes::{Route, judge_rules};
 use crate::services::Entrance;
 use crate::types::core::Service;
-use crate::types::ingress::{IngressClassSpec, IngressService, IngressSpec};
+use crate::types::ingress::{IngressClassSpec, IngressPath, IngressService, IngressSpec};
 use crate::types::route::ParentRef;
 use crate::types::{self, Object};
 use crate::unenforced::Gaps;
@@ -35,6 +39,7 @@ use hosts::Hosts;
 pub use nginx::NginxConfigMap;
 pub(crate) use nginx::PREFIX as NGINX_PREFIX;
 use path::PathOf;
+pub(crate) use review::{Review, review};
 use ways::Ways;
 
 /// Other controllers by the names of their classes, by which Ingresses are known also where nobody keeps these any more.
@@ -166,7 +171,14 @@ impl<'o> Ingresses<'o> {
         let (mut routes, mut canaries_used) = (Vec::new(), BTreeSet::new());
         for ingress in self.0.iter().filter(|ingress| ingress.ways.canary.is_none()) {
             let key = (Kind::Ingress, ingress.object.name.clone());
-            for path in ingress.paths(&hosts) {
+            let (paths, shadowed) = ingress.paths(&hosts);
+            for message in shadowed.iter().filter(|_| ingress.ways.is_protected()) {
+                let message =
+                    format!("{message}, so the access control of this Ingress does not apply to it");
+                told.push((key.clone(), message.clone()));
+                gaps.add(key.clone(), message);
+            }
+            for path in paths {
                 if let Some(reason) = path
                     .host
                     .closed
@@ -184,7 +196,7 @@ impl<'o> Ingresses<'o> {
                         .map(|(canary, _)| canary.object.name),
                 );
                 match ingress.route(&path, backends, &parent) {
-                    Ok(route) => routes.push((ingress.rank(&path), route)),
+                    Ok((claim, route)) => routes.push((ingress.rank(&path), (claim, route))),
                     Err(problem) => told.push((key.clone(), problem.message)),
                 }
             }
@@ -194,7 +206,7 @@ impl<'o> Ingresses<'o> {
                 {
                     let mut route = ingress.empty_route(vec![hostname], &parent);
                     route.rules.push(rule);
-                    routes.push(((0, ""), route));
+                    routes.push(((0, String::new()), (None, route)));
                 }
             }
         }
@@ -205,15 +217,17 @@ impl<'o> Ingresses<'o> {
             }
         }
         // The sort is stable: of equal paths the older Ingress is first.
-        routes.sort_by_key(|(rank, _)| Reverse(*rank));
+        routes.sort_by(|(one, _), (other, _)| other.cmp(one));
+        let mut routes: Vec<_> = routes.into_iter().map(|(_, claimed)| claimed).collect();
+        precedence::assign_tiers(&mut routes);
         let mut routes: Vec<_> = routes.into_iter().map(|(_, route)| route).collect();
         judge_rules(&mut routes);
         routes
     }
 
-    /// The Ingresses that restrict access.
+    /// The Ingresses that may restrict access.
     pub(crate) fn restricted(&self) -> BTreeSet<&'o Name> {
-        let restricted = self.0.iter().filter(|ingress| ingress.ways.is_protected());
+        let restricted = self.0.iter().filter(|ingress| ingress.may_restrict_access());
         restricted.map(|ingress| ingress.object.name).collect()
     }
 
@@ -291,24 +305,40 @@ impl Ingress<'_> {
     }
 
     /// Paths with a higher rank come first. Among equally long ones, ingress-nginx starts at the end of the alphabet.
-    fn rank<'p>(&self, of: &PathOf<'p>) -> (usize, &'p str) {
-        let path = of.path.map_or("", |one| &one.path);
-        (path.len(), if self.ways.is_nginx { path } else { "" })
+    fn rank(&self, of: &PathOf<'_>) -> (usize, String) {
+        let path = of.written().unwrap_or_default();
+        (path.len(), if self.ways.is_nginx { path } else { String::new() })
     }
 
-    /// Its paths, followed by its default backend or a 404 for each host.
-    fn paths<'p>(&'p self, hosts: &'p Hosts<'p>) -> Vec<PathOf<'p>> {
+    /// Its paths, followed by its default backend or a 404 for each host; and a sentence for each one that another Ingress takes.
+    fn paths<'p>(&'p self, hosts: &'p Hosts<'p>) -> (Vec<PathOf<'p>>, Vec<String>) {
         let spec = &self.object.spec;
-        let mut paths = Vec::new();
-        let mut add = |label, host_name, path, backend| {
-            let host = hosts.get(self, host_name);
-            paths.extend(host.filter(|host| !host.shadows(self, path)).map(|host| PathOf {
+        let (mut paths, mut shadowed) = (Vec::new(), Vec::new());
+        let mut add = |label: String, host_name, path: Option<&'p IngressPath>, backend: Option<_>| {
+            let Some(host) = hosts.get(self, host_name) else {
+                return;
+            };
+            if let Some(owner) = host.shadowed_by(self, path) {
+                let what = path.map_or("the default backend".to_owned(), |one| {
+                    format!("path `{}`", one.path)
+                });
+                let host_name = if host_name.is_empty() { "*" } else { host_name };
+                return shadowed.extend(backend.map(|_| {
+                    format!("{what} of host `{host_name}` is not served: as in ingress-nginx, Ingress `{owner}` takes precedence")
+                }));
+            }
+            let of = |label, has_slash| PathOf {
                 label,
                 host_name,
                 host,
                 path,
+                has_slash,
                 backend,
-            }));
+            };
+            if path.is_some_and(|path| host.needs_slash_variant(self, path)) {
+                paths.push(of(format!("{label}-below"), true));
+            }
+            paths.push(of(label, false));
         };
         for (number, rule) in spec.rules.iter().enumerate() {
             for (index, path) in rule.http.paths.iter().enumerate() {
@@ -334,7 +364,17 @@ impl Ingress<'_> {
                 }
             }
         }
-        paths
+        (paths, shadowed)
+    }
+
+    /// Whether it has an access control, or Kong plugins that may be one.
+    fn may_restrict_access(&self) -> bool {
+        self.ways.is_protected()
+            || self
+                .object
+                .metadata
+                .annotations
+                .contains_key("konghq.com/plugins")
     }
 
     /// Whether its `tls` section applies to `host`. In ingress-nginx, any section applies to all hosts of the Ingress.
@@ -347,21 +387,6 @@ impl Ingress<'_> {
         let mut sections = self.object.spec.tls.iter();
         sections.any(|tls| self.ways.is_nginx || tls.hosts.is_empty() || tls.hosts.iter().any(covers))
     }
-}
-
-/// The Ingresses of Weir's classes, and whether each is a canary.
-pub(crate) fn adopted<'o>(objects: &'o Objects, options: &Options) -> BTreeMap<&'o Name, bool> {
-    let ingresses = Ingresses::read(
-        objects,
-        options,
-        (&mut Told::new(), &mut Gaps::default()),
-        &mut Vec::new(),
-    );
-    ingresses
-        .0
-        .iter()
-        .map(|ingress| (ingress.object.name, ingress.ways.canary.is_some()))
-        .collect()
 }
 
 /// The ports of Services that the Ingresses among `objects` refer to.

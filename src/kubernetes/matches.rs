@@ -74,6 +74,15 @@ impl Default for Match {
     }
 }
 
+impl From<Path> for Match {
+    fn from(path: Path) -> Self {
+        Self {
+            path,
+            ..Self::default()
+        }
+    }
+}
+
 impl Match {
     pub(crate) fn http(spec: &HttpMatch) -> Result<Self, Problem> {
         let value = spec.path.value.as_deref().unwrap_or("/");

@@ -28,6 +28,8 @@ pub(crate) struct Route<'o> {
     pub(crate) status: &'o Json,
     pub(crate) parents: Vec<ParentRef>,
     pub(crate) hostnames: Vec<Hostname>,
+    /// On these hostnames, a route with a higher tier goes first, whatever it matches. The default is 0.
+    pub(crate) tiers: BTreeMap<Hostname, usize>,
     pub(crate) rules: Vec<Rule>,
     /// The first reference that leads nowhere.
     pub(crate) unresolved: Option<Problem>,
@@ -166,6 +168,7 @@ fn route<'o, R: Default + Clone>(
         status: object.status,
         parents: object.spec.parent_refs,
         hostnames,
+        tiers: BTreeMap::new(),
         rules,
         unresolved: unresolved.into_iter().next(),
         services,

@@ -258,6 +258,11 @@ impl Action {
         keys.any(|(key, item)| *key == "rewrite" && item.get("regex").is_some())
     }
 
+    /// Whether it answers all requests with a server error.
+    pub(crate) fn is_server_error(&self) -> bool {
+        self.filters.redirect.is_none() && !self.goes_upstream() && self.failure >= 500
+    }
+
     fn goes_upstream(&self) -> bool {
         let takes = |backend: &Backend| backend.upstream.is_some() && backend.weight > 0;
         self.filters.redirect.is_none() && self.backends.iter().any(takes)

@@ -78,8 +78,8 @@ pub(crate) struct ProxyRoute<'r> {
     pub(crate) action: std::borrow::Cow<'r, Action>,
 }
 
-/// How specific a host is to a request: first by its listener, then as the route has written it.
-type Level = ((usize, usize), (usize, usize));
+/// How specific a host is to a request: first by its listener, then as the route has written it. Last comes the route's tier.
+type Level = ((usize, usize), (usize, usize), usize);
 
 /// What is the same for all listeners that a part of a rule is for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -233,7 +233,8 @@ impl Claims {
                     if here.iter().any(is_anothers) {
                         continue;
                     }
-                    let level = (hostname.precedence(), written.precedence());
+                    let tier = route.tiers.get(written).copied().unwrap_or(0);
+                    let level = (hostname.precedence(), written.precedence(), tier);
                     let known = levels
                         .entry(place)
                         .or_default()
@@ -247,7 +248,7 @@ impl Claims {
             here.iter()
                 .any(|other| other != *hostname && other.covers(hostname))
         });
-        let closed = closed.map(|hostname| ((*hostname).clone(), (hostname.precedence(), (0, 0))));
+        let closed = closed.map(|hostname| ((*hostname).clone(), (hostname.precedence(), (0, 0), 0)));
         let closed: BTreeMap<_, Level> = closed.collect();
         let priorities = priorities(&levels, &closed);
         let priority = |level: &Level| priorities.get(level).copied().unwrap_or_default();
@@ -315,7 +316,8 @@ impl Claims {
 }
 
 /// The priority of each level; none where the proxy's own order of hosts is right. It is not where a listener has cut hostnames
-/// of routes down to the same host: the one that was written with more characters still goes first.
+/// of routes down to the same host: the one that was written with more characters still goes first. Nor is it where routes of
+/// one host have different tiers.
 fn priorities(
     levels: &BTreeMap<usize, BTreeMap<Hostname, Level>>,
     closed: &BTreeMap<Hostname, Level>,
@@ -472,6 +474,36 @@ impl Room {
 }
 
 impl Table<'_> {
+    /// Closes the unprotected Ingress paths of each host where a path of a `restricted` Ingress was left out, because they would
+    /// get its requests. Returns the reason for each, by the indexes of the route and its rule.
+    pub(crate) fn close_exposed(
+        &mut self,
+        routes: &[Route<'_>],
+        restricted: &BTreeSet<&Name>,
+    ) -> BTreeMap<(usize, usize), String> {
+        let is_protected =
+            |route: &Route<'_>| (route.kind == Kind::Ingress).then(|| restricted.contains(route.name));
+        let missing = self.left_out.iter().map(|(route, _)| &routes[*route]);
+        let hosts: BTreeMap<_, _> = missing
+            .filter(|route| is_protected(route) == Some(true))
+            .flat_map(|route| route.hostnames.iter().map(|host| (host, route.name)))
+            .collect();
+        let mut closed = BTreeMap::new();
+        for one in &mut self.routes {
+            let source = one
+                .source
+                .filter(|(route, _)| is_protected(&routes[*route]) == Some(false));
+            if let Some((source, name)) = source.zip(one.hosts.iter().find_map(|host| hosts.get(host))) {
+                one.action = std::borrow::Cow::Owned(Action::failing(503));
+                let reason = format!(
+                    "the route table has no room for a protected path of Ingress `{name}` on the same host; requests are rejected with 503"
+                );
+                closed.insert(source, reason);
+            }
+        }
+        closed
+    }
+
     /// What the routes of each Ingress are called whose requests go upstream.
     pub(crate) fn names_by_ingress<'o>(&self, routes: &[Route<'o>]) -> BTreeMap<&'o Name, Vec<&str>> {
         let mut names = BTreeMap::<_, Vec<_>>::new();

@@ -53,7 +53,7 @@ pub(super) fn run(args: &CheckArgs, config: &Config) -> anyhow::Result<ExitCode>
     })
 }
 
-/// The manifests at `paths`, and the errors of the files that cannot be used.
+/// The manifests at `paths`, and the errors of the files and documents that cannot be used.
 fn read(paths: &[PathBuf]) -> (Manifests, Vec<String>) {
     let (mut manifests, mut files, mut errors) = (Manifests::default(), Vec::new(), Vec::new());
     for path in paths {
@@ -65,12 +65,10 @@ fn read(paths: &[PathBuf]) -> (Manifests, Vec<String>) {
     }
     for file in files {
         let added = match read_foreign_input(&file, MANIFEST_BYTES_MAX) {
-            Ok((name, text)) => manifests
-                .add(&name, &text)
-                .map_err(|error| format!("{name}: {error}")),
-            Err(error) => Err(error.to_string().trim_end().to_owned()),
+            Ok((name, text)) => manifests.add(&name, &text),
+            Err(error) => Err(vec![error.to_string().trim_end().to_owned()]),
         };
-        errors.extend(added.err());
+        errors.extend(added.err().unwrap_or_default());
     }
     if manifests.is_empty() && errors.is_empty() {
         errors.push("the input has no Kubernetes objects; pass YAML or JSON, such as that of `kubectl get ingresses -A -o yaml`".to_owned());
@@ -115,12 +113,22 @@ fn text(report: &ManifestReport) -> Result<String, std::fmt::Error> {
         for object in report.objects.iter().filter(|object| object.result == result) {
             let title = format!("{} {} ({})", object.kind, object.name, object.source);
             writeln!(text, "{word:<10} {}", printable(&title))?;
-            for (label, lines) in [("", &object.reasons), ("note: ", &object.notes)] {
+            for (label, lines) in [
+                ("", &object.reasons),
+                ("minor difference: ", &object.differences),
+                ("note: ", &object.notes),
+            ] {
                 for line in lines {
                     writeln!(text, "{:<10}   {label}{}", "", printable(line))?;
                 }
             }
         }
+    }
+    if !report.differences.is_empty() {
+        writeln!(text, "Minor differences for all Ingresses of ingress-nginx:")?;
+    }
+    for difference in &report.differences {
+        writeln!(text, "  - {difference}")?;
     }
     for assumption in &report.assumptions {
         writeln!(text, "Assumed: {}", printable(assumption))?;

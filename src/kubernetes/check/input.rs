@@ -4,10 +4,15 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
+use super::syntax::{Parsed, parse};
+use super::validation::validate;
 use crate::objects::{Kind, Name};
 
 /// The largest input: 10,000 Ingresses with their Services and Secrets take about half of it.
 pub const MANIFEST_BYTES_MAX: usize = 256 << 20;
+
+/// The most errors of one input. Text that has more is not a manifest.
+const ERRORS_MAX: usize = 100;
 
 /// Kinds that route requests for a controller that Weir replaces, but that Weir does not read.
 const UNSUPPORTED: [&str; 7] = [
@@ -29,47 +34,65 @@ pub(super) struct Document {
     pub(super) content: Result<(Kind, Value), String>,
 }
 
-/// The relevant objects in `text`, and the number of all Kubernetes objects in it.
-///
-/// # Errors
-/// It is neither YAML nor JSON, or a relevant object has no name.
-pub(super) fn read(text: &str) -> Result<(Vec<Document>, usize), String> {
+/// The content of one file.
+#[derive(Default)]
+pub(super) struct Input {
+    pub(super) documents: Vec<Document>,
+    /// The number of all Kubernetes objects in it.
+    pub(super) count: usize,
+    /// Why some parts cannot be checked.
+    pub(super) errors: Vec<String>,
+    pub(super) warnings: Vec<String>,
+}
+
+/// Reads the objects in `text`. An invalid YAML document or an object without a name does not affect the others.
+pub(super) fn read(text: &str) -> Input {
+    let mut input = Input::default();
     if text.len() > MANIFEST_BYTES_MAX {
-        return Err(format!(
+        input.errors.push(format!(
             "larger than {} MiB; check one namespace at a time",
             MANIFEST_BYTES_MAX >> 20
         ));
+        return input;
     }
-    let mut objects = Vec::new();
-    parse(text)?
-        .into_iter()
-        .for_each(|value| flatten(value, None, &mut objects));
-    let count = objects.len();
-    let documents = objects
-        .into_iter()
-        .filter_map(|object| document(object).transpose());
-    Ok((documents.collect::<Result<_, _>>()?, count))
+    for parsed in parse(text) {
+        match parsed {
+            Ok(parsed) => input.add(parsed),
+            Err(error) => input.errors.push(error),
+        }
+        if input.errors.len() > ERRORS_MAX {
+            input.errors.truncate(ERRORS_MAX);
+            input
+                .errors
+                .push("too many errors; the rest may not be checked".to_owned());
+            break;
+        }
+    }
+    input
 }
 
-fn parse(text: &str) -> Result<Vec<Value>, String> {
-    // Several JSON values in a row are not YAML.
-    if let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect() {
-        return Ok(values);
+impl Input {
+    fn add(&mut self, parsed: Parsed) {
+        let mut objects = Vec::new();
+        flatten(parsed.values.into(), None, &mut objects);
+        self.count += objects.len();
+        // The items of a list have no known lines.
+        let mut subject = (objects.len() == 1).then(String::new);
+        for object in objects {
+            match (document(object), parsed.line) {
+                (Ok(None), _) => {}
+                (Ok(Some(document)), _) => {
+                    subject = subject.map(|_| format!("{} {}: ", document.kind, document.name));
+                    self.documents.push(document);
+                }
+                (Err(error), Some(line)) => self.errors.push(format!("document at line {line}: {error}")),
+                (Err(error), None) => self.errors.push(error),
+            }
+        }
+        let subject = subject.unwrap_or_default();
+        self.warnings
+            .extend(parsed.duplicate.map(|text| format!("{subject}{text}")));
     }
-    // The size bounds everything but aliases, whose limits stay. A snippet could show a Secret.
-    let options = serde_saphyr::options! {
-        with_snippet: false,
-        budget: serde_saphyr::budget! {
-            max_events: usize::MAX,
-            max_documents: usize::MAX,
-            max_nodes: usize::MAX,
-            max_total_scalar_bytes: usize::MAX,
-        },
-    };
-    serde_saphyr::from_multiple_with_options(text, options).map_err(|error| match text.contains("{{") {
-        true => format!("invalid YAML: {error}; if it is a chart, check the output of `helm template`"),
-        false => format!("invalid YAML: {error}"),
-    })
 }
 
 /// Collects the objects in `value`. The items of a typed list, such as `IngressList`, may omit the `list`'s kind and version.
@@ -129,32 +152,6 @@ fn is_misspelled(kind: &str) -> bool {
     let is_other_case =
         |known: &Kind| known.resource().kind != kind && known.resource().kind.eq_ignore_ascii_case(kind);
     !kind.bytes().all(|byte| byte.is_ascii_alphanumeric()) || Kind::ALL.iter().any(is_other_case)
-}
-
-/// The API server's checks that the translation relies on.
-fn validate(kind: Kind, name: &Name, object: &Value) -> Result<(), String> {
-    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte);
-    if !name.name.bytes().chain(name.namespace.bytes()).all(is_allowed) {
-        return Err("names and namespaces can only have lowercase letters, digits, `-` and `.`".to_owned());
-    }
-    let mut annotations = object["metadata"]["annotations"]
-        .as_object()
-        .into_iter()
-        .flatten();
-    if let Some((key, _)) = annotations.find(|(_, value)| !value.is_string()) {
-        return Err(format!(
-            "the annotation `{key}` is not a string; put its value in quotes"
-        ));
-    }
-    let mut data = object["data"].as_object().into_iter().flatten();
-    if let Some((key, _)) = data.find(|(_, value)| kind == Kind::ConfigMap && !value.is_string()) {
-        return Err(format!("the value of `{key}` is not a string; put it in quotes"));
-    }
-    let spec = &object["spec"];
-    if kind == Kind::Ingress && spec["rules"][0].is_null() && spec["defaultBackend"].is_null() {
-        return Err("an Ingress needs `spec.rules` or `spec.defaultBackend`".to_owned());
-    }
-    Ok(())
 }
 
 /// The object as the API server would store it, without the status of its current controller.

@@ -147,9 +147,13 @@ impl<'i> Host<'i> {
         }
     }
 
-    /// Whether another Ingress takes all requests of `path`, or of the default backend. ingress-nginx then drops it, along with
+    /// The other Ingress that takes all requests of `path`, or of the default backend. ingress-nginx then drops it, along with
     /// its redirects.
-    pub(super) fn shadows(&self, ingress: &Ingress<'_>, path: Option<&IngressPath>) -> bool {
+    pub(super) fn shadowed_by(
+        &self,
+        ingress: &Ingress<'_>,
+        path: Option<&'i IngressPath>,
+    ) -> Option<&'i Name> {
         let mut owners = self.owners.iter();
         let owner = match path {
             Some(path) => self.owners.get(&(&*path.path, &*path.path_type)),
@@ -158,7 +162,24 @@ impl<'i> Host<'i> {
                 root.map(|(_, owner)| owner).or(self.default_owner.as_ref())
             }
         };
-        ingress.ways.is_nginx && owner.is_some_and(|owner| *owner != ingress.object.name)
+        owner
+            .copied()
+            .filter(|owner| ingress.ways.is_nginx && *owner != ingress.object.name)
+    }
+
+    /// ingress-nginx turns the plain Prefix path `/a` into `/a/` and `/a`. Among regular expressions, the first is longer and so
+    /// ranks higher. Returns whether any other path ranks between the two.
+    pub(super) fn needs_slash_variant(&self, ingress: &Ingress<'_>, one: &IngressPath) -> bool {
+        let (ways, path) = (&ingress.ways, &*one.path);
+        let is_plain = one.path_type == "Prefix" && !ways.has_patterns && ways.target_for(one).is_none();
+        if !(ways.is_nginx && self.has_patterns && is_plain) || path.ends_with('/') {
+            return false;
+        }
+        let longer = format!("{path}/");
+        let between = (path.len(), path)..=(longer.len(), &*longer);
+        self.paths
+            .iter()
+            .any(|other| *other != path && between.contains(&(other.len(), *other)))
     }
 
     /// Whether `ingress` must answer the requests that match no path. nginx never passes them on to a wildcard or catch-all host.
@@ -173,18 +194,23 @@ impl<'i> Host<'i> {
     }
 }
 
-/// Lets access controls hold across both classes while a namespace moves its Ingresses from ingress-nginx to another.
+/// Lets access controls hold on hosts with Ingresses of several classes or namespaces.
 fn share_protection<'i>(hosts: &mut BTreeMap<(Group<'i>, &'i str), Host<'i>>, ingresses: &'i [Ingress<'i>]) {
+    let mut passthrough_groups = BTreeMap::<_, Vec<_>>::new();
+    for ((group, name), _) in hosts.iter().filter(|(_, host)| host.passthrough.is_requested) {
+        passthrough_groups.entry(*name).or_default().push(*group);
+    }
     for ingress in ingresses {
         let namespace = Some(&*ingress.object.name.namespace);
         for rule in &ingress.object.spec.rules {
-            let keys = [(None, &*rule.host), (namespace, &*rule.host)];
-            if ingress.ways.is_protected() {
-                let other = (namespace.filter(|_| ingress.ways.is_nginx), &*rule.host);
+            let others = passthrough_groups.get(&*rule.host).into_iter().flatten();
+            for other in others.filter(|other| **other != group(ingress) && ingress.may_restrict_access()) {
                 hosts
-                    .entry(other)
+                    .entry((*other, &*rule.host))
                     .and_modify(|host| host.passthrough.guard(ingress));
             }
+            // A namespace that moves an Ingress from ingress-nginx to another class keeps the settings of the host.
+            let keys = [(None, &*rule.host), (namespace, &*rule.host)];
             if ingress.ways.is_nginx
                 && let (Some(nginx), Some(own)) = (hosts.get(&keys[0]), hosts.get(&keys[1]))
             {

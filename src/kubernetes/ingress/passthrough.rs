@@ -9,7 +9,7 @@ use crate::unenforced::Gaps;
 /// What the Ingresses of one host say about TLS passthrough.
 #[derive(Default)]
 pub(super) struct Passthrough<'i> {
-    is_requested: bool,
+    pub(super) is_requested: bool,
     /// The oldest Ingress with the path `/`, whose backend gets the connections.
     owner: Option<&'i Name>,
     /// The oldest Ingress with a default backend, which takes its place.
@@ -32,7 +32,7 @@ impl<'i> Passthrough<'i> {
         self.ingresses.push(ingress);
     }
 
-    /// Adds a protected Ingress of another class, which passthrough must not bypass.
+    /// Adds a protected Ingress of another class or namespace, which passthrough must not bypass.
     pub(super) fn guard(&mut self, ingress: &'i Ingress<'i>) {
         self.ingresses.push(ingress);
     }
@@ -47,13 +47,13 @@ impl<'i> Passthrough<'i> {
             return Ok(None);
         }
         let owner = self.owner.or(self.fallback).ok_or("the host has no path `/`")?;
-        for Ingress { object, ways, .. } in &self.ingresses {
-            let name = object.name;
+        for ingress in &self.ingresses {
+            let name = ingress.object.name;
             if name.namespace != owner.namespace {
                 return Err(format!("Ingress `{name}` shares the host from another namespace"));
             }
             // The owner's address lists are applied to the connection.
-            if ways.authenticates() || (name != owner && ways.is_protected()) {
+            if ingress.ways.authenticates() || (name != owner && ingress.may_restrict_access()) {
                 return Err(format!("it would bypass the access control of Ingress `{name}`"));
             }
         }

@@ -1,17 +1,22 @@
 //! Translates one path of an Ingress to a route.
 
+use regex_syntax::ast::Ast;
+use regex_syntax::ast::parse::Parser;
+
 use weir_settings::config::{Pattern, plain_beginning};
 use weir_settings::document::Item;
 use weir_settings::kong::beginning;
 
+use super::encoding::{encoded, for_normalized_paths, matches, refuse_spellings, supported_prefix};
 use super::hosts::Host;
 use super::nginx::{Variables, expand};
+use super::precedence::Claim;
 use super::{Ingress, NO_BACKEND, port_of};
 use crate::backends::{Backends, Upstream};
 use crate::conditions::Problem;
 use crate::filters::unsupported;
 use crate::hostname::Hostname;
-use crate::matches::{Match, Path, normal, shortened};
+use crate::matches::{Path, normal, shortened};
 use crate::objects::Kind;
 use crate::routes::Route;
 use crate::rule::{Action, Backend, Rule};
@@ -28,17 +33,30 @@ pub(super) struct PathOf<'p> {
     pub(super) host_name: &'p str,
     pub(super) host: &'p Host<'p>,
     pub(super) path: Option<&'p IngressPath>,
+    /// It stands for `path` with a trailing slash; see [`Host::needs_slash_variant`].
+    pub(super) has_slash: bool,
     /// `None` for the requests of a host that match no path.
     pub(super) backend: Option<&'p IngressBackend>,
 }
 
+impl PathOf<'_> {
+    /// The text of the path; `None` for a default backend.
+    pub(super) fn written(&self) -> Option<String> {
+        Some(format!(
+            "{}{}",
+            self.path?.path,
+            if self.has_slash { "/" } else { "" }
+        ))
+    }
+}
+
 impl<'o> Ingress<'o> {
-    pub(super) fn route(
-        &self,
-        path: &PathOf<'_>,
+    pub(super) fn route<'p>(
+        &'p self,
+        path: &PathOf<'p>,
         backends: Backends<'_>,
         parent: &ParentRef,
-    ) -> Result<Route<'o>, Problem> {
+    ) -> Result<(Option<Claim<'p>>, Route<'o>), Problem> {
         let mut hostnames = match path.host_name {
             "" => vec![Hostname::Any],
             host => vec![match Hostname::read(host) {
@@ -57,10 +75,10 @@ impl<'o> Ingress<'o> {
         let mut route = self.empty_route(hostnames, parent);
         let (matched, unsupported_pattern) = self.matched(path)?;
         let is_closed = self.ways.closed.is_some() || path.host.closed.is_some();
-        let matches = vec![Match {
-            path: matched.clone(),
-            ..Match::default()
-        }];
+        let matches = match self.matches_decoded() {
+            true => matches(&matched),
+            false => vec![matched.clone().into()],
+        };
         let mut main = Rule::new(path.label.clone(), matches, Action::failing(NO_BACKEND));
         if let Some(problem) = unsupported_pattern {
             main.refuse(problem);
@@ -73,13 +91,13 @@ impl<'o> Ingress<'o> {
         route.rules = self.canary_rules(&mut main, path, backends, &mut route.notes);
         route.rules.push(main);
         self.add_redirects(&mut route.rules, path, &matched);
-        if self.ways.is_protected() {
-            route.rules.extend(refuse_encoded(&path.label, &matched));
+        if self.may_restrict_access() {
+            route.rules.extend(refuse_spellings(&path.label, &matched));
         }
         let upstreams = route.rules.iter().flat_map(|rule| rule.action.upstreams());
         route.services = upstreams.map(|one| one.service.clone()).collect();
         crate::kong::apply_annotations(&mut route);
-        Ok(route)
+        Ok((Claim::new(self, path, &matched), route))
     }
 
     pub(super) fn empty_route(&self, hostnames: Vec<Hostname>, parent: &ParentRef) -> Route<'o> {
@@ -90,6 +108,7 @@ impl<'o> Ingress<'o> {
             status: self.object.status,
             parents: vec![parent.clone()],
             hostnames,
+            tiers: Default::default(),
             rules: Vec::new(),
             unresolved: None,
             services: Default::default(),
@@ -102,47 +121,87 @@ impl<'o> Ingress<'o> {
         of.path.is_none_or(is_root) && of.host.passthrough.owner(of.host_name) == Ok(Some(self.object.name))
     }
 
-    /// What the path matches. A protected pattern that cannot be compiled is widened to its literal prefix and comes with a
-    /// problem, because its requests would otherwise reach an unprotected path.
+    /// Whether its paths match every spelling of a request: as in nginx, or because a backend takes `/%40me` for a protected `/@me`.
+    fn matches_decoded(&self) -> bool {
+        self.ways.is_nginx || self.may_restrict_access()
+    }
+
+    /// The regular expression in a path with Kong's marker.
+    pub(super) fn kong_pattern<'p>(&self, path: &'p str) -> Option<&'p str> {
+        let marker = self.ways.regex_prefix.as_deref().unwrap_or("/~");
+        path.strip_prefix(marker).filter(|_| !self.ways.is_nginx)
+    }
+
+    /// What the path matches, and why its requests must be rejected.
     fn matched(&self, of: &PathOf<'_>) -> Result<(Path, Option<Problem>), Problem> {
-        let Some(one) = of.path else {
+        let (Some(one), Some(written)) = (of.path, of.written()) else {
             return Ok((Path::Prefix("/".to_owned()), None));
         };
-        let written = encoded(if one.path.is_empty() { "/" } else { &one.path });
-        let path = written.as_str();
+        let path = if written.is_empty() { "/" } else { &written };
         // cert-manager's solver uses the type ImplementationSpecific, and must not lose to a regular expression of the same host.
         let exact = Path::Exact(path.to_owned());
         if one.path_type != "Prefix" && exact.is_acme_challenge() {
             return Ok((exact, None));
         }
         let is_exact = one.path_type == "Exact";
-        let kong_pattern = path.strip_prefix(self.ways.regex_prefix.as_deref().unwrap_or("/~"));
-        let (flags, pattern) = match kong_pattern.filter(|_| !is_exact && !self.ways.is_nginx) {
-            Some(pattern) => ("", pattern),
-            None if of.host.has_patterns && (!is_exact || self.ways.is_nginx) => ("(?i)", path),
-            None if is_exact => return Ok((Path::Exact(normal(path)?), None)),
-            None if one.path_type == "Prefix" => return Ok((Path::Prefix(normal(shortened(path))?), None)),
-            None => return Ok((Path::Start(normal(path)?), None)),
+        if let Some(pattern) = self.kong_pattern(path).filter(|_| !is_exact) {
+            return Ok(self.regex("", pattern));
+        }
+        if of.host.has_patterns && (!is_exact || self.ways.is_nginx) {
+            return Ok(self.regex("(?i)", path));
+        }
+        // Normalizing it would let it take the requests of another path, which may be protected.
+        let is_unreachable = ["//", "/./", "/../"].iter().any(|part| path.contains(part));
+        if is_unreachable && self.ways.is_nginx && !self.may_restrict_access() {
+            return Err(unsupported(format!(
+                "path `{path}` is not served: as in nginx, repeated slashes and dot segments match no request"
+            )));
+        }
+        let path = encoded(path, self.ways.is_nginx);
+        if let Some(prefix) = supported_prefix(&path).filter(|_| self.may_restrict_access()) {
+            let message = format!(
+                "path `{path}` is not supported; paths that start with `{prefix}` are rejected with 503"
+            );
+            return Ok((Path::Start(normal(prefix)?), Some(unsupported(message))));
+        }
+        let matched = match &*one.path_type {
+            "Exact" => Path::Exact(normal(&path)?),
+            "Prefix" => Path::Prefix(normal(shortened(&path))?),
+            _ => Path::Start(normal(&path)?),
         };
-        let whole = format!("{flags}{}", beginning(pattern));
-        let is_protected = self.ways.is_protected()
-            || self
-                .object
-                .metadata
-                .annotations
-                .contains_key("konghq.com/plugins");
-        let Some(error) = is_protected.then(|| Pattern::try_new(&whole).err()).flatten() else {
-            return Ok((Path::Regex(whole), None));
+        Ok((matched, None))
+    }
+
+    /// Matches the paths that start with `pattern`. A protected pattern that cannot be compiled is widened to its literal prefix
+    /// and comes with a problem, because its requests would otherwise reach an unprotected path.
+    fn regex(&self, flags: &str, pattern: &str) -> (Path, Option<Problem>) {
+        /// Keeps the widened pattern within the size limit.
+        const PREFIX_BYTES_MAX: usize = 64;
+        let whole = |pattern: &str| {
+            let pattern = match self.matches_decoded() {
+                true => for_normalized_paths(pattern),
+                false => encoded(pattern, false),
+            };
+            format!("{flags}{}", beginning(&pattern))
         };
-        let prefix = plain_beginning(pattern);
+        let regex = match self.ways.is_nginx {
+            true => whole(&anchor_first_alternative(pattern)),
+            false => whole(pattern),
+        };
+        let Some(error) = self
+            .may_restrict_access()
+            .then(|| Pattern::try_new(&regex).err())
+            .flatten()
+        else {
+            return (Path::Regex(regex), None);
+        };
+        let mut prefix = plain_beginning(pattern);
+        prefix.truncate(PREFIX_BYTES_MAX);
         let escaped: String = prefix.bytes().map(|byte| format!(r"\x{byte:02x}")).collect();
         let message = format!(
-            "path `{path}` is not supported ({error}); paths that start with `{prefix}` are rejected with 503"
+            "path `{pattern}` is not supported ({error}); paths that start with `{prefix}` are rejected with 503"
         );
-        Ok((
-            Path::Regex(format!("{flags}{escaped}.*")),
-            Some(unsupported(message)),
-        ))
+        (Path::Regex(whole(&escaped)), Some(unsupported(message)))
     }
 
     pub(super) fn is_acme_challenge(&self, of: &PathOf<'_>, matched: &Path) -> bool {
@@ -177,7 +236,12 @@ impl<'o> Ingress<'o> {
         ];
         let mut action = match (redirect, of.backend) {
             (Some(redirect), _) => Action::redirecting(redirect),
-            (None, None) => Action::failing(404),
+            (None, None) => {
+                // nginx checks the address and the body size first.
+                let mut action = Action::failing(404);
+                action.filters.always.clone_from(&ways.always);
+                action
+            }
             (None, Some(backend)) => {
                 let mut action = Action::failing(NO_BACKEND);
                 action.backends.push(Backend {
@@ -354,29 +418,13 @@ pub(super) fn is_root(path: &IngressPath) -> bool {
     matches!(&*path.path, "" | "/")
 }
 
-/// Returns `path` as requests spell it. nginx decodes them instead.
-fn encoded(path: &str) -> String {
-    let spelled = |byte: u8| match byte {
-        b' ' | 0x80.. => format!("%{byte:02X}"),
-        _ => char::from(byte).to_string(),
-    };
-    path.bytes().map(spelled).collect()
-}
-
-/// Returns a rule that rejects percent-encoded spellings of a protected path. A backend takes `/%40me` for `/@me`.
-fn refuse_encoded(label: &str, matched: &Path) -> Option<Rule> {
-    const SPELLINGS_MAX: usize = 64;
-    let (Path::Exact(text) | Path::Prefix(text) | Path::Start(text)) = matched else {
-        return None;
-    };
-    let reserved = text
-        .bytes()
-        .enumerate()
-        .filter(|(_, byte)| b"!$&'()*+,;=:@".contains(byte));
-    let spellings = reserved.map(|(at, byte)| Match {
-        path: Path::Start(format!("{}%{byte:02X}", &text[..at])),
-        ..Match::default()
-    });
-    let spellings: Vec<_> = spellings.take(SPELLINGS_MAX).collect();
-    (!spellings.is_empty()).then(|| Rule::new(format!("{label}-encoded"), spellings, Action::failing(400)))
+/// ingress-nginx prepends `^` without a group, so in `/a|/b` the second alternative matches anywhere in the path.
+fn anchor_first_alternative(pattern: &str) -> String {
+    let mut text = pattern.to_owned();
+    if let Ok(Ast::Alternation(alternation)) = &Parser::new().parse(pattern) {
+        for branch in alternation.asts.iter().skip(1).rev() {
+            text.insert_str(branch.span().start.offset, ".*?");
+        }
+    }
+    text
 }

@@ -3,6 +3,7 @@
 use weir_settings::document::Item;
 
 use super::Ingress;
+use super::encoding::matches;
 use super::path::{PathOf, is_root};
 use crate::matches::{Match, Path, normal};
 use crate::rule::{Action, Rule};
@@ -61,10 +62,7 @@ impl Ingress<'_> {
         let mut item = Item::section(&self.origin);
         item.set("status", 301);
         item.set("path", normal(written).ok()?);
-        let matches = vec![Match {
-            path: Path::Exact(normal(bare).ok()?),
-            ..Match::default()
-        }];
+        let matches = matches(&Path::Exact(normal(bare).ok()?));
         Some(Rule::new(
             format!("{}-slash", of.label),
             matches,

@@ -489,11 +489,25 @@ const TENANT: &str = "
 
 /// Everything in `config` that determines how the tenant's requests are handled.
 fn tenant_of(config: &Config) -> String {
-    let routes: Vec<_> = config
+    let (mut routes, others): (Vec<_>, Vec<_>) = config
         .routes
         .iter()
-        .filter(|one| one.name.contains("_tenant_"))
-        .collect();
+        .cloned()
+        .partition(|one| one.name.contains("_tenant_"));
+    // Priorities are numbered for each listener. Only their order matters: no route for all hosts may outrank the tenant's.
+    for route in &mut routes {
+        let priority = std::mem::take(&mut route.matches[0].priority);
+        let shares_listener =
+            |listeners: &[String]| listeners.iter().any(|name| route.listeners.contains(name));
+        let rivals = others
+            .iter()
+            .filter(|one| one.hosts.is_empty() && shares_listener(&one.listeners));
+        assert!(
+            rivals
+                .flat_map(|one| &one.matches)
+                .all(|one| one.priority <= priority)
+        );
+    }
     let rules: Vec<_> = config
         .limits
         .rules

@@ -21,10 +21,14 @@ fn ingress(name: &str, class: Option<&str>, annotations: &Value) -> Value {
 fn check(text: &str) -> ManifestReport {
     let mut manifests = Manifests::default();
     manifests.add("a.yaml", text).unwrap();
-    manifests.check(&Options {
+    manifests.check(&options())
+}
+
+fn options() -> Options {
+    Options {
         take_over: ["kong", "nginx"].map(str::to_owned).into(),
         ..Options::default()
-    })
+    }
 }
 
 /// The result of the object `name`, and its reasons.
@@ -190,7 +194,8 @@ fn no_finding_is_lost_among_many_objects_or_to_a_duplicate() {
 fn a_syntax_error_names_its_line_without_quoting_it() {
     let error = Manifests::default()
         .add("a.yaml", "kind: Secret\nstringData: [hunter2\nb: {{ .Values }}\n")
-        .unwrap_err();
+        .unwrap_err()
+        .concat();
     assert!(
         error.contains("line") && error.contains("helm template") && !error.contains("hunter2"),
         "{error}"
@@ -205,6 +210,22 @@ fn a_slip_in_a_manifest_is_never_skipped_or_called_working() {
         ("\"Ingress\"", "\"Ingress \"", "kind `Ingress `"),
         ("\"web\"", "\"my_web\"", "lowercase letters"),
         ("\"rules\"", "\"rule\"", "needs `spec.rules`"),
+        (
+            "\"pathType\"",
+            "\"type\"",
+            "`spec.rules[0].http.paths[0]`: set `pathType`",
+        ),
+        ("Prefix", "prefix", "set `pathType`"),
+        ("\"path\":\"/\"", "\"path\":\"api\"", "start with a slash"),
+        ("\"path\":\"/\"", "\"path\":\"/a//b\"", "cannot have `//`"),
+        ("\"paths\"", "\"path\"", "needs `paths`"),
+        ("\"service\"", "\"serviceName\"", "either `service` or `resource`"),
+        (
+            "\"name\":\"http\"",
+            "\"name\":\"http\",\"number\":80",
+            "both `name` and `number`",
+        ),
+        ("web.test", "Web.test", "lowercase letters"),
         ("web.test", "${HOST}", "invalid hostname"),
         ("\"name\":\"http\"", "\"numbr\":80", "has no port"),
         ("\"name\":\"http\"", "\"number\":\"80\"", "invalid object"),
@@ -219,4 +240,158 @@ fn a_slip_in_a_manifest_is_never_skipped_or_called_working() {
             "{wrong}: {reasons}"
         );
     }
+}
+
+#[test]
+fn a_broken_document_is_reported_with_its_line_and_the_others_are_checked() {
+    let valid = |name| ingress(name, Some("nginx"), &json!({})).to_string();
+    let twice = valid("twice").replace(
+        r#""ingressClassName":"#,
+        "\"ingressClassName\":\"traefik\",\n \"ingressClassName\":",
+    );
+    let text = format!(
+        "%YAML 1.2\n---\n{}\n--- # two\n{twice}\n---\r\nkind: Service\nmetadata: a: b\n---\nkind: Ingress\n---\n{}\n",
+        valid("first"),
+        valid("last")
+    );
+    let mut manifests = Manifests::default();
+    let errors = manifests.add("a.yaml", &text).unwrap_err();
+    assert!(
+        errors[0].starts_with("a.yaml: invalid YAML") && errors[0].contains("line 9,"),
+        "{errors:?}"
+    );
+    assert!(
+        errors[1].starts_with("a.yaml: document at line 10: ") && errors.len() == 2,
+        "{errors:?}"
+    );
+    let report = manifests.check(&options());
+    assert_eq!(
+        ["first", "twice", "last"].map(|name| result(&report, name).0),
+        [Verdict::Working; 3]
+    );
+    assert_eq!(
+        report.warnings,
+        [
+            "a.yaml: Ingress default/twice: duplicate key `ingressClassName` at line 6; as in kubectl, the last value counts"
+        ]
+    );
+    assert_eq!(
+        Manifests::default()
+            .add("a.yaml", &"---\n[\n".repeat(500))
+            .unwrap_err()
+            .len(),
+        101
+    );
+}
+
+#[test]
+fn a_closed_object_names_the_cause_beside_its_other_findings() {
+    let ignored = json!({"service-upstream": "true"});
+    let on_host = |name: &str, class, annotations: &Value, host: &str| {
+        let mut object = ingress(name, Some(class), annotations);
+        object["spec"]["rules"][0]["host"] = host.into();
+        object
+    };
+    let mut plugin = ingress("plugin", Some("kong"), &ignored);
+    plugin["metadata"]["annotations"]["konghq.com/plugins"] = "directory".into();
+    let mut pathless = on_host("pathless", "nginx", &ignored, "a.test");
+    pathless["spec"]["rules"][0]["http"].take();
+    let report = check(&json!([
+        on_host("winner", "nginx", &json!({}), "a.test"),
+        on_host("noisy", "nginx", &ignored, "a.test"),
+        on_host("quiet", "nginx", &json!({}), "a.test"),
+        on_host("guarded", "nginx", &json!({"allowlist-source-range": "10.0.0.0/8"}), "a.test"),
+        on_host("kong-1", "kong", &json!({}), "b.test"),
+        on_host("kong-2", "kong", &ignored, "b.test"),
+        plugin,
+        pathless,
+        {"kind": "KongPlugin", "metadata": {"name": "directory"}, "plugin": "ldap-auth"},
+        {"kind": "Gateway", "metadata": {"name": "edge"},
+         "spec": {"gatewayClassName": "weir", "listeners": [{"name": "a", "port": 80, "protocol": "HTTP"}]}},
+        {"kind": "HTTPRoute", "metadata": {"name": "empty"}, "spec": {"parentRefs": [{"name": "edge"}], "rules": [{}]}},
+    ]).to_string());
+    for (name, cause) in [
+        ("noisy", "Ingress `default/winner` takes precedence"),
+        ("quiet", "Ingress `default/winner` takes precedence"),
+        ("guarded", "access control of this Ingress does not apply"),
+        ("kong-2", "same hosts and matches"),
+        ("plugin", "Kong plugin"),
+        ("empty", "no backend"),
+    ] {
+        let (actual, reasons) = result(&report, name);
+        assert!(
+            actual == Verdict::Closed && reasons.matches(cause).count() == 1,
+            "{name}: {reasons}"
+        );
+    }
+    assert_eq!(result(&report, "pathless").0, Verdict::Different);
+}
+
+#[test]
+fn minor_differences_are_listed_for_the_ingresses_that_they_affect() {
+    let auth = "http://auth.default.svc/";
+    for (annotations, edit, expected) in [
+        (json!({}), ("", ""), &[][..]),
+        (json!({}), ("\"tls\"", "\"other\""), &["self-signed"]),
+        (
+            json!({"force-ssl-redirect": "true"}),
+            ("", ""),
+            &["trailing slash"],
+        ),
+        (json!({"enable-cors": "true"}), ("", ""), &["204"]),
+        (json!({"enable-cors": "false"}), ("", ""), &[]),
+        (
+            json!({"auth-url": auth}),
+            ("\"/\"", "\"/a\""),
+            &["503 instead of 500", "404 without authentication"],
+        ),
+        (
+            json!({"auth-url": auth, "auth-signin": "https://a.test/"}),
+            ("", ""),
+            &["503 instead of 500", "sign-in"],
+        ),
+        (
+            json!({"limit-rps": "5", "affinity": "cookie"}),
+            ("", ""),
+            &["429", "sessions"],
+        ),
+        (
+            json!({"rewrite-target": "/$1"}),
+            ("\"/\"", "\"/(.*)\""),
+            &["rewritten"],
+        ),
+        (json!({}), ("\"/\"", "\"/a:b:c:d:e\""), &["`%40`"]),
+    ] {
+        let mut object = ingress("web", Some("nginx"), &annotations);
+        object["metadata"]["annotations"]["nginx.ingress.kubernetes.io/ssl-redirect"] = "false".into();
+        let report = check(&object.to_string().replace(edit.0, edit.1));
+        let actual = &report.objects[0].differences;
+        assert!(
+            actual.len() == expected.len()
+                && actual
+                    .iter()
+                    .zip(expected)
+                    .all(|(text, part)| text.contains(part)),
+            "{annotations}: {actual:?}"
+        );
+        assert!(report.differences.iter().any(|text| text.contains("`Via`")));
+    }
+    let report = check(&ingress("web", Some("kong"), &json!({"enable-cors": "true"})).to_string());
+    assert!(report.differences.is_empty() && report.objects[0].differences.is_empty());
+}
+
+#[test]
+fn a_renamed_or_malformed_config_map_is_reported() {
+    let config_map = |name: &str, value: Value| json!({"kind": "ConfigMap", "metadata": {"namespace": "ingress-nginx", "name": name}, "data": {"hsts": value}});
+    let report = check(&config_map("edge-nginx-controller", "false".into()).to_string());
+    assert!(
+        report.warnings[0].contains("`kubernetes.nginx_config_map`"),
+        "{report:?}"
+    );
+    let report = check(&config_map("ingress-nginx-controller", false.into()).to_string());
+    let (actual, reasons) = result(&report, "controller");
+    assert!(
+        actual == Verdict::Closed && reasons.contains("`hsts` is not a string"),
+        "{reasons}"
+    );
 }

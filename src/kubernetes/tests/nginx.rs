@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 use super::{Cluster, assert_resolves, elements, text};
 use crate::{Name, NginxConfigMap};
 
-const HTTP: &str = "weir_ingress__80";
-const TLS: &str = "tls: [{hosts: [a.test], secretName: cert}],";
+pub(super) const HTTP: &str = "weir_ingress__80";
+pub(super) const TLS: &str = "tls: [{hosts: [a.test], secretName: cert}],";
 
 /// An Ingress with one path. `annotations` are a YAML mapping without prefixes, and `url` is `HOST/PATH SERVICE`.
-fn ingress(name: &str, annotations: &str, url: &str, more: &str) -> String {
+pub(super) fn ingress(name: &str, annotations: &str, url: &str, more: &str) -> String {
     let annotations: serde_json::Map<String, Value> =
         serde_saphyr::from_str(&format!("{{{annotations}}}")).unwrap();
     let prefixed =
@@ -31,7 +31,7 @@ fn config_map(data: &str) -> String {
     )
 }
 
-fn cluster(objects: &[String]) -> Cluster {
+pub(super) fn cluster(objects: &[String]) -> Cluster {
     let mut cluster = Cluster::new("");
     cluster.options.take_over.insert("nginx".to_owned());
     cluster.put("- {kind: IngressClass, namespace: '', name: weir, spec: {controller: weir-gateway.github.io/gateway}}");
@@ -48,7 +48,7 @@ fn single(annotations: &str) -> (Cluster, Value) {
     (cluster, route)
 }
 
-fn events(cluster: &Cluster) -> String {
+pub(super) fn events(cluster: &Cluster) -> String {
     let events = crate::answer(&cluster.objects, &cluster.options).events;
     events
         .iter()
@@ -590,7 +590,7 @@ fn a_protected_path_is_not_open_under_another_spelling() {
         ingress("sign", guard, "a.test/@me two", ""),
     ]);
     let answers = ["a.test/caf%C3%A9", "a.test/@me", "a.test/%40me"].map(|url| cluster.ask(HTTP, url));
-    assert_eq!(answers, ["infra_two_8080", "infra_two_8080", "400"]);
+    assert_eq!(answers, ["infra_two_8080"; 3]);
 }
 
 #[test]

@@ -9,6 +9,7 @@ use crate::hostname::Hostname;
 use crate::ingress::ways::Ways;
 use crate::types::listed;
 
+const DEFAULT_CORS_METHODS: &str = "GET,PUT,POST,DELETE,PATCH,OPTIONS";
 const DEFAULT_CORS_HEADERS: &str = "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization";
 
 pub(super) fn https_redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
@@ -123,7 +124,12 @@ pub(super) fn cors(annotations: &Annotations<'_>, ways: &mut Ways) {
         );
     }
     for (key, list) in [
-        ("methods", annotations.get("cors-allow-methods")),
+        (
+            "methods",
+            annotations
+                .get("cors-allow-methods")
+                .or(annotations.defaults.and(Some(DEFAULT_CORS_METHODS))),
+        ),
         (
             "headers",
             annotations

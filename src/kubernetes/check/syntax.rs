@@ -1,0 +1,89 @@
+//! Parses YAML or JSON one document at a time, as `kubectl` does, so that an error affects only its own document.
+
+use serde_json::Value;
+use serde_saphyr::{DuplicateKeyPolicy, Error};
+
+/// The values of one document.
+pub(super) struct Parsed {
+    /// Its first line, if the input is YAML.
+    pub(super) line: Option<u64>,
+    pub(super) values: Vec<Value>,
+    /// Describes its first duplicate key.
+    pub(super) duplicate: Option<String>,
+}
+
+/// Each document of `text`, or its syntax error.
+pub(super) fn parse(text: &str) -> Box<dyn Iterator<Item = Result<Parsed, String>> + '_> {
+    // Several JSON values in a row are not YAML.
+    if let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect() {
+        return Box::new(std::iter::once(Ok(Parsed {
+            line: None,
+            values,
+            duplicate: None,
+        })));
+    }
+    Box::new(split(text).into_iter().map(|(line, text)| document(line, text)))
+}
+
+/// Splits `text` before each `---`, which no YAML value can contain at the start of a line. Returns the first line of each part.
+fn split(text: &str) -> Vec<(u64, &str)> {
+    let (mut parts, mut start, mut offset) = (Vec::new(), (1, 0), 0);
+    let mut follows_directive = false;
+    for (number, line) in (1..).zip(text.split_inclusive('\n')) {
+        let rest = line.strip_prefix("---");
+        if rest.is_some_and(|rest| rest.chars().next().is_none_or(char::is_whitespace)) && !follows_directive
+        {
+            parts.push((start.0, &text[start.1..offset]));
+            start = (number, offset);
+        }
+        follows_directive = line.starts_with('%');
+        offset += line.len();
+    }
+    parts.push((start.0, &text[start.1..]));
+    parts
+}
+
+fn document(first_line: u64, text: &str) -> Result<Parsed, String> {
+    let line_of = |error: &Error| error.location().map_or(1, |place| place.line().max(1));
+    let (values, duplicate) = match yaml(text, DuplicateKeyPolicy::Error) {
+        Err(ref error @ Error::DuplicateMappingKey { ref key, .. }) => {
+            let key = key.as_ref().map_or(String::new(), |key| format!(" `{key}`"));
+            let line = first_line + line_of(error) - 1;
+            let message = format!("duplicate key{key} at line {line}; as in kubectl, the last value counts");
+            (yaml(text, DuplicateKeyPolicy::LastWins), Some(message))
+        }
+        values => (values, None),
+    };
+    let values = values.map_err(|error| {
+        let line = line_of(&error);
+        let (relative, absolute) = (
+            format!("line {line},"),
+            format!("line {},", first_line + line - 1),
+        );
+        let error = error.to_string().replace(&relative, &absolute);
+        match text.contains("{{") {
+            true => format!("invalid YAML: {error}; if it is a chart, check the output of `helm template`"),
+            false => format!("invalid YAML: {error}"),
+        }
+    })?;
+    Ok(Parsed {
+        line: Some(first_line),
+        values,
+        duplicate,
+    })
+}
+
+fn yaml(text: &str, duplicate_keys: DuplicateKeyPolicy) -> Result<Vec<Value>, Error> {
+    // The size bounds everything but aliases, whose limits stay. A snippet could show a Secret.
+    let options = serde_saphyr::options! {
+        with_snippet: false,
+        duplicate_keys: duplicate_keys,
+        budget: serde_saphyr::budget! {
+            max_events: usize::MAX,
+            max_documents: usize::MAX,
+            max_nodes: usize::MAX,
+            max_total_scalar_bytes: usize::MAX,
+        },
+    };
+    serde_saphyr::from_multiple_with_options(text, options)
+}

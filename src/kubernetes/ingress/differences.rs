@@ -1,0 +1,109 @@
+//! The differences from ingress-nginx that no Event reports. `weir check --manifests` and docs/from-ingress-nginx.md both come from
+//! this table.
+
+use super::encoding::has_too_many_spellings;
+use super::path::PathOf;
+use super::{Ingress, NGINX_PREFIX};
+use crate::answer::Options;
+use Scope::{All, Paths};
+
+struct Difference {
+    scope: Scope,
+    text: &'static str,
+}
+
+enum Scope {
+    /// Every Ingress of ingress-nginx, or the object does not show which ones.
+    All,
+    /// The Ingresses with a path that passes this test, and their description for the manual.
+    Paths(
+        #[cfg_attr(not(test), expect(dead_code, reason = "only the manual has it"))] &'static str,
+        fn(&Ingress<'_>, &PathOf<'_>, &Options) -> bool,
+    ),
+}
+
+const fn row(scope: Scope, text: &'static str) -> Difference {
+    Difference { scope, text }
+}
+
+#[rustfmt::skip]
+const TABLE: &[Difference] = &[
+    row(All, "Weir's own error responses have other bodies, and 403 for a denied address or 404 for an unknown host takes precedence over 413"),
+    row(All, "backends get `Via`, but not `X-Original-Forwarded-For` or `X-Original-Forwarded-Host`"),
+    row(All, "a client's `X-Request-ID` is kept only if it comes from a trusted proxy"),
+    row(All, "request headers with underscores reach the backend, unless they imitate a header that Weir sets; nginx drops them"),
+    row(All, "a path gets 400 if it has a backslash, `..;` or unencoded non-ASCII bytes, or if decoding `%2F` or `%5C` would change its route"),
+    row(All, "backends get the path with its dot segments resolved and leading slashes merged"),
+    row(All, "idle WebSockets end after `proxy.tunnel_timeout` instead of the read timeout"),
+
+    row(Paths("A host without `tls`", lacks_certificate),
+        "HTTPS gets no self-signed fallback certificate, and port 443 is closed if no host has a certificate; set `kubernetes.default_certificate`"),
+    row(Paths("A redirect to HTTPS", |ingress, of, _| redirects(ingress, of) && !has(ingress, "preserve-trailing-slash")),
+        "redirects to HTTPS keep a trailing slash"),
+    row(Paths("HSTS", |ingress, of, options| ingress.ways.hsts.is_some() && !of.host.has_tls && options.default_certificate.is_some()),
+        "hosts without `tls` get no HSTS header"),
+    row(Paths("`enable-cors`", |ingress, _, _| ingress.ways.always.iter().any(|(key, _)| *key == "cors")),
+        "CORS preflights get 200 instead of 204, other `OPTIONS` requests reach the backend, and only preflights list the allowed methods and headers"),
+    row(Paths("`auth-url`", |ingress, _, _| ingress.ways.auth.is_some()),
+        "a failing authentication service causes 503 instead of 500, its timeout is five seconds, and its redirects reach the client"),
+    row(Paths("`auth-signin`", |ingress, _, _| ingress.ways.auth.as_ref().is_some_and(|auth| auth.settings.get("sign_in").is_some())),
+        "redirects to the sign-in page have the host's HSTS header, and `$request_uri` in their URL is percent-encoded"),
+    row(Paths("Authentication on a host without the path `/`", |ingress, of, _| of.backend.is_none() && ingress.ways.authenticates()),
+        "requests that match no path get 404 without authentication"),
+    row(Paths("`limit-*`", |ingress, _, _| !ingress.ways.limits.is_empty()),
+        "limits hold for the whole cluster instead of each controller pod, and return 429 instead of 503"),
+    row(Paths("`affinity`", |ingress, _, _| ingress.ways.cookie.is_some()),
+        "existing sessions can change pods once, at the move"),
+    row(Paths("`rewrite-target` with groups", |ingress, of, _| of.path.and_then(|path| ingress.ways.target_for(path)).is_some_and(|target| target.contains('$'))),
+        "rewritten paths keep the client's percent-encoding and repeated slashes; nginx normalizes them"),
+    row(Paths("A literal path with more than three reserved characters", |_, of, _| !of.host.has_patterns && of.path.is_some_and(|one| has_too_many_spellings(&one.path))),
+        "percent-encoded reserved characters, such as `%40` for `@`, do not match the path; if it is protected, they get 400"),
+];
+
+fn lacks_certificate(ingress: &Ingress<'_>, of: &PathOf<'_>, options: &Options) -> bool {
+    !of.host.has_tls && options.default_certificate.is_none() && !ingress.passes_through(of)
+}
+
+fn redirects(ingress: &Ingress<'_>, of: &PathOf<'_>) -> bool {
+    ingress.ways.https_status.is_some() && (ingress.ways.is_https_forced || of.host.has_tls)
+}
+
+fn has(ingress: &Ingress<'_>, flag: &str) -> bool {
+    let annotations = &ingress.object.metadata.annotations;
+    annotations
+        .get(&format!("{NGINX_PREFIX}{flag}"))
+        .is_some_and(|value| value == "true")
+}
+
+/// The differences for all Ingresses of ingress-nginx.
+pub(crate) fn common() -> impl Iterator<Item = &'static str> {
+    TABLE
+        .iter()
+        .filter(|row| matches!(row.scope, All))
+        .map(|row| row.text)
+}
+
+/// The further differences for an Ingress of ingress-nginx with these `paths`.
+pub(super) fn of(ingress: &Ingress<'_>, paths: &[PathOf<'_>], options: &Options) -> Vec<&'static str> {
+    let applies = |row: &&Difference| match row.scope {
+        All => false,
+        Paths(_, test) => paths.iter().any(|path| test(ingress, path, options)),
+    };
+    TABLE.iter().filter(applies).map(|row| row.text).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_manual_has_the_difference_table() {
+        let line = |row: &Difference| match row.scope {
+            All => format!("| All | {} |\n", row.text),
+            Paths(description, _) => format!("| {description} | {} |\n", row.text),
+        };
+        let rows: String = TABLE.iter().map(line).collect();
+        let table = format!("| Affects | Difference |\n|---|---|\n{rows}");
+        crate::tests::assert_generated("src/kubernetes/ingress/differences.rs", &table);
+    }
+}

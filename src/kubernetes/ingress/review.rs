@@ -1,0 +1,45 @@
+//! Facts about each Ingress that only `weir check --manifests` needs.
+
+use std::collections::BTreeMap;
+
+use super::hosts::Hosts;
+use super::{Ingresses, Told, differences};
+use crate::answer::Options;
+use crate::objects::{Name, Objects};
+use crate::unenforced::Gaps;
+
+/// An Ingress of one of Weir's classes.
+pub(crate) struct Review {
+    pub(crate) is_nginx: bool,
+    /// It has paths or a default backend, and is not a canary.
+    pub(crate) needs_routes: bool,
+    /// A sentence for each path that another Ingress takes.
+    pub(crate) shadowed: Vec<String>,
+    /// Its minor differences from ingress-nginx.
+    pub(crate) differences: Vec<&'static str>,
+}
+
+/// Reviews the Ingresses of Weir's classes.
+pub(crate) fn review<'o>(objects: &'o Objects, options: &Options) -> BTreeMap<&'o Name, Review> {
+    let reports = (&mut Told::new(), &mut Gaps::default());
+    let Ingresses(ingresses) = Ingresses::read(objects, options, reports, &mut Vec::new());
+    let hosts = Hosts::new(&ingresses);
+    let mut reviews = BTreeMap::new();
+    for ingress in &ingresses {
+        let (spec, is_main) = (&ingress.object.spec, ingress.ways.canary.is_none());
+        let has_paths = spec.rules.iter().any(|rule| !rule.http.paths.is_empty());
+        let mut review = Review {
+            is_nginx: ingress.ways.is_nginx,
+            needs_routes: is_main && (has_paths || spec.default_backend.is_some()),
+            shadowed: Vec::new(),
+            differences: Vec::new(),
+        };
+        if is_main && review.is_nginx {
+            let (paths, shadowed) = ingress.paths(&hosts);
+            review.differences = differences::of(ingress, &paths, options);
+            review.shadowed = shadowed;
+        }
+        reviews.insert(ingress.object.name, review);
+    }
+    reviews
+}
