@@ -59,7 +59,7 @@ pub(super) async fn check(config: &BasicAuth, headers: &HeaderMap, client: IpAdd
             Ok(user) => VERIFIER.verify(user, password, client).await?,
             // An unknown name takes as long as a wrong password.
             Err(Some(decoy)) => {
-                let wrong = vec![0; password.len().max(1)];
+                let wrong = decoy_password(&password);
                 VERIFIER.verify(decoy, wrong, client).await.map(|_| false)?
             }
             Err(None) => false,
@@ -69,6 +69,12 @@ pub(super) async fn check(config: &BasicAuth, headers: &HeaderMap, client: IpAdd
         has_credential: headers.contains_key(AUTHORIZATION),
         challenges: vec![config.challenge()],
     })
+}
+
+/// A wrong password that takes as long to verify as `password`: hashing time depends on the length. It never equals a
+/// remembered one, which would return at once.
+fn decoy_password(password: &[u8]) -> Vec<u8> {
+    vec![0; password.len().max(1)]
 }
 
 /// The name and password of the only `Authorization` header (RFC 7617 §2).
@@ -141,5 +147,20 @@ impl Verifier {
 
     fn verified(&self) -> MutexGuard<'_, HashSet<Vec<u8>>> {
         self.verified.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_user_is_verified_with_another_password_of_the_same_length() {
+        for length in [1, 72, 4096] {
+            let password = vec![b'a'; length];
+            let decoy = decoy_password(&password);
+            assert!(decoy.len() == length && decoy != password, "{length}");
+        }
+        assert_ne!(decoy_password(b""), b"");
     }
 }
