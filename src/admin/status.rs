@@ -217,6 +217,12 @@ fn of_troubles(nodes: &[NodeStatusView], insight: &Insight, findings: &mut Vec<F
                 format!("some token buckets may have refilled early because {nodes} had no room for their levels"),
                 "increase `limits.max_keys`; this finding clears 5 minutes after the last dropped level",
             ),
+            Trouble::MemoryPressure => finding(
+                Urgency::Now,
+                "memory-pressure",
+                format!("requests were rejected or connections closed on {nodes} to stay within the memory budget"),
+                "raise the memory limit or `proxy.memory_bytes_max`, or add nodes; this finding clears 5 minutes after the last rejection",
+            ),
             Trouble::ConcurrencyNotEnforced { rules } => finding(
                 Urgency::Now,
                 "concurrency-not-enforced",

@@ -55,6 +55,8 @@ pub enum Trouble {
     },
     /// Levels of token buckets recently found no room.
     BucketsDropped,
+    /// Requests or connections were recently shed to stay within the memory budget.
+    MemoryPressure,
     /// An embedded node uses rules that were given a concurrency limit at runtime. `weir-embed` writes this itself.
     ConcurrencyNotEnforced {
         /// The rules.
@@ -71,7 +73,10 @@ impl Trouble {
         for trouble in &mut troubles {
             match trouble {
                 Self::ReloadRefused { why: text } | Self::KubernetesForbidden { name: text } => clip(text),
-                Self::CertificateRefused | Self::BansDropped | Self::BucketsDropped => {}
+                Self::CertificateRefused
+                | Self::BansDropped
+                | Self::BucketsDropped
+                | Self::MemoryPressure => {}
                 Self::KeysOverflow { rules } | Self::ConcurrencyNotEnforced { rules } => clip(rules),
                 Self::BurstProtectionDegraded { peers, .. } => clip(peers),
                 Self::UpstreamFails { name, why } | Self::PolicyNotEnforced { name, why } => {

@@ -1,4 +1,4 @@
-//! Bans, bucket levels and keys that found no room in their table, as metrics and as findings of `weir status`.
+//! Bans, bucket levels, keys and requests that a node had no room for, as metrics and as findings of `weir status`.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use weir_core::limit::{DenialReason, Limiter, UnixMillis};
 use weir_io::metrics::{Metric, counter};
 use weir_proxy::ProxyMetrics;
 
-/// A dropped ban or level, or an overflow, stays in `weir status` for this long.
+/// A problem stays in `weir status` for this long.
 const NOTICE: Duration = Duration::from_secs(300);
 
 /// Totals since the start of the node.
@@ -17,6 +17,8 @@ pub(super) struct CapacityReading {
     bans_issued: u64,
     bans_dropped: u64,
     levels_dropped: u64,
+    /// The proxy exports the metrics for these.
+    shed_for_memory: u64,
     /// For each rule with more than windows.
     overflow_denials: Vec<(String, u64)>,
 }
@@ -62,6 +64,7 @@ impl CapacityReading {
             bans_issued: bans.issued,
             bans_dropped: bans.dropped,
             levels_dropped: limiter.counters().bucket_levels_dropped(),
+            shed_for_memory: proxy.shed_for_memory(),
             overflow_denials: overflow_denials.collect(),
         }
     }
@@ -72,6 +75,7 @@ impl CapacityReading {
 pub(super) struct CapacityHistory {
     bans_dropped: Total,
     levels_dropped: Total,
+    shed_for_memory: Total,
     overflow_denials: HashMap<String, Total>,
 }
 
@@ -100,6 +104,9 @@ impl CapacityHistory {
         }
         if self.levels_dropped.is_rising(reading.levels_dropped, now) {
             troubles.push(Trouble::BucketsDropped);
+        }
+        if self.shed_for_memory.is_rising(reading.shed_for_memory, now) {
+            troubles.push(Trouble::MemoryPressure);
         }
         let mut rules = Vec::new();
         for (rule, count) in reading.overflow_denials {
@@ -133,6 +140,7 @@ mod tests {
                 bans_issued: 9,
                 bans_dropped,
                 levels_dropped: 0,
+                shed_for_memory: 0,
                 overflow_denials: vec![("idle".to_owned(), 0), ("busy".to_owned(), overflows)],
             };
             history.troubles(reading, UnixMillis(seconds * 1000))

@@ -471,6 +471,12 @@ impl ProxyMetrics {
         &self.denials
     }
 
+    /// Returns the number of requests and connections that were shed to stay within the memory budget.
+    #[must_use]
+    pub fn shed_for_memory(&self) -> u64 {
+        self.sum(|shard| &shard.memory_rejected) + self.sum(|shard| &shard.memory_closed)
+    }
+
     /// Returns the denials of each rule, without the cost of a [`ProxyMetrics::snapshot`].
     #[must_use]
     pub fn denial_readings(&self) -> Vec<DenialReading> {

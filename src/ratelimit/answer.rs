@@ -43,6 +43,16 @@ pub(super) struct StatusWindow {
     pub(super) period: Period,
     pub(super) remaining: u64,
     pub(super) reset_seconds: u64,
+    /// `None` for a limit of zero.
+    state: Option<WindowState>,
+}
+
+impl StatusWindow {
+    /// Returns its name as in the access log: the period of a window, `rate` or `ban`.
+    pub(super) fn label(&self) -> String {
+        self.state
+            .map_or_else(|| self.period.to_string(), |state| state.label())
+    }
 }
 
 impl ServiceAnswer {
@@ -81,6 +91,7 @@ impl Status {
                     period,
                     remaining: 0,
                     reset_seconds: end.0.saturating_sub(now.0).div_ceil(1000).max(1),
+                    state: None,
                 });
             }
             KnownLimit::Rule(place) => {
@@ -95,6 +106,7 @@ impl Status {
                     period: state.period,
                     remaining: state.remaining,
                     reset_seconds: state.reset_seconds,
+                    state: Some(*state),
                 });
             }
         }

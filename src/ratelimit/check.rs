@@ -14,7 +14,6 @@ use super::judge::Judge;
 use super::metrics::{Api, Outcome};
 use super::question::{AskedDescriptor, Unanswerable};
 use super::server::json;
-use weir_core::limit::Period;
 
 /// Carries the key of a question by query.
 const X_WEIR_KEY: &str = "x-weir-key";
@@ -213,7 +212,7 @@ impl CheckRequest {
             limit: window.map(|window| window.limit),
             remaining: window.map(|window| window.remaining),
             reset: window.map(|window| window.reset_seconds),
-            period: window.map(|window| window.period),
+            period: window.map(|window| window.label()),
             reason: answer.is_denied.then_some(answer.reason),
         };
         let mut response = json(status, &view);
@@ -243,17 +242,10 @@ struct AnswerView<'a> {
     /// Seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     reset: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "display")]
-    period: Option<Period>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    period: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<&'static str>,
-}
-
-fn display<S: serde::Serializer>(period: &Option<Period>, serializer: S) -> Result<S::Ok, S::Error> {
-    match period {
-        Some(period) => serializer.collect_str(period),
-        None => serializer.serialize_none(),
-    }
 }
 
 #[derive(Deserialize)]

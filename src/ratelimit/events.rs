@@ -65,7 +65,7 @@ fn log_decision(request_id: &str, answer: &ServiceAnswer) {
             rule = [&status.rule, &status.name].into_iter().find(|name| !name.is_empty()),
             outcome = outcome(answer, status),
             reason = status.is_over.then_some(answer.reason),
-            window = status.window.map(|window| window.period.to_string()),
+            window = status.window.map(|window| window.label()),
             limit = status.window.map(|window| window.limit),
             remaining = status.window.map(|window| window.remaining),
             reset_seconds = status.window.map(|window| window.reset_seconds),

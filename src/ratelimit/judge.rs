@@ -21,7 +21,7 @@ use super::tree::Tree;
 use super::unit::Unit;
 use weir_core::limit::{
     Charge, CountBy, Decision, DenialReason, HeaderNames, HeaderSettings, Hits, Identity, IdentityHasher,
-    IpPrefixes, KeyHash, Limiter, Outcome, Rules, SyncMode, WindowState, headers,
+    IpPrefixes, KeyHash, LimitKind, Limiter, Outcome, Rules, SyncMode, WindowState, headers,
 };
 use weir_io::admission::{ANNOUNCE_MAX, OnDue, Rights, get_in_touch};
 use weir_io::announce::announce;
@@ -228,6 +228,12 @@ impl Judge {
         let edition = self.edition.load_full();
         let found = edition.rules.iter().find(|(_, rule)| rule.name == name);
         let (place, rule) = found.ok_or_else(|| Unanswerable::NoRule(name.to_owned()))?;
+        // The limiter has the limits that were set at runtime.
+        let active = self.limiter.rules();
+        let mut limits = active.get(place).into_iter().flat_map(|rule| &rule.windows);
+        if limits.any(|limit| limit.kind() == LimitKind::Concurrency) {
+            return Err(Unanswerable::Concurrency(name.to_owned()));
+        }
         let path;
         let identity = match (&rule.count_by, key) {
             (CountBy::Path, Some(key)) => {

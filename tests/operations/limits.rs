@@ -226,3 +226,25 @@ fn bucket_levels_that_find_no_room_are_reported() {
     assert!(!metrics(&node).contains("weir_bucket_levels_dropped_total 0\n"));
     assert_has(&Node::get(node.admin, "/v1/status"), &["\"buckets-dropped\""]);
 }
+
+#[test]
+fn connections_that_are_closed_for_memory_are_reported() {
+    let budget = "proxy: {workers: 1, memory_bytes_max: 16777216}";
+    let node = start_with(
+        "{name: r, by: all, windows: 1/year}",
+        budget,
+        upstream(|stream| stream),
+        None,
+    );
+    let findings = || Node::get(node.admin, "/v1/status");
+    assert!(!findings().contains("memory-pressure"));
+    // Incomplete request heads stay in memory. The node may close a connection during the write.
+    let head = format!("GET / HTTP/1.1\r\nHost: a\r\nX-Padding: {}", "a".repeat(30_000));
+    let connect = |_| {
+        let mut stream = TcpStream::connect(node.listen).unwrap();
+        let _ = stream.write_all(head.as_bytes());
+        stream
+    };
+    let _open: Vec<_> = (0..600).map(connect).collect();
+    wait_for(findings, &["\"memory-pressure\""]);
+}

@@ -103,7 +103,7 @@ fn log_decision(received: &Received<'_>, bill: &Bill<'_>) {
             rule = shared.rules.get(state.rule).map(|rule| rule.name.as_str()),
             outcome,
             reason,
-            window = state.period.to_string(),
+            window = state.label(),
             limit = state.limit,
             remaining = state.remaining,
             reset_seconds = state.reset_seconds,

@@ -162,3 +162,30 @@ async fn no_page_in_a_browser_uses_up_the_limits_of_others() {
         "{status} {body}"
     );
 }
+
+#[tokio::test]
+async fn a_check_names_buckets_and_rejects_concurrency_limits() {
+    let rules = "rules:\n  - {name: bucket, by: all, rate: 1/hour, burst: 2}\n  - {name: window, by: all, windows: [9/year]}\n  \
+                 - {name: slots, by: all, windows: [9/year], concurrent: 1}\n";
+    let service = Service::start(&format!("{DOMAIN}{rules}"));
+    for (rule, period) in [("bucket", "rate"), ("window", "year")] {
+        let (status, answer) = service.get(&format!("/v1/check?rule={rule}")).await;
+        assert_eq!((status, answer["period"].as_str()), (200, Some(period)));
+    }
+    let amendment = weir_core::limit::Amendment {
+        windows: Some(["1 concurrent".parse().unwrap()].into_iter().collect()),
+        from: weir_io::clock::wall_clock(),
+        is_agreed: true,
+    };
+    service.limiter.amend([("window".to_owned(), amendment)].into());
+    for rule in ["slots", "window"] {
+        let (status, answer) = service.get(&format!("/v1/check?rule={rule}")).await;
+        assert_eq!(status, 400);
+        assert!(
+            answer["message"]
+                .as_str()
+                .unwrap()
+                .contains("has a concurrency limit")
+        );
+    }
+}
