@@ -227,6 +227,23 @@ fn a_misspelt_variable_is_an_error_and_any_other_unknown_one_a_warning() {
 }
 
 #[test]
+#[cfg(feature = "kubernetes")]
+fn passing_encoded_slashes_to_ingresses_is_a_warning() {
+    let files = Files::new();
+    for (slashes, warns) in [("pass", true), ("check", false)] {
+        let text = format!("kubernetes: {{enabled: true}}\nrouting: {{escaped_slashes: {slashes}}}\n");
+        let output = files.check(&text, &[]);
+        let warnings = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.success(), "{warnings}");
+        assert_eq!(
+            warnings.contains("routing.escaped_slashes: with `pass`"),
+            warns,
+            "{warnings}"
+        );
+    }
+}
+
+#[test]
 fn a_file_for_an_access_log_that_is_off_is_warned_of() {
     let files = Files::new();
     files.write("w.yaml", "access_log: {path: a.log}");

@@ -10,6 +10,7 @@ use weir_core::replication::codec::FRAME_VERSION_LEASES;
 use weir_io::sockets;
 use weir_proxy::{AccessLog, FileFinding, inspect_files};
 use weir_settings::config::{AccessLogPath, Config, RouteAction};
+use weir_settings::path::EscapedSlashes;
 
 /// What there is to say, at `now`, of the files and addresses that `config` names; blocks, and changes nothing. A node does
 /// not start where one is a fault. Addresses are none: somebody may listen there who is gone by then, or this very node.
@@ -23,6 +24,7 @@ pub fn inspect(config: &Config, now: SystemTime) -> Vec<FileFinding> {
     findings.extend(addresses(config));
     findings.extend(unserved(config));
     findings.extend(pinned_frames(config));
+    findings.extend(escaped_slashes(config));
     findings
 }
 
@@ -50,6 +52,19 @@ fn missing_features(config: &Config) -> impl Iterator<Item = FileFinding> {
             problem,
             "use a build with the default features, or remove the setting",
         )
+    })
+}
+
+/// ingress-nginx decodes `%2F` before it matches a path, so the access controls of Ingresses rely on that.
+fn escaped_slashes(config: &Config) -> Option<FileFinding> {
+    (config.kubernetes.enabled && config.routing.escaped_slashes == EscapedSlashes::Pass).then(|| {
+        FileFinding {
+            key: "routing.escaped_slashes".to_owned(),
+            is_fault: false,
+            problem: "with `pass`, `/admin%2Fx` bypasses the access control of an Ingress path `/admin`"
+                .to_owned(),
+            remedy: "use `check` or `refuse` if any Ingress restricts access",
+        }
     })
 }
 

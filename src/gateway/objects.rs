@@ -24,6 +24,7 @@ use weir_io::clock::wall_clock;
 use weir_kubernetes::{Answer, Name, NginxConfigMap, Objects, ReservedNames, answer, references};
 use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_settings::config::{Config, ConfigErrors};
+use weir_settings::path::EscapedSlashes;
 
 use self::addresses::Addresses;
 use self::obstacles::Obstacles;
@@ -286,6 +287,7 @@ pub(super) fn options(whole: &Config, namespace: &str) -> weir_kubernetes::Optio
         namespace: namespace.to_owned(),
         instance: config.instance.clone(),
         allows_external_names: config.external_names,
+        passes_escaped_slashes: whole.routing.escaped_slashes == EscapedSlashes::Pass,
         nginx_config_map: named(&config.nginx_config_map)
             .map_or(NginxConfigMap::Standard, NginxConfigMap::Named),
         default_certificate: named(&config.default_certificate),

@@ -49,6 +49,8 @@ pub struct Options {
     pub allows_long_windows: bool,
     /// Whether routes may lead to Services of type `ExternalName`.
     pub allows_external_names: bool,
+    /// Whether `routing.escaped_slashes` is `pass`.
+    pub passes_escaped_slashes: bool,
     /// The ConfigMap with the defaults of Ingresses that are taken over from ingress-nginx.
     pub nginx_config_map: NginxConfigMap,
     /// The TLS Secret for Ingress hosts without their own.
@@ -88,6 +90,7 @@ impl Default for Options {
             mode: "gossip".to_owned(),
             allows_long_windows: false,
             allows_external_names: false,
+            passes_escaped_slashes: false,
             nginx_config_map: NginxConfigMap::default(),
             default_certificate: None,
             namespace: "weir".to_owned(),

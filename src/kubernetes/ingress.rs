@@ -54,6 +54,9 @@ pub(crate) const IS_DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class
 /// What a request gets whose pods nobody can find.
 const NO_BACKEND: u16 = 503;
 
+const ESCAPED_SLASHES: &str = "with `routing.escaped_slashes: pass`, a request with `%2F` can match another path of the host and \
+                               bypass the access control of this Ingress; use `check` or `refuse`";
+
 /// Something to be told of an object.
 pub(crate) type Told = Vec<(ObjectKey, String)>;
 
@@ -102,6 +105,9 @@ impl<'o> Ingresses<'o> {
                 &mut ways,
             );
             kong::read(annotations, &mut ways);
+            if options.passes_escaped_slashes && ways.is_protected() {
+                ways.unenforced.push(ESCAPED_SLASHES.to_owned());
+            }
             let key = (Kind::Ingress, object.name.clone());
             told.extend(ways.told.drain(..).map(|text| (key.clone(), text)));
             for text in ways.unenforced.drain(..) {

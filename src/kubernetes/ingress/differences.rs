@@ -56,6 +56,8 @@ const TABLE: &[Difference] = &[
         "existing sessions can change pods once, at the move"),
     row(Paths("`rewrite-target` with groups", |ingress, of, _| of.path.and_then(|path| ingress.ways.target_for(path)).is_some_and(|target| target.contains('$'))),
         "rewritten paths keep the client's percent-encoding and repeated slashes; nginx normalizes them"),
+    row(Paths("A regex with `\\b` or `\\B`", |_, of, _| of.host.has_patterns && of.path.is_some_and(|one| one.path.contains(r"\b") || one.path.contains(r"\B"))),
+        "a percent-encoded character before a word boundary counts as a word character, so `\\badmin` does not match `%20admin`"),
     row(Paths("A literal path with more than three reserved characters", |_, of, _| !of.host.has_patterns && of.path.is_some_and(|one| has_too_many_spellings(&one.path))),
         "percent-encoded reserved characters, such as `%40` for `@`, do not match the path; if it is protected, they get 400"),
 ];

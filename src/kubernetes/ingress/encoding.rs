@@ -7,9 +7,9 @@ use std::convert::Infallible;
 use std::fmt::Write as _;
 use std::ops::Range;
 
-use regex_syntax::ast::{self, Ast, RepetitionKind, Span};
-
-use weir_settings::config::Pattern;
+use regex_syntax::ParserBuilder;
+use regex_syntax::ast::{self, AssertionKind, Ast, RepetitionKind, Span};
+use regex_syntax::hir::{Class, HirKind};
 
 use crate::matches::{Match, Path, normal};
 use crate::rule::{Action, Rule};
@@ -19,6 +19,9 @@ const AMBIGUOUS_MAX: usize = 3;
 
 /// The most matches of one route.
 const MATCHES_MAX: usize = 64;
+
+/// The longest pattern of a route. Converting a longer one would only waste time.
+const PATTERN_BYTES_MAX: usize = 1024;
 
 /// Whether a normalized path can contain `byte` percent-encoded.
 fn can_be_encoded(byte: u8) -> bool {
@@ -83,16 +86,22 @@ fn spellings(path: &Path) -> Vec<Path> {
         Path::Start(text) => (text, Path::Start),
         Path::Regex(_) => return vec![path.clone()],
     };
-    let mut all = vec![text.clone()];
-    if !has_too_many_spellings(text) {
-        // From the end, so that the earlier positions stay valid.
-        let ambiguous = text.bytes().enumerate().filter(|(_, byte)| is_ambiguous(*byte));
-        for (at, byte) in ambiguous.rev() {
-            let encode = |one: &String| format!("{}%{byte:02X}{}", &one[..at], &one[at + 1..]);
-            all.extend(all.iter().map(encode).collect::<Vec<_>>());
-        }
+    match has_too_many_spellings(text) {
+        true => vec![path.clone()],
+        false => all_spellings(text).into_iter().map(variant).collect(),
     }
-    all.into_iter().map(variant).collect()
+}
+
+/// All spellings of `text`, starting with itself.
+fn all_spellings(text: &str) -> Vec<String> {
+    let mut all = vec![text.to_owned()];
+    // From the end, so that the earlier positions stay valid.
+    let ambiguous = text.bytes().enumerate().filter(|(_, byte)| is_ambiguous(*byte));
+    for (at, byte) in ambiguous.rev() {
+        let encode = |one: &String| format!("{}%{byte:02X}{}", &one[..at], &one[at + 1..]);
+        all.extend(all.iter().map(encode).collect::<Vec<_>>());
+    }
+    all
 }
 
 /// Returns a rule that rejects the other spellings of a protected literal path, if it has too many to list.
@@ -101,21 +110,31 @@ pub(super) fn refuse_spellings(label: &str, path: &Path) -> Option<Rule> {
         return None;
     };
     let ambiguous = text.bytes().enumerate().filter(|(_, byte)| is_ambiguous(*byte));
-    let start = |(index, (at, byte)): (usize, (usize, u8))| Match {
-        path: Path::Start(match index + 1 {
+    let mut later = ambiguous.skip(AMBIGUOUS_MAX);
+    // These are longer than any listed spelling of another path that this one is below, and so outrank it.
+    let (end, _) = later.next()?;
+    let mut starts = all_spellings(&text[..=end]).split_off(1);
+    for (at, byte) in later.take(MATCHES_MAX - starts.len()) {
+        starts.push(match starts.len() + 1 {
             // The last match covers all remaining characters.
             MATCHES_MAX => text[..at].to_owned(),
             _ => format!("{}%{byte:02X}", &text[..at]),
-        }),
-        ..Match::default()
-    };
-    let matches = ambiguous.take(MATCHES_MAX).enumerate().map(start).collect();
-    has_too_many_spellings(text).then(|| Rule::new(format!("{label}-encoded"), matches, Action::failing(400)))
+        });
+    }
+    let matches = starts.into_iter().map(Path::Start).map(Match::from).collect();
+    Some(Rule::new(
+        format!("{label}-encoded"),
+        matches,
+        Action::failing(400),
+    ))
 }
 
 /// Converts a regular expression for decoded paths into one for normalized paths, with the same groups. An invalid one is
-/// returned unchanged.
-pub(super) fn for_normalized_paths(pattern: &str) -> String {
+/// returned unchanged. With `allows_final_newline`, `$` also matches before a final line feed, as in PCRE.
+pub(super) fn for_normalized_paths(pattern: &str, allows_final_newline: bool) -> String {
+    if pattern.len() > PATTERN_BYTES_MAX {
+        return pattern.to_owned();
+    }
     // Like PCRE in nginx, it matches bytes.
     let escape = |byte: u8| match byte {
         0x80.. => format!(r"\x{byte:02X}"),
@@ -129,6 +148,7 @@ pub(super) fn for_normalized_paths(pattern: &str) -> String {
         pattern: &text,
         edits: Vec::new(),
         tail: None,
+        allows_final_newline,
     };
     let Ok(edits) = ast::visit(&tree, visitor);
     for (range, replacement) in edits.into_iter().rev() {
@@ -143,6 +163,7 @@ struct Edits<'p> {
     edits: Vec<(Range<usize>, String)>,
     /// The dot of a final `.*` or `.+`, which matches all spellings as it is.
     tail: Option<Span>,
+    allows_final_newline: bool,
 }
 
 impl ast::Visitor for Edits<'_> {
@@ -167,6 +188,9 @@ impl ast::Visitor for Edits<'_> {
                 }
                 None
             }
+            Ast::Assertion(assertion) if assertion.kind == AssertionKind::EndLine => {
+                self.allows_final_newline.then(|| "(?:%0A)?$".to_owned())
+            }
             Ast::Dot(span) => (self.tail != Some(**span)).then(|| "(?:[^%]|%..)".to_owned()),
             Ast::Literal(literal) => u8::try_from(literal.c)
                 .ok()
@@ -189,13 +213,32 @@ fn spell_literal(written: &str, byte: u8) -> Option<String> {
     }
 }
 
+/// Whether the class `written` contains each byte.
+fn members_of(written: &str) -> Option<[bool; 256]> {
+    let mut parser = ParserBuilder::new().unicode(false).utf8(false).build();
+    let mut members = [false; 256];
+    let mut add = |byte: u8| members[usize::from(byte)] = true;
+    match parser.parse(written).ok()?.kind() {
+        HirKind::Class(Class::Bytes(class)) => {
+            class
+                .iter()
+                .flat_map(|range| range.start()..=range.end())
+                .for_each(&mut add);
+        }
+        // A class with one member.
+        HirKind::Literal(literal) => add(*literal.0.first()?),
+        _ => return None,
+    }
+    Some(members)
+}
+
 fn spell_class(written: &str) -> Option<String> {
-    let class = Pattern::try_new(written).ok()?;
-    let has_percent = class.matches(b"%");
+    let class = members_of(written)?;
+    let has_percent = class[usize::from(b'%')];
     // An encoded slash is data, as in `[^/]+`.
     let is_member = |byte: &u8| match byte {
         b'/' => has_percent,
-        _ => class.matches(&[*byte]),
+        _ => class[usize::from(*byte)],
     };
     let (mut whole_rows, mut alternatives) = (String::new(), Vec::new());
     for high in 0..16 {
@@ -228,6 +271,8 @@ mod tests {
     use rand::seq::IndexedRandom as _;
     use rand::{Rng as _, SeedableRng as _};
 
+    use weir_settings::config::Pattern;
+
     use super::*;
 
     #[test]
@@ -239,7 +284,17 @@ mod tests {
             "/a(/.*)?$",
             "/a(?!b)",
         ] {
-            assert_eq!(for_normalized_paths(pattern), pattern);
+            assert_eq!(for_normalized_paths(pattern, false), pattern);
+        }
+    }
+
+    #[test]
+    fn only_patterns_that_a_route_can_have_are_converted() {
+        for (length, is_valid) in [(PATTERN_BYTES_MAX, true), (PATTERN_BYTES_MAX + 1, false)] {
+            let pattern = format!("@{}", "a".repeat(length - 1));
+            assert_eq!(for_normalized_paths(&pattern, false) != pattern, is_valid);
+            let error = Pattern::try_new(&pattern).err();
+            assert_eq!(error.is_none(), is_valid, "{error:?}");
         }
     }
 
@@ -247,7 +302,7 @@ mod tests {
     fn a_converted_pattern_matches_a_spelling_exactly_if_the_original_matches_the_decoded_path() {
         let parts = [
             "a", "4", "0", "@", ":", r"\+", " ", "é", r"\?", ".", ".*", "[^/]", "[^@]+", "[a:@]", r"\d",
-            r"\W", r"\S*", "(@|a)", "@?", "[ -@]", "(.+)",
+            r"\W", r"\S*", "(@|a)", "@?", "[ -@]", "(.+)", "[@]",
         ];
         let characters = ["a", "4", "0", "@", ":", "+", " ", "é", "?", "%", "|"];
         let mut random = StdRng::seed_from_u64(39);
@@ -260,7 +315,7 @@ mod tests {
             let pattern = pick(&parts);
             let paths: Vec<_> = (0..100).map(|_| pick(&characters)).collect();
             let original = Pattern::try_new(&pattern).unwrap();
-            let converted = Pattern::try_new(&for_normalized_paths(&pattern)).unwrap();
+            let converted = Pattern::try_new(&for_normalized_paths(&pattern, false)).unwrap();
             for path in paths {
                 let spell = |byte: u8| match can_be_encoded(byte) && (!is_ambiguous(byte) || random.random())
                 {

@@ -73,7 +73,7 @@ impl<'o> Ingress<'o> {
             hostnames.extend(aliases.iter().cloned());
         }
         let mut route = self.empty_route(hostnames, parent);
-        let (matched, unsupported_pattern) = self.matched(path)?;
+        let (matched, unsupported_pattern) = self.matched(path, &mut route.notes)?;
         let is_closed = self.ways.closed.is_some() || path.host.closed.is_some();
         let matches = match self.matches_decoded() {
             true => matches(&matched),
@@ -133,7 +133,7 @@ impl<'o> Ingress<'o> {
     }
 
     /// What the path matches, and why its requests must be rejected.
-    fn matched(&self, of: &PathOf<'_>) -> Result<(Path, Option<Problem>), Problem> {
+    fn matched(&self, of: &PathOf<'_>, notes: &mut Vec<String>) -> Result<(Path, Option<Problem>), Problem> {
         let (Some(one), Some(written)) = (of.path, of.written()) else {
             return Ok((Path::Prefix("/".to_owned()), None));
         };
@@ -145,10 +145,10 @@ impl<'o> Ingress<'o> {
         }
         let is_exact = one.path_type == "Exact";
         if let Some(pattern) = self.kong_pattern(path).filter(|_| !is_exact) {
-            return Ok(self.regex("", pattern));
+            return Ok(self.regex("", pattern, notes));
         }
         if of.host.has_patterns && (!is_exact || self.ways.is_nginx) {
-            return Ok(self.regex("(?i)", path));
+            return Ok(self.regex("(?i)", path, notes));
         }
         // Normalizing it would let it take the requests of another path, which may be protected.
         let is_unreachable = ["//", "/./", "/../"].iter().any(|part| path.contains(part));
@@ -174,18 +174,19 @@ impl<'o> Ingress<'o> {
 
     /// Matches the paths that start with `pattern`. A protected pattern that cannot be compiled is widened to its literal prefix
     /// and comes with a problem, because its requests would otherwise reach an unprotected path.
-    fn regex(&self, flags: &str, pattern: &str) -> (Path, Option<Problem>) {
+    fn regex(&self, flags: &str, pattern: &str, notes: &mut Vec<String>) -> (Path, Option<Problem>) {
         /// Keeps the widened pattern within the size limit.
         const PREFIX_BYTES_MAX: usize = 64;
+        let as_written = |pattern: &str| format!("{flags}{}", beginning(&encoded(pattern, false)));
         let whole = |pattern: &str| {
-            let pattern = match self.matches_decoded() {
-                true => for_normalized_paths(pattern),
-                false => encoded(pattern, false),
-            };
+            if !self.matches_decoded() {
+                return as_written(pattern);
+            }
+            let pattern = for_normalized_paths(pattern, self.ways.is_nginx && self.may_restrict_access());
             format!("{flags}{}", beginning(&pattern))
         };
         let regex = match self.ways.is_nginx {
-            true => whole(&anchor_first_alternative(pattern)),
+            true => whole(&anchor_first_alternative(&keep_pcre_literals(pattern))),
             false => whole(pattern),
         };
         let Some(error) = self
@@ -195,6 +196,13 @@ impl<'o> Ingress<'o> {
         else {
             return (Path::Regex(regex), None);
         };
+        // Kong does not decode reserved characters either, so the other spellings are no reason to close its path.
+        if self.ways.is_kong && Pattern::try_new(&as_written(pattern)).is_ok() {
+            notes.push(format!(
+                "path `{pattern}` is too large to match percent-encoded reserved characters too; as in Kong, they match only as written"
+            ));
+            return (Path::Regex(as_written(pattern)), None);
+        }
         let mut prefix = plain_beginning(pattern);
         prefix.truncate(PREFIX_BYTES_MAX);
         let escaped: String = prefix.bytes().map(|byte| format!(r"\x{byte:02x}")).collect();
@@ -416,6 +424,21 @@ impl<'o> Ingress<'o> {
 
 pub(super) fn is_root(path: &IngressPath) -> bool {
     matches!(&*path.path, "" | "/")
+}
+
+/// Respells text that is literal in PCRE but an operator in Rust: `&&` and `~~` in a class, `\<` and `\>`.
+fn keep_pcre_literals(pattern: &str) -> String {
+    let mut text = String::new();
+    let mut characters = pattern.chars().peekable();
+    while let Some(character) = characters.next() {
+        match (character, characters.peek()) {
+            ('\\', Some('<' | '>')) => {}
+            ('\\', _) => text.extend([character].into_iter().chain(characters.next())),
+            ('&', Some('&')) | ('~', Some('~')) => text.extend(['\\', character]),
+            _ => text.push(character),
+        }
+    }
+    text
 }
 
 /// ingress-nginx prepends `^` without a group, so in `/a|/b` the second alternative matches anywhere in the path.

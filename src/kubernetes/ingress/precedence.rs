@@ -135,6 +135,18 @@ pub(super) fn assign_tiers(routes: &mut [(Option<Claim<'_>>, Route<'_>)]) {
                     claim.written, other.written, other.ingress.object.name
                 )
             });
+            // Neither of two protected paths in one tier yields, so the router's order picks one access control.
+            let mut others = protected.iter().zip(&protected_tiers);
+            let rival = others
+                .find(|(other, theirs)| claim.is_protected && **theirs == tier && claim.threatens(other));
+            let note = note.or_else(|| {
+                let (other, _) = rival?;
+                Some(format!(
+                    "path `{}` overlaps the protected path `{}` of Ingress `{}`; a request that matches both passes the access \
+                     control or plugins of only one",
+                    claim.written, other.written, other.ingress.object.name
+                ))
+            });
             changes.push((*index, host.clone(), tier, note));
         }
     }

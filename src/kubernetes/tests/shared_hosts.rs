@@ -59,6 +59,14 @@ fn a_path_matches_the_decoded_request_as_in_nginx() {
             &["/a%3Ax", "/A:b@c"],
         ),
         ("", "/a?b", &["/a%3Fb"], &["/a"]),
+        (
+            REGEX,
+            "/admin$",
+            &["/admin", "/admin%0a"],
+            &["/admin%0Ax", "/admin%0D"],
+        ),
+        (REGEX, "/[a-z&&~~]+/s", &["/a/s", "/%26~/s"], &["/1/s"]),
+        (REGEX, r"/a\<b", &["/a%3Cb"], &["/ab"]),
     ] {
         let cluster = cluster(&[
             ingress("open", "", "a.test/ one", ""),
@@ -111,6 +119,61 @@ fn spellings_that_cannot_be_matched_are_rejected() {
         ]);
         assert_eq!(cluster.ask(HTTP, &format!("a.test{request}")), status, "{path}");
     }
+}
+
+#[test]
+fn a_shorter_open_path_does_not_take_the_rejected_spellings() {
+    let cluster = cluster(&[
+        ingress("open", "", "a.test/@x/a:b:c one", ""),
+        ingress("guarded", GUARD, "a.test/@x/a:b:c:d two", ""),
+    ]);
+    for path in ["/%40x/a:b:c:d", "/%40x/a%3Ab%3Ac:d", "/@x/a:b:c%3Ad"] {
+        assert_eq!(cluster.ask(HTTP, &format!("a.test{path}")), "400", "{path}");
+    }
+    assert!(is_protected(&cluster, "/@x/a:b:c:d"));
+    assert!(!is_protected(&cluster, "/%40x/a:b:c/e"));
+}
+
+#[test]
+fn passing_encoded_slashes_is_reported_for_each_protected_ingress() {
+    let mut cluster = cluster(&[
+        ingress("open", "", "a.test/ one", ""),
+        ingress("guarded", GUARD, "a.test/admin two", ""),
+    ]);
+    cluster.options.passes_escaped_slashes = true;
+    let unenforced = crate::answer(&cluster.objects, &cluster.options).unenforced;
+    let names: Vec<_> = unenforced.iter().map(|one| &*one.name.name).collect();
+    assert_eq!(names, ["guarded"]);
+    assert!(events(&cluster).starts_with("guarded: with `routing.escaped_slashes: pass`"));
+}
+
+#[test]
+fn a_pattern_of_kong_that_is_too_large_for_all_spellings_is_served_as_written() {
+    let mut cluster = cluster(&[]);
+    cluster.options.take_over.insert("kong".to_owned());
+    cluster.put(
+        &ingress("large", GUARD, "a.test/~/u/[^/]{1,255}/x/[^/]{1,255} two", "")
+            .replace("Name: nginx", "Name: kong"),
+    );
+    cluster.settle();
+    assert!(is_protected(&cluster, "/u/a%20b/x/c"));
+    assert!(events(&cluster).contains("they match only as written"));
+}
+
+#[test]
+fn overlapping_protected_paths_of_two_classes_are_reported() {
+    let cluster = cluster(&[
+        moved(
+            &ingress("other", &format!("{GUARD}, {REGEX}"), "a.test/admin.* one", ""),
+            "weir",
+        ),
+        ingress("guarded", GUARD, "a.test/admin two", ""),
+    ]);
+    let events = events(&cluster);
+    assert!(
+        events.starts_with("other: ") && events.contains("overlaps the protected path `/admin`"),
+        "{events}"
+    );
 }
 
 #[test]
