@@ -226,8 +226,8 @@ fn of_troubles(nodes: &[NodeStatusView], insight: &Insight, findings: &mut Vec<F
             Trouble::ConcurrencyNotEnforced { rules } => finding(
                 Urgency::Now,
                 "concurrency-not-enforced",
-                format!("requests on {nodes} do not count toward the concurrency limit of rule {rules}: embedded nodes hold no slots"),
-                "remove the concurrency limit with `weir limits set` or `weir limits unset`, or give the application its own rule",
+                format!("requests on {nodes} do not count toward the concurrency limit of rule {rules}: embedded nodes and the rate limit service hold no slots"),
+                "remove the concurrency limit with `weir limits set` or `weir limits unset`, or give the application or calling proxy its own rule",
             ),
             Trouble::PolicyNotEnforced { name, why } => kubernetes::not_enforced(name, why),
             Trouble::KubernetesForbidden { name } => kubernetes::forbidden(&nodes, name),

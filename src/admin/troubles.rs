@@ -57,7 +57,7 @@ pub enum Trouble {
     BucketsDropped,
     /// Requests or connections were recently shed to stay within the memory budget.
     MemoryPressure,
-    /// An embedded node uses rules that were given a concurrency limit at runtime. `weir-embed` writes this itself.
+    /// An embedded node or the rate limit service uses rules with a concurrency limit. `weir-embed` writes this itself.
     ConcurrencyNotEnforced {
         /// The rules.
         rules: String,

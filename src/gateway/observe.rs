@@ -21,7 +21,7 @@ use super::standing::Standing;
 use weir_admin::metrics::{
     self, DecisionCount, DiscoveryReading, GossipReading, HistogramReading, Metrics, Scrape, WaitReading,
 };
-use weir_admin::status::Insight;
+use weir_admin::status::{Insight, listed};
 use weir_admin::troubles::Trouble;
 use weir_admin::views::{
     ForgetView, ModeView, NameView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
@@ -327,9 +327,18 @@ impl Observed {
             .chain(certificate)
             .chain(self.leases().troubles())
             .chain(self.capacity_troubles())
+            .chain(self.service_trouble())
             .chain(objects)
             .chain(upstreams)
             .collect()
+    }
+
+    fn service_trouble(&self) -> Option<Trouble> {
+        let service = self.ratelimit_metrics.as_ref()?;
+        let rules = service.unenforced_rules(&self.limiter.rules(), self.now());
+        (!rules.is_empty()).then(|| Trouble::ConcurrencyNotEnforced {
+            rules: listed(rules.into_iter()),
+        })
     }
 
     fn capacity_troubles(&self) -> Vec<Trouble> {

@@ -10,7 +10,7 @@ pub(super) struct Standing {
     pub(super) is_mode_overridden: bool,
     /// The fullest client of each rule and period.
     pub(super) fullest: Vec<Fullest>,
-    /// Live embedded nodes that use a rule whose concurrency limit they cannot enforce.
+    /// Live peers whose application or rate limit service uses a rule with a concurrency limit.
     pub(super) peers_not_enforcing: u64,
 }
 
@@ -35,7 +35,7 @@ impl Standing {
         gauge(
             "peers_concurrency_not_enforced",
             &[],
-            "Embedded nodes that use a rule with a concurrency limit, which they do not enforce",
+            "Peers whose embedding application or rate limit service uses a rule with a concurrency limit, which it does not enforce",
             |it, to| to.one(it.peers_not_enforcing),
         ),
     ];

@@ -208,6 +208,7 @@ impl Judge {
             decision = Box::pin(rights.wait(&**self.metrics(), &charges, decision)).await;
         }
         if decision.outcome == Outcome::Admitted {
+            self.omit_concurrency(&mut decision);
             let tightest = decision.windows.iter().min_by_key(|state| state.remaining);
             let count = tightest.map_or(0, |state| state.limit.saturating_sub(state.remaining));
             return Counted {

@@ -21,7 +21,7 @@ use super::tree::Tree;
 use super::unit::Unit;
 use weir_core::limit::{
     Charge, CountBy, Decision, DenialReason, HeaderNames, HeaderSettings, Hits, Identity, IdentityHasher,
-    IpPrefixes, KeyHash, LimitKind, Limiter, Outcome, Rules, SyncMode, WindowState, headers,
+    IpPrefixes, KeyHash, Limiter, Outcome, Rules, SyncMode, WindowState, headers,
 };
 use weir_io::admission::{ANNOUNCE_MAX, OnDue, Rights, get_in_touch};
 use weir_io::announce::announce;
@@ -181,6 +181,19 @@ impl Judge {
         &self.metrics
     }
 
+    /// Reports the concurrency limits of an admitted `decision` as not enforced, and removes them from it.
+    pub(super) fn omit_concurrency(&self, decision: &mut Decision) {
+        if decision.outcome != Outcome::Admitted {
+            return;
+        }
+        for state in decision.windows.iter().filter(|state| state.is_concurrency()) {
+            if let Some(rule) = self.limiter.rules().get(state.rule) {
+                self.metrics.concurrency_not_enforced(&rule.name, wall_clock());
+            }
+        }
+        decision.windows.retain(|state| !state.is_concurrency());
+    }
+
     /// Decides a question about the descriptors of a domain.
     pub(super) async fn ask(
         &self,
@@ -228,12 +241,6 @@ impl Judge {
         let edition = self.edition.load_full();
         let found = edition.rules.iter().find(|(_, rule)| rule.name == name);
         let (place, rule) = found.ok_or_else(|| Unanswerable::NoRule(name.to_owned()))?;
-        // The limiter has the limits that were set at runtime.
-        let active = self.limiter.rules();
-        let mut limits = active.get(place).into_iter().flat_map(|rule| &rule.windows);
-        if limits.any(|limit| limit.kind() == LimitKind::Concurrency) {
-            return Err(Unanswerable::Concurrency(name.to_owned()));
-        }
         let path;
         let identity = match (&rule.count_by, key) {
             (CountBy::Path, Some(key)) => {
@@ -321,6 +328,7 @@ impl Judge {
             let rights = self.rights(crate::LEASE_WAIT_MAX);
             decision = Box::pin(rights.wait(&*self.metrics, charges, decision)).await;
         }
+        self.omit_concurrency(&mut decision);
         let mut is_new = decision.created;
         if decision.outcome != Outcome::Admitted {
             if let Some((key, state)) = denied_key(charges, &decision) {
@@ -394,10 +402,12 @@ fn by_key<'d>(charges: &[Charge], decision: &'d Decision) -> States<'d> {
     let mut states = States::new();
     let mut rest = decision.windows.as_slice();
     for charge in charges {
-        // A rule has one window of a length. How many it has may change while the edition holds.
-        let first = rest.first().map(|state| state.period);
+        // A rule has one limit of each kind and period. How many it has may change while the edition holds.
+        let limit =
+            |state: &WindowState| (state.period, state.is_window(), state.is_bucket(), state.is_ban());
+        let first = rest.first().map(limit);
         let is_own = |(at, state): (usize, &WindowState)| {
-            state.rule == charge.rule && (at == 0 || Some(state.period) != first)
+            state.rule == charge.rule && (at == 0 || Some(limit(state)) != first)
         };
         let count = rest
             .iter()

@@ -26,6 +26,7 @@ pub mod standalone;
 #[cfg(test)]
 mod tests;
 mod tree;
+mod unenforced;
 mod unit;
 mod wire;
 

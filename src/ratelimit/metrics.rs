@@ -3,8 +3,11 @@
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use weir_core::limit::{Rules, UnixMillis};
 use weir_io::admission::{ConfirmationWaits, LATENCY_BUCKETS, WaitEnd, WaitLog, bucket_of, micros};
 use weir_io::metrics::{HistogramReading, Metric, counter, histogram};
+
+use super::unenforced::UnenforcedRules;
 
 /// By which of its interfaces the service is asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,6 +84,8 @@ pub struct RatelimitMetrics {
     wait_time: [AtomicU64; LATENCY_BUCKETS.len() + 1],
     wait_micros: AtomicU64,
     confirmation_waits: ConfirmationWaits,
+    without_slot: AtomicU64,
+    unenforced: UnenforcedRules,
 }
 
 /// One reading of [`RatelimitMetrics`]. Counts are totals since the start.
@@ -126,7 +131,19 @@ impl RatelimitMetrics {
             "Rate limit service requests decided without burst protection because the wait for a lease timed out",
             |it, to| to.one(it.confirmation_waits.overdue()),
         ),
+        counter(
+            "ratelimit_concurrency_not_enforced",
+            &[],
+            "Rate limit service admissions under a concurrency limit, which the service does not enforce",
+            |it, to| to.one(it.without_slot.load(Relaxed)),
+        ),
     ];
+
+    /// Returns the names of the `rules` with a concurrency limit that admitted a call in the 5 minutes before `now`.
+    #[must_use]
+    pub fn unenforced_rules(&self, rules: &Rules, now: UnixMillis) -> Vec<String> {
+        self.unenforced.recent(rules, now)
+    }
 
     /// A reading of all.
     #[must_use]
@@ -148,6 +165,11 @@ impl RatelimitMetrics {
 
     pub(super) fn asked(&self, api: Api, outcome: Outcome) {
         self.requests[api as usize][outcome as usize].fetch_add(1, Relaxed);
+    }
+
+    pub(super) fn concurrency_not_enforced(&self, rule: &str, now: UnixMillis) {
+        self.without_slot.fetch_add(1, Relaxed);
+        self.unenforced.insert(rule, now);
     }
 
     pub(super) fn shadow_denied(&self) {

@@ -50,11 +50,6 @@ pub(super) enum Unanswerable {
          with descriptors"
     )]
     NotAskable { rule: String, by: String },
-    #[error(
-        "rule `{0}` has a concurrency limit, which a check cannot enforce because it does not see the end of the request: \
-         use a rule without `concurrent`"
-    )]
-    Concurrency(String),
 }
 
 impl From<Unanswerable> for tonic::Status {

@@ -164,28 +164,57 @@ async fn no_page_in_a_browser_uses_up_the_limits_of_others() {
 }
 
 #[tokio::test]
-async fn a_check_names_buckets_and_rejects_concurrency_limits() {
-    let rules = "rules:\n  - {name: bucket, by: all, rate: 1/hour, burst: 2}\n  - {name: window, by: all, windows: [9/year]}\n  \
-                 - {name: slots, by: all, windows: [9/year], concurrent: 1}\n";
+async fn a_check_names_the_tightest_of_a_bucket_and_a_window_with_the_same_period() {
+    let rules = "rules:\n  - {name: bucket, by: all, rate: 2/minute, burst: 2, windows: [9/minute]}\n  \
+                 - {name: window, by: all, rate: 9/minute, burst: 9, windows: [2/minute]}\n";
     let service = Service::start(&format!("{DOMAIN}{rules}"));
-    for (rule, period) in [("bucket", "rate"), ("window", "year")] {
+    for (rule, period) in [("bucket", "rate"), ("window", "minute")] {
         let (status, answer) = service.get(&format!("/v1/check?rule={rule}")).await;
-        assert_eq!((status, answer["period"].as_str()), (200, Some(period)));
+        let tightest = (answer["period"].as_str(), answer["remaining"].as_u64());
+        assert_eq!((status, tightest), (200, (Some(period), Some(1))));
     }
-    let amendment = weir_core::limit::Amendment {
-        windows: Some(["1 concurrent".parse().unwrap()].into_iter().collect()),
-        from: weir_io::clock::wall_clock(),
-        is_agreed: true,
+}
+
+#[tokio::test]
+async fn a_concurrency_limit_is_reported_and_the_other_limits_of_its_rule_apply() {
+    let rules = "rules:\n  - {name: file, by: all, windows: [2/year], concurrent: 1}\n  \
+                 - {name: set, by: all, windows: [2/year]}\n  - {name: unused, by: all, concurrent: 1}\n";
+    let service = Service::start(&format!("{DOMAIN}{rules}"));
+    let wall_clock = weir_io::clock::wall_clock;
+    let amendment = |rule: &str| {
+        let amendment = weir_core::limit::Amendment {
+            windows: Some(
+                ["2/year", "1 concurrent"]
+                    .iter()
+                    .map(|limit| limit.parse().unwrap())
+                    .collect(),
+            ),
+            from: wall_clock(),
+            is_agreed: true,
+        };
+        (rule.to_owned(), amendment)
     };
-    service.limiter.amend([("window".to_owned(), amendment)].into());
-    for rule in ["slots", "window"] {
-        let (status, answer) = service.get(&format!("/v1/check?rule={rule}")).await;
-        assert_eq!(status, 400);
-        assert!(
-            answer["message"]
-                .as_str()
-                .unwrap()
-                .contains("has a concurrency limit")
-        );
+    service.limiter.amend(["set", "edge/all"].map(amendment).into());
+    for (status, code, remaining) in [(200, Code::Ok, 1), (200, Code::Ok, 0), (429, Code::OverLimit, 0)] {
+        for rule in ["file", "set"] {
+            let (found, answer) = service.get(&format!("/v1/check?rule={rule}")).await;
+            assert_eq!(
+                (found, answer["period"].as_str()),
+                (status, Some("year")),
+                "{answer}"
+            );
+            assert_eq!(answer["remaining"], remaining);
+        }
+        let response = service.ask(&about(&[descriptor(&[("all", "a")])])).await;
+        assert_eq!(said(&response), (code, vec![(code, 2, remaining)]));
     }
+    let metrics = service.service.metrics();
+    let reported = |after| {
+        let now = wall_clock().plus(Duration::from_secs(after));
+        metrics.unenforced_rules(&service.limiter.rules(), now)
+    };
+    assert_eq!(reported(0), ["edge/all", "file", "set"]);
+    service.limiter.amend([amendment("set")].into());
+    assert_eq!(reported(0), ["file", "set"]);
+    assert!(reported(300).is_empty());
 }
