@@ -12,7 +12,7 @@ mod line;
 mod sink;
 
 use std::convert::Infallible;
-use std::io::{self, Write};
+use std::io::{self, BufWriter, Write};
 use std::net::IpAddr;
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -24,13 +24,16 @@ use http::{Method, Request, StatusCode, Version};
 use rand::Rng;
 use tracing_appender::non_blocking::{NonBlocking, NonBlockingBuilder, WorkerGuard};
 
-use line::{Line, clipped, rfc3339};
+use line::{Line, clipped};
 pub(super) use sink::LostLines;
 use sink::Sink;
 use weir_settings::config::{AccessLogConfig, AccessLogFormat, AccessLogPath};
 
 /// Most lines that wait for the writer: some tens of megabytes at worst, and seconds of a busy node.
 const LINES_WAITING_MAX: usize = 65_536;
+
+/// Whole lines are written together up to this size, for which a write to a pipe is atomic (`PIPE_BUF`, pipe(7)).
+const BATCH_BYTES: usize = 4096;
 
 /// Longest method that a line repeats: twice as long as those that are in use.
 const METHOD_BYTES_MAX: usize = 32;
@@ -90,7 +93,7 @@ impl AccessLog {
             .lossy(true)
             .buffered_lines_limit(lines_waiting_max)
             .thread_name("weir-access-log")
-            .finish(sink);
+            .finish(BufWriter::with_capacity(BATCH_BYTES, sink));
         let lost = LostLines::new(writer.error_counter(), unwritten);
         Self {
             format,
@@ -257,18 +260,18 @@ impl Entry {
         self.complete = true;
     }
 
-    fn line(&self) -> Vec<u8> {
+    fn line<'e>(&'e self) -> Vec<u8> {
         let outcome = self.outcome.as_ref();
         let text_bytes = self.log.text_bytes;
-        let text = |bytes: &[u8]| (text_bytes > 0).then(|| clipped(bytes, text_bytes));
-        let field = |value: &Option<HeaderValue>| text(value.as_ref()?.as_bytes());
+        let text = |bytes: &'e [u8]| (text_bytes > 0).then(|| clipped(bytes, text_bytes));
+        let field = |value: &'e Option<HeaderValue>| text(value.as_ref()?.as_bytes());
         let (limit, denial) = match outcome.and_then(|outcome| outcome.limit.as_ref()) {
             None => (None, None),
             Some(Verdict::Admitted) => (Some("admitted"), None),
             Some(Verdict::Denied(denial)) => (Some("denied"), Some(denial)),
         };
         let line = Line {
-            time: rfc3339(self.time),
+            time: self.time,
             request_id: outcome.and_then(|outcome| outcome.request_id.to_str().ok()),
             client: self.client,
             method: clipped(self.method.as_str().as_bytes(), METHOD_BYTES_MAX),
@@ -301,7 +304,7 @@ impl Entry {
         };
         match self.log.format {
             AccessLogFormat::Json => line.as_json(),
-            AccessLogFormat::Text => line.as_text(self.time),
+            AccessLogFormat::Text => line.as_text(),
         }
     }
 }

@@ -7,18 +7,22 @@ use std::time::{Duration, SystemTime};
 
 use http::Version;
 use jiff::Timestamp;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use weir_core::text::{is_plain, plain_json};
+
+/// Capacity for a typical line, so that it needs one allocation.
+const LINE_BYTES: usize = 768;
 
 /// What a line says.
 #[derive(Serialize)]
 pub(super) struct Line<'a> {
-    pub(super) time: String,
+    #[serde(serialize_with = "rfc3339")]
+    pub(super) time: SystemTime,
     pub(super) request_id: Option<&'a str>,
     pub(super) client: IpAddr,
-    pub(super) method: String,
-    pub(super) host: Option<String>,
-    pub(super) path: Option<String>,
+    pub(super) method: Cow<'a, str>,
+    pub(super) host: Option<Cow<'a, str>>,
+    pub(super) path: Option<Cow<'a, str>>,
     pub(super) protocol: &'static str,
     pub(super) status: u16,
     pub(super) bytes: u64,
@@ -35,18 +39,21 @@ pub(super) struct Line<'a> {
     pub(super) reason: Option<&'static str>,
     /// The rule that denied it, or else has the least left, and whom that counts.
     pub(super) counted_by: Option<&'a str>,
-    pub(super) counted: Option<String>,
+    pub(super) counted: Option<Cow<'a, str>>,
     /// Rules that would have denied it, but only shadow.
     pub(super) shadowed: &'a [String],
     pub(super) refusal: Option<&'a str>,
-    pub(super) user_agent: Option<String>,
-    pub(super) referer: Option<String>,
+    pub(super) user_agent: Option<Cow<'a, str>>,
+    pub(super) referer: Option<Cow<'a, str>>,
 }
 
 impl Line<'_> {
     /// One JSON object; what is not known is null.
     pub(super) fn as_json(&self) -> Vec<u8> {
-        let mut line = serde_json::to_string(self).unwrap_or_default();
+        let mut line = Vec::with_capacity(LINE_BYTES);
+        // Serializing strings and numbers into memory does not fail, and the result is UTF-8.
+        let _ = serde_json::to_writer(&mut line, self);
+        let mut line = String::from_utf8(line).unwrap_or_default();
         let escaped = match plain_json(&line) {
             Cow::Borrowed(_) => None,
             Cow::Owned(escaped) => Some(escaped),
@@ -58,58 +65,52 @@ impl Line<'_> {
 
     /// Apache's combined format, and behind it the request id, how long it and the upstream took in
     /// milliseconds, the route, what the limits said, which rules would have denied it, the upstream, and who was counted.
-    pub(super) fn as_text(&self, time: SystemTime) -> Vec<u8> {
-        let or_dash = |text: Option<&str>| escaped(text.unwrap_or("-"));
-        let mut line = format!(
-            "{} - {} [{}] \"{} {} {}\" {} {} \"{}\" \"{}\"",
-            self.client,
-            or_dash(self.consumer).replace(' ', "%20"),
-            common_log_time(time),
-            escaped(&self.method),
-            or_dash(self.path.as_deref()),
-            self.protocol,
-            self.status,
-            self.bytes,
-            or_dash(self.referer.as_deref()),
-            or_dash(self.user_agent.as_deref()),
-        );
+    pub(super) fn as_text(&self) -> Vec<u8> {
+        let mut line = String::with_capacity(LINE_BYTES);
         // Writing to a string does not fail.
-        let _ = write!(line, " {} {}", or_dash(self.request_id), self.duration_ms);
+        let _ = write!(line, "{}", self.client);
+        let consumer = self.consumer.map(|name| name.replace(' ', "%20"));
+        push_field(&mut line, " - ", consumer.as_deref());
+        let _ = write!(line, " [{}]", timestamp(self.time).strftime("%d/%b/%Y:%T +0000"));
+        push_field(&mut line, " \"", Some(&self.method));
+        push_field(&mut line, " ", self.path.as_deref());
+        let _ = write!(line, " {}\" {} {}", self.protocol, self.status, self.bytes);
+        push_field(&mut line, " \"", self.referer.as_deref());
+        push_field(&mut line, "\" \"", self.user_agent.as_deref());
+        push_field(&mut line, "\" ", self.request_id);
         let _ = match self.upstream_ms {
-            Some(millis) => write!(line, " {millis}"),
-            None => line.write_str(" -"),
+            Some(millis) => write!(line, " {} {millis}", self.duration_ms),
+            None => write!(line, " {} -", self.duration_ms),
         };
-        let _ = write!(
-            line,
-            " {} {} {} {} {} {} {} {} \"{}\"",
-            or_dash(self.route),
-            or_dash(self.limit),
-            or_dash(self.rule),
-            or_dash(self.window),
-            or_dash(self.reason),
-            or_dash(Some(&*self.shadowed.join(",")).filter(|names| !names.is_empty())),
-            or_dash(self.upstream),
-            or_dash(self.counted_by),
-            or_dash(self.counted.as_deref()),
-        );
-        line.push('\n');
+        let shadowed = self.shadowed.join(",");
+        let shadowed = Some(&*shadowed).filter(|names| !names.is_empty());
+        let limits = [self.route, self.limit, self.rule, self.window, self.reason];
+        for field in limits
+            .into_iter()
+            .chain([shadowed, self.upstream, self.counted_by])
+        {
+            push_field(&mut line, " ", field);
+        }
+        push_field(&mut line, " \"", self.counted.as_deref());
+        line.push_str("\"\n");
         line.into_bytes()
     }
 }
 
 /// Text of a client as a line may repeat it: at most `bytes_max` of it, in UTF-8. What is longer is cut, and marked.
-pub(super) fn clipped(bytes: &[u8], bytes_max: usize) -> String {
+pub(super) fn clipped(bytes: &[u8], bytes_max: usize) -> Cow<'_, str> {
     let kept = &bytes[..bytes.len().min(bytes_max)];
-    let mut text = String::from_utf8_lossy(kept).into_owned();
+    // The strict conversion is several times faster for ASCII.
+    let mut text = str::from_utf8(kept).map_or_else(|_| String::from_utf8_lossy(kept), Cow::Borrowed);
     if kept.len() < bytes.len() {
-        text.push('…');
+        text.to_mut().push('…');
     }
     text
 }
 
-/// The instant in RFC 3339, to the millisecond.
-pub(super) fn rfc3339(time: SystemTime) -> String {
-    timestamp(time).strftime("%Y-%m-%dT%H:%M:%S.%3fZ").to_string()
+/// Serializes the instant in RFC 3339, to the millisecond.
+fn rfc3339<S: Serializer>(time: &SystemTime, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(&format_args!("{:.3}", timestamp(*time)))
 }
 
 /// A time span in milliseconds, to the microsecond.
@@ -126,50 +127,46 @@ pub(super) fn protocol(version: Version) -> &'static str {
     }
 }
 
-fn common_log_time(time: SystemTime) -> String {
-    timestamp(time).strftime("%d/%b/%Y:%H:%M:%S +0000").to_string()
-}
-
 /// Beyond what jiff can name no clock stands.
 fn timestamp(time: SystemTime) -> Timestamp {
     Timestamp::try_from(time).unwrap_or(Timestamp::UNIX_EPOCH)
 }
 
-/// What could end a field or a line, or change what a terminal shows, as nginx writes it: `\x22`.
-fn escaped(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
+/// Appends `separator` and `text`, or a dash without text. Characters that could end a field or a line, or control a terminal,
+/// are escaped as in nginx: `\x22`.
+fn push_field(line: &mut String, separator: &str, text: Option<&str>) {
+    line.push_str(separator);
+    let text = text.unwrap_or("-");
+    let is_safe = |byte| matches!(byte, b' '..=b'~') & (byte != b'"') & (byte != b'\\');
+    // Without an early exit, the compiler checks many bytes at a time.
+    if text.bytes().fold(true, |all, byte| all & is_safe(byte)) {
+        return line.push_str(text);
+    }
     for char in text.chars() {
-        match char {
-            '"' | '\\' => {
-                let _ = write!(escaped, "\\x{:02X}", u32::from(char));
+        if is_plain(char) && !matches!(char, '"' | '\\') {
+            line.push(char);
+        } else if let Ok(byte) = u8::try_from(char) {
+            let _ = write!(line, "\\x{byte:02X}");
+        } else {
+            for byte in char.encode_utf8(&mut [0; 4]).bytes() {
+                let _ = write!(line, "\\x{byte:02X}");
             }
-            char if !is_plain(char) => match u8::try_from(u32::from(char)) {
-                Ok(byte) => drop(write!(escaped, "\\x{byte:02X}")),
-                Err(_) => {
-                    let mut bytes = [0; 4];
-                    for byte in char.encode_utf8(&mut bytes).bytes() {
-                        let _ = write!(escaped, "\\x{byte:02X}");
-                    }
-                }
-            },
-            char => escaped.push(char),
         }
     }
-    escaped
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn line(user_agent: &str) -> Line<'static> {
+    fn line(user_agent: &str) -> Line<'_> {
         Line {
-            time: rfc3339(SystemTime::UNIX_EPOCH + Duration::from_micros(1_795_548_000_123_999)),
+            time: SystemTime::UNIX_EPOCH + Duration::from_micros(1_795_548_000_123_999),
             request_id: Some("id7"),
             client: "192.0.2.1".parse().unwrap(),
-            method: "GET".to_owned(),
-            host: Some("a.test".to_owned()),
-            path: Some("/x?y=1".to_owned()),
+            method: "GET".into(),
+            host: Some("a.test".into()),
+            path: Some("/x?y=1".into()),
             protocol: protocol(Version::HTTP_11),
             status: 429,
             bytes: 52,
@@ -184,10 +181,10 @@ mod tests {
             window: Some("minute"),
             reason: Some("limit"),
             counted_by: Some("per-client"),
-            counted: Some("192.0.2.1".to_owned()),
+            counted: Some("192.0.2.1".into()),
             shadowed: &[],
             refusal: Some("API rate limit exceeded"),
-            user_agent: Some(user_agent.to_owned()),
+            user_agent: Some(user_agent.into()),
             referer: None,
         }
     }
@@ -195,9 +192,8 @@ mod tests {
     #[test]
     fn a_line_is_one_line_whatever_a_client_sends() {
         let hostile = "a\"b\\c\n192.0.2.9 - - \u{1b}[2J\u{85}\u{202e}";
-        let time = SystemTime::UNIX_EPOCH + Duration::from_secs(1_795_548_000);
         assert_eq!(
-            String::from_utf8(line(hostile).as_text(time)).unwrap(),
+            String::from_utf8(line(hostile).as_text()).unwrap(),
             "192.0.2.1 - bo%20b [24/Nov/2026:19:20:00 +0000] \"GET /x?y=1 HTTP/1.1\" 429 52 \"-\" \
              \"a\\x22b\\x5Cc\\x0A192.0.2.9 - - \\x1B[2J\\x85\\xE2\\x80\\xAE\" id7 1.235 - r denied per-client minute limit - u \
              per-client \"192.0.2.1\"\n"
@@ -208,6 +204,20 @@ mod tests {
         assert_eq!(parsed["user_agent"], hostile);
         assert_eq!(parsed["time"], "2026-11-24T19:20:00.123Z");
         assert!(parsed["referer"].is_null());
+    }
+
+    #[test]
+    fn each_character_is_escaped_also_as_the_only_one_in_a_long_field() {
+        for char in '\0'..='\u{a0}' {
+            let mut line = String::new();
+            push_field(&mut line, "", Some(&format!("{:a>70}{char}b", "")));
+            let is_escaped = char.is_control() || "\"\\".contains(char);
+            let expected = match is_escaped {
+                true => format!("\\x{:02X}b", u32::from(char)),
+                false => format!("{char}b"),
+            };
+            assert_eq!(line[70..], expected);
+        }
     }
 
     #[test]

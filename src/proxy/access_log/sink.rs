@@ -6,9 +6,13 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
 
 use rustix::fs::{Access, access};
 use tracing_appender::non_blocking::ErrorCounter;
+
+/// Pause after a batch. Lines that arrive meanwhile do not wake the writer thread, and share a system call.
+const BATCH_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Opens a file for appending, and makes its folder where there is none. A pipe without a reader is an error, not something
 /// to wait for.
@@ -84,14 +88,15 @@ impl<W: Write> Sink<W> {
 }
 
 impl<W: Write> Write for Sink<W> {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        match self.to.write(line) {
+    fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
+        match self.to.write(lines) {
             Err(error) if error.kind() != io::ErrorKind::Interrupted => {
-                self.unwritten.fetch_add(1, Relaxed);
+                let count = memchr::memchr_iter(b'\n', lines).count();
+                self.unwritten.fetch_add(count as u64, Relaxed);
                 if !std::mem::replace(&mut self.is_failing, true) {
                     weir_io::log::warn!(%error, "failed to write the access log; dropping lines");
                 }
-                Ok(line.len())
+                Ok(lines.len())
             }
             written => {
                 self.is_failing = false;
@@ -100,8 +105,11 @@ impl<W: Write> Write for Sink<W> {
         }
     }
 
+    /// The writer thread calls this whenever its queue is empty.
     fn flush(&mut self) -> io::Result<()> {
-        self.to.flush()
+        self.to.flush()?;
+        std::thread::sleep(BATCH_INTERVAL);
+        Ok(())
     }
 }
 
@@ -116,6 +124,8 @@ mod tests {
             sink.write_all(b"a line\n").unwrap();
         }
         assert_eq!(unwritten.load(Relaxed), 3);
+        sink.write_all(b"a batch of\ntwo lines\n").unwrap();
+        assert_eq!(unwritten.load(Relaxed), 5);
     }
 
     #[test]

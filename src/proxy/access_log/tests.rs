@@ -11,9 +11,13 @@ use super::*;
 struct Lines(mpsc::Sender<Vec<u8>>);
 
 impl Write for Lines {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let _ = self.0.send(line.to_vec());
-        Ok(line.len())
+    fn write(&mut self, batch: &[u8]) -> io::Result<usize> {
+        // Anything else could be interleaved with the output of other writers.
+        assert!(batch.len() <= BATCH_BYTES && batch.ends_with(b"\n"));
+        for line in batch.split_inclusive(|byte| *byte == b'\n') {
+            let _ = self.0.send(line.to_vec());
+        }
+        Ok(batch.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

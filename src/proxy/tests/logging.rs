@@ -10,9 +10,11 @@ use weir_settings::config::AccessLogFormat;
 struct Lines(std::sync::mpsc::Sender<Vec<u8>>);
 
 impl std::io::Write for Lines {
-    fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
-        let _ = self.0.send(line.to_vec());
-        Ok(line.len())
+    fn write(&mut self, batch: &[u8]) -> std::io::Result<usize> {
+        for line in batch.split_inclusive(|byte| *byte == b'\n') {
+            let _ = self.0.send(line.to_vec());
+        }
+        Ok(batch.len())
     }
 
     fn flush(&mut self) -> std::io::Result<()> {
@@ -207,14 +209,14 @@ async fn requests_do_not_wait_for_a_log_that_cannot_be_written() {
     let dropped = log.lost().clone();
     let gateway = Gateway::serve(shared.with_access_log(Some(log)));
     within(async {
-        for _ in 0..50 {
+        for _ in 0..100 {
             let response = gateway.ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
             assert_eq!(response.status(), 200);
         }
     })
     .await;
-    // One is being written, and ten wait.
-    assert!(dropped.count() >= 38, "{}", dropped.count());
+    // One batch of at most 40 lines is being written, and ten lines wait.
+    assert!(dropped.count() >= 48, "{}", dropped.count());
     drop(go);
 }
 
