@@ -255,7 +255,9 @@ pub(super) fn refuse<B>(
     let mut response = Response::new(body(text));
     *response.status_mut() = refusal.status();
     let headers = response.headers_mut();
-    headers.extend(content_type.map(|content_type| (header::CONTENT_TYPE, content_type)));
+    if let Some(content_type) = content_type {
+        headers.insert(header::CONTENT_TYPE, content_type);
+    }
     headers.insert(header::CONTENT_LENGTH, length);
     if let Refusal::Unauthenticated { challenges, .. } = refusal {
         for challenge in challenges {
@@ -282,9 +284,13 @@ fn render(
     let id = request_id.to_str().unwrap_or_default();
     match format {
         Format::Json => {
-            let fault = fault.map_or(String::new(), |fault| format!(",\"fault\":\"{fault}\""));
-            let (message, id) = (json(message), json(id));
-            let text = format!("{{\"message\":{message},\"request_id\":{id}{fault}}}\n");
+            let body = JsonError {
+                message,
+                request_id: id,
+                fault,
+            };
+            let mut text = serde_json::to_string(&body).unwrap_or_default();
+            text.push('\n');
             ("application/json; charset=utf-8", text)
         }
         Format::Html => {
@@ -312,9 +318,13 @@ fn render(
     }
 }
 
-/// `text` as a string of JSON, quotes included.
-fn json(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
+/// The JSON body of an error response.
+#[derive(serde::Serialize)]
+struct JsonError<'a> {
+    message: &'a str,
+    request_id: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fault: Option<&'a str>,
 }
 
 /// `text` between tags.
