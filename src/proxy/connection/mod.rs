@@ -290,6 +290,11 @@ impl Connection {
         self.pace.became_tunnel(self.worker.ticks.now());
     }
 
+    /// Whether the connection becomes a tunnel after the current response.
+    pub(super) fn has_tunnel(&self) -> bool {
+        self.tunnel.borrow().is_some()
+    }
+
     /// What it has become a tunnel to, once HTTP has ended.
     pub(super) fn take_tunnel(&self) -> Option<Tunnel> {
         self.tunnel.take()

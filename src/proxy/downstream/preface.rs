@@ -77,6 +77,11 @@ impl Prefixed {
         self.stream.untaken()
     }
 
+    /// See [`ClientStream::cork_until_shutdown`].
+    pub(super) fn cork_until_shutdown(&self) {
+        self.stream.cork_until_shutdown();
+    }
+
     fn wrote(&self, polled: &Poll<io::Result<usize>>) {
         match polled {
             Poll::Ready(Ok(bytes)) => self.ledger.count_write(*bytes),

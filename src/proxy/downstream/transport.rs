@@ -45,6 +45,13 @@ impl ClientStream {
         self.socket().untaken().unwrap_or(0)
     }
 
+    /// Holds back a partial segment until the shutdown, or for at most 200 ms (`TCP_CORK`, tcp(7)).
+    pub(super) fn cork_until_shutdown(&self) {
+        // A failure only costs one more packet.
+        #[cfg(target_os = "linux")]
+        let _ = SockRef::from(&self.socket().0).set_tcp_cork(true);
+    }
+
     fn socket(&self) -> &Socket {
         match self {
             Self::Plain(socket) => socket,

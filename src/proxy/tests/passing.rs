@@ -484,3 +484,23 @@ async fn the_response_of_a_real_server_keeps_its_date_and_its_length() {
     assert_eq!(head.field("content-length").as_deref(), Some("4"));
     drop(done);
 }
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn the_last_response_of_a_connection_arrives_together_with_its_end() {
+    let upstream = Upstream::mirror().await;
+    let gateway = Gateway::start(upstream.address, "");
+    within(async {
+        for _ in 0..20 {
+            let mut client = gateway.connect().await;
+            client
+                .send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
+                .await;
+            assert_eq!(client.receive().await.status(), 200);
+            // Directly, because tokio may not have seen the end yet.
+            let rest = socket2::SockRef::from(&client.stream).recv(&mut [std::mem::MaybeUninit::uninit()]);
+            assert_eq!(rest.unwrap(), 0);
+        }
+    })
+    .await;
+}

@@ -35,8 +35,9 @@ pub(super) async fn serve(connection: &Rc<Connection>, io: Prefixed, limits: Lim
         connection,
         wires: Rc::new(RefCell::new(Wires::new(connection, io, limits))),
     };
-    // Boxed, so that an idle connection does not hold the state of a request.
-    while poll_fn(|cx| client.poll_idle(cx)).await && Box::pin(client.exchange()).await? {}
+    // Boxed, so that an idle connection does not hold the state of a request. Allocating first avoids a copy of that state.
+    let exchange = || Box::into_pin(Box::write(Box::new_uninit(), client.exchange()));
+    while poll_fn(|cx| client.poll_idle(cx)).await && exchange().await? {}
     let mut stream = client
         .wires
         .borrow_mut()
@@ -83,6 +84,9 @@ impl Client<'_> {
         // An upstream may keep reading a request that it has answered.
         let is_unfinished = self.wires.borrow().has_body_left();
         let _in_flight = is_unfinished.then(|| InFlight::new(self.connection));
+        if !form.goes_on && !is_unfinished && !self.connection.has_tunnel() {
+            self.wires.borrow().cork_until_shutdown();
+        }
         self.flush().await?;
         let is_whole = poll_fn(|cx| self.wires.borrow_mut().poll_request_end(form.goes_on, cx)).await;
         self.wires.borrow_mut().unread.rest();

@@ -254,6 +254,13 @@ impl Wires {
         Ok(next.inspect_err(|violation| ledger.break_off(*violation))?)
     }
 
+    /// Lets the end of the response share a packet with the FIN. The connection must be shut down right after the next flush.
+    pub(super) fn cork_until_shutdown(&self) {
+        if let Some(stream) = &self.stream {
+            stream.cork_until_shutdown();
+        }
+    }
+
     /// Writes all that is unsent.
     pub(super) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let stream = self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
