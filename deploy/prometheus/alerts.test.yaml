@@ -181,3 +181,29 @@ tests:
               description: "Requests within their limits are denied. Increase `limits.max_keys` and the memory limit."
               runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirkeysoverflow
       - {eval_time: 16m, alertname: WeirKeysOverflow, exp_alerts: []}
+
+  - name: requests are rejected or connections are closed near the memory budget
+    interval: 1m
+    input_series:
+      - series: weir_memory_rejected_requests_total{job="weir", instance="a"}
+        values: 0x4 1x20
+      - series: weir_memory_rejected_requests_total{job="weir", instance="b"}
+        values: 0x25
+      - series: weir_memory_closed_connections_total{job="weir", instance="b"}
+        values: 0x4 1x20
+    alert_rule_test:
+      - {eval_time: 4m, alertname: WeirMemoryPressure, exp_alerts: []}
+      - eval_time: 7m
+        alertname: WeirMemoryPressure
+        exp_alerts:
+          - exp_labels: {severity: warning, job: weir, instance: a}
+            exp_annotations:
+              summary: a is near its memory budget
+              description: "It rejects requests with 503, or closes connections. Increase the memory limit or `proxy.memory_bytes_max`, or add nodes."
+              runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirmemorypressure
+          - exp_labels: {severity: warning, job: weir, instance: b}
+            exp_annotations:
+              summary: b is near its memory budget
+              description: "It rejects requests with 503, or closes connections. Increase the memory limit or `proxy.memory_bytes_max`, or add nodes."
+              runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirmemorypressure
+      - {eval_time: 16m, alertname: WeirMemoryPressure, exp_alerts: []}

@@ -46,6 +46,7 @@ UNIT_TESTED = {
     "WeirKeysOverflow",
     "WeirKubernetesForbidden",
     "WeirLeaseTimeouts",
+    "WeirMemoryPressure",
     "WeirPolicyNotEnforced",
 }
 # The clusters that are scraped, by the names of their namespaces.

@@ -161,6 +161,15 @@ groups:
           description: "Requests within their limits are denied. Increase `limits.max_keys` and the memory limit."
           runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirkeysoverflow
 
+      - alert: WeirMemoryPressure
+        expr: increase(weir_memory_rejected_requests_total{job="weir"}[10m]) > 0 or increase(weir_memory_closed_connections_total{job="weir"}[10m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is near its memory budget"
+          description: "It rejects requests with 503, or closes connections. Increase the memory limit or `proxy.memory_bytes_max`, or add nodes."
+          runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirmemorypressure
+
       - alert: WeirForeignGossip
         expr: sum by (namespace, service) (rate(weir_gossip_dropped_total{job="weir", reason=~"too_short|unknown_version|protection_mismatch|unknown_key|bad_tag|wrong_cluster"}[5m])) > 0.2
         for: 10m
