@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use rustix::fs::{Access, access};
+use rustix::fs::{Access, OFlags, access, fcntl_setfl};
 use tracing_appender::non_blocking::ErrorCounter;
 
 /// Pause after a batch. Lines that arrive meanwhile do not wake the writer thread, and share a system call.
@@ -20,11 +20,14 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
     if let Some(folder) = path.parent() {
         std::fs::create_dir_all(folder)?;
     }
-    OpenOptions::new()
+    let file = OpenOptions::new()
         .create(true)
         .append(true)
         .custom_flags(libc::O_NONBLOCK)
-        .open(path)
+        .open(path)?;
+    // Writes must block while a pipe is full, so that lines wait in the queue instead of being dropped.
+    fcntl_setfl(&file, OFlags::APPEND)?;
+    Ok(file)
 }
 
 /// Whether [`open`] could do so. Makes no file, and leaves alone what is none: the reader of a pipe would take this for its
@@ -72,6 +75,8 @@ pub(super) struct Sink<W> {
     to: W,
     unwritten: Arc<AtomicU64>,
     is_failing: bool,
+    /// The last successful write ended within a line.
+    is_in_line: bool,
 }
 
 impl<W: Write> Sink<W> {
@@ -82,14 +87,26 @@ impl<W: Write> Sink<W> {
             to,
             unwritten: Arc::clone(&unwritten),
             is_failing: false,
+            is_in_line: false,
         };
         (sink, unwritten)
+    }
+
+    /// Writes some of `lines`, after ending a line that a failure has cut short.
+    fn append(&mut self, lines: &[u8]) -> io::Result<usize> {
+        if self.is_failing && self.is_in_line {
+            self.to.write_all(b"\n")?;
+            self.is_in_line = false;
+        }
+        let written = self.to.write(lines)?;
+        self.is_in_line = !lines[..written].ends_with(b"\n");
+        Ok(written)
     }
 }
 
 impl<W: Write> Write for Sink<W> {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
-        match self.to.write(lines) {
+        match self.append(lines) {
             Err(error) if error.kind() != io::ErrorKind::Interrupted => {
                 let count = memchr::memchr_iter(b'\n', lines).count();
                 self.unwritten.fetch_add(count as u64, Relaxed);
@@ -129,6 +146,31 @@ mod tests {
     }
 
     #[test]
+    fn a_line_that_a_full_disk_cuts_short_does_not_corrupt_the_next() {
+        /// The contents and the capacity.
+        struct Disk(Vec<u8>, usize);
+        impl Write for Disk {
+            fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+                match bytes.len().min(self.1 - self.0.len()) {
+                    0 => Err(io::ErrorKind::StorageFull.into()),
+                    fitting => self.0.write(&bytes[..fitting]),
+                }
+            }
+
+            fn flush(&mut self) -> io::Result<()> {
+                Ok(())
+            }
+        }
+        let (mut sink, unwritten) = Sink::new(Disk(Vec::new(), 6));
+        sink.write_all(b"one\ntwo\n").unwrap();
+        sink.write_all(b"three\n").unwrap();
+        sink.to.1 = 100;
+        sink.write_all(b"four\n").unwrap();
+        assert_eq!(sink.to.0, b"one\ntw\nfour\n");
+        assert_eq!(unwritten.load(Relaxed), 2);
+    }
+
+    #[test]
     fn a_pipe_that_nobody_reads_is_an_error_at_once() {
         let folder = tempfile::tempdir().unwrap();
         let pipe = folder.path().join("pipe");
@@ -140,6 +182,10 @@ mod tests {
                 .success()
         );
         assert_eq!(open(&pipe).unwrap_err().raw_os_error(), Some(libc::ENXIO));
+        // With a reader, writes wait for room.
+        let _reader = OpenOptions::new().read(true).write(true).open(&pipe).unwrap();
+        let flags = rustix::fs::fcntl_getfl(open(&pipe).unwrap()).unwrap();
+        assert_eq!(flags & (OFlags::NONBLOCK | OFlags::APPEND), OFlags::APPEND);
     }
 
     #[test]
