@@ -27,8 +27,8 @@ pub(super) async fn linger(connection: &Connection, mut io: Prefixed) -> io::Res
     Ok(())
 }
 
-/// Keeps an HTTP/2 connection open after its last write, until the client closes it or has acknowledged everything and gone
-/// quiet. A WINDOW_UPDATE that reaches a closed socket resets the connection and destroys the rest of the response.
+/// Keeps a connection open after its last write, until the client closes it or has acknowledged everything and gone quiet.
+/// A WINDOW_UPDATE or a pipelined request that reaches a closed socket resets the connection and destroys the rest of the response.
 pub(super) async fn await_delivery(connection: &Connection, mut io: Prefixed) {
     let ledger = connection.ledger();
     loop {

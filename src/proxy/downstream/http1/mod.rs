@@ -15,7 +15,7 @@ use http::{Request, Response};
 use hyper::body::{Body as _, Frame};
 use tokio::io::AsyncWriteExt as _;
 
-use super::linger::linger;
+use super::linger::{await_delivery, linger};
 use super::preface::Prefixed;
 use crate::body::{Inbound, MessageBody};
 use crate::connection::{Connection, InFlight, Tunnel};
@@ -25,6 +25,10 @@ use crate::http1::{Encoder, Limits};
 use crate::upstream::asks_to_sign_in;
 use head::Form;
 use wires::Wires;
+
+/// About the initial congestion window (RFC 6928). A longer rest of a response may stay in the kernel after the connection is
+/// closed, where a late byte from the client would destroy it.
+const SENT_AT_ONCE_BYTES: u64 = 16 * 1024;
 
 /// Answers what comes by `io` until the connection ends, and passes a tunnel through if it becomes one.
 ///
@@ -47,7 +51,13 @@ pub(super) async fn serve(connection: &Rc<Connection>, io: Prefixed, limits: Lim
         if client.wires.borrow().has_unread_input() {
             return linger(connection, stream).await;
         }
-        return stream.shutdown().await;
+        let is_undelivered = stream.untaken() > SENT_AT_ONCE_BYTES;
+        stream.shutdown().await?;
+        if is_undelivered {
+            // Boxed, so that open connections do not carry its state.
+            Box::pin(await_delivery(connection, stream)).await;
+        }
+        return Ok(());
     };
     let early = client.wires.borrow().unread.bytes.to_vec();
     drop(client);
@@ -150,6 +160,10 @@ impl Client<'_> {
             }
             // Also before a break: a client that gets nothing at all may take it for a connection that was closed before.
             self.flush().await?;
+            if gathered.is_err() && encoder == Encoder::Rest {
+                // A normal close would mark the body as complete.
+                self.connection.ledger().cut();
+            }
             gathered?;
         }
     }

@@ -1,4 +1,4 @@
-//! How HTTP/2 client connections close.
+//! How client connections close.
 
 use tokio::net::TcpSocket;
 
@@ -48,6 +48,51 @@ async fn a_response_that_waits_in_the_kernel_survives_a_graceful_shutdown() {
             bytes
         };
         assert_eq!(tokio::join!(gateway.proxy.stop(PATIENCE), download), (0, BYTES));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn late_bytes_from_an_http1_client_do_not_destroy_the_last_response() {
+    const BYTES: usize = 1 << 20;
+    let upstream = Upstream::play(|mut peer, _| async move {
+        peer.head().await;
+        peer.send(&format!("HTTP/1.1 200 OK\r\nContent-Length: {BYTES}\r\n\r\n"))
+            .await;
+        peer.write(&vec![0; BYTES]).await;
+    })
+    .await;
+    let gateway = gateway(&upstream, "", "");
+    within(async {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_recv_buffer_size(16 << 10).unwrap();
+        let mut client = Peer::new(socket.connect(gateway.address()).await.unwrap());
+        client
+            .send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
+            .await;
+        client.head().await.unwrap();
+        // Most of the rest is in the gateway's send buffer by now.
+        client.exactly(BYTES - (128 << 10)).await;
+        client.send("\r\n").await;
+        assert_eq!(client.exactly(128 << 10).await.len(), 128 << 10);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_http_1_0_client_gets_a_reset_if_a_body_without_length_breaks_off() {
+    let upstream = Upstream::play(|mut peer, _| async move {
+        peer.head().await;
+        peer.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n4\r\npart\r\n")
+            .await;
+    })
+    .await;
+    let gateway = gateway(&upstream, "", "");
+    within(async {
+        let mut client = gateway.connect().await;
+        client.send("GET / HTTP/1.0\r\nHost: a\r\n\r\n").await;
+        let ended = tokio::io::copy(&mut client.stream, &mut tokio::io::sink()).await;
+        assert_eq!(ended.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
     })
     .await;
 }
