@@ -58,6 +58,10 @@ const TABLE: &[Difference] = &[
         "rewritten paths keep the client's percent-encoding and repeated slashes; nginx normalizes them"),
     row(Paths("A regex with `\\b` or `\\B`", |_, of, _| of.host.has_patterns && of.path.is_some_and(|one| one.path.contains(r"\b") || one.path.contains(r"\B"))),
         "a percent-encoded character before a word boundary counts as a word character, so `\\badmin` does not match `%20admin`"),
+    row(Paths("A regex with `.`", |_, of, _| of.host.has_patterns && of.path.is_some_and(|one| one.path.contains('.'))),
+        "`.` also matches an encoded line feed (`%0A`)"),
+    row(Paths("A path with `%`", |_, of, _| of.path.is_some_and(|one| one.path.contains('%'))),
+        "`/a%20b` matches the request `/a%20b`; nginx matches only `/a%2520b`, which a protected path also covers"),
     row(Paths("A literal path with more than three reserved characters", |_, of, _| !of.host.has_patterns && of.path.is_some_and(|one| has_too_many_spellings(&one.path))),
         "percent-encoded reserved characters, such as `%40` for `@`, do not match the path; if it is protected, they get 400"),
 ];

@@ -78,6 +78,22 @@ pub(super) fn matches(path: &Path) -> Vec<Match> {
     spellings(path).into_iter().map(Match::from).collect()
 }
 
+/// Matches a literal path with escapes as nginx reads it: `/a%20b` is the decoded form of the request `/a%2520b`. `path` is the
+/// translation of `written`, which takes the escapes as those of the request.
+pub(super) fn literal_percent_matches(path: &Path, written: &str) -> Vec<Match> {
+    let text = encoded(&written.replace('%', "%25"), true);
+    if !written.contains('%') || supported_prefix(&text).is_some() {
+        return Vec::new();
+    }
+    let literal = match path {
+        Path::Exact(_) => normal(&text).map(Path::Exact),
+        Path::Prefix(_) => normal(text.trim_end_matches('/')).map(Path::Prefix),
+        Path::Start(_) => normal(&text).map(Path::Start),
+        Path::Regex(_) => return Vec::new(),
+    };
+    literal.iter().flat_map(matches).collect()
+}
+
 /// All spellings of `path`, starting with itself. Only itself if it is a regular expression or has too many.
 fn spellings(path: &Path) -> Vec<Path> {
     let (text, variant): (_, fn(String) -> Path) = match path {

@@ -7,7 +7,9 @@ use weir_settings::config::{Pattern, plain_beginning};
 use weir_settings::document::Item;
 use weir_settings::kong::beginning;
 
-use super::encoding::{encoded, for_normalized_paths, matches, refuse_spellings, supported_prefix};
+use super::encoding::{
+    encoded, for_normalized_paths, literal_percent_matches, matches, refuse_spellings, supported_prefix,
+};
 use super::hosts::Host;
 use super::nginx::{Variables, expand};
 use super::precedence::Claim;
@@ -75,10 +77,16 @@ impl<'o> Ingress<'o> {
         let mut route = self.empty_route(hostnames, parent);
         let (matched, unsupported_pattern) = self.matched(path, &mut route.notes)?;
         let is_closed = self.ways.closed.is_some() || path.host.closed.is_some();
-        let matches = match self.matches_decoded() {
+        let mut matches = match self.matches_decoded() {
             true => matches(&matched),
             false => vec![matched.clone().into()],
         };
+        if self.ways.is_nginx && self.may_restrict_access() {
+            matches.extend(literal_percent_matches(
+                &matched,
+                &path.written().unwrap_or_default(),
+            ));
+        }
         let mut main = Rule::new(path.label.clone(), matches, Action::failing(NO_BACKEND));
         if let Some(problem) = unsupported_pattern {
             main.refuse(problem);

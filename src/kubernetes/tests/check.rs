@@ -358,8 +358,9 @@ fn minor_differences_are_listed_for_the_ingresses_that_they_affect() {
         (
             json!({"rewrite-target": "/$1"}),
             ("\"/\"", "\"/(.*)\""),
-            &["rewritten"],
+            &["rewritten", "line feed"],
         ),
+        (json!({}), ("\"/\"", "\"/a%20b\""), &["`/a%2520b`"]),
         (json!({}), ("\"/\"", "\"/a:b:c:d:e\""), &["`%40`"]),
     ] {
         let mut object = ingress("web", Some("nginx"), &annotations);

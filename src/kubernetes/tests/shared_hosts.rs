@@ -60,6 +60,13 @@ fn a_path_matches_the_decoded_request_as_in_nginx() {
         ),
         ("", "/a?b", &["/a%3Fb"], &["/a"]),
         (
+            "",
+            "/a%20b",
+            &["/a%20b", "/a%2520b", "/a%2520b/c"],
+            &["/a%252520b"],
+        ),
+        (REGEX, "/a%20b", &["/a%20b", "/a%2520b"], &["/a%252520b"]),
+        (
             REGEX,
             "/admin$",
             &["/admin", "/admin%0a"],
