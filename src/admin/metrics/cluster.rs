@@ -154,7 +154,7 @@ pub(super) const REPLICATION: &[Metric<Metrics>] = &[
     gauge(
         "replication_frame_version",
         &[],
-        "Replication frame version in use: the highest that all live peers support",
+        "Version of the frames that carry counts: the highest that all live peers support, at most 3",
         |it, to| to.one(u64::from(it.replication.frame_version)),
     ),
     counter(
