@@ -71,7 +71,7 @@ class MemoryCase:
 MEMORY_CASES = [
     MemoryCase("memory-h1", "Idle HTTP/1.1 connection after one response", 2000, http1, 4, has_nginx=True),
     # nginx 1.22 does not detect HTTP/2 on a plain listener.
-    MemoryCase("memory-h2", "Idle HTTP/2 connection after 80 responses", 200, http2, 40, has_nginx=False),
+    MemoryCase("memory-h2", "Idle HTTP/2 connection after 80 responses", 1000, http2, 40, has_nginx=False),
 ]
 
 
