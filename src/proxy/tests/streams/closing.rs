@@ -4,6 +4,26 @@ use tokio::net::TcpSocket;
 
 use super::*;
 
+const BYTES: usize = 1 << 20;
+
+/// Answers one request with a body of [`BYTES`].
+async fn download_upstream() -> Upstream {
+    Upstream::play(|mut peer, _| async move {
+        peer.head().await;
+        peer.send(&format!("HTTP/1.1 200 OK\r\nContent-Length: {BYTES}\r\n\r\n"))
+            .await;
+        peer.write(&vec![0; BYTES]).await;
+    })
+    .await
+}
+
+/// The small receive buffer keeps most of a response in the gateway's send buffer.
+async fn connect_with_small_buffer(gateway: &Gateway) -> TcpStream {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_recv_buffer_size(16 << 10).unwrap();
+    socket.connect(gateway.address()).await.unwrap()
+}
+
 #[tokio::test]
 async fn a_connection_without_a_first_request_gets_a_goaway() {
     let upstream = Upstream::mirror().await;
@@ -17,19 +37,10 @@ async fn a_connection_without_a_first_request_gets_a_goaway() {
 
 #[tokio::test]
 async fn a_response_that_waits_in_the_kernel_survives_a_graceful_shutdown() {
-    const BYTES: usize = 1 << 20;
-    let upstream = Upstream::play(|mut peer, _| async move {
-        peer.head().await;
-        peer.send(&format!("HTTP/1.1 200 OK\r\nContent-Length: {BYTES}\r\n\r\n"))
-            .await;
-        peer.write(&vec![0; BYTES]).await;
-    })
-    .await;
+    let upstream = download_upstream().await;
     let gateway = gateway(&upstream, "", "");
     within(async {
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.set_recv_buffer_size(16 << 10).unwrap();
-        let mut client = Peer::http2_client(socket.connect(gateway.address()).await.unwrap(), 1 << 30).await;
+        let mut client = Peer::http2_client(connect_with_small_buffer(&gateway).await, 1 << 30).await;
         client.write(&request("GET", 1, "/")).await;
         client.expect(HEADERS, 1).await;
         let download = async move {
@@ -54,19 +65,10 @@ async fn a_response_that_waits_in_the_kernel_survives_a_graceful_shutdown() {
 
 #[tokio::test]
 async fn late_bytes_from_an_http1_client_do_not_destroy_the_last_response() {
-    const BYTES: usize = 1 << 20;
-    let upstream = Upstream::play(|mut peer, _| async move {
-        peer.head().await;
-        peer.send(&format!("HTTP/1.1 200 OK\r\nContent-Length: {BYTES}\r\n\r\n"))
-            .await;
-        peer.write(&vec![0; BYTES]).await;
-    })
-    .await;
+    let upstream = download_upstream().await;
     let gateway = gateway(&upstream, "", "");
     within(async {
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.set_recv_buffer_size(16 << 10).unwrap();
-        let mut client = Peer::new(socket.connect(gateway.address()).await.unwrap());
+        let mut client = Peer::new(connect_with_small_buffer(&gateway).await);
         client
             .send("GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
             .await;
