@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use weir_cluster::ClusterHandle;
-use weir_core::limit::{LimitKind, Limiter, Rule};
+use weir_core::limit::Limiter;
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// Most rules that peers are told of, because the report travels with membership.
@@ -45,15 +45,9 @@ impl UsedRules {
         };
         let unenforced = rules
             .iter()
-            .filter(|(place, rule)| is_used(*place) && has_concurrency_limit(rule));
+            .filter(|(place, rule)| is_used(*place) && rule.has_concurrency_limit());
         unenforced.map(|(_, rule)| rule.name.clone()).collect()
     }
-}
-
-fn has_concurrency_limit(rule: &Rule) -> bool {
-    rule.windows
-        .iter()
-        .any(|limit| limit.kind() == LimitKind::Concurrency)
 }
 
 /// Logs every change of the unenforced rules and tells the peers of it, until the node stops.

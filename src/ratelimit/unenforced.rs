@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use weir_core::limit::{LimitKind, Rule, Rules, UnixMillis};
+use weir_core::limit::{Rule, Rules, UnixMillis};
 
 /// A rule is reported for this long after its last call.
 const NOTICE: Duration = Duration::from_secs(300);
@@ -26,13 +26,8 @@ impl UnenforcedRules {
     pub(super) fn recent(&self, rules: &Rules, now: UnixMillis) -> Vec<String> {
         let mut calls = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         calls.retain(|name, last| {
-            let is_unenforced = |(_, rule): (usize, &Rule)| {
-                rule.name == *name
-                    && rule
-                        .windows
-                        .iter()
-                        .any(|limit| limit.kind() == LimitKind::Concurrency)
-            };
+            let is_unenforced =
+                |(_, rule): (usize, &Rule)| rule.name == *name && rule.has_concurrency_limit();
             now < last.plus(NOTICE) && rules.iter().any(is_unenforced)
         });
         calls.keys().cloned().collect()

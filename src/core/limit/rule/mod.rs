@@ -129,6 +129,14 @@ impl Rule {
         self.windows.iter().all(|limit| limit.is_window())
     }
 
+    /// Returns whether it has a concurrency limit.
+    #[must_use]
+    pub fn has_concurrency_limit(&self) -> bool {
+        self.windows
+            .iter()
+            .any(|limit| limit.kind() == LimitKind::Concurrency)
+    }
+
     /// Returns whether it has a bucket or a concurrency limit that nodes share where the cluster's mode is `mode`.
     #[must_use]
     pub fn needs_leases(&self, mode: SyncMode) -> bool {
