@@ -31,8 +31,8 @@ pub(super) struct Host<'i> {
     /// The redirect of `app-root`.
     pub(super) app_root: Option<&'i Item>,
     pub(super) passthrough: Passthrough<'i>,
-    /// Its paths as they are written.
-    pub(super) paths: BTreeSet<&'i str>,
+    /// Its paths as they are written, with their lengths, which order regular expressions.
+    paths: BTreeSet<(usize, &'i str)>,
     /// The oldest Ingress with each path and path type, and with a default backend.
     owners: BTreeMap<(&'i str, &'i str), &'i Name>,
     default_owner: Option<&'i Name>,
@@ -135,7 +135,8 @@ impl<'i> Host<'i> {
         }
         self.first = self.first.or(Some(ingress.object.name));
         self.app_root = self.app_root.or(ways.root.as_ref());
-        self.paths.extend(paths.iter().map(|one| &*one.path));
+        self.paths
+            .extend(paths.iter().map(|one| (one.path.len(), &*one.path)));
         self.is_covered |= ingress.object.spec.default_backend.is_some()
             || paths.iter().any(|one| is_root(one) && one.path_type != "Exact");
         self.passthrough.add(ingress, paths);
@@ -177,9 +178,11 @@ impl<'i> Host<'i> {
         }
         let longer = format!("{path}/");
         let between = (path.len(), path)..=(longer.len(), &*longer);
-        self.paths
-            .iter()
-            .any(|other| *other != path && between.contains(&(other.len(), *other)))
+        self.paths.range(between).any(|(_, other)| *other != path)
+    }
+
+    pub(super) fn has_path(&self, path: &str) -> bool {
+        self.paths.contains(&(path.len(), path))
     }
 
     /// Whether `ingress` must answer the requests that match no path. nginx never passes them on to a wildcard or catch-all host.

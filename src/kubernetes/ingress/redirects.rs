@@ -58,7 +58,7 @@ impl Ingress<'_> {
             .filter(|_| self.ways.is_nginx && !of.host.has_patterns)?
             .path;
         let bare = written.strip_suffix('/');
-        let bare = bare.filter(|bare| !bare.is_empty() && !of.host.paths.contains(bare))?;
+        let bare = bare.filter(|bare| !bare.is_empty() && !of.host.has_path(bare))?;
         let mut item = Item::section(&self.origin);
         item.set("status", 301);
         item.set("path", normal(written).ok()?);
