@@ -57,7 +57,7 @@ const TABLE: &[Difference] = &[
     row(Paths("`rewrite-target` with groups", |ingress, of, _| of.path.and_then(|path| ingress.ways.target_for(path)).is_some_and(|target| target.contains('$'))),
         "rewritten paths keep the client's percent-encoding and repeated slashes; nginx normalizes them"),
     row(Paths("A regex with `\\b` or `\\B`", |_, of, _| of.host.has_patterns && of.path.is_some_and(|one| one.path.contains(r"\b") || one.path.contains(r"\B"))),
-        "a percent-encoded character before a word boundary counts as a word character, so `\\badmin` does not match `%20admin`"),
+        "a percent-encoded character before a word boundary counts as a word character, so `.*\\badmin` does not match `%20admin`; a protected path ignores such boundaries instead, and also matches `sysadmin`"),
     row(Paths("A regex with `.`", |_, of, _| of.host.has_patterns && of.path.is_some_and(|one| one.path.contains('.'))),
         "`.` also matches an encoded line feed (`%0A`)"),
     row(Paths("A path with `%`", |_, of, _| of.path.is_some_and(|one| one.path.contains('%'))),

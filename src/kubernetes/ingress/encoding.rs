@@ -145,9 +145,16 @@ pub(super) fn refuse_spellings(label: &str, path: &Path) -> Option<Rule> {
     ))
 }
 
+/// The origin of a regular expression.
+#[derive(Clone, Copy, Default)]
+pub(super) struct PatternSource {
+    pub(super) is_nginx: bool,
+    pub(super) is_protected: bool,
+}
+
 /// Converts a regular expression for decoded paths into one for normalized paths, with the same groups. An invalid one is
-/// returned unchanged. With `allows_final_newline`, `$` also matches before a final line feed, as in PCRE.
-pub(super) fn for_normalized_paths(pattern: &str, allows_final_newline: bool) -> String {
+/// returned unchanged. Where an assertion has no exact equivalent, a protected pattern matches more paths rather than fewer.
+pub(super) fn for_normalized_paths(pattern: &str, source: PatternSource) -> String {
     if pattern.len() > PATTERN_BYTES_MAX {
         return pattern.to_owned();
     }
@@ -164,7 +171,8 @@ pub(super) fn for_normalized_paths(pattern: &str, allows_final_newline: bool) ->
         pattern: &text,
         edits: Vec::new(),
         tail: None,
-        allows_final_newline,
+        unencoded_end: None,
+        source,
     };
     let Ok(edits) = ast::visit(&tree, visitor);
     for (range, replacement) in edits.into_iter().rev() {
@@ -179,7 +187,9 @@ struct Edits<'p> {
     edits: Vec<(Range<usize>, String)>,
     /// The dot of a final `.*` or `.+`, which matches all spellings as it is.
     tail: Option<Span>,
-    allows_final_newline: bool,
+    /// The offset after the last literal that is never percent-encoded.
+    unencoded_end: Option<usize>,
+    source: PatternSource,
 }
 
 impl ast::Visitor for Edits<'_> {
@@ -204,13 +214,21 @@ impl ast::Visitor for Edits<'_> {
                 }
                 None
             }
-            Ast::Assertion(assertion) if assertion.kind == AssertionKind::EndLine => {
-                self.allows_final_newline.then(|| "(?:%0A)?$".to_owned())
-            }
+            Ast::Assertion(assertion) if self.source.is_protected => match assertion.kind {
+                // In PCRE, `$` also matches before a final line feed.
+                AssertionKind::EndLine => self.source.is_nginx.then(|| "(?:%0A)?$".to_owned()),
+                AssertionKind::StartLine | AssertionKind::StartText | AssertionKind::EndText => None,
+                // The rest are word boundaries, which take the last digit of an escape for a word character.
+                _ => (self.unencoded_end != Some(range.start)).then(|| "(?:)".to_owned()),
+            },
             Ast::Dot(span) => (self.tail != Some(**span)).then(|| "(?:[^%]|%..)".to_owned()),
-            Ast::Literal(literal) => u8::try_from(literal.c)
-                .ok()
-                .and_then(|byte| spell_literal(written, byte)),
+            Ast::Literal(literal) => {
+                let spelled = u8::try_from(literal.c)
+                    .ok()
+                    .and_then(|byte| spell_literal(written, byte));
+                self.unencoded_end = spelled.is_none().then_some(range.end);
+                spelled
+            }
             Ast::ClassPerl(_) | Ast::ClassBracketed(_) => spell_class(written),
             _ => None,
         };
@@ -300,7 +318,7 @@ mod tests {
             "/a(/.*)?$",
             "/a(?!b)",
         ] {
-            assert_eq!(for_normalized_paths(pattern, false), pattern);
+            assert_eq!(for_normalized_paths(pattern, PatternSource::default()), pattern);
         }
     }
 
@@ -308,18 +326,18 @@ mod tests {
     fn only_patterns_that_a_route_can_have_are_converted() {
         for (length, is_valid) in [(PATTERN_BYTES_MAX, true), (PATTERN_BYTES_MAX + 1, false)] {
             let pattern = format!("@{}", "a".repeat(length - 1));
-            assert_eq!(for_normalized_paths(&pattern, false) != pattern, is_valid);
+            assert_eq!(
+                for_normalized_paths(&pattern, PatternSource::default()) != pattern,
+                is_valid
+            );
             let error = Pattern::try_new(&pattern).err();
             assert_eq!(error.is_none(), is_valid, "{error:?}");
         }
     }
 
-    #[test]
-    fn a_converted_pattern_matches_a_spelling_exactly_if_the_original_matches_the_decoded_path() {
-        let parts = [
-            "a", "4", "0", "@", ":", r"\+", " ", "é", r"\?", ".", ".*", "[^/]", "[^@]+", "[a:@]", r"\d",
-            r"\W", r"\S*", "(@|a)", "@?", "[ -@]", "(.+)", "[@]",
-        ];
+    /// Compares random patterns of `parts` with their conversions, on random spellings of random paths. `is_correct` gets the
+    /// results of the original and of the conversion.
+    fn compare_conversions(parts: &[&str], source: PatternSource, is_correct: fn(bool, bool) -> bool) {
         let characters = ["a", "4", "0", "@", ":", "+", " ", "é", "?", "%", "|"];
         let mut random = StdRng::seed_from_u64(39);
         let mut matched = 0;
@@ -328,10 +346,10 @@ mod tests {
                 let count = random.random_range(1..4);
                 (0..count).map(|_| *from.choose(&mut random).unwrap()).collect()
             };
-            let pattern = pick(&parts);
+            let pattern = pick(parts);
             let paths: Vec<_> = (0..100).map(|_| pick(&characters)).collect();
             let original = Pattern::try_new(&pattern).unwrap();
-            let converted = Pattern::try_new(&for_normalized_paths(&pattern, false)).unwrap();
+            let converted = Pattern::try_new(&for_normalized_paths(&pattern, source)).unwrap();
             for path in paths {
                 let spell = |byte: u8| match can_be_encoded(byte) && (!is_ambiguous(byte) || random.random())
                 {
@@ -340,14 +358,34 @@ mod tests {
                 };
                 let spelling: String = path.bytes().map(spell).collect();
                 let expected = original.matches(path.as_bytes());
-                assert_eq!(
-                    converted.matches(spelling.as_bytes()),
-                    expected,
-                    "{pattern} {spelling}"
-                );
+                let actual = converted.matches(spelling.as_bytes());
+                assert!(is_correct(expected, actual), "{pattern} {spelling}: {actual}");
                 matched += usize::from(expected);
             }
         }
         assert!(matched > 1000, "{matched}");
+    }
+
+    #[test]
+    fn a_converted_pattern_matches_a_spelling_exactly_if_the_original_matches_the_decoded_path() {
+        let parts = [
+            "a", "4", "0", "@", ":", r"\+", " ", "é", r"\?", ".", ".*", "[^/]", "[^@]+", "[a:@]", r"\d",
+            r"\W", r"\S*", "(@|a)", "@?", "[ -@]", "(.+)", "[@]",
+        ];
+        compare_conversions(&parts, PatternSource::default(), |expected, actual| {
+            expected == actual
+        });
+    }
+
+    #[test]
+    fn a_protected_pattern_with_word_boundaries_matches_every_spelling_of_its_paths() {
+        let source = PatternSource {
+            is_nginx: true,
+            is_protected: true,
+        };
+        let parts = [
+            "a", "@", ".", ".*", "a?", r".\b", r"\b", r"\B", r"a\b", r"a\B", r"@\b", r" \B",
+        ];
+        compare_conversions(&parts, source, |expected, actual| actual || !expected);
     }
 }

@@ -8,7 +8,8 @@ use weir_settings::document::Item;
 use weir_settings::kong::beginning;
 
 use super::encoding::{
-    encoded, for_normalized_paths, literal_percent_matches, matches, refuse_spellings, supported_prefix,
+    PatternSource, encoded, for_normalized_paths, literal_percent_matches, matches, refuse_spellings,
+    supported_prefix,
 };
 use super::hosts::Host;
 use super::nginx::{Variables, expand};
@@ -190,7 +191,11 @@ impl<'o> Ingress<'o> {
             if !self.matches_decoded() {
                 return as_written(pattern);
             }
-            let pattern = for_normalized_paths(pattern, self.ways.is_nginx && self.may_restrict_access());
+            let source = PatternSource {
+                is_nginx: self.ways.is_nginx,
+                is_protected: self.may_restrict_access(),
+            };
+            let pattern = for_normalized_paths(pattern, source);
             format!("{flags}{}", beginning(&pattern))
         };
         let regex = match self.ways.is_nginx {

@@ -72,6 +72,13 @@ fn a_path_matches_the_decoded_request_as_in_nginx() {
             &["/admin", "/admin%0a"],
             &["/admin%0Ax", "/admin%0D"],
         ),
+        (
+            REGEX,
+            r"/x/.*\badmin\b",
+            &["/x/admin", "/x/%20admin", "/x/%40admin%20"],
+            &["/x/admins"],
+        ),
+        (REGEX, r"/\badmin\B", &["/admins"], &["/admin", "/admin%20"]),
         (REGEX, "/[a-z&&~~]+/s", &["/a/s", "/%26~/s"], &["/1/s"]),
         (REGEX, r"/a\<b", &["/a%3Cb"], &["/ab"]),
     ] {
