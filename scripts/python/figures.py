@@ -25,6 +25,8 @@ TRAFFIC = {
 
 # Of the panels that stand side by side, and of the words above each.
 WIDTH, HEIGHT, CAPTION = 460, 280, 30
+# The height of the legend below the panels, and the width of each entry.
+LEGEND, ENTRY = 28, 100
 
 
 def compare(weir: str, flags: list[str]) -> tuple[Run, str]:
@@ -37,7 +39,21 @@ def compare(weir: str, flags: list[str]) -> tuple[Run, str]:
         return json.loads(found.stdout), page.read_text()
 
 
-def picture(page: str, runs: list[Run]) -> str:
+def legend(nodes: int, has_fault: bool) -> str:
+    """The key to the colors, which are the slots of src/experiments/compare/plot.rs."""
+    square = 'y="-12" width="14" height="14"'
+    entries = [(f"node {node + 1}", f'{square} fill="#0200{node:02X}"') for node in range(nodes)]
+    entries.append(("limit", 'y="-6" width="14" height="2" fill="#010002"'))
+    if has_fault:
+        entries.append(("partition", f'{square} fill="#010003" opacity="0.35"'))
+    return "\n".join(
+        f'<g transform="translate({66 + place * ENTRY} {CAPTION + HEIGHT + 18})">'
+        f'<rect {shape}/><text x="20" font-size="14" fill="#010000">{name}</text></g>'
+        for place, (name, shape) in enumerate(entries)
+    )
+
+
+def picture(page: str, runs: list[Run], has_fault: bool) -> str:
     """What the modes admitted over time, side by side, in colours that follow the reader's."""
     style = page.split("<style>", 1)[1].split("</style>", 1)[0]
     panels = re.findall(r"<svg role=\"img\".*?</svg>", page, re.DOTALL)[: len(runs)]
@@ -48,10 +64,11 @@ def picture(page: str, runs: list[Run]) -> str:
         parts.append(f'<text x="{x + 58}" y="20" font-size="15" fill="#010000">{words}</text>')
         at = f'<svg x="{x}" y="{CAPTION}" width="{WIDTH}" height="{HEIGHT}"'
         parts.append(re.sub(r"^<svg", at, panel))
+    parts.append(legend(runs[0]["nodes"], has_fault))
     variables = "".join(re.findall(r"^:root \{.*?^\}|^@media \(prefers.*?^\}", style, re.DOTALL | re.MULTILINE))
     colours = "\n".join(re.findall(r"^svg \[.*$", style, re.MULTILINE))
     return (
-        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH * len(runs)} {HEIGHT + CAPTION}" '
+        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH * len(runs)} {CAPTION + HEIGHT + LEGEND}" '
         f'font-family="sans-serif"><style>{variables}\n{colours}</style>\n' + "\n".join(parts) + "\n</svg>\n"
     )
 
@@ -76,7 +93,7 @@ def main() -> None:
     for name, flags in TRAFFIC.items():
         result, page = compare(weir, flags)
         runs = result["runs"]
-        (PICTURES / f"{name}.svg").write_text(picture(page, runs))
+        (PICTURES / f"{name}.svg").write_text(picture(page, runs, "--fault" in flags))
         figures = f"![Admitted requests per mode](figures/{name}.svg)\n\n{table(runs)}\n    {result['command']}"
         before, rest = PAGE.read_text().split(f"<!-- {name} -->\n", 1)
         _, after = rest.split("<!-- end -->", 1)

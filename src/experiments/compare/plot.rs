@@ -98,6 +98,11 @@ pub(super) fn admitted(run: &ContestantResult, faults: &[Fault], duration: Durat
             "admitted in current window"
         };
         mesh(&mut chart, "seconds", counted)?;
+        // Behind the areas, so that the nodes keep the colors of the legend.
+        for times in shaded(run.mode, faults, duration) {
+            let corners = [(times.start.as_secs_f64(), 0.0), (times.end.as_secs_f64(), top)];
+            chart.draw_series([Rectangle::new(corners, FAULT.mix(0.35).filled())])?;
+        }
         // From the highest sum down, so that each covers what is below it.
         let curves = stacked(run, duration);
         for (node, points) in curves.iter().enumerate().rev() {
@@ -108,10 +113,6 @@ pub(super) fn admitted(run: &ContestantResult, faults: &[Fault], duration: Durat
         let line = [(0.0, limit), (seconds, limit)];
         for style in [PAPER.stroke_width(4), LIMIT.stroke_width(2)] {
             chart.draw_series(LineSeries::new(line, style))?;
-        }
-        for times in shaded(run.mode, faults, duration) {
-            let corners = [(times.start.as_secs_f64(), 0.0), (times.end.as_secs_f64(), top)];
-            chart.draw_series([Rectangle::new(corners, FAULT.mix(0.35).filled())])?;
         }
         area.present()?;
     }
