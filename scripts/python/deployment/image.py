@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import shutil
 import subprocess
-import tarfile
 import tempfile
 from pathlib import Path
 
@@ -15,16 +15,14 @@ from .podman import Podman
 # The largest binary measured in docs/benchmarks.md (24.8 MB), Debian 12's glibc, libgcc and CA certificates (3.4 MB),
 # and a fifth more for growth. The bound detects debug information or a base image that gets in by mistake.
 BYTES_MAX = 34_000_000
+# Written by `scripts/train`. Training is not deterministic, so both builds use one profile.
+PROFILE = Path("target/weir.profdata")
 
 
 def run(report: Report) -> None:
     with Podman() as podman, tempfile.TemporaryDirectory() as elsewhere:
         _copy_sources(Path(elsewhere))
-        # Each builds the binary, too.
-        one, other = (
-            podman.command(sources / "scripts" / "build-image", "--no-cache").splitlines()[-1]
-            for sources in (root(), Path(elsewhere))
-        )
+        one, other = (_build(podman, sources) for sources in (root(), Path(elsewhere)))
         report.check("built in two places, it is the same", one == other, f"{one}, {other}")
         image = podman.inspect(one)
         report.check(f"it has at most {BYTES_MAX:,} bytes", image["Size"] <= BYTES_MAX, f"{image['Size']:,}")
@@ -33,13 +31,17 @@ def run(report: Report) -> None:
         report.check("it needs nothing else", podman("run", "--rm", *shut, one, "--version").startswith("weir "))
 
 
+def _build(podman: Podman, sources: Path) -> str:
+    """Builds the binary and the image as `scripts/release` does, and returns the image ID."""
+    scripts = sources / "scripts"
+    command: list[str | Path] = [scripts / "build-release", "--guided", PROFILE]
+    binary = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()[-1]
+    return podman.command("env", f"WEIR_BIN={binary}", scripts / "build-image", "--no-cache").splitlines()[-1]
+
+
 def _copy_sources(directory: Path) -> None:
-    """What is under version control here, as it is now."""
+    """Copies the profile and the current content of the files under version control."""
     listed = subprocess.run(["git", "ls-files", "-z"], cwd=root(), capture_output=True, text=True, check=True)
-    archive = directory / "sources.tar"
-    with tarfile.open(archive, "w") as sources:
-        for name in filter(None, listed.stdout.split("\0")):
-            sources.add(root() / name, name)
-    with tarfile.open(archive) as sources:
-        sources.extractall(directory, filter="data")
-    archive.unlink()
+    for name in [PROFILE, *map(Path, filter(None, listed.stdout.split("\0")))]:
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy2(root() / name, directory / name, follow_symlinks=False)
