@@ -58,7 +58,10 @@ jobs:
           podman manifest create "$IMAGE:$version"
           for archive in dist/*-image.tar.gz; do
               image=$(podman load --quiet --input "$archive" | sed 's/^Loaded image: //')
-              podman manifest add "$IMAGE:$version" "containers-storage:$image"
+              # Both archives have the same image name, so the second load would replace the first.
+              name=localhost/weir:$(basename "$archive" .tar.gz)
+              podman tag "$image" "$name"
+              podman manifest add "$IMAGE:$version" "containers-storage:$name"
           done
           podman manifest push --all "$IMAGE:$version" "docker://$IMAGE:$version"
       - name: The chart
