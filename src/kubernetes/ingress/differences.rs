@@ -29,7 +29,7 @@ const fn row(scope: Scope, text: &'static str) -> Difference {
 #[rustfmt::skip]
 const TABLE: &[Difference] = &[
     row(All, "Weir's own error responses have other bodies, and 403 for a denied address or 404 for an unknown host takes precedence over 413"),
-    row(All, "backends get `Via`, but not `X-Original-Forwarded-For` or `X-Original-Forwarded-Host`"),
+    row(All, "responses get `Via`, and Weir does not set `X-Original-Forwarded-For` or `X-Original-Forwarded-Host`"),
     row(All, "a client's `X-Request-ID` is kept only if it comes from a trusted proxy"),
     row(All, "request headers with underscores reach the backend, unless they imitate a header that Weir sets; nginx drops them"),
     row(All, "a path gets 400 if it has a backslash, `..;` or unencoded non-ASCII bytes, or if decoding `%2F` or `%5C` would change its route"),
