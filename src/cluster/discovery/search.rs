@@ -270,10 +270,12 @@ impl Search {
     /// What the search has come to.
     pub(super) fn status(&self) -> DiscoveryStatus {
         let distinct: BTreeSet<_> = self.places.iter().flat_map(|place| &place.addresses).collect();
+        // A single seed usually names another node, and must not look like a cluster of one.
+        let lacks_own = !distinct.is_empty() && !self.own.iter().any(|own| distinct.contains(own));
         let [answered, nothing, failed] = self.lookups;
         let names = self.places.iter().filter(|place| !place.is_address);
         DiscoveryStatus {
-            addresses: distinct.len(),
+            addresses: distinct.len() + usize::from(lacks_own),
             names: names.map(SearchedPlace::status).collect(),
             lookups: [("answered", answered), ("nothing", nothing), ("failed", failed)],
             alone_since: self.alone_since,

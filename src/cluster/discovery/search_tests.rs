@@ -50,6 +50,14 @@ fn every_stranger_is_called_and_neither_this_node_nor_live_peers() {
 }
 
 #[test]
+fn this_node_counts_as_an_address_whether_or_not_the_seeds_list_it() {
+    for (seeds, addresses) in [(&[][..], 0), (&[1], 1), (&[2], 2), (&[1, 2], 2), (&[2, 3], 3)] {
+        let seeds: Vec<_> = seeds.iter().map(|seed| at(*seed).to_string()).collect();
+        assert_eq!(Search::new(&seeds, &[], at(1)).status().addresses, addresses);
+    }
+}
+
+#[test]
 fn dynamic_seeds_replace_each_other_and_leave_configured_ones() {
     let mut rng = StdRng::seed_from_u64(1);
     let mut search = Search::new(&[at(1).to_string()], &[], at(1));
