@@ -53,7 +53,8 @@ impl Builder {
         self.set("Builder::gossip", &["cluster", "gossip"], &address.to_string())
     }
 
-    /// Sets the gossip address that is announced to peers, for use behind NAT.
+    /// Sets the gossip address that is announced to peers, for use behind NAT. For a wildcard address, the default is `POD_IP`
+    /// or the interface that routes to peers.
     pub fn advertise(self, address: SocketAddr) -> Self {
         self.set(
             "Builder::advertise",
@@ -111,7 +112,11 @@ impl Builder {
             let rules = json!({"rules": self.rules}).to_string();
             layer = Layer::from_yaml("Builder::rule", &rules)?.over(layer);
         }
-        Config::resolve(self.settings.over(layer), &Surroundings::default())
+        let surroundings = Surroundings {
+            pod_ip: std::env::var("POD_IP").ok().and_then(|text| text.parse().ok()),
+            ..Surroundings::default()
+        };
+        Config::resolve(self.settings.over(layer), &surroundings)
     }
 
     fn set(mut self, method: &'static str, path: &[&str], value: &str) -> Self {

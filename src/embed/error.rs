@@ -17,6 +17,9 @@ pub enum Error {
     /// No rule has this name.
     #[error("unknown rule `{0}`: add it with `Builder::rule` or `Builder::config`")]
     UnknownRule(String),
+    /// A layer was requested without rules.
+    #[error("a layer without rules would admit every request: pass at least one rule name")]
+    NoRules,
     /// The rule cannot be enforced as written. Nothing was counted.
     #[error("cannot enforce rule `{rule}`: {reason}")]
     #[non_exhaustive]

@@ -60,6 +60,10 @@ pin_project! {
     }
 }
 
+/// Marks the response to a denied request, so that an outer layer does not replace its rate limit headers.
+#[derive(Clone)]
+struct Denied;
+
 struct Policy {
     node: Arc<Node>,
     rules: Vec<KeyedRule>,
@@ -134,7 +138,7 @@ where
                         return Ok(response);
                     }
                     let mut response = inner.call(request).await?;
-                    policy.add_headers(&decision, response.headers_mut());
+                    policy.add_headers(&decision, &mut response);
                     Ok(response)
                 });
                 State::Waiting { future }
@@ -158,7 +162,7 @@ where
                 policy,
             } => {
                 let mut response = ready!(future.poll(context))?;
-                policy.add_headers(decision, response.headers_mut());
+                policy.add_headers(decision, &mut response);
                 Poll::Ready(Ok(response))
             }
             StateProjection::Rejected { response } => {
@@ -212,16 +216,20 @@ impl Policy {
         let answer = rule.map_or_else(Arc::default, |rule| Arc::clone(&rule.options.denied));
         let mut response = rejection(request, answer.status, &answer.message);
         response.headers_mut().extend(answer.headers.iter().cloned());
-        self.add_headers(decision, response.headers_mut());
+        self.add_headers(decision, &mut response);
+        response.extensions_mut().insert(Denied);
         Some(response)
     }
 
-    fn add_headers(&self, decision: &Decision, response: &mut HeaderMap) {
+    fn add_headers<B>(&self, decision: &Decision, response: &mut Response<B>) {
+        if response.extensions().get::<Denied>().is_some() {
+            return;
+        }
         headers::apply(
             decision,
             &self.header_names,
             self.node.config.limits.headers,
-            response,
+            response.headers_mut(),
         );
     }
 }

@@ -23,6 +23,7 @@
 //! - [`Builder`] sets the rules, peer discovery and the gossip key.
 //! - [`RateLimiter::check`] decides one request.
 //! - [`RateLimiter::layer`] returns a tower layer for axum, tonic and hyper.
+//! - [`RateLimiter::problems`] lists the reasons why limits are not enforced as written.
 //! - [`RateLimiter::shutdown`] sends the final counts and leaves the cluster.
 
 mod builder;
@@ -30,12 +31,14 @@ mod decision;
 mod error;
 mod layer;
 mod limiter;
+mod monitor;
 mod node;
+mod problem;
 mod rule;
-mod unenforced;
 
 pub use builder::Builder;
 pub use decision::Decision;
 pub use error::Error;
 pub use layer::{RateLimit, RateLimitLayer, ResponseFuture};
 pub use limiter::RateLimiter;
+pub use problem::Problem;

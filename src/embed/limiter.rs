@@ -11,7 +11,7 @@ use weir_settings::config::Config;
 
 use crate::node::{Attempt, Node};
 use crate::rule::KeyedRule;
-use crate::{Builder, Decision, Error, RateLimitLayer};
+use crate::{Builder, Decision, Error, Problem, RateLimitLayer};
 
 /// A running node of a rate limiting cluster. Clones share the node.
 ///
@@ -70,7 +70,7 @@ impl RateLimiter {
     /// its own request extension. It is also called for a request that lacks the header of a rule.
     ///
     /// # Errors
-    /// [`Error::UnknownRule`] or [`Error::UnsupportedRule`].
+    /// [`Error::NoRules`], [`Error::UnknownRule`] or [`Error::UnsupportedRule`].
     pub fn layer(
         &self,
         rules: impl IntoIterator<Item: AsRef<str>>,
@@ -86,6 +86,9 @@ impl RateLimiter {
                 names.push(name);
                 keyed.push(rule.clone());
             }
+        }
+        if keyed.is_empty() {
+            return Err(Error::NoRules);
         }
         Ok(RateLimitLayer::new(
             Arc::clone(&self.node),
@@ -112,11 +115,11 @@ impl RateLimiter {
         self.node.lease_timeouts()
     }
 
-    /// Returns the rules in use that `weir limits set` has given a concurrency limit. Requests on this node do not count toward
-    /// that limit; the other limits of the rule apply.
+    /// Returns the current reasons why limits are not enforced as written, for a health check or a metric. Each is also logged as
+    /// a `tracing` warning.
     #[must_use]
-    pub fn unenforced_rules(&self) -> Vec<String> {
-        self.node.used_rules.unenforced()
+    pub fn problems(&self) -> Vec<Problem> {
+        self.node.monitor.problems()
     }
 
     /// Sends the final counts, waits up to three seconds for peers to acknowledge them, and leaves the cluster.
@@ -132,7 +135,7 @@ impl RateLimiter {
     fn rule(&self, name: &str) -> Result<&KeyedRule, Error> {
         match self.rules.get(name) {
             Some(Ok(rule)) => {
-                self.node.used_rules.insert(rule.place());
+                self.node.monitor.mark_used(rule.place());
                 Ok(rule)
             }
             Some(Err(reason)) => Err(Error::UnsupportedRule {

@@ -16,7 +16,7 @@ use weir_io::clock::{since_epoch, wall_clock};
 use weir_settings::config::Config;
 
 use crate::Error;
-use crate::unenforced::{self, UsedRules};
+use crate::monitor::Monitor;
 
 /// Longest wait for peers to acknowledge the final counts. The gateway waits as long.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -26,11 +26,11 @@ pub(crate) struct Node {
     pub(crate) config: Config,
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) cluster: Arc<ClusterHandle>,
-    pub(crate) used_rules: Arc<UsedRules>,
+    pub(crate) monitor: Arc<Monitor>,
     on_due: OnDue,
     waits: Waits,
     is_stopped: Arc<AtomicBool>,
-    /// Watches for a failure of the gossip thread, and for unenforced limits; aborted on drop.
+    /// Watches for a failure of the gossip thread, and runs the monitor; aborted on drop.
     _watchdog: JoinSet<()>,
 }
 
@@ -79,14 +79,14 @@ impl Node {
         let is_stopped = Arc::<AtomicBool>::default();
         let mut watchdog = JoinSet::new();
         watchdog.spawn(stop_on_failure(Arc::clone(&cluster), Arc::clone(&is_stopped)));
-        let used_rules = Arc::new(UsedRules::new(Arc::clone(&limiter)));
-        watchdog.spawn(unenforced::report(Arc::clone(&used_rules), Arc::clone(&cluster)));
+        let monitor = Arc::new(Monitor::new(Arc::clone(&limiter), Arc::clone(&cluster)));
+        watchdog.spawn(Arc::clone(&monitor).run());
         let flusher = cluster.flusher();
         Ok(Self {
             config,
             limiter,
             cluster,
-            used_rules,
+            monitor,
             on_due: Arc::new(move || -> Announced { Box::pin(flusher.request()) }),
             waits: Waits::default(),
             is_stopped,
@@ -132,7 +132,7 @@ impl Node {
                 patience: self.config.bounded.wait_at(limiter.counters().round_trip()),
                 confirmation_patience: self.config.sync.confirmation_wait,
             };
-            // Concurrency slots are released at once, and `unenforced` reports that.
+            // Concurrency slots are released at once, and the monitor reports that.
             (decision, _) = rights.admit(&self.waits, charges, decision).await;
         }
         if let Some(sent) = announce(decision.due, &self.on_due) {

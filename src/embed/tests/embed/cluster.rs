@@ -9,10 +9,10 @@ use cluster_tests::{Client, Cluster, DEADLINE, Window, ports, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 use tokio::task::JoinSet;
-use weir_embed::RateLimiter;
+use weir_embed::{Problem, RateLimiter};
 
 use crate::layer::{layer, send};
-use crate::{admits, node};
+use crate::{admits, generate_key, node};
 
 async fn has_peers(limiter: &RateLimiter, count: usize) {
     wait_until("the peers are live", DEADLINE, async || {
@@ -26,7 +26,7 @@ async fn has_peers(limiter: &RateLimiter, count: usize) {
 
 /// Starts `count` nodes that encrypt gossip and have the rule `r` with one `window`.
 async fn embedded_cluster(count: usize, mode: &str, window: &str) -> Vec<RateLimiter> {
-    let key = String::from_utf8(cluster_tests::binary::run(&["keygen"]).stdout).unwrap();
+    let key = generate_key();
     let mut nodes = Vec::new();
     for index in 0..count {
         let builder = node(&format!("app-{index}"))
@@ -82,10 +82,12 @@ async fn three_copies_of_the_axum_example_admit_5_of_18() {
     let count = |wanted| statuses.iter().filter(|status| **status == wanted).count();
     assert_eq!((count(200), count(429)), (5, 13), "{statuses:?}");
 
-    let pid = Pid::from_raw(copies[0].id().unwrap().try_into().unwrap()).unwrap();
-    kill_process(pid, Signal::INT).unwrap();
-    let exit = tokio::time::timeout(DEADLINE, copies[0].wait()).await;
-    assert!(exit.unwrap().unwrap().success());
+    for (copy, signal) in copies.iter_mut().zip([Signal::INT, Signal::TERM]) {
+        let pid = Pid::from_raw(copy.id().unwrap().try_into().unwrap()).unwrap();
+        kill_process(pid, signal).unwrap();
+        let exit = tokio::time::timeout(DEADLINE, copy.wait()).await;
+        assert!(exit.unwrap().unwrap().success());
+    }
 }
 
 #[tokio::test]
@@ -212,7 +214,10 @@ async fn a_concurrency_limit_that_is_set_at_runtime_is_reported_until_it_is_remo
         [(&["20 concurrent"], 20, &["default"]), (&["50/year"], 50, &[])];
     for (limits, limit, unenforced) in cases {
         set_limits(&cluster, &limiter, limits, limit).await;
-        assert_eq!(limiter.unenforced_rules(), unenforced);
+        let problems = unenforced
+            .iter()
+            .map(|rule| Problem::ConcurrencyNotEnforced(vec![(*rule).to_owned()]));
+        assert_eq!(limiter.problems(), problems.collect::<Vec<_>>());
         wait_until("the gateway reports the same", DEADLINE, async || {
             let status = gateway.json("/v1/status").await?.to_string();
             let is_reported =
@@ -234,5 +239,5 @@ async fn requests_wait_in_a_queue_that_is_set_at_runtime() {
         assert!(admits(&limiter, "default", "alice").await);
         assert_eq!(send(&layer, &[(CLIENT_HEADER, "alice")]).await.status(), 200);
     }
-    assert!(limiter.unenforced_rules().is_empty());
+    assert_eq!(limiter.problems(), []);
 }

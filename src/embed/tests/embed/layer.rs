@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use http::{Request, Response};
 use tower::{Layer as _, ServiceExt as _, service_fn};
-use weir_embed::{RateLimitLayer, RateLimiter};
+use weir_embed::{Error, RateLimitLayer, RateLimiter};
 
 use crate::node;
 
@@ -46,6 +46,23 @@ async fn responses_have_the_headers_of_the_gateway_and_denied_requests_are_not_s
     let grpc = send(&layer, &[("content-type", "application/grpc+proto")]).await;
     assert_eq!((grpc.status().as_u16(), grpc.body().as_str()), (200, ""));
     assert_eq!(grpc.headers()["grpc-status"], "8");
+}
+
+#[tokio::test]
+async fn a_layer_needs_a_rule() {
+    let limiter = start("[{name: r, windows: [1/year]}]").await;
+    assert!(matches!(limiter.layer([""; 0], |_| None), Err(Error::NoRules)));
+}
+
+#[tokio::test]
+async fn an_outer_layer_keeps_the_headers_of_an_inner_denial() {
+    let limiter = start("[{name: outer, windows: [100/year]}, {name: inner, windows: [1/year]}]").await;
+    let handler = service_fn(|_| std::future::ready(Ok::<_, Infallible>(Response::new(()))));
+    let service = layer(&limiter, &["outer"]).layer(layer(&limiter, &["inner"]).layer(handler));
+    service.clone().oneshot(Request::new(())).await.unwrap();
+    let denied = service.oneshot(Request::new(())).await.unwrap();
+    assert_eq!(denied.status(), 429);
+    assert_eq!(denied.headers()["ratelimit-remaining"], "0");
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@
 
 mod cluster;
 mod layer;
+mod problems;
 mod single;
 
 use weir_embed::{Builder, RateLimiter};
@@ -12,6 +13,10 @@ use weir_embed::{Builder, RateLimiter};
 /// Returns a builder for a node on a free loopback port.
 fn node(id: &str) -> Builder {
     RateLimiter::builder(id).gossip(([127, 0, 0, 1], 0).into())
+}
+
+fn generate_key() -> String {
+    String::from_utf8(cluster_tests::binary::run(&["keygen"]).stdout).unwrap()
 }
 
 async fn admits(limiter: &RateLimiter, rule: &str, key: &str) -> bool {

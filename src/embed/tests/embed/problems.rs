@@ -1,0 +1,84 @@
+//! Mistakes that multiply a limit are reported.
+
+use cluster_tests::{DEADLINE, wait_until};
+use weir_embed::{Builder, Problem, RateLimiter};
+
+use crate::{admits, generate_key, node};
+
+fn limited(id: &str) -> Builder {
+    node(id).rule("r", "header:x-user", ["5/hour"])
+}
+
+async fn reports(limiter: &RateLimiter, expected: &[Problem]) {
+    wait_until("the node reports its problems", DEADLINE, async || {
+        let problems = limiter.problems();
+        (problems == expected)
+            .then_some(())
+            .ok_or(format!("{problems:?}"))
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_peer_with_other_rules_is_reported_until_it_leaves() {
+    let first = limited("a").start().await.unwrap();
+    let seeds = [first.gossip_address()];
+    let _same = limited("same").seeds(seeds).start().await.unwrap();
+    for (id, name, by, window) in [
+        ("name", "s", "header:x-user", "5/hour"),
+        ("key", "r", "ip", "5/hour"),
+        ("period", "r", "header:x-user", "5/day"),
+    ] {
+        let other = node(id)
+            .rule(name, by, [window])
+            .seeds(seeds)
+            .start()
+            .await
+            .unwrap();
+        reports(&first, &[Problem::ConfigurationDiffers(vec![id.to_owned()])]).await;
+        other.shutdown().await.unwrap();
+        reports(&first, &[]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_node_that_its_only_seed_rejects_is_reported() {
+    let key = generate_key();
+    let seed = limited("a").key(&key).start().await.unwrap();
+    let join = async |builder: Builder| builder.seeds([seed.gossip_address()]).start().await.unwrap();
+    let (no_key, other_key, other_id, local) = tokio::join!(
+        join(limited("b")),
+        join(limited("c").key(&generate_key())),
+        join(limited("d").key(&key).cluster_id("other")),
+        join(limited("e").config("sync: {mode: local}")),
+    );
+    for limiter in [no_key, other_key, other_id] {
+        reports(&limiter, &[Problem::NoPeers]).await;
+    }
+    // Neither expects a peer.
+    assert_eq!((seed.problems(), local.problems()), (vec![], vec![]));
+}
+
+#[tokio::test]
+async fn the_older_of_two_processes_with_one_id_is_reported() {
+    let older = limited("a").start().await.unwrap();
+    let _newer = limited("a")
+        .seeds([older.gossip_address()])
+        .start()
+        .await
+        .unwrap();
+    reports(&older, &[Problem::DuplicateNodeId]).await;
+}
+
+#[tokio::test]
+async fn a_full_counter_table_is_reported() {
+    let limiter = limited("a")
+        .config("limits: {max_keys: 1024}")
+        .start()
+        .await
+        .unwrap();
+    for client in 0..5000 {
+        admits(&limiter, "r", &client.to_string()).await;
+    }
+    reports(&limiter, &[Problem::TableFull]).await;
+}
