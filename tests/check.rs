@@ -315,7 +315,7 @@ fn manifests_come_from_directories_and_standard_input_and_only_strict_fails_on_c
         text.contains("minor difference: HTTPS gets no self-signed"),
         "{text}"
     );
-    assert_eq!(text.matches("backends get `Via`").count(), 1, "{text}");
+    assert_eq!(text.matches("responses get `Via`").count(), 1, "{text}");
     let output = check_manifests(&[folder, "-", "--strict", "--json"], &closed);
     let json: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!((output.status.code(), &json["ok"]), (Some(1), &false.into()));
