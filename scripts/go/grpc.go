@@ -68,7 +68,8 @@ func handle(_ any, stream grpc.ServerStream) error {
 		return err
 	case "Stall":
 		pause(stream.Context(), stallTime)
-		return nil
+		// At the deadline, this status can reach the client first. OK without a message would be an internal error.
+		return status.FromContextError(stream.Context().Err()).Err()
 	default:
 		stream.SetTrailer(metadata.Pairs("x-reason-bin", "\x00\xff"))
 		return status.Error(codes.FailedPrecondition, failureMessage)
