@@ -12,6 +12,8 @@ from .report import Report
 CONNECTIONS = 64
 # More than a generator gives up after: a busy machine is no failure.
 TIMEOUT = "30s"
+# Only detects a hang: a debug build on a busy machine needs about two minutes for the full run.
+RUN_SECONDS_MAX = 600
 
 
 def run(report: Report, *, quick: bool) -> None:
@@ -39,4 +41,4 @@ def run(report: Report, *, quick: bool) -> None:
 
 
 def _output(*command: str) -> str:
-    return subprocess.run(command, capture_output=True, text=True, timeout=120, check=True).stdout
+    return subprocess.run(command, capture_output=True, text=True, timeout=RUN_SECONDS_MAX, check=True).stdout
