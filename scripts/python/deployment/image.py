@@ -12,8 +12,8 @@ from processes import root
 
 from .podman import Podman
 
-# The largest binary measured in docs/benchmarks.md (24.8 MB), Debian 12's glibc, libgcc and CA certificates (3.4 MB),
-# and a fifth more for growth. The bound detects debug information or a base image that gets in by mistake.
+# The size in docs/benchmarks.md, which includes Debian 12's glibc, libgcc and CA certificates (3.5 MB), and 7% more
+# for growth. The bound detects debug information or a base image that gets in by mistake.
 BYTES_MAX = 34_000_000
 # Written by `scripts/train`. Training is not deterministic, so both builds use one profile.
 PROFILE = Path("target/weir.profdata")
