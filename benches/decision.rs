@@ -24,8 +24,8 @@ use std::time::{Duration, Instant};
 use criterion::{Criterion, criterion_group, criterion_main};
 use dashmap::DashMap;
 use governor::{Quota, RateLimiter};
-use weir::limit::significance::Significance;
-use weir::limit::{
+use weir_core::limit::significance::Significance;
+use weir_core::limit::{
     Charge, Hits, Identity, IdentityHasher, KeyHash, Limiter, Outcome, Period, RowKey, Rule, Shares,
     SyncMode, UnixMillis, Window,
 };

@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use weir::limit::{Hits, KeyHash, Rule, SyncMode, UnixMillis};
-use weir::sim::{World, WorldConfig};
+use weir_core::limit::{Hits, KeyHash, Rule, SyncMode, UnixMillis};
+use weir_experiments::sim::{World, WorldConfig};
 
 #[path = "support/machine.rs"]
 mod machine;

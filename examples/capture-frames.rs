@@ -15,15 +15,15 @@ use std::time::Duration;
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use weir::bounded::{Membership, ShareTable};
-use weir::cluster::fragment;
-use weir::cluster::keyring::Keyring;
-use weir::cluster::seal::Envelope;
-use weir::limit::significance::Significance;
-use weir::limit::{Charge, CountBy, Hits, KeyHash, Limiter, Now, Rule, SyncMode, UnixMillis};
-use weir::replica::{Generation, ReplicaId};
-use weir::replication::codec::{Body, Delta, FRAME_VERSION, Frame, TransferKind, decode};
-use weir::replication::{Replication, ReplicationConfig};
+use weir_cluster::fragment;
+use weir_cluster::keyring::Keyring;
+use weir_cluster::seal::Envelope;
+use weir_core::bounded::{Membership, ShareTable};
+use weir_core::limit::significance::Significance;
+use weir_core::limit::{Charge, CountBy, Hits, KeyHash, Limiter, Now, Rule, SyncMode, UnixMillis};
+use weir_core::replica::{Generation, ReplicaId};
+use weir_core::replication::codec::{Body, Delta, FRAME_VERSION, Frame, TransferKind, decode};
+use weir_core::replication::{Replication, ReplicationConfig};
 
 /// That of the fuzz target `replication`, so that the rows of the seeds are in time there.
 const EPOCH: UnixMillis = UnixMillis(1_767_614_400_000);

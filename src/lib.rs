@@ -24,7 +24,7 @@
 //! `limit::Limiter::check` has no burst protection.
 
 #[doc(hidden)]
-pub mod cli;
+pub use weir_cli as cli;
 
 #[doc(inline)]
 pub use weir_gateway as gateway;

@@ -7,5 +7,5 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     allocator::tune();
     let words: Vec<_> = std::env::args_os().collect();
-    weir::cli::main(&words)
+    weir_cli::main(&words)
 }

@@ -8,8 +8,8 @@ mod describe;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use weir::replication::FrameError;
-use weir::replication::codec::{
+use weir_core::replication::FrameError;
+use weir_core::replication::codec::{
     Body, Delta, FRAME_VERSION, FRAME_VERSION_MIN, FRAME_VERSION_RIGHTS, Frame, TransferKind, decode,
     encode_as,
 };

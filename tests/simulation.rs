@@ -7,10 +7,10 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use weir::limit::significance::Significance;
-use weir::limit::{Hits, KeyHash, Outcome, Rule, SyncMode};
-use weir::replication::ReplicationConfig;
-use weir::sim::{
+use weir_core::limit::significance::Significance;
+use weir_core::limit::{Hits, KeyHash, Outcome, Rule, SyncMode};
+use weir_core::replication::ReplicationConfig;
+use weir_experiments::sim::{
     Fault, FaultReport, Flood, Link, Schedule, ScheduleReport, World, WorldConfig, run_resets, run_schedule,
 };
 

@@ -2,8 +2,10 @@
 //! more than its limit in a window. `WEIR_SCHEDULES` and `WEIR_SEED` choose how many and from where; a failure
 //! prints its seed and the last lines of its trace.
 
-use weir::limit::WindowLimit;
-use weir::sim::{BoundedReport, BoundedSchedule, FaultReport, Sabotage, Spread, WaitReport, run_bounded};
+use weir_core::limit::WindowLimit;
+use weir_experiments::sim::{
+    BoundedReport, BoundedSchedule, FaultReport, Sabotage, Spread, WaitReport, run_bounded,
+};
 
 fn env(name: &str, default: u64) -> u64 {
     std::env::var(name)

@@ -6,10 +6,10 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use weir::limit::significance::Significance;
-use weir::limit::{Algorithm, Hits, KeyHash, Outcome, RowKey, Rule, SyncMode, UnixMillis};
-use weir::replication::ReplicationConfig;
-use weir::sim::{Fault, Link, World, WorldConfig};
+use weir_core::limit::significance::Significance;
+use weir_core::limit::{Algorithm, Hits, KeyHash, Outcome, RowKey, Rule, SyncMode, UnixMillis};
+use weir_core::replication::ReplicationConfig;
+use weir_experiments::sim::{Fault, Link, World, WorldConfig};
 
 const CLIENT: KeyHash = KeyHash(1);
 

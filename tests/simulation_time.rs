@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use weir::bounded::RosterConfig;
-use weir::limit::{Charge, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
-use weir::sim::{BoundedWorld, Fault, Request, Schedule, World, WorldConfig, run_schedule};
+use weir_core::bounded::RosterConfig;
+use weir_core::limit::{Charge, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
+use weir_experiments::sim::{BoundedWorld, Fault, Request, Schedule, World, WorldConfig, run_schedule};
 
 const LIMIT: u64 = 20;
 

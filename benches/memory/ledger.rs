@@ -102,7 +102,7 @@ fn owner_in(trace: &str) -> String {
     let names = trace
         .lines()
         .filter_map(|line| line.trim_start().split_once(": ").map(|(_, name)| name));
-    let mut ours = names.filter(|name| name.contains("weir::"));
+    let mut ours = names.filter(|name| name.contains("weir_"));
     ours.next().unwrap_or("something else").to_owned()
 }
 

@@ -20,13 +20,13 @@ use std::time::{Duration, Instant};
 
 use ledger::Ledger;
 use serde_json::json;
-use weir::limit::significance::Significance;
-use weir::limit::{
+use weir_core::limit::significance::Significance;
+use weir_core::limit::{
     Charge, Hits, Identity, IdentityHasher, KeyHash, Limiter, Now, Outcome, RowKey, Rule, SyncMode,
     UnixMillis,
 };
-use weir::replica::{Generation, ReplicaId};
-use weir::replication::{Replication, ReplicationConfig};
+use weir_core::replica::{Generation, ReplicaId};
+use weir_core::replication::{Replication, ReplicationConfig};
 
 #[global_allocator]
 static LEDGER: Ledger = Ledger::new();

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use weir::cluster::Flusher;
-use weir::limit::{Charge, Hits, KeyHash, Limiter, Outcome, RowKey};
+use weir_cluster::Flusher;
+use weir_core::limit::{Charge, Hits, KeyHash, Limiter, Outcome, RowKey};
 
 use super::node::wall;
 use super::{Setting, monotonic};

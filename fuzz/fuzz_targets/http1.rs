@@ -5,7 +5,7 @@
 
 use bytes::{Buf as _, BytesMut};
 use libfuzzer_sys::fuzz_target;
-use weir::proxy::http1::{Decoder, Limits, Places, RequestScanner, ResponseScanner, Step, Stop, TakenHead};
+use weir_proxy::http1::{Decoder, Limits, Places, RequestScanner, ResponseScanner, Step, Stop, TakenHead};
 
 const LIMITS: Limits = Limits {
     request_line_bytes_max: 1024,

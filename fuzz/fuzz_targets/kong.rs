@@ -3,8 +3,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use weir::config::{Config, Surroundings};
-use weir::kong::{Policies, convert};
+use weir_settings::config::{Config, Surroundings};
+use weir_settings::kong::{Policies, convert};
 
 fuzz_target!(|text: &str| {
     let Ok(conversion) = convert("kong.yml", text, Policies::Followed) else {

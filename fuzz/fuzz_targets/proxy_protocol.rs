@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use weir::proxy::proxy_protocol::{HEADER_BYTES_MAX, Progress, parse};
+use weir_proxy::proxy_protocol::{HEADER_BYTES_MAX, Progress, parse};
 
 fuzz_target!(|bytes: &[u8]| {
     let bytes = &bytes[..bytes.len().min(2 * HEADER_BYTES_MAX)];

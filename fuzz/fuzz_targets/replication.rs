@@ -18,11 +18,11 @@ use std::time::Duration;
 use arbitrary::Unstructured;
 use input::{Op, Peers};
 use libfuzzer_sys::fuzz_target;
-use weir::bounded::{Membership, ShareTable};
-use weir::limit::significance::Significance;
-use weir::limit::{Charge, CountBy, Hits, Limiter, Now, RowRef, Rule, SyncMode, UnixMillis};
-use weir::replication::codec;
-use weir::replication::{Replication, ReplicationConfig};
+use weir_core::bounded::{Membership, ShareTable};
+use weir_core::limit::significance::Significance;
+use weir_core::limit::{Charge, CountBy, Hits, Limiter, Now, RowRef, Rule, SyncMode, UnixMillis};
+use weir_core::replication::codec;
+use weir_core::replication::{Replication, ReplicationConfig};
 use weir_fuzz::{Counting, live_bytes};
 
 #[global_allocator]

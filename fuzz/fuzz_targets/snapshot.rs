@@ -2,8 +2,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use weir::cluster::snapshot::Reader;
-use weir::replication::codec::{COUNT_MAX, GRANTS_MAX};
+use weir_cluster::snapshot::Reader;
+use weir_core::replication::codec::{COUNT_MAX, GRANTS_MAX};
 
 fuzz_target!(|bytes: &[u8]| {
     let Ok(mut reader) = Reader::new(bytes) else {

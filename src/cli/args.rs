@@ -1,6 +1,6 @@
 //! The command line of `weir`: every command, flag and environment variable, and nothing else.
 //!
-//! The flags of `weir run` stay texts here; [`crate::config`] reads them together with the file, so that
+//! The flags of `weir run` stay texts here; [`weir_settings::config`] reads them together with the file, so that
 //! every error of both is reported at once. A flag beats its environment variable, which beats the file.
 
 mod environment;
@@ -19,8 +19,8 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand};
 use weir_client::admin::AdminClient;
 
-use crate::limit::SyncMode;
-use crate::replica::NodeId;
+use weir_core::limit::SyncMode;
+use weir_core::replica::NodeId;
 
 pub use self::environment::UnknownVariables;
 pub(crate) use self::kong::{files as kong_files, read_kong};

@@ -8,7 +8,7 @@
 use std::time::SystemTime;
 
 use super::args::Loaded;
-use crate::config::ConfigError;
+use weir_settings::config::ConfigError;
 
 /// What there is to say of it, at the settings that name it.
 pub(super) struct Inspection {
@@ -21,9 +21,9 @@ pub(super) struct Inspection {
 impl Inspection {
     /// Reads the files that `loaded` names, and looks at its addresses; blocks.
     pub(super) fn of(loaded: &Loaded) -> Self {
-        let findings = crate::gateway::inspect(&loaded.config, SystemTime::now());
+        let findings = weir_gateway::inspect(&loaded.config, SystemTime::now());
         let (faults, notes): (Vec<_>, Vec<_>) = findings.into_iter().partition(|finding| finding.is_fault);
-        let place = |finding: crate::proxy::FileFinding| ConfigError {
+        let place = |finding: weir_proxy::FileFinding| ConfigError {
             origin: loaded.layer.origin_of(&finding.key),
             key: finding.key,
             problem: finding.problem,

@@ -9,8 +9,8 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::args::{ApiKeyArgs, KeygenArgs, KeygenCommand};
-use crate::cluster::keyring::GossipKey;
-use crate::consumers::{CREDENTIAL_BYTES_MAX, CredentialHash};
+use weir_cluster::keyring::GossipKey;
+use weir_settings::consumers::{CREDENTIAL_BYTES_MAX, CredentialHash};
 
 /// Prints a fresh key from the system's entropy to standard output.
 ///

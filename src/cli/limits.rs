@@ -10,11 +10,11 @@ use std::time::Duration;
 use http::Method;
 use serde::Serialize;
 
-use crate::admin::views::{
+use weir_admin::views::{
     ClientView, ClientWindowView, LimitView, LimitsView, PreviewView, ResetRequest, ResetView, RuleSource,
     RuleView, WindowsRequest,
 };
-use crate::limit::{LimitKind, SyncMode, WindowLimit};
+use weir_core::limit::{LimitKind, SyncMode, WindowLimit};
 
 use super::args::{LimitsArgs, LimitsCommand};
 use super::screen::{self, table, text};
@@ -380,7 +380,7 @@ fn keeps_usage(known: WindowLimit, changed: WindowLimit) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::views::{ChangeView, ResetWindowView};
+    use weir_admin::views::{ChangeView, ResetWindowView};
 
     fn rule() -> RuleView {
         RuleView {

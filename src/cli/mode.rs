@@ -2,7 +2,7 @@
 
 use weir_client::mode::switch;
 
-use crate::admin::views::{ModeView, StatusView};
+use weir_admin::views::{ModeView, StatusView};
 
 use super::args::ModeArgs;
 use super::status;
@@ -48,7 +48,7 @@ fn report(answer: &ModeView, nodes: usize, noun: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::limit::SyncMode;
+    use weir_core::limit::SyncMode;
 
     use super::*;
 

@@ -8,7 +8,7 @@ use weir_ratelimit::standalone::{Environment, Standalone};
 
 use super::args::RatelimitArgs;
 use super::run::{exit_code, start_log};
-use crate::gateway::{Placement, run_ratelimit};
+use weir_gateway::{Placement, run_ratelimit};
 
 /// Runs the service until a signal stops it.
 pub(super) fn run(args: &RatelimitArgs) -> anyhow::Result<ExitCode> {
@@ -31,7 +31,7 @@ pub(super) fn run(args: &RatelimitArgs) -> anyhow::Result<ExitCode> {
     start_log(&config.log)?;
     if !environment.ignored.is_empty() {
         let variables = environment.ignored.join(", ");
-        tracing::warn!(
+        weir_io::log::warn!(
             variables,
             "ignoring environment variables that do not apply to Weir"
         );

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use http::Method;
 
-use crate::admin::views::{ForgetView, MemberView, RosterView, ShareView};
+use weir_admin::views::{ForgetView, MemberView, RosterView, ShareView};
 
 use super::args::{RosterArgs, RosterCommand};
 use weir_client::output::print;

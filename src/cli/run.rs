@@ -6,8 +6,8 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use tracing_subscriber::{EnvFilter, reload};
 
-use crate::config::LogConfig;
-use crate::gateway::{Ending, Gateway, Hangups, Load, Look, Source};
+use weir_gateway::{Ending, Gateway, Hangups, Load, Look, Source};
+use weir_settings::config::LogConfig;
 
 use super::args::{Loaded, RunArgs, UnknownVariables, kong_files};
 use super::inspect::Inspection;
@@ -48,7 +48,7 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     warn(&loaded);
     let config = loaded.config;
     for name in UnknownVariables::of_process().strange {
-        tracing::warn!(name, "ignoring unknown environment variable");
+        weir_io::log::warn!(name, "ignoring unknown environment variable");
     }
     let args = args.clone();
     let load: Load = Arc::new(move || {
@@ -69,14 +69,14 @@ pub(super) fn exit_code(ending: Ending) -> ExitCode {
 /// Logs ineffective settings and differences from Kong.
 fn warn(loaded: &Loaded) {
     for warning in loaded.config.warnings(&loaded.layer) {
-        tracing::warn!(%warning, "configuration may not work as intended");
+        weir_io::log::warn!(%warning, "configuration may not work as intended");
     }
     for finding in &loaded.findings {
-        tracing::warn!(%finding, "behavior differs from Kong");
+        weir_io::log::warn!(%finding, "behavior differs from Kong");
     }
     if let Some(summary) = &loaded.summary {
         let (same, different, closed) = (summary.same, summary.different, summary.closed_count());
-        tracing::info!(
+        weir_io::log::info!(
             same,
             different,
             closed,

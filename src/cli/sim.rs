@@ -7,7 +7,7 @@ use comfy_table::{CellAlignment, Table, presets};
 use weir_core::limit::WindowLimit;
 
 use super::args::SimArgs;
-use crate::sim::{Plan, PlanOutcome, PlanReport};
+use weir_experiments::sim::{Plan, PlanOutcome, PlanReport};
 
 /// Simulates and prints the result.
 ///

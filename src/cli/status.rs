@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
-use crate::admin::status::{Insight, status};
-use crate::admin::views::{NodeState, NodeStatusView, PeersView, StatusView, Urgency};
 use http::Method;
+use weir_admin::status::{Insight, status};
+use weir_admin::views::{NodeState, NodeStatusView, PeersView, StatusView, Urgency};
 use weir_client::admin::AdminClient;
 use weir_core::text::plain;
 
@@ -138,8 +138,8 @@ fn state(row: &NodeStatusView) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::views::{FindingView, NodeView};
-    use crate::limit::SyncMode;
+    use weir_admin::views::{FindingView, NodeView};
+    use weir_core::limit::SyncMode;
 
     fn node(name: &str, ready: Option<bool>) -> NodeStatusView {
         NodeStatusView {

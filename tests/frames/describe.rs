@@ -1,8 +1,8 @@
 //! A frame in words that do not follow the code: those of docs/internals/protocol.md.
 
 use serde_json::{Value, json};
-use weir::replica::ReplicaId;
-use weir::replication::codec::{
+use weir_core::replica::ReplicaId;
+use weir_core::replication::codec::{
     Body, Delta, DeltaRow, Digest, DigestEntry, Frame, Grant, Interval, Received, Transfer, TransferKind,
 };
 

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use arbitrary::{Result, Unstructured};
-use weir::bounded::{Answer, Ask, replica_hash};
-use weir::limit::{KeyHash, RowKey, Rule, RuleId, UnixMillis, Window};
-use weir::replica::{Generation, ReplicaId};
-use weir::replication::codec::{
+use weir_core::bounded::{Answer, Ask, replica_hash};
+use weir_core::limit::{KeyHash, RowKey, Rule, RuleId, UnixMillis, Window};
+use weir_core::replica::{Generation, ReplicaId};
+use weir_core::replication::codec::{
     self, Body, COUNT_MAX, Delta, DeltaRow, Digest, DigestEntry, Frame, GRANTS_MAX, Grant, Interval,
     Received, Transfer, TransferKind,
 };

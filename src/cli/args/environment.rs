@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use clap::{Command, CommandFactory as _};
 
 use super::Cli;
-use crate::config::{arguments, nearest};
+use weir_settings::config::{arguments, nearest};
 
 const PREFIX: &str = "WEIR_";
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Subcommand};
 
 use super::{AdminNode, Cli};
-use crate::limit::WindowLimit;
+use weir_core::limit::WindowLimit;
 
 /// Flags of `weir limits`.
 #[derive(Clone, Debug, Args)]
@@ -84,7 +84,7 @@ pub enum LimitsCommand {
 
 /// The subcommands for bans. They are separate because [`LimitsCommand`] is public and exhaustive.
 #[derive(Clone, Debug, Subcommand)]
-pub(in crate::cli) enum BanCommand {
+pub(crate) enum BanCommand {
     /// List the active bans.
     Bans {
         /// Number of bans to show, 1 to 1000.
@@ -116,14 +116,14 @@ impl BanCommand {
 }
 
 /// A [`BanCommand`] with the flags of `weir limits`.
-pub(in crate::cli) struct BanArgs {
-    pub(in crate::cli) command: BanCommand,
-    pub(in crate::cli) common: LimitsArgs,
+pub(crate) struct BanArgs {
+    pub(crate) command: BanCommand,
+    pub(crate) common: LimitsArgs,
 }
 
 impl BanArgs {
     /// Parses the command line `words`. Returns `None` for other commands and for errors, which [`Cli::read`] reports.
-    pub(in crate::cli) fn read(words: &[OsString]) -> Option<Self> {
+    pub(crate) fn read(words: &[OsString]) -> Option<Self> {
         words.get(1).filter(|word| *word == "limits")?;
         let matches = Cli::command().try_get_matches_from(words).ok()?;
         let matches = matches.subcommand_matches("limits")?;

@@ -3,11 +3,11 @@
 use super::kong::read_kong;
 use super::text::read_text;
 use super::{RunArgs, UnknownVariables};
-use crate::config::{
+use weir_settings::config::{
     ArgumentValues, CONSUMERS_FILE_BYTES_MAX, Config, ConfigError, ConfigErrors, FILE_BYTES_MAX, Layer,
     Origin, Surroundings, arguments,
 };
-use crate::kong::{Policies, Summary};
+use weir_settings::kong::{Policies, Summary};
 
 /// What a node was told.
 #[derive(Clone, Debug)]
@@ -190,8 +190,8 @@ mod tests {
 
     use super::super::{Cli, Command};
     use super::*;
-    use crate::config::RouteMatch;
-    use crate::limit::SyncMode;
+    use weir_core::limit::SyncMode;
+    use weir_settings::config::RouteMatch;
 
     fn run_args(args: &[&str]) -> RunArgs {
         match Cli::try_parse_from(["weir", "run"].iter().chain(args))

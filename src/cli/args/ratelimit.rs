@@ -10,7 +10,7 @@ use weir_ratelimit::standalone::Environment;
 
 use super::load::surroundings;
 use super::{Cli, RunArgs};
-use crate::config::{Config, ConfigErrors, Layer, Origin};
+use weir_settings::config::{Config, ConfigErrors, Layer, Origin};
 
 const NAME: &str = "ratelimit";
 

@@ -6,10 +6,10 @@ use std::process::ExitCode;
 
 use serde_json::json;
 
-use crate::cli::args::{CheckArgs, read_foreign_input};
-use crate::config::Config;
-use crate::gateway::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict, check_manifests};
+use crate::args::{CheckArgs, read_foreign_input};
 use weir_client::output::{complain, print, print_json};
+use weir_gateway::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict, check_manifests};
+use weir_settings::config::Config;
 
 /// Far above a repository for one cluster.
 const FILES_MAX: usize = 100_000;

@@ -7,12 +7,12 @@ use weir_client::admin::AdminClient;
 use weir_core::text::plain;
 
 use super::{path_of, peers, show};
-use crate::admin::views::{BansView, ResetRequest, UnbanView};
-use crate::cli::args::{BanArgs, BanCommand};
-use crate::cli::screen::{table, text};
+use crate::args::{BanArgs, BanCommand};
+use crate::screen::{table, text};
+use weir_admin::views::{BansView, ResetRequest, UnbanView};
 
 /// Lists or lifts bans through the node at `--admin`.
-pub(in crate::cli) async fn run(BanArgs { command, common }: BanArgs) -> anyhow::Result<()> {
+pub(crate) async fn run(BanArgs { command, common }: BanArgs) -> anyhow::Result<()> {
     let mut node = common.node.client()?;
     match command {
         BanCommand::Bans { count } => {

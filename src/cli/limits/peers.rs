@@ -7,8 +7,8 @@ use http::Method;
 use tokio::task::JoinSet;
 use weir_client::admin::AdminClient;
 
-use crate::admin::views::{NodeState, NodeView, PeersView};
-use crate::cli::args::AdminNode;
+use crate::args::AdminNode;
+use weir_admin::views::{NodeState, NodeView, PeersView};
 
 /// How many other nodes are asked, and how long they may take: it is a help, and nobody waits for it.
 const PEERS_MAX: usize = 16;

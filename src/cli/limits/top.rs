@@ -11,9 +11,9 @@ use weir_client::http::success;
 use weir_core::text::plain;
 
 use super::{is_window, peers, reset_of, used};
-use crate::admin::views::{LimitView, RankedView, RankingView};
-use crate::cli::args::AdminNode;
-use crate::cli::screen::{Shown, table, text};
+use crate::args::AdminNode;
+use crate::screen::{Shown, table, text};
+use weir_admin::views::{LimitView, RankedView, RankingView};
 
 /// The ranking of one node, with what others add to it.
 struct Ranking {
