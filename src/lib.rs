@@ -12,8 +12,8 @@
 //! upstreams: [{name: app, targets: ['http://127.0.0.1:9000']}]
 //! rules: [{name: default, windows: [100/minute]}]
 //! ";
-//! let config = weir::config::Config::from_yaml("weir.yaml", yaml)?;
-//! let gateway = weir::gateway::Gateway::start(config).await?;
+//! let settings = weir::config::Settings::from_yaml("weir.yaml", yaml)?;
+//! let gateway = weir::gateway::Gateway::start_with(settings).await?;
 //! tokio::signal::ctrl_c().await?;
 //! gateway.stop().await;
 //! # Ok(())
@@ -23,30 +23,380 @@
 //! The modules of earlier releases, such as `limit` and `replication`, remain public but are hidden here. Note that
 //! `limit::Limiter::check` has no burst protection.
 
-#[doc(hidden)]
-pub use weir_cli as cli;
+// Every export is listed by name, so that a new item of an internal crate does not become public. `tests/released` enforces this.
 
-#[doc(inline)]
-pub use weir_gateway as gateway;
-#[doc(inline)]
-pub use weir_settings::config;
+mod compat;
+
+/// Parses and validates the configuration.
+pub mod config {
+    pub use crate::compat::config::Config;
+    pub use crate::compat::settings::Settings;
+    #[doc(hidden)]
+    pub use weir_settings::config::refused_header;
+    pub use weir_settings::config::{
+        AccessLogConfig, AccessLogFormat, AccessLogPath, AdminConfig, AgentPattern, Argument, ArgumentValues,
+        Balance, BasicAuth, BoundedConfig, CONSUMERS_FILE_BYTES_MAX, CertificateConfig, Changes,
+        Circumstances, ClientAuth, ClientAuthConfig, ClientIpHeader, ClusterConfig, ConfigError,
+        ConfigErrors, CorrelationId, CorsConfig, DescriptorConfig, DescriptorLimit, DescriptorOptions,
+        DnsConfig, DomainConfig, EjectionConfig, ExternalAuth, FILE_BYTES_MAX, FixedResponse, Forward,
+        GatewayServiceConfig, HashBy, HeaderCase, HeaderChanges, HeaderMatch, HealthConfig, HostMatch,
+        IdGenerator, IpRestriction, KEPT_WINDOW_MIN, KubernetesConfig, LONG_WINDOW, Layer, LimitsConfig,
+        ListenerConfig, LogConfig, Mirror, NoBalance, Origin, OriginMatch, Origins, PartAction, PathChange,
+        PathMatch, Pattern, PatternError, PemSource, ProxyConfig, QueryChanges, QueryMatch, RatelimitConfig,
+        Redirect, ReloadConfig, Replacement, ResponseChanges, RetryConfig, RouteAction, RouteConfig,
+        RouteMatch, RoutePart, RouteTerms, RoutingConfig, SessionCookie, SnapshotConfig, StatusRange,
+        Surroundings, SyncConfig, Target, Template, TlsConfig, TlsVersion, TracingConfig, UpstreamConfig,
+        UpstreamHost, UpstreamProtocol, UpstreamTls, UrlScheme, UserAgents, ValueMatch, WithoutShare,
+        arguments, clash, has_other_identities, json_schema, nearest, plain_beginning, rule_object_schema,
+        rule_of_object,
+    };
+}
+
+/// Starts, reloads and stops a node.
+pub mod gateway {
+    #[cfg(feature = "kubernetes")]
+    #[doc(hidden)]
+    pub use crate::compat::gateway::check_manifests;
+    #[doc(hidden)]
+    pub use crate::compat::gateway::run_ratelimit;
+    pub use crate::compat::gateway::{Gateway, Load, Source, inspect};
+    #[doc(hidden)]
+    pub use weir_gateway::Placement;
+    pub use weir_gateway::{Addresses, Ending, Hangups, Look};
+    #[cfg(feature = "kubernetes")]
+    #[doc(hidden)]
+    pub use weir_gateway::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict};
+}
+
+#[doc(hidden)]
+pub mod admin {
+    pub use weir_admin::{Admin, AdminListener, CONNECTIONS_MAX, LimitsChange, Node, Refused, TIMEOUT};
+
+    pub mod audit {
+        pub use weir_admin::audit::{Fullest, fullest, readings, totals};
+    }
+
+    pub mod burst_protection {
+        pub use weir_admin::burst_protection::Degradation;
+    }
+
+    pub mod metrics {
+        pub use weir_admin::metrics::{
+            AuditedExcess, AuditedWindow, CONTENT_TYPE, DecisionCount, DiscoveryReading, GossipReading,
+            HistogramReading, Metrics, RouteReading, Scrape, UpstreamReading, WaitReading,
+        };
+    }
+
+    pub mod status {
+        pub use weir_admin::status::{Insight, lasting, listed, status};
+    }
+
+    pub mod troubles {
+        pub use weir_admin::troubles::Trouble;
+    }
+
+    pub mod views {
+        pub use weir_admin::views::{
+            AuditView, BanView, BansView, ChangeView, ClientView, ClientWindowView, ErrorView, ExcessView,
+            FindingView, ForgetView, LimitView, LimitsView, MemberView, ModeView, NameView, NodeState,
+            NodeStatusView, NodeView, PeersView, PreviewView, PreviewWindowView, RankedView, RankingView,
+            ReadinessView, ReplicaView, ResetRequest, ResetView, ResetWindowView, RosterView, RuleSource,
+            RuleView, SelfView, ShareView, StatusView, UnbanView, Urgency, WillView, WindowAuditView,
+            WindowsRequest, rfc3339,
+        };
+    }
+}
+
+#[doc(hidden)]
+pub mod admission {
+    pub use weir_io::admission::{
+        ANNOUNCE_MAX, Announced, ConfirmationWaits, LATENCY_BUCKETS, OnDue, Rights, Slots, WaitEnd, WaitLog,
+        bucket_of, get_in_touch, micros, wall_clock,
+    };
+}
+
+#[doc(hidden)]
+pub mod bounded {
+    pub use weir_core::bounded::{
+        Account, AnnouncedMode, Answer, Ask, Bequest, Blocked, Escrow, EscrowReading, EscrowStatus, Estate,
+        EstateError, EstateRecord, ForgetError, Logs, MemberStatus, Membership, Outcome, PeriodStatus,
+        RecordError, Rights, Roster, RosterConfig, RosterRecord, ShareTable, Sight, Will, WillStatus,
+        allowance, grace, heir, priority, replica_hash,
+    };
+}
+
+#[doc(hidden)]
+pub mod cli {
+    pub use crate::compat::cli::command::run;
+    pub use weir_cli::main;
+
+    pub mod args {
+        pub use crate::compat::cli::command::{Cli, Command};
+        pub use crate::compat::cli::limits::{LimitsArgs, LimitsCommand};
+        pub use crate::compat::cli::run::{CheckArgs, Loaded, RunArgs};
+        pub use weir_cli::args::{
+            AdminNode, ApiKeyArgs, CompletionsArgs, ConvertArgs, ConvertCommand, KeygenArgs, KeygenCommand,
+            KongArgs, ManArgs, ModeArgs, RosterArgs, RosterCommand, SchemaArgs, StatusArgs, UnknownVariables,
+            read_text,
+        };
+        #[cfg(feature = "experiments")]
+        pub use weir_cli::args::{CompareArgs, DemoArgs, EchoArgs, ReferenceArgs, SimArgs};
+    }
+
+    pub mod check {
+        pub use crate::compat::cli::run::check as run;
+    }
+
+    #[cfg(feature = "experiments")]
+    pub mod compare {
+        pub use weir_experiments::compare::{Contestant, Fault, Pattern, run};
+
+        pub mod reference {
+            pub use weir_experiments::compare::reference::run;
+        }
+    }
+
+    pub mod completions {
+        pub use weir_cli::completions::run;
+    }
+
+    pub mod convert {
+        pub use weir_cli::convert::run;
+    }
+
+    #[cfg(feature = "experiments")]
+    pub mod demo {
+        pub use weir_experiments::demo::run;
+    }
+
+    #[cfg(feature = "experiments")]
+    pub mod echo {
+        pub use weir_experiments::echo::run;
+    }
+
+    pub mod http {
+        pub use weir_client::http::{
+            BODY_BYTES_MAX, Client, Response, TIMEOUT, admin_headers, request, success,
+        };
+    }
+
+    pub mod keygen {
+        pub use weir_cli::keygen::run;
+    }
+
+    pub mod limits {
+        pub use crate::compat::cli::limits::run;
+    }
+
+    pub mod man {
+        pub use weir_cli::man::run;
+    }
+
+    pub mod mode {
+        pub use weir_cli::mode::run;
+    }
+
+    pub mod roster {
+        pub use weir_cli::roster::run;
+    }
+
+    pub mod run {
+        pub use crate::compat::cli::run::run;
+    }
+
+    pub mod schema {
+        pub use weir_cli::schema::run;
+    }
+
+    #[cfg(feature = "experiments")]
+    pub mod sim {
+        pub use weir_cli::sim::run;
+    }
+
+    pub mod status {
+        pub use weir_cli::status::run;
+    }
+}
+
+#[doc(hidden)]
+pub mod cluster {
+    pub use crate::compat::cluster::{Cluster, find_advertise};
+    pub use weir_cluster::{
+        Announcement, Attributes, ChangeError, ClusterError, ClusterHandle, ClusterStatus,
+        DATAGRAM_BYTES_MIN, DiscoveryStatus, DynamicSeeds, Flusher, LeaveOutcome, LimitChange, LimitChanges,
+        Member, ModeVersion, NameStatus, Presence, RowCount, RowCounts, Signals, Span, TransportStats,
+        check_keys,
+    };
+
+    pub mod fragment {
+        pub use weir_cluster::fragment::{
+            Content, ContentError, FRAME_HEADER, Fragment, HEADER_BYTES_MAX, Header, MESSAGE_BYTES_MAX,
+            Reassembly, TooLong, parse, split,
+        };
+    }
+
+    pub mod keyring {
+        pub use weir_cluster::keyring::{GossipKey, Keyring, KeyringError};
+    }
+
+    pub mod seal {
+        pub use weir_cluster::seal::{Envelope, OpenError};
+    }
+
+    pub mod snapshot {
+        pub use crate::compat::cluster::{Keeper, Place};
+        pub use weir_cluster::snapshot::{Head, Reader, SnapshotError, SnapshotReading, Written};
+    }
+}
+
+#[doc(hidden)]
+pub mod consumers {
+    pub use weir_settings::consumers::{
+        Access, AuthConfig, CREDENTIAL_BYTES_MAX, Caller, Callers, Claims, Consumer, Credential,
+        CredentialHash, CredentialKind, Directory, DiscoveryError, FIELDS, FetchOptions, HtpasswdError,
+        HtpasswdUser, Issuer, KeysUrl, Known, NoHash, NoKey, NoKeys, NoKeysUrl, NoSource, Presentation,
+        Presented, PublishedKeys, Rejection, RequiredClaim, Source, TOKEN_BYTES_MAX, TokenKey, TokenPlace,
+        TokenRejection, TokenTerms, TokenTimes, Unproven,
+    };
+}
+
+#[doc(hidden)]
+pub mod kong {
+    pub use weir_settings::kong::{
+        Conversion, Converted, KONG_FILE_BYTES_MAX, LIMITING, Policies, Source, Summary, Variables,
+        beginning, convert, convert_all, convert_tree, redirect_to,
+    };
+}
+
+#[doc(hidden)]
+pub mod limit {
+    pub use weir_core::limit::{
+        Adjustment, Admission, AdmissionEnd, Algorithm, Amendment, Ban, BanStats, Charge, Combination,
+        CountBy, CounterStats, Counters, Decision, DenialReason, DeniedAnswer, DeniedKey, DeniedKeys, Due,
+        FailPolicy, FormText, HeaderNames, HeaderSettings, HeaderStyle, Hits, Identity, IdentityHasher,
+        IpPrefixes, KeyHash, KeyLoad, KeyNames, KeyUsage, Lead, Limit, LimitKind, Limiter, Missing, Networks,
+        NoShares, Now, Outcome, Overflow, Period, Permit, Policy, Pulse, RequestHits, Reservation,
+        ResetError, RowKey, RowRef, RowView, Rule, RuleError, RuleId, RuleOptions, RuleScope, RuleSet, Rules,
+        Shares, Short, Statuses, SyncMode, TableFull, UnixMillis, WaitLimits, Waiting, WaitingRoom,
+        WaitingStats, Who, Window, WindowLimit, WindowState, Windows, WithoutShare, Woken, without_parameter,
+    };
+
+    pub mod headers {
+        pub use weir_core::limit::headers::{
+            FieldSink, HeaderNames, HeaderSettings, HeaderStyle, X_WEIR_DENIED, apply, explanation, tell,
+        };
+    }
+
+    pub mod significance {
+        pub use weir_core::limit::significance::Significance;
+    }
+}
+
+#[doc(hidden)]
+pub mod path {
+    pub use weir_settings::path::{
+        EscapedSlashes, PathError, RequestPath, Written, below, normalize, rooted,
+    };
+}
+
+#[doc(hidden)]
+pub mod proxy {
+    pub use crate::compat::proxy::{
+        Preparation, Proxy, ProxyShared, RequestTracer, Successor, inspect_files,
+    };
+    pub use weir_proxy::{
+        AccessLog, Announced, CertificateReading, DenialReading, EndpointReading, FileFinding,
+        LATENCY_BUCKETS, OnDue, ProxyMetrics, ProxySnapshot, RefusalReason, ReloadError, ReloadOutcome,
+        RouteReading, ServiceAddresses, TlsError, TransportFailure, UpstreamFailure, UpstreamReading,
+        WaitEnd,
+    };
+
+    pub mod client_ip {
+        pub use weir_proxy::client_ip::client_ip;
+    }
+
+    pub mod http1 {
+        pub use weir_proxy::http1::{
+            Decoder, Limits, Place, Places, RequestScanner, ResponseScanner, Step, Stop, TakenHead, Violation,
+        };
+    }
+
+    pub mod proxy_protocol {
+        pub use weir_proxy::proxy_protocol::{HEADER_BYTES_MAX, Progress, ProxyHeaderError, parse};
+    }
+
+    pub mod strict {
+        pub use weir_proxy::http1::{
+            Decoder, Limits, Place, Places, RequestScanner, ResponseScanner, Step, Stop, TakenHead, Violation,
+        };
+    }
+}
+
+#[doc(hidden)]
+pub mod ratelimit {
+    pub use crate::compat::ratelimit::{Clients, RatelimitService};
+    pub use weir_ratelimit::{
+        Api, CheckRequest, IsReady, LEASE_WAIT_MAX, Malformed, NoClient, Outcome, RatelimitMetrics,
+        RatelimitSnapshot, identity_of,
+    };
+
+    pub mod messages {
+        pub use weir_ratelimit::messages::{
+            Code, DescriptorStatus, Duration, Entry, HeaderValue, HealthCheckRequest, HealthCheckResponse,
+            RateLimit, RateLimitDescriptor, RateLimitOverride, RateLimitRequest, RateLimitResponse, Serving,
+            UInt64Value, Unit,
+        };
+    }
+
+    pub mod standalone {
+        pub use weir_ratelimit::standalone::{
+            Environment, PeerList, Problem, Problems, Replica, Sockets, Standalone, Tree, Update,
+            parse_for_fuzzing,
+        };
+    }
+}
+
+#[doc(hidden)]
+pub mod replica {
+    pub use weir_core::replica::{Generation, IdError, NodeId, ReplicaId};
+}
+
+#[doc(hidden)]
+pub mod replication {
+    pub use weir_core::replication::{
+        AuditReading, Claim, Excess, ExcessTotal, FrameError, Kept, LeaseHealth, LinkHealth, LinkState,
+        PeerStatus, Replication, ReplicationConfig, ReplicationStats, TimeNotice, TransferStats, Transmit,
+        WindowAudit, sort_kept,
+    };
+
+    pub mod codec {
+        pub use weir_core::replication::codec::{
+            Body, CONFIRMATION_BYTES_MAX, COUNT_MAX, Confirmation, ConfirmationFrame, Delta, DeltaRow,
+            Digest, DigestEntry, FRAME_BYTES_MAX, FRAME_BYTES_SENT_MAX, FRAME_VERSION,
+            FRAME_VERSION_CONFIRMATIONS, FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST,
+            FRAME_VERSION_RIGHTS, Frame, FrameError, GRANTS_MAX, Grant, Interval, Received, Transfer,
+            TransferKind, VERSION_MAX, Version, WINDOW_MILLIS_MAX, decode, decode_confirmations, delta_bytes,
+            digest_bytes, encode, encode_as, encode_confirmations, entry_bytes, frame_bytes, grants_bytes,
+            group_bytes, has_confirmations, has_leases, row_bytes, transfer_bytes,
+        };
+    }
+}
 
 #[cfg(feature = "experiments")]
 #[doc(hidden)]
-pub use weir_experiments::sim;
-#[doc(hidden)]
-pub use {
-    weir_admin as admin, weir_cluster as cluster,
-    weir_core::{bounded, limit, replica, replication},
-    weir_io::{admission, sockets},
-    weir_ratelimit as ratelimit,
-    weir_settings::{consumers, kong, path},
-};
+pub mod sim {
+    pub use weir_experiments::sim::{
+        Arrival, BoundedReport, BoundedSchedule, BoundedWorld, Convergence, Fault, FaultReport, Flood, Link,
+        Network, Oracle, Pattern, Plan, PlanError, PlanOutcome, PlanReport, Request, ResetReport, Sabotage,
+        Schedule, ScheduleReport, Spread, Violation, WaitReport, Waits, World, WorldConfig, run_bounded,
+        run_resets, run_schedule,
+    };
+}
 
-/// Listeners, routing, upstream pools, headers, the response to every error.
 #[doc(hidden)]
-pub mod proxy {
-    /// The released name of `http1`.
-    pub use weir_proxy::http1 as strict;
-    pub use weir_proxy::*;
+pub mod sockets {
+    pub use weir_io::sockets::{
+        EXHAUSTED_PAUSE, bind, bind_shared, is_of_one_connection, is_of_this_machine, probe, probe_host,
+        raise_descriptor_limit,
+    };
 }

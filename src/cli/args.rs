@@ -24,10 +24,9 @@ use weir_core::replica::NodeId;
 
 pub use self::environment::UnknownVariables;
 pub(crate) use self::kong::{files as kong_files, read_kong};
-pub(super) use self::limits::{BanArgs, BanCommand};
 pub use self::limits::{LimitsArgs, LimitsCommand};
 pub use self::load::Loaded;
-pub(super) use self::ratelimit::RatelimitArgs;
+pub use self::ratelimit::RatelimitArgs;
 pub use self::run::RunArgs;
 #[cfg(feature = "kubernetes")]
 pub(crate) use self::text::read_foreign_input;
@@ -35,10 +34,9 @@ pub use self::text::read_text;
 #[cfg(feature = "experiments")]
 pub use weir_experiments::args::{CompareArgs, DemoArgs, EchoArgs, ReferenceArgs, SimArgs};
 
-/// An API gateway that enforces one rate limit across a cluster, without Redis.
+/// An API gateway that enforces one rate limit across a cluster without Redis.
 #[derive(Debug, Parser)]
-#[command(name = "weir", version, about, max_term_width = 100)]
-#[command(subcommands = [RatelimitArgs::command()])]
+#[command(name = "weir", version, max_term_width = 100)]
 pub struct Cli {
     /// What to do.
     #[command(subcommand)]
@@ -89,6 +87,12 @@ pub enum Command {
     Completions(CompletionsArgs),
     /// Print the man page, or write one man page per command.
     Man(ManArgs),
+    /// Run a replacement for envoyproxy/ratelimit that needs no Redis.
+    ///
+    /// Reads the environment variables, configuration files and xDS resources of envoyproxy/ratelimit, and opens the same
+    /// ports. The flags below are optional. This command also runs when the program is named `ratelimit`, and then ignores all
+    /// arguments.
+    Ratelimit(Box<RatelimitArgs>),
 }
 
 /// Flags of `weir check`.

@@ -1,8 +1,8 @@
 //! The commands of the `weir` binary.
 //!
-//! Each takes its parsed arguments and returns an exit code: 0 for success, 1 for a failure that was
-//! told on standard error, 3 where `weir status` found what needs attention, 130 when a second signal cut a
-//! stop short (2 is clap's, for wrong arguments).
+//! Start at [`main`]. [`args`] declares the command line, and each command has a module with a `run` function. Commands return an
+//! exit code: 0 for success, 1 for a failure that was printed to standard error, 2 for invalid arguments, 3 if `weir status`
+//! found a problem, and 130 if a second signal interrupted the shutdown.
 
 pub mod args;
 pub mod check;
@@ -25,31 +25,29 @@ pub mod status;
 
 use std::ffi::OsString;
 use std::future::Future;
+use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
 use weir_client::output;
 
-pub use weir_client::http;
 #[cfg(feature = "experiments")]
-pub use weir_experiments::{compare, demo, echo};
+use weir_experiments::{compare, demo, echo};
 
 use self::args::{Cli, Command};
 
 /// Parses the command line `words` and runs its command. Exits the process for `--help` and for invalid arguments.
-#[doc(hidden)]
 #[must_use]
 pub fn main(words: &[OsString]) -> ExitCode {
-    if let Some(args) = args::BanArgs::read(words) {
-        return exit_code(block_on(limits::bans::run(args)).map(|()| ExitCode::SUCCESS));
-    }
-    match args::RatelimitArgs::read(words) {
-        Some(args) => exit_code(ratelimit::run(&args.unwrap_or_else(|error| error.exit()))),
-        None => run(Cli::read(words).unwrap_or_else(|error| error.exit())),
-    }
+    // The image of envoyproxy/ratelimit runs a program of this name.
+    let is_ratelimit = words
+        .first()
+        .is_some_and(|program| Path::new(program).ends_with("ratelimit"));
+    let ratelimit = ["weir".into(), "ratelimit".into()];
+    run(Cli::read(if is_ratelimit { &ratelimit } else { words }).unwrap_or_else(|error| error.exit()))
 }
 
-/// Runs one command to its end.
+/// Runs a parsed command.
 #[must_use]
 pub fn run(cli: Cli) -> ExitCode {
     let outcome = match cli.command {
@@ -79,11 +77,8 @@ pub fn run(cli: Cli) -> ExitCode {
             .map(|()| ExitCode::SUCCESS)
             .map_err(Into::into),
         Command::Man(args) => man::run(&args).map(|()| ExitCode::SUCCESS),
+        Command::Ratelimit(args) => ratelimit::run(&args),
     };
-    exit_code(outcome)
-}
-
-fn exit_code(outcome: anyhow::Result<ExitCode>) -> ExitCode {
     outcome.unwrap_or_else(|error| {
         output::complain(format_args!("weir: {error:#}"));
         ExitCode::FAILURE

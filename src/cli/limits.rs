@@ -1,6 +1,6 @@
 //! `weir limits`: what is limited, by how much, who has used it up, and how to change that while the cluster runs.
 
-pub(super) mod bans;
+mod bans;
 mod peers;
 mod top;
 
@@ -44,6 +44,10 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
         LimitsCommand::Top { count, watch } => {
             let look = async || Ok((top::look(&args.node, &mut node, count).await?, ()));
             screen::show(watch, args.json, look).await
+        }
+        LimitsCommand::Bans { count } => bans::show_all(args, &mut node, count).await,
+        LimitsCommand::Unban { rule, client, key } => {
+            bans::lift(args, &mut node, &rule, ResetRequest { client, key }).await
         }
         LimitsCommand::Show { client } => {
             let name: String = form_urlencoded::byte_serialize(client.as_bytes()).collect();

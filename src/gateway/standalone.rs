@@ -161,7 +161,7 @@ impl Gateway {
             Arc::clone(&self.observed.limiter),
             super::on_due(&self.cluster.flusher()),
         );
-        let running = service.serve(sockets, &config, limiter, on_due, Arc::clone(&self.observed) as _);
+        let running = service.listen(sockets, &config, limiter, on_due, Arc::clone(&self.observed) as _);
         self.ratelimit = Some(running.context("failed to start the rate limit service")?);
         std::io::stdout()
             .write_all(line.as_bytes())

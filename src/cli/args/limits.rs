@@ -1,21 +1,19 @@
 //! Flags of `weir limits`.
 
-use std::ffi::OsString;
 use std::time::Duration;
 
-use clap::{Args, CommandFactory as _, FromArgMatches as _, Subcommand};
+use clap::{Args, Subcommand};
 
-use super::{AdminNode, Cli};
+use super::AdminNode;
 use weir_core::limit::WindowLimit;
 
 /// Flags of `weir limits`.
 #[derive(Clone, Debug, Args)]
-#[command(subcommands = BanCommand::commands())]
 pub struct LimitsArgs {
-    /// What to do [default: list].
+    /// The subcommand [default: list].
     #[command(subcommand)]
     pub command: Option<LimitsCommand>,
-    /// The node that is asked.
+    /// The node to query.
     #[command(flatten)]
     pub node: AdminNode,
     /// Print the node's response as JSON.
@@ -23,7 +21,7 @@ pub struct LimitsArgs {
     pub json: bool,
 }
 
-/// What `weir limits` does.
+/// The subcommands of `weir limits`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum LimitsCommand {
     /// List the active rules and the source of their limits.
@@ -80,11 +78,6 @@ pub enum LimitsCommand {
         #[arg(long, value_name = "HEX", conflicts_with = "client")]
         key: Option<String>,
     },
-}
-
-/// The subcommands for bans. They are separate because [`LimitsCommand`] is public and exhaustive.
-#[derive(Clone, Debug, Subcommand)]
-pub(crate) enum BanCommand {
     /// List the active bans.
     Bans {
         /// Number of bans to show, 1 to 1000.
@@ -102,34 +95,4 @@ pub(crate) enum BanCommand {
         #[arg(long, value_name = "HEX", conflicts_with = "client")]
         key: Option<String>,
     },
-}
-
-impl BanCommand {
-    fn commands() -> Vec<clap::Command> {
-        let parent = Self::augment_subcommands(clap::Command::new("limits"));
-        // After the other subcommands in the help.
-        parent
-            .get_subcommands()
-            .map(|command| command.clone().display_order(100))
-            .collect()
-    }
-}
-
-/// A [`BanCommand`] with the flags of `weir limits`.
-pub(crate) struct BanArgs {
-    pub(crate) command: BanCommand,
-    pub(crate) common: LimitsArgs,
-}
-
-impl BanArgs {
-    /// Parses the command line `words`. Returns `None` for other commands and for errors, which [`Cli::read`] reports.
-    pub(crate) fn read(words: &[OsString]) -> Option<Self> {
-        words.get(1).filter(|word| *word == "limits")?;
-        let matches = Cli::command().try_get_matches_from(words).ok()?;
-        let matches = matches.subcommand_matches("limits")?;
-        Some(Self {
-            command: BanCommand::from_arg_matches(matches).ok()?,
-            common: LimitsArgs::from_arg_matches(matches).ok()?,
-        })
-    }
 }

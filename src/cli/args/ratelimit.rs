@@ -1,18 +1,11 @@
 //! The flags of `weir ratelimit`: those of `weir run` that concern the cluster.
-//!
-//! The command is parsed apart from [`Command`](super::Command), which is a released enum and cannot gain a variant.
 
-use std::ffi::OsString;
-use std::path::Path;
-
-use clap::{Arg, Args as _, Command, CommandFactory as _, Error, FromArgMatches as _};
+use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches};
 use weir_ratelimit::standalone::Environment;
 
+use super::RunArgs;
 use super::load::surroundings;
-use super::{Cli, RunArgs};
 use weir_settings::config::{Config, ConfigErrors, Layer, Origin};
-
-const NAME: &str = "ratelimit";
 
 /// The flags of `weir run` that have no meaning here.
 const UNSUPPORTED: [&str; 22] = [
@@ -44,13 +37,14 @@ const UNSUPPORTED: [&str; 22] = [
 const WORKERS_MAX: usize = 4;
 
 /// Flags of `weir ratelimit`.
-pub(crate) struct RatelimitArgs {
+#[derive(Debug)]
+pub struct RatelimitArgs {
     pub(crate) run: RunArgs,
     pub(crate) peer_service: Option<String>,
 }
 
-impl RatelimitArgs {
-    pub(super) fn command() -> Command {
+impl Args for RatelimitArgs {
+    fn augment_args(command: Command) -> Command {
         let peer_service = Arg::new("peer_service")
             .long("peer-service")
             .env("WEIR_PEER_SERVICE")
@@ -60,45 +54,41 @@ impl RatelimitArgs {
                 "gRPC address that reaches any replica, for peer discovery, or `off` [default: the xDS node ID or \
                  `ratelimit`, at GRPC_PORT; off with --seed or --dns]",
             );
-        let command = RunArgs::augment_args(Command::new(NAME)).arg(peer_service);
+        let command = RunArgs::augment_args(command).arg(peer_service);
         command
-            .mut_args(|arg| match arg.get_long().is_some_and(|flag| UNSUPPORTED.contains(&flag)) {
-                true => arg.hide(true),
-                false => arg,
-            })
-            .mut_arg("gossip", |arg| arg.help("UDP address for gossip [default: GRPC_HOST, port 7946 or a free one]"))
-            .about("Run a replacement for envoyproxy/ratelimit that needs no Redis")
-            .long_about(
-                "Run a replacement for envoyproxy/ratelimit that needs no Redis.\n\n\
-                 Reads the environment variables, configuration files and xDS resources of envoyproxy/ratelimit, and \
-                 opens the same ports. The flags below are optional. This command also runs when the program is \
-                 named `ratelimit`, and then ignores all arguments.",
+            .mut_args(
+                |arg| match arg.get_long().is_some_and(|flag| UNSUPPORTED.contains(&flag)) {
+                    true => arg.hide(true),
+                    false => arg,
+                },
             )
-    }
-
-    /// Parses `words`, or returns `None` if they are another command.
-    pub(crate) fn read(words: &[OsString]) -> Option<Result<Self, Error>> {
-        let matches = match words {
-            [program, ..] if Path::new(program).ends_with(NAME) => {
-                Cli::command().try_get_matches_from(["weir", NAME])
-            }
-            [_, command, ..] if command == NAME => Cli::command().try_get_matches_from(words),
-            _ => return None,
-        };
-        Some(matches.and_then(|matches| {
-            let matches = matches
-                .subcommand_matches(NAME)
-                .expect("the command line names this command");
-            Ok(Self {
-                run: RunArgs::from_arg_matches(matches)?,
-                peer_service: matches
-                    .get_one::<String>("peer_service")
-                    .filter(|text| !text.is_empty())
-                    .cloned(),
+            .mut_arg("gossip", |arg| {
+                arg.help("UDP address for gossip [default: GRPC_HOST, port 7946 or a free one]")
             })
-        }))
     }
 
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for RatelimitArgs {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
+        let peer_service = matches.get_one::<String>("peer_service");
+        Ok(Self {
+            run: RunArgs::from_arg_matches(matches)?,
+            peer_service: peer_service.filter(|text| !text.is_empty()).cloned(),
+        })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
+        let updated = Self::from_arg_matches(matches)?;
+        self.peer_service = updated.peer_service.or(self.peer_service.take());
+        self.run.update_from_arg_matches(matches)
+    }
+}
+
+impl RatelimitArgs {
     /// Returns the configuration of a node without listeners and rules.
     pub(crate) fn load(&self, environment: &Environment) -> Result<Config, ConfigErrors> {
         let mut layer = self.run.checked_layer();

@@ -137,6 +137,15 @@ const IN_SHORT_HELP: [&str; 8] = [
     "--upstream",
 ];
 
+impl RunArgs {
+    /// Returns the flags that have a value, from the command line or from their variables.
+    #[must_use]
+    pub fn given_flags(&self) -> Vec<&'static str> {
+        let flags = FIELDS.iter().map(|field| field.flag);
+        flags.filter(|flag| !self.given(flag).is_empty()).collect()
+    }
+}
+
 /// Without secrets.
 impl fmt::Debug for RunArgs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

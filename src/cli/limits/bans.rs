@@ -7,29 +7,30 @@ use weir_client::admin::AdminClient;
 use weir_core::text::plain;
 
 use super::{path_of, peers, show};
-use crate::args::{BanArgs, BanCommand};
+use crate::args::LimitsArgs;
 use crate::screen::{table, text};
 use weir_admin::views::{BansView, ResetRequest, UnbanView};
 
-/// Lists or lifts bans through the node at `--admin`.
-pub(crate) async fn run(BanArgs { command, common }: BanArgs) -> anyhow::Result<()> {
-    let mut node = common.node.client()?;
-    match command {
-        BanCommand::Bans { count } => {
-            let mut view = list(&mut node, count).await?;
-            if view.bans.iter().any(|ban| ban.name.is_none()) {
-                let ask = move |mut peer: AdminClient| async move { list(&mut peer, count).await };
-                add_names(&mut view, peers::ask(&common.node, &mut node, ask).await?.answers);
-            }
-            show(&common, &view, || listing(&view))
-        }
-        BanCommand::Unban { rule, client, key } => {
-            let path = format!("{}/unban", path_of(&rule));
-            let who = ResetRequest { client, key };
-            let view: UnbanView = node.ask(Method::POST, &path, Some(who)).await?;
-            show(&common, &view, || after_unban(&view))
-        }
+/// Prints up to `count` active bans.
+pub(super) async fn show_all(args: &LimitsArgs, node: &mut AdminClient, count: u16) -> anyhow::Result<()> {
+    let mut view = list(node, count).await?;
+    if view.bans.iter().any(|ban| ban.name.is_none()) {
+        let ask = move |mut peer: AdminClient| async move { list(&mut peer, count).await };
+        add_names(&mut view, peers::ask(&args.node, node, ask).await?.answers);
     }
+    show(args, &view, || listing(&view))
+}
+
+/// Lifts the ban of `client` under `rule`.
+pub(super) async fn lift(
+    args: &LimitsArgs,
+    node: &mut AdminClient,
+    rule: &str,
+    client: ResetRequest,
+) -> anyhow::Result<()> {
+    let path = format!("{}/unban", path_of(rule));
+    let view: UnbanView = node.ask(Method::POST, &path, Some(client)).await?;
+    show(args, &view, || after_unban(&view))
 }
 
 async fn list(node: &mut AdminClient, count: u16) -> anyhow::Result<BansView> {

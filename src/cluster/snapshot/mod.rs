@@ -13,7 +13,7 @@ use std::io::{self, BufReader};
 
 use thiserror::Error;
 
-pub use file::{Place, Written};
+pub use file::{Draft, Place, Written};
 pub use format::{Head, Reader};
 pub use keeper::Keeper;
 pub use weir_core::readings::SnapshotReading;

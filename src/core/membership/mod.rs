@@ -8,4 +8,4 @@ mod mode;
 
 pub use changes::{ChangeError, LimitChange, LimitChanges};
 pub use members::{Attributes, Member, MemberTable, Presence, Sighting, View};
-pub use mode::{Announcement, ModeVersion, Span};
+pub use mode::{Announcement, ModeError, ModeVersion, Span};

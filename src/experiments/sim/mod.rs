@@ -34,7 +34,7 @@ mod world;
 pub use bounded::{Arrival, BoundedReport, BoundedSchedule, Spread, run_bounded};
 pub use fault::{Fault, FaultReport};
 pub use flood::Flood;
-pub use network::{Link, Network};
+pub use network::{Link, Network, Traffic};
 pub use oracle::{Oracle, Violation};
 pub use plan::{Convergence, Pattern, Plan, PlanError, PlanOutcome, PlanReport, Waits};
 pub use resets::{ResetReport, run_resets};

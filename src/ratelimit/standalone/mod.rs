@@ -160,7 +160,23 @@ impl Standalone {
     ///
     /// # Errors
     /// A thread cannot be started.
-    pub fn serve(
+    pub fn serve<C: ServiceConfig>(
+        self: &Arc<Self>,
+        sockets: Sockets,
+        config: &C,
+        limiter: Arc<Limiter>,
+        on_due: OnDue,
+        replica: Arc<dyn Replica>,
+    ) -> io::Result<C::Service> {
+        config.start(|config| self.listen(sockets, config, limiter, on_due, replica))
+    }
+
+    /// Like [`Standalone::serve`], for callers inside the workspace.
+    ///
+    /// # Errors
+    /// A thread cannot be started.
+    #[doc(hidden)]
+    pub fn listen(
         self: &Arc<Self>,
         sockets: Sockets,
         config: &Config,
@@ -199,6 +215,31 @@ impl Standalone {
             stop,
             threads,
         })
+    }
+}
+
+/// The released configuration type, which only `weir::compat` can name. [`Standalone`] has public fields, so it cannot be wrapped there.
+pub trait ServiceConfig {
+    /// The released form of [`RatelimitService`].
+    type Service;
+
+    /// Calls `start` with the internal configuration.
+    ///
+    /// # Errors
+    /// Those of `start`.
+    fn start(&self, start: impl FnOnce(&Config) -> io::Result<RatelimitService>)
+    -> io::Result<Self::Service>;
+}
+
+/// Keeps calls that relied on deref coercion compiling.
+impl<P: std::ops::Deref<Target: ServiceConfig>> ServiceConfig for P {
+    type Service = <P::Target as ServiceConfig>::Service;
+
+    fn start(
+        &self,
+        start: impl FnOnce(&Config) -> io::Result<RatelimitService>,
+    ) -> io::Result<Self::Service> {
+        P::Target::start(self, start)
     }
 }
 

@@ -1,0 +1,78 @@
+//! The arguments of `weir limits`.
+
+use std::time::Duration;
+
+use clap::Error;
+use weir_cli::args as current;
+
+use super::unsupported;
+use crate::cli::args::AdminNode;
+use crate::limit::WindowLimit;
+
+/// Flags of `weir limits`.
+#[derive(Clone, Debug)]
+pub struct LimitsArgs {
+    pub command: Option<LimitsCommand>,
+    pub node: AdminNode,
+    pub json: bool,
+}
+
+impl LimitsArgs {
+    pub(super) fn current(&self) -> current::LimitsArgs {
+        current::LimitsArgs {
+            command: self.command.as_ref().map(LimitsCommand::current),
+            node: self.node.clone(),
+            json: self.json,
+        }
+    }
+
+    pub(super) fn from_current(args: current::LimitsArgs) -> Result<Self, Error> {
+        let current::LimitsArgs { command, node, json } = args;
+        let command = command.map(LimitsCommand::from_current).transpose()?;
+        Ok(Self { command, node, json })
+    }
+}
+
+parse_as!(LimitsArgs: Args = current::LimitsArgs);
+
+/// Declares the released variants once, for the enum and both conversions.
+macro_rules! limits_command {
+    ($($variant:ident $({ $($field:ident: $type:ty),* })?,)*) => {
+        /// The subcommands of `weir limits` in Weir 0.3.0, except those for bans.
+        #[derive(Clone, Debug)]
+        pub enum LimitsCommand {
+            $($variant $({ $($field: $type),* })?,)*
+        }
+
+        impl LimitsCommand {
+            fn current(&self) -> current::LimitsCommand {
+                match self.clone() {
+                    $(Self::$variant $({ $($field),* })? => current::LimitsCommand::$variant $({ $($field),* })?,)*
+                }
+            }
+
+            fn from_current(command: current::LimitsCommand) -> Result<Self, Error> {
+                match command {
+                    $(current::LimitsCommand::$variant $({ $($field),* })? => Ok(Self::$variant $({ $($field),* })?),)*
+                    current::LimitsCommand::Bans { .. } => Err(unsupported("weir limits bans")),
+                    current::LimitsCommand::Unban { .. } => Err(unsupported("weir limits unban")),
+                }
+            }
+        }
+    };
+}
+
+limits_command! {
+    List,
+    Top { count: u16, watch: bool },
+    Show { client: String },
+    Set { rule: String, windows: Vec<WindowLimit>, keep: bool, lasting: Option<Duration>, dry_run: bool },
+    Unset { rule: String },
+    Reset { rule: String, client: Option<String>, key: Option<String> },
+}
+
+parse_as!(LimitsCommand: Subcommand = current::LimitsCommand);
+
+pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
+    weir_cli::limits::run(&args.current()).await
+}

@@ -1,0 +1,108 @@
+//! The items of `weir::cluster` that take a configuration.
+
+use std::fs::File;
+use std::io::{self, BufReader};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use weir_cluster as current;
+
+use crate::cluster::snapshot::{Head, Reader, SnapshotError, SnapshotReading};
+use crate::cluster::{ClusterError, ClusterHandle, DynamicSeeds, Signals};
+use crate::config::Config;
+use crate::limit::{Limiter, UnixMillis};
+use crate::replica::{NodeId, ReplicaId};
+
+/// Starts the gossip thread of a node.
+pub struct Cluster;
+
+impl Cluster {
+    pub fn start(
+        config: &Config,
+        me: ReplicaId,
+        limiter: Arc<Limiter>,
+    ) -> Result<ClusterHandle, ClusterError> {
+        Self::start_with(config, me, limiter, Signals::default())
+    }
+
+    pub fn start_with(
+        config: &Config,
+        me: ReplicaId,
+        limiter: Arc<Limiter>,
+        signals: Signals,
+    ) -> Result<ClusterHandle, ClusterError> {
+        Self::start_with_seeds(config, me, limiter, signals, None)
+    }
+
+    pub fn start_with_seeds(
+        config: &Config,
+        me: ReplicaId,
+        limiter: Arc<Limiter>,
+        signals: Signals,
+        seeds: Option<DynamicSeeds>,
+    ) -> Result<ClusterHandle, ClusterError> {
+        current::Cluster::start_with_seeds(&config.current(), me, limiter, signals, seeds)
+    }
+}
+
+pub async fn find_advertise(config: &Config) -> Option<SocketAddr> {
+    current::find_advertise(&config.current()).await
+}
+
+/// The location and key of a snapshot file.
+#[derive(Clone, Debug)]
+pub struct Place(current::snapshot::Place);
+
+impl Place {
+    #[must_use]
+    pub fn new(path: PathBuf, node: NodeId, identity_key: &[u8; 16]) -> Self {
+        Self(current::snapshot::Place::new(path, node, identity_key))
+    }
+
+    #[must_use]
+    pub fn of(config: &Config) -> Option<Self> {
+        current::snapshot::Place::of(&config.current()).map(Self)
+    }
+
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        self.0.path()
+    }
+
+    pub fn check_folder(&self) -> io::Result<()> {
+        self.0.check_folder()
+    }
+
+    pub fn draft(&self, head: &Head) -> io::Result<current::snapshot::Draft> {
+        self.0.draft(head)
+    }
+
+    pub fn open(&self) -> Result<Option<Reader<BufReader<File>>>, SnapshotError> {
+        self.0.open()
+    }
+}
+
+/// Writes snapshots.
+pub struct Keeper(current::snapshot::Keeper);
+
+impl Keeper {
+    #[must_use]
+    pub fn new(place: Place, cluster: Arc<ClusterHandle>) -> Self {
+        Self(current::snapshot::Keeper::new(place.0, cluster))
+    }
+
+    pub async fn run(&self, interval: Duration, clock: impl Fn() -> UnixMillis) {
+        self.0.run(interval, clock).await;
+    }
+
+    pub async fn write(&self, now: UnixMillis) {
+        self.0.write(now).await;
+    }
+
+    #[must_use]
+    pub fn reading(&self) -> SnapshotReading {
+        self.0.reading()
+    }
+}

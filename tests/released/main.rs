@@ -1,0 +1,28 @@
+//! Checks that programs written against a released `weir` or `weir-embed` keep working.
+//!
+//! Each `v*.rs` file is generated from a release, and compiles only while every field, variant, signature and trait implementation of
+//! that release is unchanged. If one stops compiling, do not edit it: keep the released form in `src/compat`.
+
+mod behavior;
+mod exports;
+
+#[rustfmt::skip]
+#[expect(dead_code, deprecated, unused_variables, clippy::all, clippy::needless_pass_by_value, reason = "generated, and never run")]
+mod v0_3_0;
+
+/// The exported paths of each release, and those added since the last one.
+const EXPORTS: [&str; 2] = [include_str!("v0_3_0.txt"), include_str!("unreleased.txt")];
+
+/// Types that appear in released signatures but have no public path. Update a path here when its type moves.
+mod unnamed {
+    pub(crate) use {
+        weir_cluster::snapshot as cluster, weir_core::membership as core,
+        weir_experiments::sim as experiments, weir_io::metrics as io, weir_kubernetes as kubernetes,
+        weir_settings::document as settings,
+    };
+}
+
+/// Requires that a future can be spawned on a multi-threaded runtime.
+fn send<F: Future + Send>(future: F) -> F {
+    future
+}
