@@ -4,6 +4,7 @@
 //!
 //! - [`path`]: the normal form of request paths, which routes match and limits count, and what upstreams receive.
 //! - [`consumers`]: whom requests prove to be from, and by what.
+//! - [`yaml`]: the bounds that every YAML reader applies.
 //! - [`config`]: one typed, checked configuration from file, environment and flags.
 //! - [`document`]: a configuration that a program writes.
 //! - [`kong`]: Kong's declarative configuration to Weir's.
@@ -15,3 +16,4 @@ pub mod consumers;
 pub mod document;
 pub mod kong;
 pub mod path;
+pub mod yaml;

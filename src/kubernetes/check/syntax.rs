@@ -2,6 +2,15 @@
 
 use serde_json::Value;
 use serde_saphyr::{DuplicateKeyPolicy, Error};
+use weir_settings::yaml::{Bounds, Budget, serde_options};
+
+use super::input::MANIFEST_BYTES_MAX;
+
+/// Real manifests have more than 16 bytes per value.
+const BOUNDS: Bounds = Bounds {
+    bytes: MANIFEST_BYTES_MAX,
+    nodes: MANIFEST_BYTES_MAX / 16,
+};
 
 /// The values of one document.
 pub(super) struct Parsed {
@@ -22,7 +31,12 @@ pub(super) fn parse(text: &str) -> Box<dyn Iterator<Item = Result<Parsed, String
             duplicate: None,
         })));
     }
-    Box::new(split(text).into_iter().map(|(line, text)| document(line, text)))
+    let mut budget = Budget::new(BOUNDS);
+    Box::new(split(text).into_iter().map(move |(first_line, text)| {
+        let checked = budget.check(text);
+        checked.map_err(|(exceeded, line)| format!("{exceeded} at line {}", first_line + line as u64 - 1))?;
+        document(first_line, text)
+    }))
 }
 
 /// Splits `text` before each `---`, which no YAML value can contain at the start of a line. Returns the first line of each part.
@@ -74,16 +88,7 @@ fn document(first_line: u64, text: &str) -> Result<Parsed, String> {
 }
 
 fn yaml(text: &str, duplicate_keys: DuplicateKeyPolicy) -> Result<Vec<Value>, Error> {
-    // The size bounds everything but aliases, whose limits stay. A snippet could show a Secret.
-    let options = serde_saphyr::options! {
-        with_snippet: false,
-        duplicate_keys: duplicate_keys,
-        budget: serde_saphyr::budget! {
-            max_events: usize::MAX,
-            max_documents: usize::MAX,
-            max_nodes: usize::MAX,
-            max_total_scalar_bytes: usize::MAX,
-        },
-    };
+    let mut options = serde_options();
+    options.duplicate_keys = duplicate_keys;
     serde_saphyr::from_multiple_with_options(text, options)
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use weir_settings::yaml;
 
 use weir_settings::config::ConfigError;
 use weir_settings::document::Item;
@@ -294,6 +295,12 @@ impl Plugins {
     }
 }
 
+/// A Secret holds at most 1 MiB.
+const SECRET_BOUNDS: yaml::Bounds = yaml::Bounds {
+    bytes: 1 << 20,
+    nodes: 250_000,
+};
+
 /// What a plugin is to do, of which parts may stand in Secrets.
 fn config(plugin: &Plugin, namespace: &str, objects: &Objects) -> Result<Value, String> {
     let secret = |source: &ConfigSource| {
@@ -305,10 +312,12 @@ fn config(plugin: &Plugin, namespace: &str, objects: &Objects) -> Result<Value, 
         if !texts.data.contains_key(key) {
             return Err(format!("Secret `{name}` has no key `{key}`"));
         }
-        let text = texts.decoded(key);
-        let value = text.and_then(|text| serde_saphyr::from_str::<Value>(&text).ok());
         // Without the text: it is a secret.
-        value.ok_or_else(|| format!("key `{key}` of Secret `{name}` is not valid JSON or YAML"))
+        let invalid = || format!("key `{key}` of Secret `{name}` is not valid JSON or YAML");
+        let text = texts.decoded(key).ok_or_else(invalid)?;
+        let checked = yaml::Budget::new(SECRET_BOUNDS).check(&text);
+        checked.map_err(|(exceeded, _)| format!("key `{key}` of Secret `{name}`: {exceeded}"))?;
+        serde_saphyr::from_str_with_options::<Value>(&text, yaml::serde_options()).map_err(|_| invalid())
     };
     let mut config = match &plugin.config_from {
         Some(_) if plugin.config.as_object().is_some_and(|config| !config.is_empty()) => {

@@ -21,7 +21,7 @@ use crate::tree::Tree;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Bounds of one directory, far above the 1 MiB of a ConfigMap.
-const BYTES_MAX: usize = 64 << 20;
+pub(super) const BYTES_MAX: usize = 64 << 20;
 const ENTRIES_MAX: usize = 16_384;
 
 /// The directory at one moment.

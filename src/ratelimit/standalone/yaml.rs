@@ -5,9 +5,16 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use serde_saphyr::DuplicateKeyPolicy;
 use weir_settings::config::{ConfigError, Origin};
+use weir_settings::yaml::{Bounds, Budget, serde_options};
 
 use super::loader::{Loader, Written, WrittenLimit, error};
 use crate::tree::{Descriptor, Policy};
+
+/// One file may take all of its directory's size.
+const BOUNDS: Bounds = Bounds {
+    bytes: super::files::BYTES_MAX,
+    nodes: 4_000_000,
+};
 
 const DOMAIN_KEYS: &[&str] = &["domain", "descriptors", "name"];
 const DESCRIPTOR_KEYS: &[&str] = &[
@@ -84,12 +91,11 @@ pub(super) fn load(loader: &mut Loader, name: &str, text: &str) -> Result<Vec<St
 
 /// Parses all documents of `text`. The last of duplicate keys wins, as in Go's YAML library.
 pub(super) fn parse<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, String> {
-    let options = serde_saphyr::options! {
-        budget: serde_saphyr::budget! { max_nodes: 4_000_000, max_events: 8_000_000, enforce_alias_anchor_ratio: false },
-        duplicate_keys: DuplicateKeyPolicy::LastWins,
-        legacy_octal_numbers: true,
-        with_snippet: false,
-    };
+    let checked = Budget::new(BOUNDS).check(text);
+    checked.map_err(|(exceeded, line)| format!("{exceeded} at line {line}"))?;
+    let mut options = serde_options();
+    options.duplicate_keys = DuplicateKeyPolicy::LastWins;
+    options.legacy_octal_numbers = true;
     serde_saphyr::from_str_multiple_with_options(text, options).map_err(|error| error.to_string())
 }
 

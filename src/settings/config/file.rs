@@ -11,12 +11,11 @@ use serde_saphyr::granit_parser::{Event, Marker, Parser, ScalarStyle, ScanError}
 
 use super::error::{ConfigError, Origin};
 use super::layer::{Entry, Node, Value};
+pub(crate) use crate::yaml::Bounds;
+use crate::yaml::Budget;
 
 /// Largest configuration file: ten thousand routes and as many upstreams with long names are half of it.
 pub const FILE_BYTES_MAX: usize = 8 << 20;
-
-/// Deepest nesting; the deepest key that exists is at 4.
-const DEPTH_MAX: usize = 16;
 
 /// Most values after aliases are unfolded: a small file of nested aliases would otherwise grow without
 /// limit ("billion laughs"). Ten thousand routes with their upstreams, some twenty values each, are less than half of it.
@@ -24,13 +23,6 @@ const NODES_MAX: usize = 500_000;
 
 /// The key under which a section takes over the keys of others (<https://yaml.org/type/merge.html>).
 const MERGE: &str = "<<";
-
-/// How much a file may say.
-#[derive(Clone, Copy)]
-pub(crate) struct Bounds {
-    pub(crate) bytes: usize,
-    pub(crate) nodes: usize,
-}
 
 /// Those of a configuration.
 pub(crate) const BOUNDS: Bounds = Bounds {
@@ -63,14 +55,17 @@ pub(crate) struct Document {
 
 /// Reads all YAML documents of a text.
 pub(crate) fn parse_documents(name: &str, text: &str, bounds: Bounds) -> Result<Vec<Document>, ConfigError> {
-    let mut builder = Builder::new(name, bounds.nodes);
-    if text.len() > bounds.bytes {
-        let problem = format!("the file is larger than {} bytes", bounds.bytes);
-        return Err(builder.error(builder.origin(1, 1), &problem, ""));
+    let mut builder = Builder::new(name);
+    let mut budget = Budget::new(bounds);
+    if let Err(exceeded) = budget.begin(text) {
+        return Err(builder.error(builder.origin(1, 1), &exceeded.to_string(), ""));
     }
     for next in Parser::new_from_str(text) {
         let (event, span) = next.map_err(|error| builder.syntax_error(&error))?;
         let origin = builder.origin_of(span.start);
+        if let Err(exceeded) = budget.count(&event) {
+            return Err(builder.error(origin, &exceeded.to_string(), ""));
+        }
         builder.event(event, origin)?;
     }
     Ok(builder.documents)
@@ -126,21 +121,17 @@ struct Builder {
     documents: Vec<Document>,
     /// Where the document that is read begins.
     begins: Origin,
-    anchors: HashMap<usize, (Node, usize)>,
-    nodes: usize,
-    nodes_max: usize,
+    anchors: HashMap<usize, Node>,
 }
 
 impl Builder {
-    fn new(name: &str, nodes_max: usize) -> Self {
+    fn new(name: &str) -> Self {
         Self {
             file: name.into(),
             open: Vec::new(),
             documents: Vec::new(),
             begins: Origin::Nowhere,
             anchors: HashMap::new(),
-            nodes: 0,
-            nodes_max,
         }
     }
 
@@ -153,11 +144,13 @@ impl Builder {
             }
             Event::SequenceStart(_, anchor, tag) => {
                 self.refuse_tag(tag.is_some(), &origin)?;
-                self.start(origin, Value::List(Vec::new()), anchor)
+                self.start(origin, Value::List(Vec::new()), anchor);
+                Ok(())
             }
             Event::MappingStart(_, anchor, tag) => {
                 self.refuse_tag(tag.is_some(), &origin)?;
-                self.start(origin, Value::Map(Vec::new()), anchor)
+                self.start(origin, Value::Map(Vec::new()), anchor);
+                Ok(())
             }
             Event::SequenceEnd | Event::MappingEnd => match self.open.pop() {
                 Some(open) => {
@@ -175,11 +168,7 @@ impl Builder {
         }
     }
 
-    fn start(&mut self, origin: Origin, value: Value, anchor: usize) -> Result<(), ConfigError> {
-        if self.open.len() >= DEPTH_MAX {
-            let problem = format!("YAML nesting exceeds {DEPTH_MAX} levels");
-            return Err(self.error(origin, &problem, ""));
-        }
+    fn start(&mut self, origin: Origin, value: Value, anchor: usize) {
         let node = Node { origin, value };
         self.open.push(Open {
             node,
@@ -187,16 +176,12 @@ impl Builder {
             merged: Vec::new(),
             anchor,
         });
-        Ok(())
     }
 
     /// Hangs a complete node into the innermost open list or map.
     fn finish(&mut self, node: Node, anchor: usize) -> Result<(), ConfigError> {
-        self.count(1, &node.origin)?;
         if anchor > 0 {
-            let size = size(&node);
-            self.count(size, &node.origin)?;
-            self.anchors.insert(anchor, (node.clone(), size));
+            self.anchors.insert(anchor, node.clone());
         }
         self.hang(node)
     }
@@ -237,29 +222,10 @@ impl Builder {
     }
 
     fn alias(&mut self, anchor: usize, origin: Origin) -> Result<(), ConfigError> {
-        let Some((node, size)) = self.anchors.get(&anchor) else {
+        let Some(node) = self.anchors.get(&anchor) else {
             return Err(self.error(origin, "recursive YAML alias", "replace the alias with a value"));
         };
-        let (node, size) = (node.clone(), *size);
-        self.count(size, &origin)?;
-        let depth = depth(&node);
-        if self.open.len() + depth > DEPTH_MAX {
-            let problem = format!("YAML nesting exceeds {DEPTH_MAX} levels");
-            return Err(self.error(origin, &problem, ""));
-        }
-        self.hang(node)
-    }
-
-    fn count(&mut self, nodes: usize, origin: &Origin) -> Result<(), ConfigError> {
-        self.nodes = self.nodes.saturating_add(nodes);
-        if self.nodes > self.nodes_max {
-            let problem = format!(
-                "the file has more than {} values after expanding aliases",
-                self.nodes_max
-            );
-            return Err(self.error(origin.clone(), &problem, ""));
-        }
-        Ok(())
+        self.hang(node.clone())
     }
 
     fn refuse_tag(&self, tagged: bool, origin: &Origin) -> Result<(), ConfigError> {
@@ -301,24 +267,5 @@ fn scalar(text: &str, style: ScalarStyle) -> Value {
     match (style, text) {
         (ScalarStyle::Plain, "" | "~" | "null" | "Null" | "NULL") => Value::Null,
         _ => Value::Scalar(text.into()),
-    }
-}
-
-fn children(node: &Node) -> Box<dyn Iterator<Item = &Node> + '_> {
-    match &node.value {
-        Value::List(nodes) => Box::new(nodes.iter()),
-        Value::Map(entries) => Box::new(entries.iter().map(|entry| &entry.node)),
-        Value::Null | Value::Scalar(_) => Box::new(std::iter::empty()),
-    }
-}
-
-fn size(node: &Node) -> usize {
-    1 + children(node).map(size).sum::<usize>()
-}
-
-fn depth(node: &Node) -> usize {
-    match &node.value {
-        Value::Null | Value::Scalar(_) => 0,
-        Value::List(_) | Value::Map(_) => 1 + children(node).map(depth).max().unwrap_or(0),
     }
 }

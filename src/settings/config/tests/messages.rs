@@ -307,7 +307,7 @@ fn all_errors_of_a_file_come_at_once_in_its_order() {
 
 #[test]
 fn text_that_is_no_plain_yaml_tree_is_refused_at_its_place() {
-    let deep = format!("a: {}{}", "[".repeat(20), "]".repeat(20));
+    let deep = format!("a: {}{}", "[".repeat(70), "]".repeat(70));
     let bomb = (1..9).fold(
         "a0: &a0 [x, x, x, x, x, x, x, x, x]\n".to_owned(),
         |text, level| {
@@ -343,7 +343,7 @@ fn text_that_is_no_plain_yaml_tree_is_refused_at_its_place() {
             "a: b\n---\nc: d",
             "w.yaml:2:1: multiple YAML documents are not supported; use one document per file",
         ),
-        (&deep, "w.yaml:1:19: YAML nesting exceeds 16 levels"),
+        (&deep, "w.yaml:1:67: YAML nesting exceeds 64 levels"),
         (
             &bomb,
             "w.yaml:6:35: the file has more than 500000 values after expanding aliases",

@@ -1,0 +1,262 @@
+//! The bounds that every YAML reader applies to size, nesting and aliases. Pure.
+//!
+//! A [`Budget`] counts parser events, so a text is rejected before an alias is expanded. Readers that use serde call
+//! [`Budget::check`] first, and then parse with [`serde_options`].
+
+use std::collections::HashMap;
+
+use serde_saphyr::granit_parser::{Event, Parser};
+use thiserror::Error;
+
+/// Deepest nesting. The schemas in large Kubernetes CRDs reach about 30 levels.
+const DEPTH_MAX: usize = 64;
+/// Most values that anchors and aliases may copy: twenty shared settings for each of 100,000 consumers.
+const COPIED_VALUES_MAX: usize = 2_000_000;
+/// Most text that aliases may copy: a certificate chain for each of 10,000 upstreams.
+const COPIED_BYTES_MAX: usize = 64 << 20;
+/// For small inputs, copied text is limited to this multiple of the largest input instead.
+const COPIED_BYTES_FACTOR: usize = 8;
+
+/// The size limits of one kind of input.
+#[derive(Clone, Copy, Debug)]
+pub struct Bounds {
+    /// Length of the text.
+    pub bytes: usize,
+    /// Scalars, lists and mappings, after expanding aliases.
+    pub nodes: usize,
+}
+
+/// The bound that a text exceeds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub enum Exceeded {
+    /// The length of the text.
+    #[error("the file is larger than {0} bytes")]
+    Size(usize),
+    /// The nesting, including that of expanded aliases.
+    #[error("YAML nesting exceeds {DEPTH_MAX} levels")]
+    Depth,
+    /// The number of values.
+    #[error("the file has more than {0} values after expanding aliases")]
+    Values(usize),
+    /// The text that aliases copy.
+    #[error("YAML aliases expand to more than {0} bytes")]
+    AliasText(usize),
+}
+
+/// The use of its [`Bounds`] by one input, which may consist of several texts and documents.
+#[derive(Debug)]
+pub struct Budget {
+    bounds: Bounds,
+    bytes: usize,
+    values: usize,
+    copied: Extent,
+    /// The unfinished lists and mappings, each with its anchor.
+    open: Vec<(usize, Extent)>,
+    anchors: HashMap<usize, Extent>,
+}
+
+/// The expanded size of a value.
+#[derive(Clone, Copy, Debug, Default)]
+struct Extent {
+    values: usize,
+    bytes: usize,
+    depth: usize,
+}
+
+impl Budget {
+    /// Creates an unused budget.
+    #[must_use]
+    pub fn new(bounds: Bounds) -> Self {
+        Self {
+            bounds,
+            bytes: 0,
+            values: 0,
+            copied: Extent::default(),
+            open: Vec::new(),
+            anchors: HashMap::new(),
+        }
+    }
+
+    /// Counts `text` up to its first syntax error, which is left for the reader to report.
+    ///
+    /// # Errors
+    /// The bound that is exceeded, and the line.
+    pub fn check(&mut self, text: &str) -> Result<(), (Exceeded, usize)> {
+        self.begin(text).map_err(|exceeded| (exceeded, 1))?;
+        let mut events = Parser::new_from_str(text).map_while(Result::ok);
+        events.try_for_each(|(event, span)| {
+            self.count(&event)
+                .map_err(|exceeded| (exceeded, span.start.line()))
+        })
+    }
+
+    /// Starts `text`, whose events are then passed to [`Self::count`].
+    pub(crate) fn begin(&mut self, text: &str) -> Result<(), Exceeded> {
+        self.open.clear();
+        self.anchors.clear();
+        self.bytes += text.len();
+        if self.bytes > self.bounds.bytes {
+            return Err(Exceeded::Size(self.bounds.bytes));
+        }
+        Ok(())
+    }
+
+    /// Counts an event before the reader acts on it.
+    pub(crate) fn count(&mut self, event: &Event<'_>) -> Result<(), Exceeded> {
+        let one = |bytes| Extent {
+            values: 1,
+            bytes,
+            depth: 0,
+        };
+        match event {
+            Event::Scalar(text, _, anchor, _) => self.finish(*anchor, one(text.len())),
+            Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
+                self.check_depth(1)?;
+                self.open.push((*anchor, one(0)));
+                Ok(())
+            }
+            Event::SequenceEnd | Event::MappingEnd => match self.open.pop() {
+                Some((anchor, extent)) => self.finish(
+                    anchor,
+                    Extent {
+                        depth: extent.depth + 1,
+                        ..extent
+                    },
+                ),
+                None => Ok(()),
+            },
+            Event::Alias(anchor) => {
+                // The reader rejects an alias of an unfinished value.
+                let extent = self.anchors.get(anchor).copied().unwrap_or_default();
+                self.copy(extent.values, extent.bytes)?;
+                self.check_depth(extent.depth)?;
+                self.add_to_parent(extent);
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn finish(&mut self, anchor: usize, extent: Extent) -> Result<(), Exceeded> {
+        self.add_values(1)?;
+        if anchor > 0 {
+            // Readers keep a copy of each anchored value, which shares its text.
+            self.copy(extent.values, 0)?;
+            self.anchors.insert(anchor, extent);
+        }
+        self.add_to_parent(extent);
+        Ok(())
+    }
+
+    fn add_to_parent(&mut self, child: Extent) {
+        if let Some((_, parent)) = self.open.last_mut() {
+            parent.values += child.values;
+            parent.bytes += child.bytes;
+            parent.depth = parent.depth.max(child.depth);
+        }
+    }
+
+    fn copy(&mut self, values: usize, bytes: usize) -> Result<(), Exceeded> {
+        self.add_values(values)?;
+        self.copied.values += values;
+        self.copied.bytes += bytes;
+        let bytes_max = COPIED_BYTES_MAX.min(self.bounds.bytes.saturating_mul(COPIED_BYTES_FACTOR));
+        if self.copied.values > COPIED_VALUES_MAX {
+            Err(Exceeded::Values(COPIED_VALUES_MAX))
+        } else if bytes > 0 && self.copied.bytes > bytes_max {
+            Err(Exceeded::AliasText(bytes_max))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn add_values(&mut self, values: usize) -> Result<(), Exceeded> {
+        self.values += values;
+        if self.values > self.bounds.nodes {
+            return Err(Exceeded::Values(self.bounds.nodes));
+        }
+        Ok(())
+    }
+
+    fn check_depth(&self, added: usize) -> Result<(), Exceeded> {
+        if self.open.len() + added > DEPTH_MAX {
+            return Err(Exceeded::Depth);
+        }
+        Ok(())
+    }
+}
+
+/// Returns the options for a text that has passed [`Budget::check`]. They lift the library's own limits, which differ and
+/// ignore the length of aliased text. Errors quote no text, because it may be a secret.
+#[must_use]
+pub fn serde_options() -> serde_saphyr::Options {
+    let mut options = serde_saphyr::options! {
+        with_snippet: false,
+        budget: serde_saphyr::budget! {
+            max_aliases: usize::MAX,
+            max_anchors: usize::MAX,
+            max_depth: DEPTH_MAX,
+            max_documents: usize::MAX,
+            max_events: usize::MAX,
+            max_merge_keys: usize::MAX,
+            max_nodes: usize::MAX,
+            max_recorded_anchor_events: usize::MAX,
+            max_total_scalar_bytes: usize::MAX,
+            enforce_alias_anchor_ratio: false,
+        },
+    };
+    options.alias_limits.max_total_replayed_events = usize::MAX;
+    options
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SMALL: Bounds = Bounds {
+        bytes: 1000,
+        nodes: 200,
+    };
+
+    fn check(text: &str) -> Result<(), Exceeded> {
+        Budget::new(SMALL).check(text).map_err(|(exceeded, _)| exceeded)
+    }
+
+    fn nested(levels: usize, inner: &str) -> String {
+        format!("{}{inner}{}", "[".repeat(levels), "]".repeat(levels))
+    }
+
+    fn repeated(bytes: usize, aliases: usize) -> String {
+        format!("[&t {}{}]", "x".repeat(bytes), ",*t".repeat(aliases))
+    }
+
+    #[test]
+    fn each_bound_admits_its_maximum_and_no_more() {
+        let aliased = |levels| format!("[&a {}, {}]", nested(32, "x"), nested(levels, "*a"));
+        let list = |items: usize| nested(1, &"a,".repeat(items));
+        for (within, beyond, exceeded) in [
+            ("x".repeat(1000), "x".repeat(1001), Exceeded::Size(1000)),
+            (nested(64, "x"), nested(65, "x"), Exceeded::Depth),
+            (aliased(31), aliased(32), Exceeded::Depth),
+            (list(199), list(200), Exceeded::Values(200)),
+            (repeated(500, 16), repeated(500, 17), Exceeded::AliasText(8000)),
+        ] {
+            assert_eq!((check(&within), check(&beyond)), (Ok(()), Err(exceeded)));
+        }
+    }
+
+    #[test]
+    fn the_texts_of_one_input_share_a_budget() {
+        let (mut budget, text) = (Budget::new(SMALL), repeated(200, 30));
+        assert_eq!(budget.check(&text), Ok(()));
+        assert_eq!(budget.check(&text), Err((Exceeded::AliasText(8000), 1)));
+    }
+
+    #[test]
+    fn serde_reads_all_that_the_budget_admits() {
+        for text in [nested(64, "x"), repeated(1, 190)] {
+            assert_eq!(check(&text), Ok(()));
+            serde_saphyr::from_str_with_options::<serde_json::Value>(&text, serde_options()).unwrap();
+        }
+    }
+}

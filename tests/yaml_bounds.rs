@@ -1,0 +1,51 @@
+//! Every command that reads YAML rejects oversized expansions with a message, within a memory limit.
+
+use std::process::Command;
+
+/// Far below the gigabytes that the inputs expand to.
+const MEMORY_KIB: usize = 1 << 20;
+
+/// Inputs, each with a part of its error message.
+fn inputs() -> [(String, &'static str); 3] {
+    let long_text = format!("t: &t {}\nl: [{}]\n", "x".repeat(500_000), "*t,".repeat(20_000));
+    let level = |n: usize| format!("a{n}: &a{n} [{}]\n", format!("*a{},", n - 1).repeat(10));
+    let laughs = (1..12).fold("a0: &a0 x\n".to_owned(), |text, n| text + &level(n));
+    let deep = format!("a: {}x\n", "{a: ".repeat(100));
+    [
+        (long_text, "YAML aliases expand to more than"),
+        (laughs, "values after expanding aliases"),
+        (deep, "YAML nesting exceeds 64 levels"),
+    ]
+}
+
+#[test]
+fn all_readers_have_the_same_bounds() {
+    let directory = tempfile::tempdir().unwrap();
+    let root = directory.path();
+    std::fs::create_dir(root.join("config")).unwrap();
+    std::fs::write(root.join("weir.yaml"), "consumers_file: config/input.yaml\n").unwrap();
+    let mut commands = vec![
+        "check --config config/input.yaml",
+        "check --config weir.yaml --upstream http://127.0.0.1:1",
+        "check --kong config/input.yaml",
+        "ratelimit --peer-service off --admin 127.0.0.1:0 --gossip 127.0.0.1:0",
+    ];
+    commands.extend(cfg!(feature = "kubernetes").then_some("check --manifests config/input.yaml"));
+    for (input, message) in inputs() {
+        std::fs::write(root.join("config/input.yaml"), input).unwrap();
+        for command in &commands {
+            let output = Command::new("/bin/sh")
+                .args(["-c", &format!("ulimit -d {MEMORY_KIB} && exec \"$0\" {command}")])
+                .arg(env!("CARGO_BIN_EXE_weir"))
+                .current_dir(root)
+                .env_clear()
+                .env("RUNTIME_ROOT", root)
+                .envs(["HOST", "GRPC_HOST", "DEBUG_HOST"].map(|name| (name, "127.0.0.1")))
+                .output()
+                .unwrap();
+            let text = String::from_utf8_lossy(&output.stderr) + String::from_utf8_lossy(&output.stdout);
+            assert_eq!(output.status.code(), Some(1), "{command}: {text}");
+            assert!(text.contains(message), "{command}: {text}");
+        }
+    }
+}
