@@ -124,7 +124,6 @@ impl Discovery {
                     self.search.handle_dynamic_seeds(&seeds, clock.monotonic());
                 }
                 Some(Ok((index, answer))) = lookups.join_next() => {
-                    self.names.heed(&answer);
                     self.search.handle_answer(index, answer, clock.monotonic(), &mut rng);
                 }
             }

@@ -3,6 +3,7 @@
 //! - [`admission`]: what surrounds a decision: peers are told, rights are waited for.
 //! - [`announce`]: what follows a decision towards the peers.
 //! - [`clock`]: the wall clock.
+//! - `connector`: connections of Weir's own calls to external services (Cargo feature `connector`).
 //! - [`grpc`]: error responses for gRPC clients.
 //! - [`heavy`]: values that take long to free.
 //! - [`log`]: log lines, by targets that outlive a move of the code.
@@ -14,6 +15,8 @@
 pub mod admission;
 pub mod announce;
 pub mod clock;
+#[cfg(feature = "connector")]
+pub mod connector;
 pub mod grpc;
 pub mod heavy;
 pub mod log;

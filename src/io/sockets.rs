@@ -77,6 +77,22 @@ pub fn is_of_this_machine(error: &io::Error) -> bool {
     code.is_some_and(|code| [EADDRNOTAVAIL, EMFILE, ENFILE, ENOBUFS, ENOMEM].contains(&code))
 }
 
+/// Whether this host has a route and a source address for `address`. Sends nothing.
+#[doc(hidden)]
+pub fn is_routable(address: SocketAddr) -> bool {
+    let socket = Socket::new(Domain::for_address(address), Type::DGRAM, None);
+    let error = socket.and_then(|socket| socket.connect(&address.into())).err();
+    let unroutable = [
+        libc::EADDRNOTAVAIL,
+        libc::EAFNOSUPPORT,
+        libc::EHOSTUNREACH,
+        libc::ENETUNREACH,
+    ];
+    !error
+        .and_then(|error| error.raw_os_error())
+        .is_some_and(|code| unroutable.contains(&code))
+}
+
 /// Has this process open as many files as the system allows it, and returns how many that is. What shells and systemd
 /// give at first is 1,024, for the sake of programs that wait by `select`.
 pub fn raise_descriptor_limit() -> io::Result<u64> {

@@ -9,7 +9,6 @@
 
 mod fetch;
 
-use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -21,8 +20,8 @@ use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-use fetch::{FetchError, refresh};
-use weir_io::resolver::NameServers;
+use fetch::refresh;
+use weir_io::connector::Connector;
 use weir_settings::config::DnsConfig;
 use weir_settings::consumers::PublishedKeys;
 
@@ -32,8 +31,6 @@ const REFRESH: Duration = Duration::from_secs(600);
 const MISS_PAUSE: Duration = Duration::from_secs(10);
 /// Maximum backoff after consecutive failures; the first is one second.
 const RETRY_MAX: Duration = Duration::from_secs(60);
-/// Timeout of one fetch, including discovery.
-const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a request waits for keys: enough for two TLS connections across continents.
 const REQUEST_WAIT: Duration = Duration::from_secs(2);
 /// Maximum number of requests that wait for keys at once.
@@ -112,17 +109,17 @@ impl IssuerWatch {
             return Ok(None);
         }
         let (stop, stopped) = oneshot::channel();
-        let (servers, signals) = (NameServers::new(&dns.servers, None), Arc::clone(signals));
+        let (connector, signals) = (Connector::new(&dns.servers), Arc::clone(signals));
         std::thread::Builder::new()
             .name("weir-issuers".to_owned())
-            .spawn(move || run(keys, servers, &signals, stopped))?;
+            .spawn(move || run(keys, connector, &signals, stopped))?;
         Ok(Some(Self { _stop: stop }))
     }
 }
 
 fn run(
     keys: Vec<Arc<PublishedKeys>>,
-    servers: NameServers,
+    connector: Connector,
     signals: &Arc<KeySignals>,
     stopped: oneshot::Receiver<()>,
 ) {
@@ -137,9 +134,9 @@ fn run(
         }
     };
     runtime.block_on(async {
-        let servers = Rc::new(RefCell::new(servers));
+        let connector = Rc::new(connector);
         for keys in keys {
-            tokio::task::spawn_local(keep_fresh(keys, Rc::clone(&servers), Arc::clone(signals)));
+            tokio::task::spawn_local(keep_fresh(keys, Rc::clone(&connector), Arc::clone(signals)));
         }
         // Completes when the sender is dropped.
         let _ = stopped.await;
@@ -148,14 +145,13 @@ fn run(
 }
 
 /// Refreshes `keys` until the task is dropped.
-async fn keep_fresh(keys: Arc<PublishedKeys>, servers: Rc<RefCell<NameServers>>, signals: Arc<KeySignals>) {
+async fn keep_fresh(keys: Arc<PublishedKeys>, connector: Rc<Connector>, signals: Arc<KeySignals>) {
     let mut rng = SmallRng::from_os_rng();
     let (mut failures, mut known) = (0, 0);
     let mut misses_from = Instant::now();
     loop {
         let url = keys.url();
-        let refreshed = timeout(TIMEOUT, refresh(&keys, &servers)).await;
-        let pause = match refreshed.unwrap_or(Err(FetchError::Timeout)) {
+        let pause = match refresh(&keys, &connector).await {
             Ok(count) => {
                 keys.set_paused(Instant::now() < misses_from);
                 signals.fetched.notify_waiters();

@@ -3,6 +3,8 @@
 //! A request that is not traced costs a look whether a trace may be wanted. Its `traceparent` (W3C Trace Context) goes on to the
 //! upstream as it came, like any other field. Spans are sent by a thread of their own; what that cannot keep up with is dropped.
 
+mod transport;
+
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -11,8 +13,8 @@ use opentelemetry::propagation::{Extractor, Injector, TextMapPropagator as _};
 use opentelemetry::trace::{
     Span as _, SpanKind, Status, TraceContextExt as _, Tracer as _, TracerProvider as _,
 };
-use opentelemetry::{Context, KeyValue};
-use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig as _};
+use opentelemetry::{Context, Key, KeyValue};
+use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig as _, WithHttpConfig as _};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
@@ -43,6 +45,7 @@ impl RequestTracer {
         };
         let exporter = SpanExporter::builder()
             .with_http()
+            .with_http_client(transport::Transport::new(&config.dns.servers))
             .with_endpoint(format!("{endpoint}/v1/traces"))
             .build()?;
         let about = [
@@ -50,7 +53,7 @@ impl RequestTracer {
             KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
         ];
         let resource = Resource::builder()
-            .with_service_name("weir")
+            .with_service_name(service_name())
             .with_attributes(about)
             .build();
         let provider = SdkTracerProvider::builder()
@@ -99,6 +102,16 @@ impl RequestTracer {
             weir_io::log::warn!(%error, "failed to export the remaining spans at shutdown");
         }
     }
+}
+
+/// The name in `OTEL_SERVICE_NAME` or `OTEL_RESOURCE_ATTRIBUTES`, or else `weir`.
+fn service_name() -> String {
+    let name = Resource::builder()
+        .build()
+        .get(&Key::from_static_str("service.name"));
+    // The SDK's default, which the OpenTelemetry specification prescribes.
+    let name = name.filter(|name| !name.as_str().starts_with("unknown_service"));
+    name.map_or_else(|| "weir".to_owned(), |name| name.to_string())
 }
 
 /// Where spans go. The log says when they cease to arrive there, and when they do again.

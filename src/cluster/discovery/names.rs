@@ -39,16 +39,11 @@ impl Names {
         let (index, time) = (question.index, question.time);
         let resolver = self.servers.resolver_in(question.guise);
         async move {
-            let answer = async { ask(&resolver?, &question).await };
+            let answer = ask(&resolver, &question);
             let answer = timeout(time, answer).await;
             let late = || Err(Unresolved::Failed(format!("DNS query timed out after {time:?}")));
             (index, answer.unwrap_or_else(|_| late()))
         }
-    }
-
-    /// Learns from an answer whether others are to be asked.
-    pub(crate) fn heed<T>(&mut self, answer: &Result<T, Unresolved>) {
-        self.servers.heed(answer);
     }
 }
 
@@ -63,7 +58,8 @@ async fn ask(resolver: &Resolver, question: &Question) -> Result<Vec<SocketAddr>
     }
     let targets = async {
         let found = look_up_targets(resolver, host, ADDRESSES_MAX).await;
-        found.ok().flatten().map(|found| found.addresses)
+        let found = found.ok().flatten()?;
+        Some(found.targets.iter().map(|target| target.address).collect())
     };
     tokio::pin!(addresses, targets);
     let addresses = if question.seeks_targets {

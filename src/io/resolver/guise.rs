@@ -41,14 +41,14 @@ impl Guise {
 
 /// Connects to name servers, and puts all questions to them in one guise.
 #[derive(Clone, Default)]
-pub struct Disguised {
+pub(super) struct Disguised {
     runtime: TokioRuntimeProvider,
     guise: Guise,
 }
 
 /// A connection to a name server.
 #[derive(Clone)]
-pub struct DisguisedConnection<C> {
+pub(super) struct DisguisedConnection<C> {
     connection: C,
     guise: Guise,
 }

@@ -1,9 +1,8 @@
 //! One fetch of an issuer's keys: the discovery document, if configured, and then the JWKS.
 
-use std::cell::RefCell;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderValue, Request, StatusCode, header};
@@ -12,17 +11,18 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use thiserror::Error;
 use tokio::io::AsyncReadExt as _;
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use crate::socket::Socket;
 use crate::stream::Stream;
 use crate::tls::{ClientTls, ClientTlsOptions, ServerCheck, TlsError};
-use weir_io::resolver::{self, NameServers, Unresolved};
+use weir_io::connector::Connector;
 use weir_settings::consumers::{DiscoveryError, KeysUrl, NoKeys, PublishedKeys, TOKEN_BYTES_MAX};
 
 /// Enough for a hundred keys with their certificates.
 const DOCUMENT_BYTES_MAX: usize = 512 << 10;
+/// Timeout of one request. It leaves time for the next name server if the first one is silent.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 const USER_AGENT: HeaderValue = HeaderValue::from_static("weir");
 /// The Kubernetes API server returns 406 unless the media type of RFC 7517 §8.5 is accepted.
@@ -31,8 +31,6 @@ const ACCEPT: HeaderValue = HeaderValue::from_static("application/json, applicat
 /// Why a fetch failed.
 #[derive(Debug, Error)]
 pub(super) enum FetchError {
-    #[error("DNS lookup failed: {0}")]
-    Name(#[from] Unresolved),
     #[error("connection failed: {0}")]
     Connect(#[from] io::Error),
     #[error("{0}")]
@@ -56,25 +54,22 @@ pub(super) enum FetchError {
 }
 
 /// Fetches `keys` and updates their cache. Returns the number of keys.
-pub(super) async fn refresh(
-    keys: &PublishedKeys,
-    servers: &RefCell<NameServers>,
-) -> Result<usize, FetchError> {
+pub(super) async fn refresh(keys: &PublishedKeys, connector: &Connector) -> Result<usize, FetchError> {
+    let get = async |url: &KeysUrl| {
+        let response = tokio::time::timeout(TIMEOUT, get(url, keys, connector)).await;
+        response.unwrap_or(Err(FetchError::Timeout))
+    };
     keys.fetch_started();
-    let mut document = get(keys.url(), keys, servers).await?;
+    let mut document = get(keys.url()).await?;
     if keys.options().is_discovery() {
         let url = keys.discover(&document)?;
-        let jwks = get(&url, keys, servers).await;
+        let jwks = get(&url).await;
         document = jwks.map_err(|error| FetchError::Discovered(url.to_string(), Box::new(error)))?;
     }
     Ok(keys.renew(&document)?)
 }
 
-async fn get(
-    url: &KeysUrl,
-    keys: &PublishedKeys,
-    servers: &RefCell<NameServers>,
-) -> Result<Bytes, FetchError> {
+async fn get(url: &KeysUrl, keys: &PublishedKeys, connector: &Connector) -> Result<Bytes, FetchError> {
     let mut request = Request::new(Empty::<Bytes>::new());
     *request.uri_mut() = url.path.clone().into();
     let headers = request.headers_mut();
@@ -90,12 +85,13 @@ async fn get(
             token.map_err(|error| FetchError::Token(path.to_owned(), error))?,
         );
     }
-    let socket = Socket(connect(url, servers).await?);
     let stream = if url.tls {
+        let socket = Socket(connector.tunneled(&url.host, url.port).await?);
         let tls = client_tls(keys.options().ca().map(Path::to_owned)).await?;
         Stream::Tls(Box::new(tls.connect(&url.host, socket).await?))
     } else {
-        Stream::Plain(socket)
+        // A proxy could replace keys that are sent in plaintext.
+        Stream::Plain(Socket(connector.direct(&url.host, url.port).await?))
     };
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     // Dropping the set closes the connection.
@@ -138,22 +134,4 @@ async fn client_tls(ca: Option<PathBuf>) -> Result<ClientTls, FetchError> {
         .await
         .map_err(io::Error::other)??;
     Ok(loaded.ok_or_else(|| io::Error::other("TLS is not initialized"))?)
-}
-
-/// Connects to the first address that answers.
-async fn connect(url: &KeysUrl, servers: &RefCell<NameServers>) -> Result<TcpStream, FetchError> {
-    let addresses: Vec<IpAddr> = match url.host.parse() {
-        Ok(address) => vec![address],
-        Err(_) => {
-            let resolver = servers.borrow_mut().resolver()?;
-            let found = resolver::look_up(&resolver, &url.host, &[]).await;
-            servers.borrow_mut().heed(&found);
-            found?.addresses
-        }
-    };
-    let addresses: Vec<_> = addresses
-        .into_iter()
-        .map(|ip| SocketAddr::new(ip, url.port))
-        .collect();
-    Ok(TcpStream::connect(addresses.as_slice()).await?)
 }

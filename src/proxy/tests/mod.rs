@@ -6,6 +6,7 @@ mod examples;
 mod external_auth;
 mod failed_logins;
 mod failing;
+mod failover;
 mod forwarded;
 mod grpc;
 mod heads;

@@ -79,7 +79,7 @@ pub(super) async fn connect(address: SocketAddr) -> Result<TcpStream, UpstreamEr
         stream.set_nodelay(true)?;
         Ok(stream)
     });
-    connected.map_err(|error| UpstreamError::of_dialling(error).at(address))
+    connected.map_err(|error| UpstreamError::of_dialling(error, address))
 }
 
 /// Connects to `address`, which belongs to the target of that index, and finds out which HTTP it speaks, unless it has to

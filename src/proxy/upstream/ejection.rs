@@ -35,6 +35,11 @@ impl Ejection {
         self.until = Some(now + time);
     }
 
+    /// Makes a current ejection expire at `now`.
+    pub(super) fn shorten(&mut self, now: Instant) {
+        self.until = self.until.map(|until| until.min(now));
+    }
+
     /// Takes it back if its time is over; true when it did.
     pub(super) fn returns(&mut self, now: Instant) -> bool {
         let is_over = self.until.is_some_and(|until| until <= now);

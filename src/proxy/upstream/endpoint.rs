@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
+use super::address::Address;
 use weir_settings::config::Target;
 
 /// One address of a target. The counts are of all workers.
@@ -15,6 +16,8 @@ pub(super) struct Endpoint {
     /// `service:shop/cart:80 (10.0.0.1:8080)`.
     pub(super) name: String,
     pub(super) weight: u32,
+    /// The priority and weight that DNS gave it.
+    pub(super) resolved: Address,
     /// Requests in flight to it; counted only where the choice goes by it.
     pub(super) in_flight: AtomicU32,
     /// Failed requests in a row.
@@ -22,7 +25,8 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    pub(super) fn new(target: usize, config: &Target, address: SocketAddr) -> Self {
+    pub(super) fn new(target: usize, config: &Target, resolved: Address) -> Self {
+        let address = resolved.socket;
         let name = match &config.service {
             Some(service) => format!("{service} ({address})"),
             None if config.host.parse::<IpAddr>().is_ok() => address.to_string(),
@@ -32,7 +36,8 @@ impl Endpoint {
             target,
             address,
             name,
-            weight: config.weight,
+            weight: config.weight * resolved.weight,
+            resolved,
             in_flight: AtomicU32::new(0),
             failures: AtomicU32::new(0),
         }

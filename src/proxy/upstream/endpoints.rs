@@ -1,7 +1,8 @@
 //! The endpoints of one upstream, and how each stands. Pure: time comes in as an argument.
 //!
 //! An endpoint is one address of a target. It is used while its checks pass and it is not left out for failing
-//! requests; when no endpoint is, all are: rather a try than a certain failure.
+//! requests; when no endpoint is, all are: rather a try than a certain failure. Of a target's endpoints, only those with the best
+//! available priority are used.
 
 #[cfg(test)]
 mod tests;
@@ -11,6 +12,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
 
+use super::address::Address;
 use super::ejection::{Ejection, may_eject};
 use super::endpoint::Endpoint;
 use super::health::Health;
@@ -54,7 +56,7 @@ impl Endpoints {
                 let address = SocketAddr::new(ip, target.port);
                 endpoints
                     .members
-                    .push(Member::new(Endpoint::new(index, target, address), None));
+                    .push(Member::new(Endpoint::new(index, target, address.into()), None));
             }
         }
         endpoints.lay_ring();
@@ -62,14 +64,19 @@ impl Endpoints {
     }
 
     /// Takes `addresses` for those of `target`; true when that changes anything.
-    pub(super) fn resolved(&mut self, target: usize, addresses: &[SocketAddr], now: Instant) -> bool {
+    pub(super) fn resolved(
+        &mut self,
+        target: usize,
+        addresses: &[impl Copy + Into<Address>],
+        now: Instant,
+    ) -> bool {
         let Some(config) = self.config.targets.get(target) else {
             return false;
         };
-        let mut addresses = addresses.to_vec();
+        let mut addresses: Vec<Address> = addresses.iter().copied().map(Into::into).collect();
         // Name servers rotate their answers; the order here must not change with them.
         addresses.sort_unstable();
-        addresses.dedup();
+        addresses.dedup_by_key(|address| address.socket);
         addresses.truncate(ADDRESSES_MAX);
         let is_first = !std::mem::replace(&mut self.looked_up[target], true);
         let known = self
@@ -77,7 +84,7 @@ impl Endpoints {
             .iter()
             .filter(|member| member.endpoint.target == target);
         if known
-            .map(|member| member.endpoint.address)
+            .map(|member| member.endpoint.resolved)
             .eq(addresses.iter().copied())
         {
             return is_first;
@@ -89,8 +96,8 @@ impl Endpoints {
             .partition_point(|member| member.endpoint.target < target);
         let end = first + self.members.iter().filter(|member| is_of_target(member)).count();
         let former = self.members.drain(first..end);
-        let mut former: HashMap<_, _> = former.map(|member| (member.endpoint.address, member)).collect();
-        let member = |address: SocketAddr| {
+        let mut former: HashMap<_, _> = former.map(|member| (member.endpoint.resolved, member)).collect();
+        let member = |address: Address| {
             let new = || Member::new(Endpoint::new(target, config, address), warms_since);
             former.remove(&address).unwrap_or_else(new)
         };
@@ -130,7 +137,15 @@ impl Endpoints {
             .iter()
             .filter(|member| member.ejection.until().is_some())
             .count();
-        let may = may_eject(out, self.members.len(), &self.config.ejection);
+        let is_standby = |other: &Member| {
+            other.endpoint.target == endpoint.target
+                && other.endpoint.resolved.priority > endpoint.resolved.priority
+                && other.endpoint.resolved.is_routable()
+                && other.place().standing == Standing::Good
+        };
+        // A standby takes over only once all endpoints before it are ejected.
+        let may =
+            may_eject(out, self.members.len(), &self.config.ejection) || self.members.iter().any(is_standby);
         let Some(member) = find(&mut self.members, endpoint) else {
             return false;
         };
@@ -141,6 +156,15 @@ impl Endpoints {
         }
         member.ejection.eject(&self.config.ejection, now);
         true
+    }
+
+    /// Ends the ejection of `endpoint` early, because it has answered a request. Returns whether it was ejected.
+    pub(super) fn readmit(&mut self, endpoint: &Arc<Endpoint>, now: Instant) -> bool {
+        let Some(member) = find(&mut self.members, endpoint) else {
+            return false;
+        };
+        member.ejection.shorten(now);
+        self.take_back(now)
     }
 
     /// Takes back the endpoints whose time out is over; true when there was one.

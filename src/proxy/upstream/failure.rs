@@ -8,7 +8,7 @@ use thiserror::Error;
 use super::super::body::BodyError;
 use super::super::metrics::UpstreamFailure;
 use crate::http1::Violation;
-use weir_io::sockets::is_of_this_machine;
+use weir_io::sockets::{is_of_this_machine, is_routable};
 
 /// Why no response came from an upstream. Nothing has been sent to the client.
 #[derive(Debug, Error)]
@@ -72,30 +72,24 @@ impl UpstreamError {
         }
     }
 
-    /// What it means that no connection was made: not always is the server to blame.
-    pub(super) fn of_dialling(error: io::Error) -> Self {
-        if is_of_this_machine(&error) {
+    /// Classifies a failure to connect to `address`.
+    pub(super) fn of_dialling(error: io::Error, address: SocketAddr) -> Self {
+        // EADDRNOTAVAIL means either that no local port is free or that the address family is disabled.
+        if is_of_this_machine(&error) && is_routable(address) {
             Self::Exhausted(error)
         } else {
-            Self::Connect(error)
+            Self::Connect(io::Error::new(error.kind(), format!("{address}: {error}")))
         }
     }
 
-    /// Names the server that was dialled: an upstream may have many.
-    pub(super) fn at(self, address: SocketAddr) -> Self {
-        let named = |error: io::Error| io::Error::new(error.kind(), format!("{address}: {error}"));
-        match self {
-            Self::Connect(error) => Self::Connect(named(error)),
-            other => other,
-        }
-    }
-
-    /// Nothing reached a server.
+    /// Whether nothing was sent, and another endpoint may accept a connection.
     pub(super) fn is_of_connecting(&self) -> bool {
-        matches!(
-            self,
-            Self::Connect(_) | Self::TlsHandshake(_) | Self::ConnectTimeout
-        )
+        match self {
+            Self::Connect(_) | Self::TlsHandshake(_) | Self::ConnectTimeout => true,
+            // Local ports run out per destination.
+            Self::Exhausted(error) => error.kind() == io::ErrorKind::AddrNotAvailable,
+            _ => false,
+        }
     }
 }
 

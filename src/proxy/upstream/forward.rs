@@ -4,7 +4,8 @@
 //! the effect of twice is that of once: the request was never written, or the server says that it did not begin
 //! with it (RFC 9113 §6.8, §8.7) or had none of it (RFC 9110 §15.5.9, `wire`), or it is idempotent (RFC 9110 §9.2.2,
 //! RFC 9112 §9.3.1); and its body was kept, if it has one. Retries are bounded by tries and by the upstream's budget;
-//! only the replacement of one dead connection from the pool is free. Once the head of a response has been passed on,
+//! only refused connections and the replacement of one dead connection from the pool are free.
+//! Once the head of a response has been passed on,
 //! nothing is tried again.
 
 #![expect(
@@ -32,12 +33,13 @@ use super::budget::RetryPermit;
 use super::events;
 use super::exchange::{Answer, Exchanged, Manner, Patience, Sent};
 use super::failure::{Loss, UpstreamError};
-use super::local::{Tried, Upstream, Wish};
+use super::local::{Upstream, Wish};
 use super::personal::{Personal, asks_to_sign_in, signs_in};
 use super::pool::{By, Lease, Pool, Reserved};
 use super::spare::{KeptBody, Spare, copy_of, is_idempotent};
 use super::target::Speaks;
 use super::timeouts::Timeouts;
+use super::tried::Tried;
 use weir_settings::config::{UpstreamConfig, UpstreamProtocol};
 
 /// Longest pause before the first retry; it doubles with each, and is drawn between nothing and all of it, so
@@ -130,7 +132,7 @@ impl<'r> Tries<'r> {
             spare: None,
             left: config.retries.tries,
             retries: 0,
-            tried: Tried::new(),
+            tried: Tried::default(),
             is_fresh: false,
             speaks: ((is_upgrade || signs_in) && is_open).then_some(Speaks::Http1),
             signs_in,
@@ -240,11 +242,15 @@ impl<'r> Tries<'r> {
             }
             Err(error) => {
                 pool.failed();
+                self.tried.add_unreachable(&pool);
+                let is_free = self
+                    .upstream
+                    .is_free_to_go_on(&self.tried, &error, self.journey.started);
+                self.left += u32::from(is_free && self.config().retries.tries > 1);
                 if !error.is_of_connecting() || self.left == 0 {
                     return Err(error);
                 }
                 events::retrying(&self.journey, &pool, &error);
-                self.note_tried(&pool);
                 *now = Instant::now();
                 Ok(None)
             }
@@ -322,6 +328,7 @@ impl<'r> Tries<'r> {
             pool.failed();
         } else {
             pool.endpoint.succeeded();
+            self.tried.succeeded_at(pool);
         }
         // The last of these breaks off the body that is still on its way.
         if self.is_idempotent
@@ -409,7 +416,7 @@ impl<'r> Tries<'r> {
             return true;
         }
         if self.left > 0 {
-            self.note_tried(pool);
+            self.tried.add(pool);
         }
         self.left > 0
     }
@@ -437,16 +444,10 @@ impl<'r> Tries<'r> {
     /// Notes that `pool` has failed. Returns how long to wait before the next try.
     fn retry(&mut self, pool: &Rc<Pool>) -> Duration {
         self.upstream.slot().retries.add(1);
-        self.note_tried(pool);
+        self.tried.add(pool);
         let longest = BACKOFF.saturating_mul(1 << self.retries.min(5));
         self.retries += 1;
         self.upstream.by_chance(longest)
-    }
-
-    fn note_tried(&mut self, pool: &Rc<Pool>) {
-        if !self.tried.iter().any(|tried| Rc::ptr_eq(tried, pool)) {
-            self.tried.push(Rc::clone(pool));
-        }
     }
 
     /// Whether to keep what it takes to send the request again over another connection than `lease`: that may turn out to be

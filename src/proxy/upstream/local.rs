@@ -14,7 +14,6 @@ use std::time::{Duration, Instant};
 
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng};
-use smallvec::SmallVec;
 use tokio::net::TcpStream;
 
 use super::balance::{RoundRobin, lesser_load};
@@ -28,11 +27,9 @@ use super::sorted::Sorted;
 use super::state::{Slot, UpstreamState};
 use super::target::Speaks;
 use super::timeouts::Timeouts;
+use super::tried::Tried;
 use crate::ticks::Ticks;
 use weir_settings::config::{Balance, UpstreamProtocol};
-
-/// The endpoints that a request has been tried at.
-pub(super) type Tried = SmallVec<[Rc<Pool>; 4]>;
 
 /// One upstream as one worker sees it.
 pub(crate) struct Upstream {
@@ -52,8 +49,11 @@ pub(crate) struct Upstream {
 /// How often the log says why requests to one upstream fail, for each worker: the access log has them all.
 const COMPLAINT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The most endpoints that one passthrough connection tries.
+/// The most slow failures of one passthrough connection.
 const TCP_TRIES: usize = 3;
+
+/// Bounds the connection attempts of one request when thousands of endpoints are down.
+const FREE_ATTEMPTS_MAX: usize = 32;
 
 /// The endpoints as of one generation.
 struct View {
@@ -202,9 +202,9 @@ impl Upstream {
     /// There is no endpoint, or none of those tried accepts the connection.
     pub(crate) async fn connect_tcp(&self, hash: Option<u64>) -> Result<TcpStream, UpstreamError> {
         self.wait_for_lookup().await;
-        let mut tried = Tried::new();
+        let (mut tried, mut left, started) = (Tried::default(), TCP_TRIES, Instant::now());
         let mut error = UpstreamError::Unresolved(std::io::ErrorKind::NotFound.into());
-        while tried.len() < TCP_TRIES {
+        while left > 0 {
             let wish = Wish {
                 hash,
                 tried: &tried,
@@ -212,7 +212,7 @@ impl Upstream {
                 speaks: None,
             };
             let pool = self.choose(&mut self.view.borrow_mut(), &wish);
-            let Some(pool) = pool.filter(|pool| !tried.iter().any(|other| Rc::ptr_eq(other, pool))) else {
+            let Some(pool) = pool.filter(|pool| !tried.contains(pool)) else {
                 break;
             };
             let address = pool.endpoint.address;
@@ -220,16 +220,26 @@ impl Upstream {
             error = match connecting.await {
                 Ok(Ok(stream)) => {
                     pool.endpoint.succeeded();
+                    tried.succeeded_at(&pool);
                     return Ok(stream);
                 }
                 Ok(Err(error)) => error,
                 Err(_) => UpstreamError::ConnectTimeout,
             };
             pool.failed();
-            tried.push(pool);
+            tried.add_unreachable(&pool);
+            left -= usize::from(!self.is_free_to_go_on(&tried, &error, started));
         }
         self.note_failure(&error);
         Err(error)
+    }
+
+    /// Whether a failed connection attempt is not counted as a try: it was rejected at once, and an untried endpoint remains.
+    pub(super) fn is_free_to_go_on(&self, tried: &Tried, error: &UpstreamError, started: Instant) -> bool {
+        matches!(error, UpstreamError::Connect(_))
+            && tried.count() < FREE_ATTEMPTS_MAX
+            && started.elapsed() < self.state.config.connect_timeout
+            && self.view.borrow().pools.iter().any(|pool| !tried.contains(pool))
     }
 
     async fn wait(&self, wish: &Wish<'_>) -> Result<Reserved, UpstreamError> {
@@ -291,7 +301,8 @@ impl Upstream {
         pool.reserve(wish.is_fresh, wish.speaks)
     }
 
-    /// The next endpoint that has room; one that was tried before only if there is no other.
+    /// Returns the next endpoint that has room. One that was tried is chosen only if there is no other. After a connection failure,
+    /// the others include standbys, ejected and unhealthy endpoints.
     fn choose(&self, view: &mut View, wish: &Wish<'_>) -> Option<Rc<Pool>> {
         let View {
             snapshot,
@@ -314,11 +325,20 @@ impl Upstream {
             turns.next(weights, fits)
         };
         let has_room = |index: usize| pools.get(index).is_some_and(|pool| pool.has_room(wish.speaks));
-        let is_tried = |index: usize| wish.tried.iter().any(|tried| Rc::ptr_eq(tried, &pools[index]));
-        let chosen = if wish.tried.is_empty() {
+        let is_new = |index: &usize| !wish.tried.contains(&pools[*index]);
+        let chosen = if wish.tried.count() == 0 {
             choose_among(&has_room)
+        } else if let Some(index) = choose_among(&|index| has_room(index) && is_new(&index)) {
+            Some(index)
+        } else if !wish.tried.has_unreachable() || !(0..pools.len()).any(|index| is_new(&index)) {
+            choose_among(&has_room)
+        } else if usable.iter().any(is_new) {
+            // Waiting for a busy endpoint is better than another certain failure.
+            None
         } else {
-            choose_among(&|index| has_room(index) && !is_tried(index)).or_else(|| choose_among(&has_room))
+            let fallbacks = (0..pools.len()).filter(|index| is_new(index) && has_room(*index));
+            let mut rng = self.rng.borrow_mut();
+            fallbacks.min_by_key(|index| (snapshot.places[*index].fallback_rank(), rng.random::<u32>()))
         };
         chosen.and_then(|index| pools.get(index).cloned())
     }

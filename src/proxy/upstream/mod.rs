@@ -4,6 +4,7 @@
 //! the connections. [`Attendance`] is a thread of the node that looks up names and checks health, so that no
 //! request waits for either.
 
+mod address;
 mod attend;
 mod balance;
 mod budget;
@@ -39,6 +40,7 @@ mod state;
 mod streak;
 mod target;
 mod timeouts;
+mod tried;
 mod wire;
 
 use std::collections::HashMap;

@@ -8,7 +8,6 @@
 #![expect(clippy::disallowed_methods, reason = "a shell: answers age by a real clock")]
 
 use std::cell::RefCell;
-use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -17,9 +16,11 @@ use std::time::{Duration, Instant};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, RngCore, SeedableRng};
 
+use super::address::{self, Address};
 use super::endpoints::ADDRESSES_MAX;
 use super::state::UpstreamState;
-use weir_io::resolver::{self, Found, NameServers, Targets, Unresolved};
+use weir_io::resolver::{NameServers, Targets, look_up, look_up_targets};
+use weir_io::sockets::is_routable;
 use weir_settings::config::{DnsConfig, UpstreamConfig};
 
 /// When to look up a name next. Pure.
@@ -84,11 +85,12 @@ pub(super) async fn keep_up(
     // SRV records say where its servers are.
     let mut has_targets = false;
     loop {
+        let resolver = servers.borrow_mut().resolver();
         if dns.srv {
-            let pause = match look_up_targets(&servers, &name).await {
-                Ok(Some(Targets { addresses, ttl })) => {
+            let pause = match look_up_targets(&resolver, &name, ADDRESSES_MAX).await {
+                Ok(Some(Targets { targets, ttl })) => {
                     has_targets = true;
-                    put(&state, target, &addresses, (&name, &addresses));
+                    update(&state, target, &name, address::of_srv(&targets));
                     Some(schedule.after_answer(ttl))
                 }
                 // Without an answer they stay: the name's addresses at the target's port would be others.
@@ -101,7 +103,7 @@ pub(super) async fn keep_up(
             }
             has_targets = false;
         }
-        let found = look_up(&servers, &name, &known).await;
+        let found = look_up(&resolver, &name, &known).await;
         let failed = match &found {
             Ok(found) => found.failed.clone(),
             Err(error) => Some(error.to_string()),
@@ -116,9 +118,8 @@ pub(super) async fn keep_up(
         }
         let pause = match found {
             Ok(found) => {
-                let addresses = &found.addresses;
-                let at_port: Vec<_> = addresses.iter().map(|ip| SocketAddr::new(*ip, port)).collect();
-                put(&state, target, &at_port, (&name, addresses));
+                let addresses = found.addresses.iter().map(|ip| SocketAddr::new(*ip, port).into());
+                update(&state, target, &name, addresses.collect());
                 known = found.addresses;
                 match found.failed {
                     None => schedule.after_answer(found.ttl),
@@ -134,9 +135,14 @@ pub(super) async fn keep_up(
     }
 }
 
-/// Has `target` be at these addresses. Where that is news, the log has what was said of its name.
-fn put(state: &UpstreamState, target: usize, at: &[SocketAddr], (name, addresses): (&str, &impl fmt::Debug)) {
-    if state.change(|endpoints| endpoints.resolved(target, at, Instant::now())) {
+/// Replaces the addresses of `target`, and logs a change.
+fn update(state: &UpstreamState, target: usize, name: &str, mut addresses: Vec<Address>) {
+    let unroutable = addresses
+        .iter_mut()
+        .filter(|address| !is_routable(address.socket));
+    unroutable.for_each(Address::demote);
+    if state.change(|endpoints| endpoints.resolved(target, &addresses, Instant::now())) {
+        let addresses: Vec<_> = addresses.iter().map(|address| address.socket).collect();
         weir_io::log::info!(
             upstream = state.config.name,
             name,
@@ -144,21 +150,6 @@ fn put(state: &UpstreamState, target: usize, at: &[SocketAddr], (name, addresses
             "resolved upstream addresses"
         );
     }
-}
-
-/// What SRV records say of `name`.
-async fn look_up_targets(servers: &RefCell<NameServers>, name: &str) -> Result<Option<Targets>, Unresolved> {
-    let resolver = servers.borrow_mut().resolver()?;
-    let found = resolver::look_up_targets(&resolver, name, ADDRESSES_MAX).await;
-    servers.borrow_mut().heed(&found);
-    found
-}
-
-async fn look_up(servers: &RefCell<NameServers>, name: &str, known: &[IpAddr]) -> Result<Found, Unresolved> {
-    let resolver = servers.borrow_mut().resolver()?;
-    let found = resolver::look_up(&resolver, name, known).await;
-    servers.borrow_mut().heed(&found);
-    found
 }
 
 #[cfg(test)]

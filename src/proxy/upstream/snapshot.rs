@@ -1,5 +1,6 @@
 //! The endpoints of one upstream at one time, and what each weighs. Pure: time comes in as an argument.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,14 +10,14 @@ use super::ring::Ring;
 /// Steps in which a slow start raises the share of an endpoint.
 const SLOW_START_STEPS: u32 = 20;
 
-/// How an endpoint stands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The state of an endpoint, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Standing {
     Good,
-    /// Its checks fail.
-    Unhealthy,
-    /// It is left out for failing requests.
+    /// It is skipped for a while, because requests failed.
     Ejected,
+    /// Its health checks fail.
+    Unhealthy,
 }
 
 /// All endpoints at one time.
@@ -49,23 +50,51 @@ pub(super) struct Weights {
     pub(super) until: Option<Instant>,
 }
 
+impl Place {
+    /// Orders the endpoints that are tried when all regular ones are unreachable. Lower values come first.
+    pub(super) fn fallback_rank(&self) -> impl Ord + use<> {
+        let address = self.endpoint.resolved;
+        (!address.is_routable(), self.standing, address.priority)
+    }
+}
+
 impl Snapshot {
-    /// None stands well, so all are used.
+    /// Whether no endpoint is available, so that all are used.
     pub(super) fn is_panic(&self) -> bool {
-        !self.places.is_empty() && self.places.iter().all(|place| place.standing != Standing::Good)
+        !self.places.is_empty() && !self.places.iter().any(self.is_available())
+    }
+
+    /// Returns a test for endpoints that are healthy and not ejected. Unroutable ones pass only if there are no others.
+    fn is_available(&self) -> impl Fn(&Place) -> bool + use<> {
+        let any_routable = self
+            .places
+            .iter()
+            .any(|place| place.endpoint.resolved.is_routable());
+        move |place| {
+            place.standing == Standing::Good && (place.endpoint.resolved.is_routable() || !any_routable)
+        }
     }
 
     /// What each endpoint weighs at `now`.
     pub(super) fn weights(&self, slow_start: Duration, now: Instant) -> Weights {
         let panic = self.is_panic();
+        let is_available = self.is_available();
+        let is_candidate = |place: &Place| panic || is_available(place);
+        let mut best = HashMap::new();
+        for Place { endpoint, .. } in self.places.iter().filter(|place| is_candidate(place)) {
+            let priority = best.entry(endpoint.target).or_insert(u32::MAX);
+            *priority = endpoint.resolved.priority.min(*priority);
+        }
         let mut warming = false;
         let weight = |place: &Place| {
             let full = place.endpoint.weight.saturating_mul(SLOW_START_STEPS);
+            if !is_candidate(place)
+                || best.get(&place.endpoint.target) != Some(&place.endpoint.resolved.priority)
+            {
+                return 0;
+            }
             if panic {
                 return full;
-            }
-            if place.standing != Standing::Good {
-                return 0;
             }
             let age = place
                 .warms_since

@@ -165,6 +165,14 @@ impl UpstreamState {
         }
     }
 
+    /// Ends the ejection of `endpoint`, which has served a request that others could not.
+    #[cold]
+    pub(super) fn recovered(&self, endpoint: &Arc<Endpoint>, now: Instant) {
+        if self.snapshot.load().next_return.is_some() {
+            self.change(|endpoints| endpoints.readmit(endpoint, now));
+        }
+    }
+
     /// What one worker counts. Only that worker writes to it.
     pub(super) fn slot(&self, worker: usize) -> &Slot {
         &self.slots[worker % self.slots.len()]

@@ -10,7 +10,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use socket2::{SockRef, TcpKeepalive};
-use tokio::net::{TcpStream, ToSocketAddrs};
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
@@ -31,13 +31,12 @@ pub(super) struct Connection {
     _driver: JoinSet<hyper::Result<()>>,
 }
 
-/// Connects to `address`, which is `server` or one of its addresses. `tls` has the name that the server must prove.
+/// Starts gRPC on `socket`, which leads to `server`. `tls` has the name that the server must prove.
 pub(super) async fn connect(
-    address: impl ToSocketAddrs,
+    socket: TcpStream,
     server: &Endpoint,
     tls: Option<(Arc<ClientConfig>, &str)>,
 ) -> io::Result<Grpc<Connection>> {
-    let socket = TcpStream::connect(address).await?;
     socket.set_nodelay(true)?;
     SockRef::from(&socket)
         .set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE))?;

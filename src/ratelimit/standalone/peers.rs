@@ -95,7 +95,7 @@ async fn call(
     tls: Option<Arc<ClientConfig>>,
 ) -> Result<PeerList, Box<dyn Error + Send + Sync>> {
     let client = client::connect(
-        address,
+        tokio::net::TcpStream::connect(address).await?,
         &service,
         tls.map(|config| (config, service.host.as_str())),
     )

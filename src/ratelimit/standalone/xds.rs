@@ -20,6 +20,7 @@ use super::{Standalone, Update, client, off_thread, tls};
 use crate::tree::{Descriptor, Policy};
 use crate::unit::Unit;
 use crate::wire::{BytesCodec, Struct};
+use weir_io::connector::Connector;
 
 const METHOD: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
 const TYPE_URL: &str = "type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig";
@@ -166,7 +167,12 @@ async fn subscribe(
     };
     let name = xds.tls.as_ref().and_then(|tls| tls.server_name.as_deref());
     let tls = tls.map(|config| (config, name.unwrap_or(&xds.server.host)));
-    let connecting = client::connect(xds.server.pair(), &xds.server, tls);
+    let connecting = async {
+        // gRPC libraries apply HTTPS_PROXY to plaintext connections too.
+        let (host, port) = xds.server.pair();
+        let socket = Connector::new(&[]).tunneled(host, port).await?;
+        client::connect(socket, &xds.server, tls).await
+    };
     let mut client = tokio::time::timeout(CONNECT_TIMEOUT, connecting)
         .await??
         .max_decoding_message_size(RESPONSE_BYTES_MAX);

@@ -116,3 +116,43 @@ fn a_slow_start_raises_the_share_of_what_comes_back_but_not_at_the_start() {
     endpoints.resolved(0, &ips(&["10.0.0.1", "10.0.0.2"]), back + slow);
     assert_eq!(endpoints.snapshot().weights(slow, back + slow).of, [20, 1, 20]);
 }
+
+/// Addresses of one name, with these priorities.
+fn ranked(priorities: &[u32], more: &str) -> Endpoints {
+    let mut endpoints = endpoints(&format!("targets: ['http://a.test'], {more}"));
+    let address = |(host, &priority)| Address {
+        priority,
+        ..SocketAddr::from(([10, 0, 0, host], 80)).into()
+    };
+    let addresses: Vec<_> = (1..).zip(priorities).map(address).collect();
+    endpoints.resolved(0, &addresses, Instant::now());
+    endpoints
+}
+
+#[test]
+fn a_standby_is_used_only_while_all_endpoints_before_it_are_out() {
+    let (mut endpoints, now) = (ranked(&[0, 0, 10], ""), Instant::now());
+    let weights = |endpoints: &Endpoints| endpoints.snapshot().weights(Duration::ZERO, now).of;
+    assert_eq!(weights(&endpoints), [20, 20, 0]);
+    assert!(endpoints.eject(&nth(&endpoints, 0), now));
+    assert_eq!(weights(&endpoints), [0, 20, 0]);
+    // Beyond `share_max`.
+    assert!(endpoints.eject(&nth(&endpoints, 1), now));
+    assert_eq!(weights(&endpoints), [0, 0, 20]);
+    assert!(!endpoints.readmit(&nth(&endpoints, 2), now) && endpoints.readmit(&nth(&endpoints, 0), now));
+    assert_eq!(weights(&endpoints), [20, 0, 0]);
+}
+
+#[test]
+fn an_unroutable_address_never_replaces_a_routable_one() {
+    let mut unroutable = Address::from(ips(&["::2"])[0]);
+    unroutable.demote();
+    let (mut endpoints, now) = (ranked(&[0, unroutable.priority], ""), Instant::now());
+    endpoints.eject(&nth(&endpoints, 0), now);
+    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).of, [20, 0]);
+    let alone = ranked(&[unroutable.priority], "").snapshot();
+    assert_eq!(
+        (alone.weights(Duration::ZERO, now).of, alone.is_panic()),
+        (vec![20], false)
+    );
+}

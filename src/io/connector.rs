@@ -1,0 +1,261 @@
+//! Opens the TCP connections of Weir's own calls to external services: JWKS, OIDC discovery, OTLP and xDS.
+//!
+//! Tries every address of a name, and uses the egress proxy of the environment. Proxy credentials never appear in an error.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use http::{HeaderValue, Uri};
+use hyper_util::client::legacy::connect::proxy::Tunnel;
+use hyper_util::client::proxy::matcher::{Intercept, Matcher};
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use tower::ServiceExt as _;
+
+use crate::resolver::{NameServers, look_up};
+
+/// The head start of each connection attempt over the next (RFC 8305 §5).
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
+
+/// Connects to external services. Callers apply their own timeout.
+#[derive(Debug)]
+pub struct Connector {
+    servers: Mutex<NameServers>,
+    proxies: Matcher,
+}
+
+/// A connection for plaintext HTTP requests.
+#[derive(Debug)]
+pub enum HttpConnection {
+    /// To the server.
+    Direct(TcpStream),
+    /// To a proxy, which needs targets in absolute form, and this `Proxy-Authorization`.
+    Proxied(TcpStream, Option<HeaderValue>),
+}
+
+impl Connector {
+    /// Uses `name_servers`, or the system's if there are none, and the proxies in the process environment.
+    pub fn new(name_servers: &[SocketAddr]) -> Self {
+        Self::with_environment(name_servers, |name| std::env::var(name).ok())
+    }
+
+    fn with_environment(name_servers: &[SocketAddr], variable: impl Fn(&str) -> Option<String>) -> Self {
+        let value = |name: &str| {
+            let values = [name, &name.to_lowercase()].map(&variable);
+            values
+                .into_iter()
+                .flatten()
+                .find(|value| !value.is_empty())
+                .unwrap_or_default()
+        };
+        let proxies = Matcher::builder()
+            .http(value("HTTP_PROXY"))
+            .https(value("HTTPS_PROXY"))
+            .no(value("NO_PROXY"));
+        Self {
+            servers: Mutex::new(NameServers::new(name_servers, None)),
+            proxies: proxies.build(),
+        }
+    }
+
+    /// Connects without a proxy. `host` is a name, or an address without brackets.
+    ///
+    /// # Errors
+    /// The name cannot be resolved, or no address accepts the connection.
+    pub async fn direct(&self, host: &str, port: u16) -> io::Result<TcpStream> {
+        let resolver = self
+            .servers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .resolver();
+        let found = look_up(&resolver, host, &[]).await;
+        let found =
+            found.map_err(|error| io::Error::other(format!("DNS lookup of `{host}` failed: {error}")))?;
+        race(interleave(&found.addresses).map(|ip| SocketAddr::new(ip, port))).await
+    }
+
+    /// Connects through a CONNECT tunnel if `HTTPS_PROXY` applies to `host`, and otherwise directly.
+    ///
+    /// # Errors
+    /// The server or the proxy is unreachable, or the proxy rejects the tunnel.
+    pub async fn tunneled(&self, host: &str, port: u16) -> io::Result<TcpStream> {
+        let Some((target, proxy)) = self.proxy_for("https", host, port) else {
+            return self.direct(host, port).await;
+        };
+        let failed = |error: &dyn std::fmt::Display| proxy_error("HTTPS_PROXY", &proxy, error);
+        let mut stream = Some(self.to_proxy(&proxy).await.map_err(|error| failed(&error))?);
+        let connected = tower::service_fn(move |_| {
+            let stream = stream.take().map(TokioIo::new);
+            std::future::ready(stream.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)))
+        });
+        let mut tunnel = Tunnel::new(proxy.uri().clone(), connected);
+        if let Some(credentials) = proxy.basic_auth() {
+            tunnel = tunnel.with_auth(credentials.clone());
+        }
+        let stream = tunnel.oneshot(target).await.map_err(|error| failed(&error))?;
+        Ok(stream.into_inner())
+    }
+
+    /// Connects to `HTTP_PROXY` if it applies to `host`, and otherwise directly.
+    ///
+    /// # Errors
+    /// The server or the proxy is unreachable.
+    pub async fn http(&self, host: &str, port: u16) -> io::Result<HttpConnection> {
+        let Some((_, proxy)) = self.proxy_for("http", host, port) else {
+            return self.direct(host, port).await.map(HttpConnection::Direct);
+        };
+        let stream = self.to_proxy(&proxy).await;
+        let stream = stream.map_err(|error| proxy_error("HTTP_PROXY", &proxy, &error))?;
+        Ok(HttpConnection::Proxied(stream, proxy.basic_auth().cloned()))
+    }
+
+    /// Returns the URL of the server and its proxy. As in Go, loopback addresses are never proxied.
+    fn proxy_for(&self, scheme: &str, host: &str, port: u16) -> Option<(Uri, Intercept)> {
+        let authority = match host.parse::<IpAddr>() {
+            Ok(ip) if ip.is_loopback() => return None,
+            Ok(ip) => SocketAddr::new(ip, port).to_string(),
+            Err(_) if host.eq_ignore_ascii_case("localhost") => return None,
+            Err(_) => format!("{host}:{port}"),
+        };
+        let target = format!("{scheme}://{authority}").parse().ok()?;
+        self.proxies.intercept(&target).map(|proxy| (target, proxy))
+    }
+
+    async fn to_proxy(&self, proxy: &Intercept) -> io::Result<TcpStream> {
+        let uri = proxy.uri();
+        if uri.scheme_str() != Some("http") {
+            return Err(io::Error::other("only `http://` proxies are supported"));
+        }
+        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+        self.direct(host, uri.port_u16().unwrap_or(80)).await
+    }
+}
+
+/// The URI of an [`Intercept`] has no credentials.
+fn proxy_error(variable: &str, proxy: &Intercept, error: &dyn std::fmt::Display) -> io::Error {
+    io::Error::other(format!("proxy {} (from {variable}): {error}", proxy.uri()))
+}
+
+/// Alternates between the address families (RFC 8305 §4).
+fn interleave(addresses: &[IpAddr]) -> impl Iterator<Item = IpAddr> + use<> {
+    let (v4, v6): (Vec<_>, Vec<_>) = addresses.iter().copied().partition(IpAddr::is_ipv4);
+    (0..v4.len().max(v6.len()))
+        .flat_map(move |index| [v4.get(index).copied(), v6.get(index).copied()])
+        .flatten()
+}
+
+/// Starts the next attempt when one fails or takes [`ATTEMPT_DELAY`], and returns the first connection.
+async fn race(mut addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpStream> {
+    let (mut attempts, mut first_error) = (JoinSet::new(), None);
+    loop {
+        if let Some(address) = addresses.next() {
+            attempts.spawn(async move {
+                let stream = TcpStream::connect(address).await;
+                stream.map_err(|error| io::Error::new(error.kind(), format!("{address}: {error}")))
+            });
+        }
+        match tokio::time::timeout(ATTEMPT_DELAY, attempts.join_next()).await {
+            Ok(Some(attempt)) => match attempt? {
+                Ok(stream) => return stream.set_nodelay(true).map(|()| stream),
+                Err(error) => first_error = first_error.or(Some(error)),
+            },
+            Ok(None) => return Err(first_error.unwrap_or_else(|| io::ErrorKind::NotFound.into())),
+            Err(_) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::{TcpListener, TcpSocket};
+
+    use super::*;
+
+    fn connector(variables: &[(&str, &str)]) -> Connector {
+        let value = |name: &str| {
+            variables
+                .iter()
+                .find(|(key, _)| *key == name)
+                .map(|(_, value)| (*value).to_owned())
+        };
+        Connector::with_environment(&[], value)
+    }
+
+    fn bound() -> TcpSocket {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        socket
+    }
+
+    #[tokio::test]
+    async fn addresses_that_refuse_or_drop_connections_are_passed_over() {
+        let (refusing, full, working) = (bound(), bound().listen(0).unwrap(), bound().listen(1).unwrap());
+        let addresses = [refusing.local_addr(), full.local_addr(), working.local_addr()].map(Result::unwrap);
+        // Linux ignores further SYNs once the backlog is full.
+        let _queued = TcpStream::connect(addresses[1]).await.unwrap();
+        assert_eq!(
+            race(addresses.into_iter()).await.unwrap().peer_addr().unwrap(),
+            addresses[2]
+        );
+        let error = race(addresses.into_iter().take(1)).await.unwrap_err();
+        assert!(
+            error.to_string().starts_with(&addresses[0].to_string()),
+            "{error}"
+        );
+    }
+
+    #[test]
+    fn no_proxy_and_loopback_bypass_the_proxy() {
+        let connector = connector(&[
+            ("HTTPS_PROXY", ""),
+            ("https_proxy", "proxy.test:3128"),
+            ("NO_PROXY", ".svc, corp.test,10.0.0.0/8"),
+        ]);
+        for host in ["id.test", "notcorp.test", "192.0.2.1", "2001:db8::1"] {
+            assert!(connector.proxy_for("https", host, 443).is_some(), "{host}");
+            assert!(connector.proxy_for("http", host, 80).is_none(), "{host}");
+        }
+        for host in [
+            "kubernetes.default.svc",
+            "id.corp.test",
+            "10.1.2.3",
+            "localhost",
+            "127.0.0.1",
+            "::1",
+        ] {
+            assert!(connector.proxy_for("https", host, 443).is_none(), "{host}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_tunnel_carries_the_credentials_and_errors_do_not() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://ann:hush@{}", listener.local_addr().unwrap());
+        let connector = connector(&[("HTTPS_PROXY", &url)]);
+        for status in [200, 407] {
+            let proxy = async {
+                let (mut stream, mut request) = (listener.accept().await.unwrap().0, Vec::new());
+                while !request.ends_with(b"\r\n\r\n") {
+                    request.push(stream.read_u8().await.unwrap());
+                }
+                stream
+                    .write_all(format!("HTTP/1.1 {status} X\r\n\r\n").as_bytes())
+                    .await
+                    .unwrap();
+                String::from_utf8(request).unwrap()
+            };
+            let (request, connected) = tokio::join!(proxy, connector.tunneled("id.test", 8443));
+            assert!(
+                request.starts_with("CONNECT id.test:8443 ") && request.contains("Basic YW5uOmh1c2g="),
+                "{request}"
+            );
+            let error = connected.err().map(|error| error.to_string());
+            assert_eq!(error.is_none(), status == 200);
+            assert!(error.is_none_or(|text| text.contains("HTTPS_PROXY") && !text.contains("hush")));
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! The order in which names and name servers are tried (resolv.conf(5)).
+//!
+//! The DNS library only exchanges queries with one server. Its own server pool races servers against each other, and stops at a
+//! server that fails or refuses.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use hickory_resolver::config::{
+    ConnectionConfig, NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts,
+};
+use hickory_resolver::net::NetError;
+use hickory_resolver::proto::rr::Name;
+
+use super::guise::{Disguised, Guise};
+use super::system::{Dns, System};
+use super::{Patience, Unresolved};
+
+/// Queries one name server, over TCP if a response does not fit into a datagram.
+type Client = hickory_resolver::Resolver<Disguised>;
+
+/// Resolves names with one version of the system's files. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Resolver {
+    system: Arc<System>,
+    /// An error does not affect names in `/etc/hosts`.
+    servers: Arc<Result<Servers, String>>,
+}
+
+#[derive(Debug)]
+struct Servers {
+    clients: Vec<Client>,
+    search: Vec<Name>,
+    ndots: usize,
+    attempts: usize,
+}
+
+/// Why a name server returned no records for one name.
+pub(super) enum Miss {
+    /// There are none. Other servers are not asked.
+    Nothing,
+    /// One address family has none, and the query for the other failed. Other servers are not asked.
+    Incomplete(NetError),
+    /// It responded with an error, such as SERVFAIL or REFUSED.
+    Rejected(NetError),
+    /// It did not respond.
+    Unreachable(NetError),
+}
+
+impl From<NetError> for Miss {
+    fn from(error: NetError) -> Self {
+        match error {
+            _ if error.is_no_records_found() => Self::Nothing,
+            NetError::Dns(_) => Self::Rejected(error),
+            _ => Self::Unreachable(error),
+        }
+    }
+}
+
+impl Resolver {
+    pub(super) fn new(
+        system: &Arc<System>,
+        servers: &[SocketAddr],
+        patience: Option<Patience>,
+        guise: Guise,
+    ) -> Self {
+        let dns = match servers {
+            [] => system.dns.clone(),
+            _ => Ok(Dns {
+                servers: servers.to_vec(),
+                ..Dns::default()
+            }),
+        };
+        let servers =
+            dns.and_then(|dns| Servers::new(dns, patience, guise).map_err(|error| error.to_string()));
+        Self {
+            system: Arc::clone(system),
+            servers: Arc::new(servers),
+        }
+    }
+
+    /// Returns the addresses of an IP literal or of a name in `/etc/hosts`. DNS is never asked for those.
+    pub(super) fn fixed_addresses(&self, name: &str) -> Option<Vec<IpAddr>> {
+        let literal = name.parse().ok().map(|address| vec![address]);
+        literal.or_else(|| self.system.hosts.addresses(name).map(<[_]>::to_vec))
+    }
+
+    /// Runs `query` for each search candidate of `name` until one has records.
+    pub(super) async fn search<'r, T, F>(
+        &'r self,
+        name: &str,
+        query: impl Fn(&'r Client, Name) -> F,
+    ) -> Result<T, Unresolved>
+    where
+        F: Future<Output = Result<T, Miss>>,
+    {
+        let servers = self.servers.as_ref().as_ref();
+        let servers =
+            servers.map_err(|error| Unresolved::Failed(format!("no DNS server available: {error}")))?;
+        // Containers have names with underscores.
+        let name = Name::from_str_relaxed(name).map_err(|error| Unresolved::Failed(error.to_string()))?;
+        let mut clients: Vec<_> = servers.clients.iter().collect();
+        let (mut failure, mut skips_domains) = (None, false);
+        for candidate in servers.candidates(&name) {
+            let has_domain = candidate.num_labels() > name.num_labels();
+            if has_domain && skips_domains {
+                continue;
+            }
+            let error = match ask_in_order(&mut clients, servers.attempts, |client| {
+                query(client, candidate.clone())
+            })
+            .await
+            {
+                Ok(found) => return Ok(found),
+                Err(Miss::Nothing) => continue,
+                Err(Miss::Incomplete(error) | Miss::Rejected(error)) => error,
+                Err(Miss::Unreachable(error)) => {
+                    skips_domains |= has_domain;
+                    error
+                }
+            };
+            failure.get_or_insert(error);
+        }
+        Err(failure.map_or(Unresolved::Nothing, |error| Unresolved::Failed(error.to_string())))
+    }
+}
+
+/// Asks one server after the other until one gives a definite answer. Unreachable servers move to the end of `clients`, so that
+/// their timeout delays a search only once.
+async fn ask_in_order<'r, T, F>(
+    clients: &mut Vec<&'r Client>,
+    attempts: usize,
+    query: impl Fn(&'r Client) -> F,
+) -> Result<T, Miss>
+where
+    F: Future<Output = Result<T, Miss>>,
+{
+    let mut miss = Miss::Nothing;
+    for client in clients.repeat(attempts) {
+        match query(client).await {
+            Err(unreachable @ Miss::Unreachable(_)) => {
+                clients.sort_by_key(|other| std::ptr::eq(*other, client));
+                if !matches!(miss, Miss::Rejected(_)) {
+                    miss = unreachable;
+                }
+            }
+            Err(rejected @ Miss::Rejected(_)) => miss = rejected,
+            definite => return definite,
+        }
+    }
+    Err(miss)
+}
+
+impl Servers {
+    fn new(dns: Dns, patience: Option<Patience>, guise: Guise) -> Result<Self, NetError> {
+        let Dns {
+            servers,
+            search,
+            mut options,
+        } = dns;
+        if let Some(Patience { timeout, attempts }) = patience {
+            (options.timeout, options.attempts) = (timeout, attempts);
+        }
+        let clients = servers.iter().map(|server| client(*server, &options, guise));
+        Ok(Self {
+            clients: clients.collect::<Result<_, _>>()?,
+            search,
+            ndots: options.ndots,
+            attempts: options.attempts.max(1),
+        })
+    }
+
+    /// The fully qualified names to try for `name`, in order.
+    fn candidates(&self, name: &Name) -> Vec<Name> {
+        let mut absolute = name.clone();
+        absolute.set_fqdn(true);
+        if name.is_fqdn() || name.is_localhost() {
+            return vec![absolute];
+        }
+        let domains = self.search.iter().filter(|domain| domain.num_labels() > 0);
+        let mut names: Vec<_> = domains
+            .filter_map(|domain| name.clone().append_domain(domain).ok())
+            .collect();
+        let has_enough_dots = usize::from(name.num_labels()) > self.ndots;
+        names.insert(if has_enough_dots { 0 } else { names.len() }, absolute);
+        names
+    }
+}
+
+fn client(server: SocketAddr, options: &ResolverOpts, guise: Guise) -> Result<Client, NetError> {
+    let connections = [ConnectionConfig::udp(), ConnectionConfig::tcp()].map(|mut connection| {
+        connection.port = server.port();
+        connection
+    });
+    let config =
+        ResolverConfig::from_name_servers(vec![NameServerConfig::new(server.ip(), true, connections.into())]);
+    let mut options = options.clone();
+    options.attempts = 0;
+    options.cache_size = 0;
+    options.use_hosts_file = ResolveHosts::Never;
+    Client::builder_with_config(config, Disguised::new(guise))
+        .with_options(options)
+        .build()
+}

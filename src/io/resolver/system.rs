@@ -1,0 +1,81 @@
+//! The system's resolver files.
+
+use std::net::SocketAddr;
+use std::os::unix::fs::MetadataExt as _;
+
+use hickory_resolver::config::ResolverOpts;
+use hickory_resolver::proto::rr::Name;
+use hickory_resolver::system_conf::parse_resolv_conf;
+
+use super::hosts::Hosts;
+
+const HOSTS: &str = "/etc/hosts";
+const RESOLV_CONF: &str = "/etc/resolv.conf";
+const DNS_PORT: u16 = 53;
+
+/// The inode, size and change time of a file.
+type Version = Option<(u64, u64, i64, i64)>;
+
+/// The content of `/etc/hosts` and `/etc/resolv.conf`.
+#[derive(Debug)]
+pub(super) struct System {
+    pub(super) hosts: Hosts,
+    pub(super) dns: Result<Dns, String>,
+    versions: [Version; 2],
+}
+
+/// The settings of resolv.conf(5).
+#[derive(Clone, Debug, Default)]
+pub(super) struct Dns {
+    pub(super) servers: Vec<SocketAddr>,
+    pub(super) search: Vec<Name>,
+    pub(super) options: ResolverOpts,
+}
+
+impl System {
+    /// A missing file is treated as empty.
+    pub(super) fn read() -> Self {
+        let text = |path| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
+        // Before the content, so that no change is missed.
+        let versions = versions();
+        Self {
+            versions,
+            ..Self::parse(&text(HOSTS), &text(RESOLV_CONF))
+        }
+    }
+
+    pub(super) fn parse(hosts: &str, resolv_conf: &str) -> Self {
+        let dns = parse_resolv_conf(resolv_conf).map(|(config, options)| {
+            let (domain, search, servers) = config.into_parts();
+            Dns {
+                servers: servers
+                    .iter()
+                    .map(|server| (server.ip, DNS_PORT).into())
+                    .collect(),
+                // The domain of the host name is only the default.
+                search: if search.is_empty() {
+                    Vec::from_iter(domain)
+                } else {
+                    search
+                },
+                options,
+            }
+        });
+        Self {
+            hosts: Hosts::parse(hosts),
+            dns: dns.map_err(|error| format!("{RESOLV_CONF}: {error}")),
+            versions: [None; 2],
+        }
+    }
+
+    pub(super) fn has_changed(&self) -> bool {
+        self.versions != versions()
+    }
+}
+
+fn versions() -> [Version; 2] {
+    [HOSTS, RESOLV_CONF].map(|path| {
+        let file = std::fs::metadata(path).ok()?;
+        Some((file.ino(), file.size(), file.ctime(), file.ctime_nsec()))
+    })
+}

@@ -1,0 +1,149 @@
+//! The order of hosts file, search domains and name servers, against scripted servers.
+
+use std::sync::Mutex;
+
+use hickory_resolver::proto::op::{Message, ResponseCode};
+use hickory_resolver::proto::rr::{RData, Record};
+use tokio::net::UdpSocket;
+
+use super::*;
+
+/// A server's reaction to a query.
+#[derive(Clone, Copy)]
+enum Reply {
+    /// The address, if the query is for its family.
+    Address(&'static str),
+    Code(ResponseCode),
+    Silence,
+}
+
+use Reply::{Address, Code, Silence};
+
+const PRIVATE: &str = "10.0.0.1";
+const PUBLIC: &str = "192.0.2.1";
+
+/// Starts a server. Returns its address, and the names of its A queries without repetitions.
+async fn server(
+    reply: impl Fn(&str, RecordType) -> Reply + Send + 'static,
+) -> (SocketAddr, Arc<Mutex<Vec<String>>>) {
+    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let (address, names) = (socket.local_addr().unwrap(), Arc::<Mutex<Vec<String>>>::default());
+    let log = Arc::clone(&names);
+    tokio::spawn(async move {
+        let mut buffer = [0; 1500];
+        while let Ok((length, client)) = socket.recv_from(&mut buffer).await {
+            let request = Message::from_vec(&buffer[..length]).unwrap();
+            let query = request.queries[0].clone();
+            let (name, kind) = (query.name().to_string(), query.query_type());
+            if kind == RecordType::A && !log.lock().unwrap().contains(&name) {
+                log.lock().unwrap().push(name.clone());
+            }
+            let mut response = Message::response(request.metadata.id, request.metadata.op_code);
+            match reply(&name, kind) {
+                Silence => continue,
+                Code(code) => response.metadata.response_code = code,
+                Address(ip) => {
+                    let data = RData::from(ip.parse::<IpAddr>().unwrap());
+                    let record = (data.record_type() == kind)
+                        .then(|| Record::from_rdata(query.name().clone(), 9, data));
+                    response.answers.extend(record);
+                }
+            }
+            response.queries.push(query);
+            socket.send_to(&response.to_vec().unwrap(), client).await.unwrap();
+        }
+    });
+    (address, names)
+}
+
+fn resolver(hosts: &str, options: &str, servers: &[SocketAddr]) -> Resolver {
+    let mut system = System::parse(
+        hosts,
+        &format!("nameserver 127.0.0.1\noptions timeout:1 attempts:1\n{options}\n"),
+    );
+    system.dns.as_mut().unwrap().servers = servers.to_vec();
+    Resolver::new(&Arc::new(system), &[], None, Guise::default())
+}
+
+async fn resolve(resolver: &Resolver, name: &str) -> String {
+    let found = look_up(resolver, name, &[]).await;
+    let texts = |found: Found| {
+        found
+            .addresses
+            .iter()
+            .map(IpAddr::to_string)
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    found.map_or_else(|error| error.to_string(), texts)
+}
+
+#[tokio::test]
+async fn the_hosts_file_is_first_and_final() {
+    let (dns, asked) = server(|_, _| Address("2001:db8::1")).await;
+    let hosts = "# 10.9.9.9 billing\nbad line\n10.0.0.1 API.test my_app billing # other\n::2 billing\n";
+    let resolver = resolver(hosts, "search corp.test", &[dns]);
+    for name in ["api.test", "api.test.", "my_app"] {
+        assert_eq!(resolve(&resolver, name).await, PRIVATE, "{name}");
+    }
+    assert_eq!(resolve(&resolver, "billing").await, "10.0.0.1 ::2");
+    assert!(asked.lock().unwrap().is_empty());
+    assert_eq!(resolve(&resolver, "other").await, "2001:db8::1");
+    let without_dns = Resolver::new(&Arc::new(System::parse(hosts, "")), &[], None, Guise::default());
+    assert_eq!(resolve(&without_dns, "my_app").await, PRIVATE);
+    assert!(resolve(&without_dns, "other").await.contains("/etc/resolv.conf"));
+}
+
+#[tokio::test]
+async fn the_next_server_is_asked_only_if_the_first_is_silent_fails_or_refuses() {
+    let nothing = Unresolved::Nothing.to_string();
+    for (v4, v6, expected) in [
+        (Address(PRIVATE), Address(PRIVATE), PRIVATE),
+        (Address(PRIVATE), Code(ResponseCode::ServFail), PRIVATE),
+        (
+            Code(ResponseCode::NXDomain),
+            Code(ResponseCode::NXDomain),
+            &nothing,
+        ),
+        (Code(ResponseCode::ServFail), Code(ResponseCode::ServFail), PUBLIC),
+        (Code(ResponseCode::Refused), Code(ResponseCode::Refused), PUBLIC),
+        (Silence, Silence, PUBLIC),
+    ] {
+        let (first, _) = server(move |_, kind| if kind == RecordType::A { v4 } else { v6 }).await;
+        let (second, asked) = server(|_, _| Address(PUBLIC)).await;
+        assert_eq!(
+            resolve(&resolver("", "", &[first, second]), "app.test.").await,
+            expected
+        );
+        assert_eq!(asked.lock().unwrap().is_empty(), expected != PUBLIC);
+    }
+}
+
+#[tokio::test]
+async fn search_domains_are_tried_in_order_before_or_after_the_name_itself() {
+    for (name, ndots, expected) in [
+        ("app", 1, "app.a.test. app.b.test. app."),
+        ("app.ns", 1, "app.ns. app.ns.a.test. app.ns.b.test."),
+        ("app.ns", 5, "app.ns.a.test. app.ns.b.test. app.ns."),
+        ("app.ns.", 5, "app.ns."),
+    ] {
+        let (dns, asked) = server(|_, _| Code(ResponseCode::NXDomain)).await;
+        let options = format!("domain old.test\nsearch a.test b.test\noptions ndots:{ndots}");
+        let found = look_up(&resolver("", &options, &[dns]), name, &[]).await;
+        assert_eq!(found.err(), Some(Unresolved::Nothing));
+        assert_eq!(asked.lock().unwrap().join(" "), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_silent_server_delays_a_search_once() {
+    let (silent, asked) = server(|_, _| Silence).await;
+    let (working, _) = server(|name, _| match name {
+        "app.c.test." => Address(PRIVATE),
+        _ => Code(ResponseCode::NXDomain),
+    })
+    .await;
+    let resolver = resolver("", "search a.test b.test c.test", &[silent, working]);
+    assert_eq!(resolve(&resolver, "app").await, PRIVATE);
+    assert_eq!(*asked.lock().unwrap(), ["app.a.test."]);
+}

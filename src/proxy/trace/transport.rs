@@ -1,0 +1,78 @@
+//! Sends OTLP requests over Weir's connector.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{Request, Response, header};
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use opentelemetry_http::{HttpClient, HttpError};
+
+use weir_io::connector::{Connector, HttpConnection};
+
+/// The default of the OTLP exporter specification.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// A collector's response has at most an error message.
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
+
+/// Opens one connection per batch, so that a collector's new address is used at once.
+#[derive(Debug)]
+pub(super) struct Transport {
+    name_servers: Vec<SocketAddr>,
+    timeout: Duration,
+}
+
+impl Transport {
+    pub(super) fn new(name_servers: &[SocketAddr]) -> Self {
+        let variables = ["OTEL_EXPORTER_OTLP_TRACES_TIMEOUT", "OTEL_EXPORTER_OTLP_TIMEOUT"];
+        let millis = variables
+            .iter()
+            .find_map(|name| std::env::var(name).ok()?.parse().ok());
+        Self {
+            name_servers: name_servers.to_vec(),
+            timeout: millis.map_or(TIMEOUT, Duration::from_millis),
+        }
+    }
+
+    async fn send(&self, mut request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
+        let uri = request.uri().clone();
+        let authority = uri.authority().ok_or("the collector's URL has no host")?;
+        request
+            .headers_mut()
+            .insert(header::HOST, authority.as_str().try_into()?);
+        let (host, port) = (
+            authority.host().trim_matches(['[', ']']),
+            authority.port_u16().unwrap_or(80),
+        );
+        let stream = match Connector::new(&self.name_servers).http(host, port).await? {
+            HttpConnection::Direct(stream) => {
+                *request.uri_mut() = uri.path().try_into()?;
+                stream
+            }
+            HttpConnection::Proxied(stream, credentials) => {
+                request
+                    .headers_mut()
+                    .extend(credentials.map(|value| (header::PROXY_AUTHORIZATION, value)));
+                stream
+            }
+        };
+        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+        tokio::spawn(connection);
+        let (head, body) = sender.send_request(request.map(Full::new)).await?.into_parts();
+        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await?;
+        Ok(Response::from_parts(head, body.to_bytes()))
+    }
+}
+
+#[async_trait::async_trait]
+impl HttpClient for Transport {
+    /// Blocks the SDK's export thread, which has no runtime. The runtime ends with the request, and closes its sockets.
+    async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        runtime.block_on(async { tokio::time::timeout(self.timeout, self.send(request)).await? })
+    }
+}
