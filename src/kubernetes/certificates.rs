@@ -1,15 +1,11 @@
 //! Certificates, keys and authorities in Secrets and `ConfigMap`s, tried before a listener or a backend gets them: the proxy
 //! takes all of its certificates or none.
 
-use std::sync::{Arc, LazyLock};
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rustls::RootCertStore;
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::sign::CertifiedKey;
 use x509_cert::Certificate as X509;
 use x509_cert::der::Decode as _;
 
@@ -177,8 +173,6 @@ fn are_authorities(pem: &str) -> bool {
 
 /// Whether the proxy can serve `cert` with `key`.
 fn check(cert: &str, key: &str) -> Result<(), String> {
-    static PROVIDER: LazyLock<Arc<CryptoProvider>> =
-        LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(cert.as_bytes()).collect();
     let chain = chain.map_err(|error| format!("`tls.crt` is not valid PEM: {error}"))?;
     if chain.len() > CHAIN_MAX {
@@ -191,7 +185,10 @@ fn check(cert: &str, key: &str) -> Result<(), String> {
     X509::from_der(own).map_err(|error| format!("`tls.crt` is not a valid X.509 certificate: {error}"))?;
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes());
     let key = key.map_err(|error| format!("`tls.key` contains no private key: {error}"))?;
-    CertifiedKey::from_der(chain, key, &PROVIDER)
-        .map(|_| ())
-        .map_err(|error| format!("`tls.key` does not match `tls.crt`: {error}"))
+    weir_tls::certified_key(chain, key).map(|_| ()).map_err(|error| {
+        format!(
+            "`tls.key` cannot be used with `tls.crt`: {}",
+            weir_tls::explain(&error)
+        )
+    })
 }

@@ -10,6 +10,7 @@ use http::{HeaderMap, Method, Uri};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::server::{Accepted, Acceptor};
+use weir_tls::{HelloReader, HelloState};
 
 use crate::connection::{Connection, InFlight, Signal, Tunnel};
 use crate::metrics::Outcome;
@@ -25,7 +26,7 @@ const HELLO_BYTES_MAX: usize = 32 << 10;
 
 /// The start of a TLS connection.
 pub(super) struct Hello {
-    pub(super) parsed: Accepted,
+    server_name: Option<String>,
     /// Everything that was read, which may include early data.
     pub(super) bytes: Vec<u8>,
 }
@@ -50,25 +51,18 @@ pub(super) async fn read_hello(stream: &mut TcpStream) -> io::Result<Option<Hell
     if stream.peek(&mut first).await? == 0 || first != [HANDSHAKE] {
         return Ok(None);
     }
-    let (mut acceptor, mut bytes) = (Acceptor::default(), Vec::new());
+    let (mut reader, mut bytes) = (HelloReader::default(), Vec::new());
     while bytes.len() < HELLO_BYTES_MAX {
-        let known = bytes.len();
         bytes.reserve(2048);
         if stream.read_buf(&mut bytes).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let mut new = &bytes[known..];
-        while !new.is_empty() && acceptor.read_tls(&mut new)? > 0 {}
-        match acceptor.accept() {
-            Ok(Some(parsed)) => return Ok(Some(Hello { parsed, bytes })),
-            Ok(None) => {}
-            Err((error, mut alert)) => {
-                let mut record = Vec::new();
-                alert.write_all(&mut record)?;
-                stream.write_all(&record).await?;
-                return Err(io::Error::new(io::ErrorKind::InvalidData, error));
-            }
-        }
+        let server_name = match reader.read(&bytes) {
+            HelloState::Incomplete => continue,
+            HelloState::Invalid => None,
+            HelloState::Complete(name) => name,
+        };
+        return Ok(Some(Hello { server_name, bytes }));
     }
     Err(io::Error::new(
         io::ErrorKind::InvalidData,
@@ -76,13 +70,31 @@ pub(super) async fn read_hello(stream: &mut TcpStream) -> io::Result<Option<Hell
     ))
 }
 
+impl Hello {
+    /// Hands the hello to rustls, for termination. If rustls rejects it, the client gets an alert.
+    pub(super) async fn accept(self, stream: &mut TcpStream) -> io::Result<Accepted> {
+        let (mut acceptor, mut rest) = (Acceptor::default(), &*self.bytes);
+        while !rest.is_empty() && acceptor.read_tls(&mut rest)? > 0 {}
+        match acceptor.accept() {
+            Ok(accepted) => {
+                accepted.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "invalid ClientHello"))
+            }
+            Err((error, mut alert)) => {
+                let mut record = Vec::new();
+                alert.write_all(&mut record)?;
+                stream.write_all(&record).await?;
+                Err(io::Error::new(io::ErrorKind::InvalidData, error))
+            }
+        }
+    }
+}
+
 /// Routes the connection like `GET /` for its server name. `None` if that route terminates TLS, or if there is none.
 pub(super) fn target(connection: &Connection, hello: &Hello, client: std::net::IpAddr) -> Option<Target> {
     let plan = connection.plan();
-    let parsed = hello.parsed.client_hello();
     let (route, _) = plan.shared.route(&Wanted {
         listener: connection.entrance().place(),
-        host: parsed.server_name().unwrap_or_default(),
+        host: hello.server_name.as_deref().unwrap_or_default(),
         path: "/",
         method: &Method::GET,
         headers: &HeaderMap::new(),

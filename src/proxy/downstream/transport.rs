@@ -161,11 +161,17 @@ async fn prepare(
 
 async fn handshake(
     terminator: &Terminator,
-    stream: TcpStream,
+    mut stream: TcpStream,
     hello: Option<Hello>,
 ) -> io::Result<(ClientStream, Option<HeaderValue>)> {
-    let hello = hello.map(|hello| hello.parsed);
-    let Accepted { stream, certificate } = terminator.accept(Socket(stream), hello).await?;
+    let hello = match hello {
+        Some(hello) => Some(hello.accept(&mut stream).await?),
+        None => None,
+    };
+    let Accepted { stream, certificate } = terminator
+        .accept(Socket(stream), hello)
+        .await
+        .map_err(weir_tls::explain_io)?;
     Ok((ClientStream::Tls(Box::new(stream)), certificate))
 }
 

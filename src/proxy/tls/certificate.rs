@@ -11,8 +11,8 @@ use x509_cert::der::Decode as _;
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 
+use super::TlsError;
 use super::pem::PemFile;
-use super::{TlsError, provider};
 
 /// One certificate, ready to be served.
 pub(super) struct ServedCertificate {
@@ -44,14 +44,8 @@ impl ServedCertificate {
             hosts.to_vec()
         };
         let not_after = validity.not_after.to_unix_duration().as_secs();
-        let certified = CertifiedKey::from_der(chain, key.private_key()?, &provider());
-        let certified = certified.map_err(|source| TlsError::Key {
-            key: key.path.clone(),
-            cert: cert.path.clone(),
-            source,
-        })?;
         Ok(Self {
-            key: Arc::new(certified),
+            key: cert.certified(key)?,
             hosts,
             subject: parsed.tbs_certificate().subject().to_string(),
             not_after,

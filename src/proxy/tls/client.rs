@@ -7,15 +7,10 @@ use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::client::WebPkiServerVerifier;
-use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use tokio_rustls::rustls::crypto::{
-    WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
-};
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use tokio_rustls::rustls::{
-    ClientConfig, DigitallySignedStruct, Error as RustlsError, RootCertStore, SignatureScheme,
-};
+use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
+use tokio_rustls::rustls::sign::SingleCertAndKey;
+use weir_tls::{ServerVerifier, explain, explain_io};
 
 use super::pem::{PemFile, digest};
 use super::{ALPN_HTTP2, ALPN_HTTP11, TlsError, provider};
@@ -80,12 +75,7 @@ impl ClientTls {
         let mut config = match files.identity {
             None => builder.with_no_client_auth(),
             Some((cert, key)) => {
-                let authenticated = builder.with_client_auth_cert(cert.chain()?, key.private_key()?);
-                authenticated.map_err(|source| TlsError::Key {
-                    key: key.path,
-                    cert: cert.path,
-                    source,
-                })?
+                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(cert.certified(&key)?)))
             }
         };
         config.alpn_protocols = if options.http2 {
@@ -105,7 +95,10 @@ impl ClientTls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        self.connector.connect(name(host)?, stream).await
+        self.connector
+            .connect(name(host)?, stream)
+            .await
+            .map_err(explain_io)
     }
 
     /// The same, with an offer of nothing but HTTP/1.1.
@@ -117,7 +110,7 @@ impl ClientTls {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let connector = self.connector.with_alpn(vec![ALPN_HTTP11.to_vec()]);
-        connector.connect(name(host)?, stream).await
+        connector.connect(name(host)?, stream).await.map_err(explain_io)
     }
 }
 
@@ -160,77 +153,23 @@ impl Files {
     }
 }
 
-/// Believes whom `check` says, by the authorities of the file that it names.
-fn verifier(
-    check: ServerCheck<'_>,
-    authorities: Option<&PemFile>,
-) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
-    let roots = match (check, authorities) {
-        (ServerCheck::None, _) => return Ok(Arc::new(AnyServer::new())),
-        (_, Some(file)) => file.authorities()?,
-        (_, None) => system_roots()?,
+/// Returns the verifier for `check`, whose CA file is `authorities`.
+fn verifier(check: ServerCheck<'_>, authorities: Option<&PemFile>) -> Result<Arc<ServerVerifier>, TlsError> {
+    let verifier = match (check, authorities) {
+        (ServerCheck::None, _) => Ok(ServerVerifier::insecure()),
+        (_, Some(file)) => ServerVerifier::private(&file.authorities()?),
+        (_, None) => ServerVerifier::public(&system_roots()?),
     };
-    let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider()).build();
-    Ok(verifier.map_err(|error| TlsError::Setup(error.to_string()))?)
+    verifier
+        .map(Arc::new)
+        .map_err(|error| TlsError::Setup(explain(&error)))
 }
 
-/// What `SSL_CERT_FILE` and `SSL_CERT_DIR` name, or else the system's own store.
-pub(super) fn system_roots() -> Result<Arc<RootCertStore>, TlsError> {
-    let mut store = RootCertStore::empty();
-    let loaded = rustls_native_certs::load_native_certs();
-    // Stores hold certificates that nobody should trust any more; those are skipped.
-    let (added, _) = store.add_parsable_certificates(loaded.certs);
-    if added == 0 {
+/// The certificates in `SSL_CERT_FILE` and `SSL_CERT_DIR`, or else in the system's store.
+pub(super) fn system_roots() -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let certificates = rustls_native_certs::load_native_certs().certs;
+    if certificates.is_empty() {
         return Err(TlsError::NoSystemRoots);
     }
-    Ok(Arc::new(store))
-}
-
-/// Believes every certificate, but still that the other end holds its key.
-#[derive(Debug)]
-struct AnyServer {
-    algorithms: WebPkiSupportedAlgorithms,
-}
-
-impl AnyServer {
-    fn new() -> Self {
-        Self {
-            algorithms: provider().signature_verification_algorithms,
-        }
-    }
-}
-
-impl ServerCertVerifier for AnyServer {
-    fn verify_server_cert(
-        &self,
-        _end_entity: &CertificateDer<'_>,
-        _intermediates: &[CertificateDer<'_>],
-        _server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        _now: UnixTime,
-    ) -> Result<ServerCertVerified, RustlsError> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, RustlsError> {
-        verify_tls12_signature(message, cert, signed, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, RustlsError> {
-        verify_tls13_signature(message, cert, signed, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
+    Ok(certificates)
 }

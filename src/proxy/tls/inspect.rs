@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use tokio_rustls::rustls::Error as RustlsError;
 use x509_cert::Certificate;
 
 use super::certificate::{ServedCertificate, parse};
@@ -163,10 +164,24 @@ impl Inspection {
 
     fn authorities(&mut self, key: String, path: PathBuf) {
         let named = Named { key, path };
-        if let Some(file) = self.read(&named)
-            && let Err(error) = file.authorities()
-        {
-            self.fault(named.key, &error);
+        let Some(file) = self.read(&named) else { return };
+        match file.authorities() {
+            Err(error) => self.fault(named.key, &error),
+            // Public bundles have a few such CAs among many others.
+            Ok(certificates) => {
+                let kinds: Option<Vec<_>> = certificates.iter().map(weir_tls::unsupported_key).collect();
+                if let Some([kind, ..]) = kinds.as_deref() {
+                    let problem = format!(
+                        "`{}` cannot verify any peer: {kind} keys are not supported",
+                        file.path.display()
+                    );
+                    self.warn(
+                        &named,
+                        problem,
+                        "use a CA with an RSA, ECDSA P-256 or P-384, or Ed25519 key",
+                    );
+                }
+            }
         }
     }
 
@@ -205,6 +220,11 @@ fn remedy(error: &TlsError) -> &'static str {
         TlsError::Pem { .. } | TlsError::Lacking { .. } => {
             "use a PEM file (`-----BEGIN …`); private keys must not have a passphrase"
         }
+        // The message has the remedy.
+        TlsError::Key {
+            source: RustlsError::InvalidCertificate(_),
+            ..
+        } => "",
         TlsError::Key { .. } => "use the private key that matches the certificate",
         TlsError::NoSystemRoots => "install the system CA certificates (ca-certificates), or set `ca_file`",
         TlsError::Certificate { .. } | TlsError::Setup(_) => "",

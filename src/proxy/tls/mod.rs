@@ -17,11 +17,10 @@ mod watch;
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, LazyLock};
 
 use thiserror::Error;
 use tokio_rustls::rustls;
-use tokio_rustls::rustls::crypto::CryptoProvider;
+pub(super) use weir_tls::provider;
 
 pub(super) use client::{ClientIdentity, ClientTls, ClientTlsOptions, ServerCheck, speaks_http2};
 pub use inspect::{FileFinding, inspect_files};
@@ -32,13 +31,6 @@ pub(super) use watch::{Certificates, POLL_INTERVAL, Watch};
 /// ALPN names of HTTP/2 and HTTP/1.1 (RFC 7301 §6, RFC 9113 §3.1).
 pub(super) const ALPN_HTTP2: &[u8] = b"h2";
 pub(super) const ALPN_HTTP11: &[u8] = b"http/1.1";
-
-/// The cryptography that both sides use.
-pub(super) fn provider() -> Arc<CryptoProvider> {
-    static PROVIDER: LazyLock<Arc<CryptoProvider>> =
-        LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
-    Arc::clone(&PROVIDER)
-}
 
 /// Why TLS could not be set up. What was in force before still is.
 #[derive(Debug, Error)]
@@ -84,7 +76,7 @@ pub enum TlsError {
         why: String,
     },
     /// A private key cannot be used, or belongs to another certificate.
-    #[error("the key in `{}` cannot be used with `{}`: {source}", key.display(), cert.display())]
+    #[error("the key in `{}` cannot be used with `{}`: {}", key.display(), cert.display(), weir_tls::explain(source))]
     Key {
         /// The file with the key.
         key: PathBuf,

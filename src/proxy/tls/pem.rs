@@ -8,6 +8,7 @@ use sha2::{Digest as _, Sha256};
 use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::{Error as PemError, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::sign::CertifiedKey;
 
 use super::TlsError;
 use weir_settings::config::PemSource;
@@ -99,15 +100,24 @@ impl PemFile {
         })
     }
 
-    /// The certificates as authorities.
-    pub(super) fn authorities(&self) -> Result<Arc<RootCertStore>, TlsError> {
-        let mut store = RootCertStore::empty();
-        for certificate in self.certificates()? {
+    /// The certificates, each of which is usable as a trust anchor.
+    pub(super) fn authorities(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+        let (certificates, mut store) = (self.certificates()?, RootCertStore::empty());
+        for certificate in &certificates {
             store
-                .add(certificate)
+                .add(certificate.clone())
                 .map_err(|error| self.unusable(error.to_string()))?;
         }
-        Ok(Arc::new(store))
+        Ok(certificates)
+    }
+
+    /// The certificates with the private key in `key`.
+    pub(super) fn certified(&self, key: &Self) -> Result<Arc<CertifiedKey>, TlsError> {
+        weir_tls::certified_key(self.chain()?, key.private_key()?).map_err(|source| TlsError::Key {
+            key: key.path.clone(),
+            cert: self.path.clone(),
+            source,
+        })
     }
 
     pub(super) fn unusable(&self, why: String) -> TlsError {

@@ -9,10 +9,11 @@ use http::HeaderValue;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::ring::Ticketer;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
-use tokio_rustls::rustls::server::{self, NoServerSessionStorage, WebPkiClientVerifier};
+use tokio_rustls::rustls::server::{self, NoServerSessionStorage};
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{ServerConfig, SupportedProtocolVersion};
 use tokio_rustls::server::{StartHandshake, TlsStream};
+use weir_tls::{ClientVerifier, explain};
 
 use super::certificate::{CertificatesByName, ServedCertificate};
 use super::client_cert::header_value;
@@ -211,14 +212,11 @@ impl Files {
         let (Some(file), Some(auth)) = (&self.client_ca, &section.client_auth) else {
             return Ok(None);
         };
-        let builder = WebPkiClientVerifier::builder_with_provider(file.authorities()?, provider());
-        let builder = match auth.mode {
-            ClientAuth::Required => builder,
-            ClientAuth::Optional => builder.allow_unauthenticated(),
-        };
-        let verifier = builder.build();
-        verifier
-            .map(Some)
-            .map_err(|error| file.unusable(error.to_string()))
+        let verifier =
+            ClientVerifier::new(&file.authorities()?).map_err(|error| file.unusable(explain(&error)))?;
+        Ok(Some(Arc::new(match auth.mode {
+            ClientAuth::Required => verifier,
+            ClientAuth::Optional => verifier.optional(),
+        })))
     }
 }

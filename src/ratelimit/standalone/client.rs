@@ -45,7 +45,12 @@ pub(super) async fn connect(
             let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
             (
                 "https",
-                Box::new(TlsConnector::from(config).connect(name, socket).await?),
+                Box::new(
+                    TlsConnector::from(config)
+                        .connect(name, socket)
+                        .await
+                        .map_err(weir_tls::explain_io)?,
+                ),
             )
         }
         None => ("http", Box::new(socket)),

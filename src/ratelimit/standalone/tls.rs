@@ -7,16 +7,15 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::client::WebPkiServerVerifier;
-use tokio_rustls::rustls::client::danger::ServerCertVerifier;
-use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
+use tokio_rustls::rustls::server::NoServerSessionStorage;
+use tokio_rustls::rustls::sign::SingleCertAndKey;
+use tokio_rustls::rustls::{self, ClientConfig, ServerConfig};
+use weir_tls::{ClientVerifier, ServerVerifier, certified_key, explain, provider};
 
 use super::environment::{ClientTlsFiles, KeyPair, ServerTlsFiles};
-use super::verifiers::{AnyServer, ClientOrReplica};
+use super::verifiers::ClientOrReplica;
 use crate::server::Stream;
 
 const ALPN_HTTP2: &[u8] = b"h2";
@@ -103,33 +102,37 @@ impl Identity {
             key: key.map_err(|_| invalid(&files.key, "contains no PEM private key"))?,
         })
     }
+
+    fn resolver(&self) -> io::Result<Arc<SingleCertAndKey>> {
+        let key = certified_key(self.chain.clone(), self.key.clone_key());
+        Ok(Arc::new(key.map_err(explained)?.into()))
+    }
 }
 
 impl Loaded {
     fn new(contents: Contents, files: &ServerTlsFiles) -> io::Result<Self> {
-        let Identity { chain, key } = &contents.identity;
         let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
         let builder = builder.map_err(io::Error::other)?;
         let builder = match &contents.client_ca {
             Some(authorities) => {
-                let verifier =
-                    WebPkiClientVerifier::builder_with_provider(roots(authorities.clone()), provider());
                 let name = files.client_name.clone().map(ServerName::try_from).transpose();
                 builder.with_client_cert_verifier(Arc::new(ClientOrReplica {
-                    verifier: verifier.build().map_err(io::Error::other)?,
+                    verifier: Arc::new(ClientVerifier::new(authorities).map_err(explained)?),
                     name: name.map_err(|error| io::Error::other(format!("GRPC_CLIENT_TLS_SAN: {error}")))?,
-                    own: chain.first().cloned(),
+                    own: contents.identity.chain.first().cloned(),
                 }))
             }
             None => builder.with_no_client_auth(),
         };
-        let server = builder.with_single_cert(chain.clone(), key.clone_key());
-        let mut server = server.map_err(|error| invalid(&files.identity.cert, error))?;
+        let resolver = contents.identity.resolver();
+        let mut server =
+            builder.with_cert_resolver(resolver.map_err(|error| invalid(&files.identity.cert, error))?);
         server.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
         // Connections are long-lived, and a resumed session would skip the check of the client certificate.
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
-        let verifier = Arc::new(AnyServer(provider().signature_verification_algorithms));
+        // Peer discovery only returns addresses to try, and the gossip key authenticates the nodes behind them.
+        let verifier = ServerVerifier::insecure();
         Ok(Self {
             client: client(verifier, Some(&contents.identity))?,
             server: Arc::new(server),
@@ -140,42 +143,26 @@ impl Loaded {
 
 /// Reads the files of the xDS client; blocks.
 pub(super) fn client_config(files: &ClientTlsFiles) -> io::Result<Arc<ClientConfig>> {
-    let authorities = match &files.ca {
-        Some(path) => certificates(path)?,
-        None => rustls_native_certs::load_native_certs().certs,
+    let verifier = match &files.ca {
+        Some(path) => ServerVerifier::private(&certificates(path)?),
+        None => ServerVerifier::public(&rustls_native_certs::load_native_certs().certs),
     };
-    let verifier = WebPkiServerVerifier::builder_with_provider(roots(authorities), provider()).build();
     let identity = files.identity.as_ref().map(Identity::read).transpose()?;
-    client(verifier.map_err(io::Error::other)?, identity.as_ref())
+    client(verifier.map_err(explained)?, identity.as_ref())
 }
 
-fn client(
-    verifier: Arc<dyn ServerCertVerifier>,
-    identity: Option<&Identity>,
-) -> io::Result<Arc<ClientConfig>> {
+fn client(verifier: ServerVerifier, identity: Option<&Identity>) -> io::Result<Arc<ClientConfig>> {
     let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
     let builder = builder
         .map_err(io::Error::other)?
         .dangerous()
-        .with_custom_certificate_verifier(verifier);
+        .with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match identity {
-        Some(Identity { chain, key }) => builder
-            .with_client_auth_cert(chain.clone(), key.clone_key())
-            .map_err(io::Error::other)?,
+        Some(identity) => builder.with_client_cert_resolver(identity.resolver()?),
         None => builder.with_no_client_auth(),
     };
     config.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
     Ok(Arc::new(config))
-}
-
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
-}
-
-fn roots(authorities: Vec<CertificateDer<'static>>) -> Arc<RootCertStore> {
-    let mut store = RootCertStore::empty();
-    store.add_parsable_certificates(authorities);
-    Arc::new(store)
 }
 
 fn certificates(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
@@ -189,6 +176,11 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
     let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
     read.map_err(|error| invalid(path, error))?;
     Ok(bytes)
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "an argument of `map_err`")]
+fn explained(error: rustls::Error) -> io::Error {
+    io::Error::other(explain(&error))
 }
 
 fn invalid(path: &Path, problem: impl std::fmt::Display) -> io::Error {

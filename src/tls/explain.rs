@@ -1,0 +1,43 @@
+//! Messages that name the cause of a TLS failure and its remedy.
+
+use std::io;
+
+use rustls::{AlertDescription, CertificateError, Error};
+
+pub(crate) const SUPPORTED_KEYS: &str = "RSA with 2048 to 4096 bits, ECDSA P-256 or P-384, or Ed25519";
+
+/// An error of this crate, whose text [`explain`] returns as it is.
+pub(crate) fn rejection(text: String) -> Error {
+    let error: Box<dyn std::error::Error + Send + Sync> = text.into();
+    CertificateError::Other(rustls::OtherError(error.into())).into()
+}
+
+/// Describes `error` for operators.
+#[must_use]
+pub fn explain(error: &Error) -> String {
+    match error {
+        Error::InvalidCertificate(CertificateError::Other(other)) => other.to_string(),
+        Error::InconsistentKeys(_) => "the key belongs to another certificate".to_owned(),
+        Error::InvalidCertificate(
+            CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
+        ) => format!(
+            "a certificate is signed with an unsupported algorithm, such as SHA-1 or ECDSA P-521; use a CA with {SUPPORTED_KEYS}"
+        ),
+        // The server does not say more, and sends no certificate.
+        Error::AlertReceived(AlertDescription::HandshakeFailure) => format!(
+            "{error}; the server may need a client certificate, lack an ECDHE cipher suite with AES-GCM or ChaCha20, or have an \
+             unsupported key such as ECDSA P-521"
+        ),
+        _ => error.to_string(),
+    }
+}
+
+/// Applies [`explain`] to the error of a handshake over a socket.
+#[must_use]
+pub fn explain_io(error: io::Error) -> io::Error {
+    match error.get_ref().and_then(|source| source.downcast_ref()) {
+        Some(source) => io::Error::new(error.kind(), explain(source)),
+        None => error,
+    }
+}

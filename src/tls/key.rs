@@ -1,0 +1,134 @@
+//! The public keys of certificates of any X.509 version, and signatures by them.
+
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::crypto::{verify_tls12_signature, verify_tls13_signature, verify_tls13_signature_with_raw_key};
+use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer};
+use rustls::{CertificateError, DigitallySignedStruct, Error, PeerMisbehaved};
+use x509_cert::Certificate;
+use x509_cert::certificate::Version;
+use x509_cert::der::asn1::{AnyRef, ObjectIdentifier, UintRef};
+use x509_cert::der::{Decode as _, Encode as _};
+use x509_cert::spki::AlgorithmIdentifierOwned;
+
+use crate::provider;
+
+const RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
+const RSA_PSS: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.10");
+const ECDSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.2.1");
+const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
+const ED448: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.113");
+const P256: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.3.1.7");
+const P384: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.34");
+const P521: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.35");
+
+/// ring verifies signatures of RSA keys up to this size.
+const RSA_VERIFIED_BITS_MAX: usize = 8192;
+
+pub(crate) type Signature = Result<HandshakeSignatureValid, Error>;
+
+pub(crate) fn parse(der: &CertificateDer<'_>) -> Result<Certificate, Error> {
+    Certificate::from_der(der).map_err(|_| CertificateError::BadEncoding.into())
+}
+
+pub(crate) fn public_key(certificate: &Certificate) -> Result<SubjectPublicKeyInfoDer<'static>, Error> {
+    let der = certificate.tbs_certificate().subject_public_key_info().to_der();
+    Ok(der.map_err(|_| CertificateError::BadEncoding)?.into())
+}
+
+/// Names the key type of a certificate if Weir cannot verify its signatures, as in "ECDSA P-521".
+#[must_use]
+pub fn unsupported_key(certificate: &CertificateDer<'_>) -> Option<String> {
+    unsupported(&parse(certificate).ok()?, RSA_VERIFIED_BITS_MAX)
+}
+
+pub(crate) fn unsupported(certificate: &Certificate, rsa_bits_max: usize) -> Option<String> {
+    let key = certificate.tbs_certificate().subject_public_key_info();
+    let curve = || {
+        key.algorithm
+            .parameters
+            .as_ref()?
+            .decode_as::<ObjectIdentifier>()
+            .ok()
+    };
+    match key.algorithm.oid {
+        ED25519 => None,
+        ED448 => Some("Ed448".to_owned()),
+        RSA_PSS => Some("RSA-PSS".to_owned()),
+        ECDSA => match curve() {
+            Some(P256 | P384) => None,
+            Some(P521) => Some("ECDSA P-521".to_owned()),
+            Some(other) => Some(format!("ECDSA (curve {other})")),
+            None => Some("ECDSA (explicit curve parameters)".to_owned()),
+        },
+        RSA => {
+            let numbers = Vec::<UintRef<'_>>::from_der(key.subject_public_key.raw_bytes()).ok()?;
+            let bits = numbers.first()?.as_bytes().len() * 8;
+            (!(2048..=rsa_bits_max).contains(&bits)).then(|| format!("{bits}-bit RSA"))
+        }
+        other => Some(format!("algorithm {other}")),
+    }
+}
+
+/// Whether `algorithm` has the content `expected`, which is the form that rustls uses.
+pub(crate) fn is_algorithm(algorithm: &AlgorithmIdentifierOwned, expected: &[u8]) -> bool {
+    let der = algorithm.to_der().unwrap_or_default();
+    AnyRef::from_der(&der).is_ok_and(|sequence| sequence.value() == expected)
+}
+
+/// Verifies `signature` with the key of `signer`, by the one of `algorithms` that is for its key type.
+pub(crate) fn verify<'a>(
+    signer: &Certificate,
+    algorithms: impl IntoIterator<Item = &'a &'static dyn SignatureVerificationAlgorithm>,
+    message: &[u8],
+    signature: &[u8],
+) -> Result<(), Error> {
+    let key = signer.tbs_certificate().subject_public_key_info();
+    let bytes = key
+        .subject_public_key
+        .as_bytes()
+        .ok_or(CertificateError::BadEncoding)?;
+    let mut fitting = algorithms
+        .into_iter()
+        .filter(|algorithm| is_algorithm(&key.algorithm, &algorithm.public_key_alg_id()));
+    match fitting.any(|algorithm| algorithm.verify_signature(bytes, message, signature).is_ok()) {
+        true => Ok(()),
+        false => Err(CertificateError::BadSignature.into()),
+    }
+}
+
+/// The certificate, if rustls cannot read its key because of its version.
+fn version_1(der: &CertificateDer<'_>) -> Option<Certificate> {
+    parse(der)
+        .ok()
+        .filter(|certificate| certificate.tbs_certificate().version() == Version::V1)
+}
+
+pub(crate) fn verify_tls12(
+    message: &[u8],
+    der: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+) -> Signature {
+    let supported = provider().signature_verification_algorithms;
+    verify_tls12_signature(message, der, signed, &supported).or_else(|error| {
+        let certificate = version_1(der).ok_or(error)?;
+        let algorithms = supported
+            .mapping
+            .iter()
+            .find(|(scheme, _)| *scheme == signed.scheme);
+        let (_, algorithms) = algorithms.ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
+        verify(&certificate, *algorithms, message, signed.signature())
+            .map(|()| HandshakeSignatureValid::assertion())
+    })
+}
+
+pub(crate) fn verify_tls13(
+    message: &[u8],
+    der: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+) -> Signature {
+    let supported = provider().signature_verification_algorithms;
+    verify_tls13_signature(message, der, signed, &supported).or_else(|error| {
+        let key = public_key(&version_1(der).ok_or(error)?)?;
+        verify_tls13_signature_with_raw_key(message, &key, signed, &supported)
+    })
+}

@@ -1,0 +1,273 @@
+//! The certificates of OpenSSL's commands in each role, in handshakes without I/O.
+
+use std::process::Command;
+use std::time::Duration;
+
+use rustls::client::danger::ServerCertVerifier as _;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{ClientConfig, ClientConnection, Connection, ServerConfig, ServerConnection};
+use x509_cert::certificate::Version;
+use x509_cert::der::asn1::{AnyRef, BitStringRef};
+use x509_cert::der::{Decode as _, Encode as _};
+
+use super::*;
+
+const P256: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256";
+const NAMED: &str = "-addext subjectAltName=DNS:app.test";
+const LEAF: &str = "-addext basicConstraints=CA:FALSE";
+
+struct Issued {
+    cert: CertificateDer<'static>,
+    key: PrivateKeyDer<'static>,
+    /// The certificate and the key.
+    pem: String,
+}
+
+/// Runs `openssl req -x509`, which marks its certificates as CAs.
+fn req(name: &str, options: &str, issuer: Option<&Issued>) -> Issued {
+    let directory = tempfile::tempdir().unwrap();
+    let mut command = Command::new("openssl");
+    command.current_dir(&directory).args([
+        "req",
+        "-x509",
+        "-nodes",
+        "-keyout",
+        "-",
+        "-subj",
+        &format!("/CN={name}"),
+    ]);
+    command
+        .args(if options.contains("-newkey") { "" } else { P256 }.split_whitespace())
+        .args(options.split_whitespace());
+    if let Some(issuer) = issuer {
+        std::fs::write(directory.path().join("ca"), &issuer.pem).unwrap();
+        command.args(["-CA", "ca", "-CAkey", "ca"]);
+    }
+    let output = command.output().expect("openssl is installed");
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Issued {
+        cert: CertificateDer::from_pem_slice(&output.stdout).unwrap(),
+        key: PrivateKeyDer::from_pem_slice(&output.stdout).unwrap(),
+        pem: String::from_utf8(output.stdout).unwrap(),
+    }
+}
+
+/// Removes version and extensions from a certificate, and signs it again. OpenSSL 3.2 and later cannot be relied on for that.
+fn version_1(name: &str, issuer: Option<&Issued>) -> Issued {
+    let mut issued = req(name, "", issuer);
+    let parts = Vec::<AnyRef<'_>>::from_der(&issued.cert).unwrap();
+    let (content, algorithm) = (parts[0], parts[1]);
+    let content = content.decode_as::<Vec<AnyRef<'_>>>().unwrap()[1..7]
+        .to_vec()
+        .to_der()
+        .unwrap();
+    let signer = identity(issuer.unwrap_or(&issued))
+        .key
+        .choose_scheme(&[rustls::SignatureScheme::ECDSA_NISTP256_SHA256]);
+    let signature = BitStringRef::from_bytes(&signer.unwrap().sign(&content).unwrap())
+        .unwrap()
+        .to_der()
+        .unwrap();
+    let parts = vec![
+        AnyRef::from_der(&content).unwrap(),
+        algorithm,
+        AnyRef::from_der(&signature).unwrap(),
+    ];
+    issued.cert = parts.to_der().unwrap().into();
+    assert_eq!(
+        key::parse(&issued.cert).unwrap().tbs_certificate().version(),
+        Version::V1
+    );
+    issued
+}
+
+fn identity(issued: &Issued) -> Arc<CertifiedKey> {
+    certified_key(vec![issued.cert.clone()], issued.key.clone_key()).unwrap()
+}
+
+/// Returns the outcome of a handshake for `app.test`, which must be the same in TLS 1.2 and 1.3.
+fn handshake(
+    server: &Arc<CertifiedKey>,
+    verifier: ServerVerifier,
+    client: Option<(Arc<CertifiedKey>, &Issued)>,
+) -> String {
+    let (verifier, client) = (Arc::new(verifier), client.map(|(key, ca)| (key, ca.cert.clone())));
+    let [old, new] = [&rustls::version::TLS12, &rustls::version::TLS13].map(|version| {
+        let near = ClientConfig::builder_with_provider(provider())
+            .with_protocol_versions(&[version])
+            .unwrap();
+        let near = near
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::clone(&verifier) as _);
+        let far = ServerConfig::builder_with_provider(provider())
+            .with_protocol_versions(&[version])
+            .unwrap();
+        let (near, far) = match &client {
+            None => (near.with_no_client_auth(), far.with_no_client_auth()),
+            Some((key, ca)) => (
+                near.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(key)))),
+                far.with_client_cert_verifier(Arc::new(
+                    ClientVerifier::new(std::slice::from_ref(ca)).unwrap(),
+                )),
+            ),
+        };
+        let far = far.with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(server))));
+        let mut from: Connection = ClientConnection::new(near.into(), "app.test".try_into().unwrap())
+            .unwrap()
+            .into();
+        let mut to: Connection = ServerConnection::new(far.into()).unwrap().into();
+        while from.is_handshaking() || to.is_handshaking() {
+            let mut bytes = Vec::new();
+            from.write_tls(&mut bytes).unwrap();
+            to.read_tls(&mut &*bytes).unwrap();
+            if let Err(error) = to.process_new_packets() {
+                return explain(&error);
+            }
+            std::mem::swap(&mut from, &mut to);
+        }
+        "ok".to_owned()
+    });
+    assert_eq!(old, new);
+    new
+}
+
+fn trusting(ca: &Issued) -> ServerVerifier {
+    ServerVerifier::private(std::slice::from_ref(&ca.cert)).unwrap()
+}
+
+#[test]
+fn servers_and_clients_are_verified_against_a_ca_file() {
+    let (ca, impostor) = (req("ca", "", None), req("ca", "", None));
+    let constrained = req(
+        "ca",
+        "-addext nameConstraints=critical,permitted;DNS:other.test",
+        None,
+    );
+    let signed = |options: &str| req("app.test", options, Some(&ca));
+    let own = |options: &str| req("app.test", options, None);
+    let (no_name, untrusted, purpose) = (
+        "no subjectAltName",
+        "the configured CA file must contain",
+        "InvalidPurpose",
+    );
+    // The certificate; the CA file, if that is not the certificate itself; the results as a server and as a client.
+    let cases = [
+        (own(""), None, "ok", "ok"),
+        (own(NAMED), None, "ok", "ok"),
+        (own(LEAF), None, "ok", "ok"),
+        (own("-newkey rsa:2048"), None, "ok", "ok"),
+        (req("*.test", "", None), None, "ok", "ok"),
+        (version_1("app.test", None), None, "ok", "ok"),
+        (signed(NAMED), Some(&ca), "ok", "ok"),
+        (signed(&format!("{NAMED} {LEAF}")), Some(&ca), "ok", "ok"),
+        (signed(""), Some(&ca), no_name, "ok"),
+        (version_1("app.test", Some(&ca)), Some(&ca), no_name, "ok"),
+        (
+            req("other.test", "", None),
+            None,
+            "common name \"other.test\"",
+            "ok",
+        ),
+        (
+            own("-addext subjectAltName=DNS:other.test"),
+            None,
+            "not valid for name",
+            "ok",
+        ),
+        (own("-addext extendedKeyUsage=serverAuth"), None, "ok", purpose),
+        (own("-addext extendedKeyUsage=clientAuth"), None, purpose, "ok"),
+        (own("-addext keyUsage=keyCertSign"), None, purpose, purpose),
+        (
+            own("-addext 1.2.3.4=critical,ASN1:NULL"),
+            None,
+            "Critical",
+            "Critical",
+        ),
+        (own(NAMED), Some(&ca), untrusted, untrusted),
+        (signed(NAMED), None, untrusted, untrusted),
+        (signed(NAMED), Some(&impostor), untrusted, untrusted),
+        (signed(&format!("{NAMED} -sha1")), Some(&ca), untrusted, untrusted),
+        (
+            version_1("app.test", Some(&ca)),
+            Some(&impostor),
+            untrusted,
+            untrusted,
+        ),
+        (
+            req("app.test", NAMED, Some(&constrained)),
+            Some(&constrained),
+            untrusted,
+            untrusted,
+        ),
+    ];
+    for (index, (issued, ca, as_server, as_client)) in cases.iter().enumerate() {
+        let (key, ca) = (identity(issued), ca.unwrap_or(issued));
+        let server = handshake(&key, trusting(ca), None);
+        let client = handshake(&key, ServerVerifier::insecure(), Some((Arc::clone(&key), ca)));
+        for (found, expected) in [(server, as_server), (client, as_client)] {
+            assert!(
+                found.contains(expected) && (found == "ok") == (*expected == "ok"),
+                "case {index}: {found}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_peer_with_a_version_1_certificate_must_have_its_key() {
+    let (issued, other) = (version_1("app.test", None), identity(&req("other", "", None)));
+    let stolen = Arc::new(CertifiedKey::new(
+        vec![issued.cert.clone()],
+        Arc::clone(&other.key),
+    ));
+    assert!(handshake(&stolen, ServerVerifier::insecure(), None).contains("BadSignature"));
+    assert!(handshake(&other, ServerVerifier::insecure(), Some((stolen, &issued))).contains("BadSignature"));
+    let mismatch = certified_key(other.cert.clone(), issued.key).unwrap_err();
+    assert_eq!(explain(&mismatch), "the key belongs to another certificate");
+}
+
+#[test]
+fn a_pinned_certificate_is_valid_only_within_its_dates_and_only_from_a_ca_file() {
+    let issued = req("app.test", NAMED, None);
+    let validity = *key::parse(&issued.cert).unwrap().tbs_certificate().validity();
+    let (start, end, second) = (
+        validity.not_before.to_unix_duration(),
+        validity.not_after.to_unix_duration(),
+        Duration::from_secs(1),
+    );
+    let is_valid = |verifier: &ServerVerifier, time| {
+        let (name, time) = ("app.test".try_into().unwrap(), UnixTime::since_unix_epoch(time));
+        verifier
+            .verify_server_cert(&issued.cert, &[], &name, &[], time)
+            .is_ok()
+    };
+    let results = [start - second, start, end, end + second].map(|time| is_valid(&trusting(&issued), time));
+    assert_eq!(results, [false, true, true, false]);
+    assert!(!is_valid(
+        &ServerVerifier::public(std::slice::from_ref(&issued.cert)).unwrap(),
+        start
+    ));
+}
+
+#[test]
+fn unsupported_keys_are_named() {
+    for (options, kind) in [
+        ("-newkey ec -pkeyopt ec_paramgen_curve:P-521", "ECDSA P-521"),
+        ("-newkey rsa:1024", "1024-bit RSA"),
+        ("-newkey ed448", "Ed448"),
+    ] {
+        let issued = req("app.test", options, None);
+        assert_eq!(unsupported_key(&issued.cert).as_deref(), Some(kind));
+        let message = explain(&certified_key(vec![issued.cert], issued.key).unwrap_err());
+        assert!(
+            message.starts_with(&format!("{kind} keys are not supported")),
+            "{message}"
+        );
+    }
+}
