@@ -109,7 +109,7 @@ pub mod admin {
 
 #[doc(hidden)]
 pub mod admission {
-    pub use weir_io::admission::{
+    pub use weir_node::admission::{
         ANNOUNCE_MAX, Announced, ConfirmationWaits, LATENCY_BUCKETS, OnDue, Rights, Slots, WaitEnd, WaitLog,
         bucket_of, get_in_touch, micros, wall_clock,
     };

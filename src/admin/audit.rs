@@ -4,8 +4,8 @@ use std::collections::HashMap;
 
 use weir_core::limit::{Limiter, Period, Rule, RuleId};
 use weir_core::replication::{AuditReading, Excess, ExcessTotal, WindowAudit};
+use weir_node::periods_by_id;
 
-use super::limits::periods_by_id;
 use super::metrics::{AuditedExcess, AuditedWindow};
 use super::views::{AuditView, ExcessView, WindowAuditView, rfc3339};
 

@@ -7,7 +7,6 @@
 mod api;
 pub mod audit;
 mod bans;
-pub mod burst_protection;
 mod limits;
 pub mod metrics;
 mod page;
@@ -15,6 +14,11 @@ pub mod status;
 pub mod troubles;
 mod usage;
 pub mod views;
+
+/// The reasons for which burst protection can be degraded.
+pub mod burst_protection {
+    pub use weir_io::problem::Degradation;
+}
 
 use std::convert::Infallible;
 use std::fmt;

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 use weir_core::limit::{
-    Charge, Counters, DeniedKey, KeyHash, Limiter, Period, RowKey, RowRef, RowView, Rule, RuleId, Rules,
-    UnixMillis, WindowLimit, WindowState,
+    Charge, Counters, DeniedKey, KeyHash, Limiter, Period, RowKey, RowRef, RowView, Rule, RuleId, UnixMillis,
+    WindowLimit, WindowState,
 };
 use weir_core::readings::{RowCount, RowCounts};
+use weir_node::periods_by_id;
 
 use super::usage::Usage;
 use super::views::{
@@ -459,21 +460,6 @@ pub(super) async fn preview(
         windows: known.windows.iter().map(ToString::to_string).collect(),
         changed: counted.await,
     })
-}
-
-/// What each id stands for.
-pub(super) fn periods_by_id(rules: &Rules) -> HashMap<RuleId, (&Rule, Period)> {
-    let windows = |rule: &'_ Rule| {
-        rule.counted_windows()
-            .map(|window| window.period)
-            .collect::<Vec<_>>()
-    };
-    let pairs = rules
-        .iter()
-        .flat_map(|(_, rule)| windows(rule).into_iter().map(move |period| (rule, period)));
-    pairs
-        .map(|(rule, period)| (rule.id(period), (rule, period)))
-        .collect()
 }
 
 fn limit_view(

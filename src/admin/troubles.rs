@@ -1,15 +1,9 @@
-//! What goes wrong on one node, as it tells its peers, so that any node knows it of all. Pure.
+//! The released form of the problems that a node publishes. It gets no new variants: add those to [`Problem`]. Pure.
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use weir_io::problem::{self, Degradation, Problem};
 
-use super::burst_protection::Degradation;
-
-/// Most that a node tells of, and the longest text in one: they travel with membership.
-const TROUBLES_MAX: usize = 8;
-const TEXT_BYTES_MAX: usize = 240;
-
-/// One thing that only its node sees.
+/// A problem that only its node can see.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "is", rename_all = "kebab-case")]
 pub enum Trouble {
@@ -57,7 +51,7 @@ pub enum Trouble {
     BucketsDropped,
     /// Requests or connections were recently shed to stay within the memory budget.
     MemoryPressure,
-    /// An embedded node or the rate limit service uses rules with a concurrency limit. `weir-embed` writes this itself.
+    /// An embedded node or the rate limit service uses rules with a concurrency limit.
     ConcurrencyNotEnforced {
         /// The rules.
         rules: String,
@@ -65,36 +59,22 @@ pub enum Trouble {
 }
 
 impl Trouble {
-    /// The first of `troubles`, as peers are told of them.
+    /// Encodes the first of `troubles` for the peers.
     #[must_use]
-    pub fn to_text(mut troubles: Vec<Self>) -> String {
-        troubles.truncate(TROUBLES_MAX);
-        let clip = |text: &mut String| text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
-        for trouble in &mut troubles {
-            match trouble {
-                Self::ReloadRefused { why: text } | Self::KubernetesForbidden { name: text } => clip(text),
-                Self::CertificateRefused
-                | Self::BansDropped
-                | Self::BucketsDropped
-                | Self::MemoryPressure => {}
-                Self::KeysOverflow { rules } | Self::ConcurrencyNotEnforced { rules } => clip(rules),
-                Self::BurstProtectionDegraded { peers, .. } => clip(peers),
-                Self::UpstreamFails { name, why } | Self::PolicyNotEnforced { name, why } => {
-                    [name, why].into_iter().for_each(clip);
-                }
-            }
-        }
-        serde_json::to_string(&troubles).unwrap_or_default()
+    #[expect(clippy::needless_pass_by_value, reason = "the released signature")]
+    pub fn to_text(troubles: Vec<Self>) -> String {
+        problem::encode(&troubles)
     }
 
-    /// Those in `text` that this version knows.
+    /// Decodes the entries of `text` that this type can represent.
     #[must_use]
     pub fn from_text(text: &str) -> Vec<Self> {
-        let told: Vec<Value> = serde_json::from_str(text).unwrap_or_default();
-        let known = told
-            .into_iter()
-            .filter_map(|one| serde_json::from_value(one).ok());
-        known.take(TROUBLES_MAX).collect()
+        problem::decode(text)
+    }
+
+    /// Converts through the JSON form, which both types share.
+    pub(super) fn to_problem(&self) -> Option<Problem> {
+        serde_json::to_value(self).and_then(serde_json::from_value).ok()
     }
 }
 
@@ -103,16 +83,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_told_is_bounded_and_what_is_not_understood_is_passed_over() {
-        let refused = |chars| Trouble::ReloadRefused {
-            why: format!("a{}", "ü".repeat(chars)),
-        };
-        assert_eq!(
-            Trouble::from_text(&Trouble::to_text(vec![refused(500); 9])),
-            vec![refused(119); 8]
-        );
-        let newer = r#"[{"is": "on-fire"}, 7, {"is": "certificate-refused"}]"#;
-        assert_eq!(Trouble::from_text(newer), [Trouble::CertificateRefused]);
-        assert_eq!(Trouble::from_text("[{"), []);
+    fn every_trouble_is_a_problem_with_the_same_json() {
+        let (name, why, rules) = (|| "name".to_owned(), || "why".to_owned(), || "a, b".to_owned());
+        for trouble in [
+            Trouble::ReloadRefused { why: why() },
+            Trouble::CertificateRefused,
+            Trouble::PolicyNotEnforced {
+                name: name(),
+                why: why(),
+            },
+            Trouble::KubernetesForbidden { name: name() },
+            Trouble::UpstreamFails {
+                name: name(),
+                why: why(),
+            },
+            Trouble::BurstProtectionDegraded {
+                reason: Degradation::Timeouts,
+                peers: name(),
+            },
+            Trouble::BansDropped,
+            Trouble::KeysOverflow { rules: rules() },
+            Trouble::BucketsDropped,
+            Trouble::MemoryPressure,
+            Trouble::ConcurrencyNotEnforced { rules: rules() },
+        ] {
+            let published = problem::encode(&[trouble.to_problem().unwrap(), Problem::TableFull]);
+            assert_eq!(Trouble::from_text(&published), [trouble]);
+        }
     }
 }

@@ -15,7 +15,9 @@ pub use limits::{
     ChangeView, ClientView, ClientWindowView, PreviewView, PreviewWindowView, RankedView, RankingView,
     ResetRequest, ResetView, ResetWindowView, RuleSource, RuleView, WindowsRequest,
 };
-pub use status::{FindingView, NodeStatusView, StatusView, Urgency};
+pub use status::{FindingView, NodeStatusView, StatusView};
+pub use weir_io::problem::Urgency;
+pub use weir_node::peers::{NodeState, NodeView};
 
 /// `GET /v1/peers`: this node and the others it knows.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -56,47 +58,6 @@ pub struct SelfView {
     pub gossip_keys: usize,
     /// Version of the gossip frames it sends: the newest that every live peer takes in.
     pub frame_version: u8,
-}
-
-/// One node as the asked node sees it. What the node has not told yet is `null`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct NodeView {
-    /// Its name.
-    pub node_id: String,
-    /// The microsecond it started, Unix time.
-    pub generation: u64,
-    /// Where it gossips.
-    pub gossip_address: Option<String>,
-    /// Its admin API.
-    pub admin_address: Option<String>,
-    /// Where clients connect to it.
-    pub listen_address: Option<String>,
-    /// What membership thinks of it.
-    pub state: NodeState,
-    /// Milliseconds since it was last heard; `null` before the first frame.
-    pub last_row_age_ms: Option<u64>,
-    /// Its wall clock against ours in milliseconds; positive: it is ahead.
-    pub clock_offset_ms: Option<i64>,
-    /// Digest of the configuration that must agree.
-    pub config_digest: Option<String>,
-    /// Whether that digest equals ours; `true` while unknown.
-    pub config_matches: bool,
-    /// Version of its program.
-    pub version: Option<String>,
-    /// The cluster-wide sync mode in force there.
-    pub mode: Option<SyncMode>,
-}
-
-/// What membership thinks of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum NodeState {
-    /// It gossips.
-    Live,
-    /// It fell silent.
-    Dead,
-    /// It said that it is stopping.
-    Leaving,
 }
 
 /// `GET /v1/limits`: the rules in force, and the keys that are counted now. [`RankingView`] has their denials, too.

@@ -295,6 +295,13 @@ impl ClusterHandle {
         Ok(outcome)
     }
 
+    /// Returns whether the gossip thread has ended, for whatever reason.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_stopped(&self) -> bool {
+        self.outcome.borrow().is_some()
+    }
+
     /// Resolves with the reason if the gossip thread fails; never if it ends because it was asked to.
     /// A node whose gossip thread has failed counts alone and should exit.
     pub async fn failed(&self) -> ClusterError {

@@ -75,7 +75,7 @@ struct Policy {
 impl RateLimitLayer {
     pub(crate) fn new(node: Arc<Node>, rules: Vec<KeyedRule>, client_ip: ClientIp) -> Self {
         Self(Arc::new(Policy {
-            header_names: node.limiter.header_names(),
+            header_names: node.limiter().header_names(),
             node,
             rules,
             client_ip,
@@ -127,13 +127,13 @@ where
                     policy: Arc::clone(&self.policy),
                 },
             },
-            Ok((charges, Attempt::Pending(attempted))) => {
+            Ok((charges, Attempt::Pending(wait))) => {
                 // Take the service that was polled ready; its clone may not be.
                 let clone = self.inner.clone();
                 let mut inner = std::mem::replace(&mut self.inner, clone);
                 let policy = Arc::clone(&self.policy);
                 let future = Box::pin(async move {
-                    let decision = policy.node.finish(&charges, attempted).await;
+                    let decision = policy.node.finish(&charges, wait).await;
                     if let Some(response) = policy.denial(&decision, request.headers()) {
                         return Ok(response);
                     }

@@ -31,7 +31,6 @@ mod decision;
 mod error;
 mod layer;
 mod limiter;
-mod monitor;
 mod node;
 mod problem;
 mod rule;

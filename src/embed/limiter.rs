@@ -33,7 +33,7 @@ impl RateLimiter {
     pub(crate) async fn start(config: Config) -> Result<Self, Error> {
         let node = Node::start(config).await?;
         let hasher = IdentityHasher::new(node.config.identity_key());
-        let configured = node.limiter.rules();
+        let configured = node.limiter().rules();
         let rules = configured.iter().map(|(place, rule)| {
             let keyed = KeyedRule::try_new(place, rule, &node.config.limits, &hasher);
             (rule.name.clone(), keyed)
@@ -59,7 +59,7 @@ impl RateLimiter {
         let decision = match self.node.attempt(&charges)? {
             Attempt::Decided(decision) => decision,
             // Boxed to keep the caller's future small.
-            Attempt::Pending(attempted) => Box::pin(self.node.finish(&charges, attempted)).await,
+            Attempt::Pending(wait) => Box::pin(self.node.finish(&charges, wait)).await,
         };
         Ok(Decision::new(&decision))
     }
@@ -100,7 +100,7 @@ impl RateLimiter {
     /// Returns the gossip address that peers are told, with the actual port if port 0 was configured.
     #[must_use]
     pub fn gossip_address(&self) -> SocketAddr {
-        self.node.cluster.gossip_address()
+        self.node.cluster().gossip_address()
     }
 
     /// Returns the number of reachable peers. With none, this node enforces the whole limit on its own.
@@ -119,7 +119,7 @@ impl RateLimiter {
     /// a `tracing` warning.
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
-        self.node.monitor.problems()
+        self.node.problems()
     }
 
     /// Sends the final counts, waits up to three seconds for peers to acknowledge them, and leaves the cluster.
@@ -135,7 +135,7 @@ impl RateLimiter {
     fn rule(&self, name: &str) -> Result<&KeyedRule, Error> {
         match self.rules.get(name) {
             Some(Ok(rule)) => {
-                self.node.monitor.mark_used(rule.place());
+                self.node.mark_used(name, rule.place());
                 Ok(rule)
             }
             Some(Err(reason)) => Err(Error::UnsupportedRule {

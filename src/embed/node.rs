@@ -1,36 +1,29 @@
-//! Connects the counters to the cluster, and drives the admission state machine that the gateway uses.
+//! Runs a `weir-node` without listeners.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use tokio::task::JoinSet;
-use weir_cluster::{Cluster, ClusterHandle, LeaveOutcome};
-use weir_core::limit::{Charge, Decision, Due, Limiter};
-use weir_core::replica::{Generation, ReplicaId};
-use weir_io::admission::{
-    ANNOUNCE_MAX, Announced, ConfirmationWaits, OnDue, Rights, WaitEnd, WaitLog, get_in_touch, micros,
-};
-use weir_io::announce::announce;
-use weir_io::clock::{since_epoch, wall_clock};
+use weir_cluster::{ClusterHandle, LeaveOutcome};
+use weir_core::limit::{Charge, Decision, DenialReason, Limiter, Outcome};
+use weir_io::clock::wall_clock;
+use weir_node::{Announcement, Decider, DecisionCounts, Pending, RuleCounters, Sources, Startup, WaitBudget};
 use weir_settings::config::Config;
 
-use crate::Error;
-use crate::monitor::Monitor;
-
-/// Longest wait for peers to acknowledge the final counts. The gateway waits as long.
-const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
+use crate::error::Error;
+use crate::problem::Problem;
 
 /// A cluster member without listeners.
 pub(crate) struct Node {
     pub(crate) config: Config,
-    pub(crate) limiter: Arc<Limiter>,
-    pub(crate) cluster: Arc<ClusterHandle>,
-    pub(crate) monitor: Arc<Monitor>,
-    on_due: OnDue,
-    waits: Waits,
+    member: weir_node::Node,
+    decider: Decider,
+    counts: Arc<DecisionCounts>,
+    counters: RuleCounters,
+    /// By place. The application can have all rules of a gateway, and use only a few.
+    is_used: Box<[AtomicBool]>,
     is_stopped: Arc<AtomicBool>,
-    /// Watches for a failure of the gossip thread, and runs the monitor; aborted on drop.
+    /// Watches for a failure of the gossip thread; aborted on drop.
     _watchdog: JoinSet<()>,
 }
 
@@ -38,8 +31,14 @@ pub(crate) struct Node {
 pub(crate) enum Attempt {
     /// The decision is final.
     Decided(Decision),
-    /// [`Node::finish`] must continue. There is no decision yet if the process was paused and its counts are stale.
-    Pending(Option<Decision>),
+    /// [`Node::finish`] must continue.
+    Pending(Wait),
+}
+
+/// The step for which a request has to wait.
+pub(crate) enum Wait {
+    Decision(Pending),
+    Announcement(Decision, Announcement),
 }
 
 impl Node {
@@ -50,27 +49,12 @@ impl Node {
         if config.limits.snapshot.take().is_some() {
             weir_io::log::warn!("ignoring `limits.snapshot`: only gateway nodes write snapshots");
         }
-        if config.cluster.advertise.is_none() {
-            config.cluster.advertise = weir_cluster::find_advertise(&config).await;
-        }
-        let (limits, sync) = (&config.limits, &config.sync);
-        let limiter = Limiter::new(
-            limits.rules.clone(),
-            sync.mode,
-            sync.significance,
-            limits.max_keys,
-        );
-        limiter.set_overflow(limits.overflow);
-        limiter.set_without_share(config.bounded.when_without_share);
-        if sync.audit {
-            limiter.counters().audit_local();
-        }
-        let limiter = Arc::new(limiter);
-        let replica = ReplicaId {
-            node: config.node_id.clone(),
-            generation: Generation(micros(since_epoch())),
-        };
-        let cluster = Arc::new(Cluster::start(&config, replica, Arc::clone(&limiter))?);
+        let startup = Startup::new(&config, config.limits.rules.clone());
+        let counts = Arc::<DecisionCounts>::default();
+        let mut sources = Sources::default();
+        sources.decisions.push(Arc::clone(&counts));
+        let member = startup.join(&mut config, None, sources).await?;
+        let (limiter, cluster) = (member.limiter(), member.cluster());
         if config.counts_together() {
             cluster.wait_ready().await?;
         }
@@ -78,17 +62,20 @@ impl Node {
 
         let is_stopped = Arc::<AtomicBool>::default();
         let mut watchdog = JoinSet::new();
-        watchdog.spawn(stop_on_failure(Arc::clone(&cluster), Arc::clone(&is_stopped)));
-        let monitor = Arc::new(Monitor::new(Arc::clone(&limiter), Arc::clone(&cluster)));
-        watchdog.spawn(Arc::clone(&monitor).run());
-        let flusher = cluster.flusher();
+        watchdog.spawn(stop_on_failure(Arc::clone(cluster), Arc::clone(&is_stopped)));
+        let decider = Decider::new(
+            &config,
+            Arc::clone(limiter),
+            Arc::clone(member.on_due()),
+            Arc::clone(&counts),
+        );
         Ok(Self {
+            is_used: limiter.rules().iter().map(|_| AtomicBool::new(false)).collect(),
+            counters: decider.rule_counters(),
             config,
-            limiter,
-            cluster,
-            monitor,
-            on_due: Arc::new(move || -> Announced { Box::pin(flusher.request()) }),
-            waits: Waits::default(),
+            member,
+            decider,
+            counts,
             is_stopped,
             _watchdog: watchdog,
         })
@@ -99,63 +86,84 @@ impl Node {
         if self.is_stopped.load(Ordering::Acquire) {
             return Err(Error::Stopped);
         }
-        let now = wall_clock();
-        if !self.limiter.is_in_touch(now) {
-            return Ok(Attempt::Pending(None));
-        }
-        let decision = self
-            .limiter
-            .check_with(charges, self.limiter.counters().lead(), now);
-        // Wakes replication now, because the caller may drop the request before it polls `finish`.
-        drop(announce(decision.due, &self.on_due));
-        Ok(if decision.short.is_empty() && decision.due != Due::Await {
-            Attempt::Decided(decision)
-        } else {
-            Attempt::Pending(Some(decision))
+        Ok(match self.decider.attempt(charges, wall_clock()) {
+            weir_node::Attempt::Pending(pending) => Attempt::Pending(Wait::Decision(pending)),
+            // Announced here, because the caller may drop the request before it polls `finish`.
+            weir_node::Attempt::Decided(decision) => match self.conclude(&decision) {
+                None => Attempt::Decided(decision),
+                Some(announcement) => Attempt::Pending(Wait::Announcement(decision, announcement)),
+            },
         })
     }
 
-    /// Continues an [`Attempt::Pending`]: waits for fresh counts, in queues, for a lease or tokens, and until a due count has been sent.
-    pub(crate) async fn finish(&self, charges: &[Charge], attempted: Option<Decision>) -> Decision {
-        let limiter = &*self.limiter;
-        let mut decision = match attempted {
-            Some(decision) => decision,
-            None => {
-                get_in_touch(limiter, &self.on_due, charges).await;
-                limiter.check_with(charges, limiter.counters().lead(), wall_clock())
+    /// Continues an [`Attempt::Pending`].
+    pub(crate) async fn finish(&self, charges: &[Charge], wait: Wait) -> Decision {
+        let (decision, announcement) = match wait {
+            Wait::Announcement(decision, announcement) => (decision, Some(announcement)),
+            Wait::Decision(pending) => {
+                // Concurrency slots are released at once, which `mark_used` reports.
+                let (decision, _) = self.decider.finish(charges, pending, WaitBudget::FULL).await;
+                let announcement = self.conclude(&decision);
+                (decision, announcement)
             }
         };
-        if !decision.short.is_empty() {
-            let rights = Rights {
-                limiter,
-                on_due: &self.on_due,
-                patience: self.config.bounded.wait_at(limiter.counters().round_trip()),
-                confirmation_patience: self.config.sync.confirmation_wait,
-            };
-            // Concurrency slots are released at once, and the monitor reports that.
-            (decision, _) = rights.admit(&self.waits, charges, decision).await;
-        }
-        if let Some(sent) = announce(decision.due, &self.on_due) {
-            // After the timeout, the count is still sent; only the response no longer waits for it.
-            let _ = tokio::time::timeout(ANNOUNCE_MAX, sent).await;
+        if let Some(announcement) = announcement {
+            announcement.sent().await;
         }
         decision
     }
 
+    /// Records and announces a final decision. There is no metrics endpoint, so only the denials that indicate a problem are counted.
+    fn conclude(&self, decision: &Decision) -> Option<Announcement> {
+        if decision.outcome != Outcome::Admitted && decision.reason == DenialReason::Overflow {
+            self.counters.denied(decision, None, 0);
+        }
+        self.decider.announce(decision.due)
+    }
+
+    /// Records that the application uses the rule `name` at `place`.
+    pub(crate) fn mark_used(&self, name: &str, place: usize) {
+        // Written once, so that threads share the cache line.
+        if let Some(is_used) = self
+            .is_used
+            .get(place)
+            .filter(|is_used| !is_used.load(Ordering::Relaxed))
+        {
+            self.counts.holds_no_slots_for(name);
+            is_used.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn limiter(&self) -> &Limiter {
+        self.member.limiter()
+    }
+
+    pub(crate) fn cluster(&self) -> &ClusterHandle {
+        self.member.cluster()
+    }
+
     pub(crate) fn live_peers(&self) -> usize {
-        let members = self.cluster.members();
+        let members = self.cluster().members();
         members.iter().filter(|member| member.is_staying_peer()).count()
     }
 
     pub(crate) fn lease_timeouts(&self) -> u64 {
-        self.waits.0.overdue()
+        self.counts.waits().leases().overdue()
+    }
+
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        let unenforced = || {
+            self.counts
+                .unenforced_rules(&self.limiter().rules(), wall_clock())
+        };
+        Problem::from_detected(self.member.monitor().problems(), unenforced)
     }
 
     pub(crate) async fn leave(&self) -> Result<(), Error> {
         if self.is_stopped.swap(true, Ordering::AcqRel) {
             return Err(Error::Stopped);
         }
-        match self.cluster.leave(LEAVE_TIMEOUT).await? {
+        match self.member.leave().await? {
             LeaveOutcome::Acknowledged => Ok(()),
             LeaveOutcome::TimedOut => Err(Error::ShutdownTimedOut),
         }
@@ -167,20 +175,4 @@ async fn stop_on_failure(cluster: Arc<ClusterHandle>, is_stopped: Arc<AtomicBool
     let error = cluster.failed().await;
     is_stopped.store(true, Ordering::Release);
     weir_io::log::error!(%error, "the rate limiter has stopped; restart the process");
-}
-
-/// Counts waits for leases. Waits for tokens are not counted: they cannot exceed a limit, and the caller sees their outcome.
-#[derive(Default)]
-struct Waits(ConfirmationWaits);
-
-impl WaitLog for Waits {
-    fn began(&self) {}
-
-    fn turned_away(&self) {}
-
-    fn ended(&self, _: WaitEnd, _: Duration) {}
-
-    fn confirmations(&self) -> &ConfirmationWaits {
-        &self.0
-    }
 }

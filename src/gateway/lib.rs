@@ -4,11 +4,9 @@
 //! Start binds every address before it announces anything, so that a bad one is an error and not a
 //! flapping peer. Stop goes the other way round: readiness, clients, counts, membership.
 
-mod capacity;
 mod files;
 mod greeting;
 mod inspect;
-mod leases;
 mod limits;
 #[cfg(feature = "kubernetes")]
 mod manifests;
@@ -16,6 +14,7 @@ mod manifests;
 mod objects;
 mod observe;
 mod occupancy;
+mod problems;
 mod reload;
 mod roster;
 mod snapshots;
@@ -38,13 +37,13 @@ use tokio::task::JoinSet;
 
 use weir_admin::{Admin, AdminListener};
 use weir_cluster::snapshot::Place;
-use weir_cluster::{Cluster, ClusterHandle, Flusher, LeaveOutcome, Signals};
-use weir_core::limit::{IdentityHasher, Limiter};
-use weir_core::replica::{Generation, ReplicaId};
+use weir_cluster::{ClusterHandle, LeaveOutcome};
+use weir_core::limit::IdentityHasher;
 use weir_io::clock::since_epoch;
 use weir_io::heavy::Heavy;
 use weir_io::sockets::raise_descriptor_limit;
-use weir_proxy::{AccessLog, Announced, OnDue, Proxy, ProxyMetrics, ProxyShared, RequestTracer};
+use weir_node::{Node, Startup};
+use weir_proxy::{AccessLog, Proxy, ProxyMetrics, ProxyShared, RequestTracer};
 use weir_ratelimit::RatelimitService;
 use weir_settings::config::Config;
 
@@ -66,10 +65,6 @@ pub use self::standalone::{Placement, run_ratelimit};
 #[doc(hidden)]
 pub use weir_kubernetes::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict};
 
-/// Longest wait for peers to acknowledge the last counts of a node that stops, and for an heir to own its rights:
-/// many rounds of repair, and short beside the 30 s that Kubernetes grants.
-const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
-
 /// How long the admin API may finish its answers once everything else has stopped.
 const ADMIN_DRAIN: Duration = Duration::from_millis(500);
 
@@ -90,6 +85,7 @@ pub struct Gateway {
     files: Vec<PathBuf>,
     proxy: Proxy,
     ratelimit: Option<RatelimitService>,
+    node: Node,
     cluster: Arc<ClusterHandle>,
     admin: Admin,
     /// Tells the peers whether this node is ready; ends when dropped.
@@ -208,47 +204,34 @@ impl Gateway {
 
     /// The same. With `attachment`, the caller starts the rate limit service.
     async fn start_with(config: Config, attachment: Option<Attachment>) -> anyhow::Result<Self> {
-        let replica = ReplicaId {
-            node: config.node_id.clone(),
-            generation: generation()?,
-        };
+        check_clock()?;
         if config.limits.rules.is_empty() && attachment.is_none() {
             weir_io::log::warn!(
                 "no rules configured: requests are not rate limited (set `rules` or --limit)"
             );
         }
-        let limiter = Arc::new(Limiter::new(
-            config.limiter_rules(),
-            config.sync.mode,
-            config.sync.significance,
-            config.limits.max_keys,
-        ));
-        limiter.set_overflow(config.limits.overflow);
-        limiter.set_without_share(config.bounded.when_without_share);
+        let startup = Startup::new(&config, config.limiter_rules());
+        let limiter = Arc::clone(startup.limiter());
         if let Some(place) = Place::of(&config) {
             let path = place.path().display();
             let folder = place.check_folder();
             folder.with_context(|| format!("cannot write snapshots to {path} (`limits.snapshot.path`)"))?;
         }
-        if config.sync.audit {
-            limiter.counters().audit_local();
-        }
         let admin = AdminListener::bind(config.admin.listen).await;
         let admin =
             admin.with_context(|| format!("cannot listen on {} for the admin API", config.admin.listen))?;
 
-        let signals = Signals::default();
-        let on_due = on_due(&signals.flusher);
         let objects = match config.kubernetes.enabled {
             true => Some(Followed::start(&config, Arc::clone(&limiter)).await?),
             false => None,
         };
-        let (proxy, proxy_metrics) = start_proxy(&config, &limiter, &on_due, &signals, objects.as_ref())?;
+        let (proxy, proxy_metrics) = start_proxy(&config, &startup, objects.as_ref())?;
         let draining = Arc::new(AtomicBool::new(false));
         let is_ready = {
-            let (ready, draining) = (signals.ready.subscribe(), Arc::clone(&draining));
+            let (ready, draining) = (startup.ready(), Arc::clone(&draining));
             Arc::new(move || *ready.borrow() && !draining.load(Ordering::Acquire))
         };
+        let on_due = Arc::clone(startup.on_due());
         let ratelimit = RatelimitService::start(&config, Arc::clone(&limiter), on_due, is_ready);
         let ratelimit = ratelimit.with_context(|| {
             let address = config
@@ -266,32 +249,34 @@ impl Gateway {
         }
         let attached = attachment.as_ref().map(|attachment| attachment.address);
         config.ratelimit.listen = ratelimit.as_ref().map(RatelimitService::address).or(attached);
-        config.cluster.advertise = match config.cluster.advertise {
-            Some(address) => Some(address),
-            None => weir_cluster::find_advertise(&config).await,
-        };
         let (standalone, seeds) = attachment
             .map(|attachment| (attachment.service, attachment.seeds))
             .unzip();
-        let cluster =
-            Cluster::start_with_seeds(&config, replica.clone(), Arc::clone(&limiter), signals, seeds);
-        let cluster = Arc::new(cluster.context("failed to start gossip")?);
+        let ratelimit_metrics = match &standalone {
+            Some(service) => Some(Arc::clone(&service.metrics)),
+            None => ratelimit.as_ref().map(RatelimitService::metrics),
+        };
+        let reloads = Arc::<ReloadCounts>::default();
+        let parts = problems::Parts {
+            reloads: Arc::clone(&reloads),
+            proxy: Arc::clone(&proxy_metrics),
+            objects: objects.as_ref().map(Followed::seen),
+        };
+        let sources = parts.into_sources(ratelimit_metrics.as_deref(), standalone.as_deref());
+        let node = startup.join(&mut config, seeds, sources).await;
+        let node = node.context("failed to start gossip")?;
+        let cluster = Arc::clone(node.cluster());
 
         let config = Arc::new(ArcSwap::from_pointee(Shown::from(config)));
-        let reloads = Arc::<ReloadCounts>::default();
         reloads.note_read();
         let closed = Arc::new(AtomicBool::new(false));
         let snapshots = Snapshots::start(&config.load(), &cluster);
         let observed = Observed {
             keeper: snapshots.as_ref().map(Snapshots::keeper),
-            ratelimit_metrics: match &standalone {
-                Some(service) => Some(Arc::clone(&service.metrics)),
-                None => ratelimit.as_ref().map(RatelimitService::metrics),
-            },
-            standalone,
+            ratelimit_metrics,
             config: Arc::clone(&config),
             reloads: Arc::clone(&reloads),
-            replica,
+            replica: node.replica().clone(),
             limiter,
             proxy_metrics,
             cluster: Arc::clone(&cluster),
@@ -299,7 +284,7 @@ impl Gateway {
             closed: Arc::clone(&closed),
             objects: objects.as_ref().map(Followed::seen),
             occupancy: Arc::default(),
-            capacity: std::sync::Mutex::default(),
+            monitor: Arc::clone(node.monitor()),
         };
         let addresses = Addresses {
             listen: proxy.addresses().to_vec(),
@@ -309,7 +294,7 @@ impl Gateway {
         };
         let observed = Arc::new(observed);
         let mut telling = JoinSet::new();
-        telling.spawn(observe::tell_readiness(Arc::clone(&observed)));
+        telling.spawn(observe::publish_readiness(Arc::clone(&observed)));
         telling.spawn(Arc::clone(&observed.occupancy).sample(Arc::clone(&observed.limiter)));
         let admin = admin.serve(Arc::clone(&observed) as _, config.load().admin.token.as_deref());
         Ok(Self {
@@ -318,6 +303,7 @@ impl Gateway {
             reloads,
             proxy,
             ratelimit,
+            node,
             cluster,
             admin,
             _telling: telling,
@@ -380,7 +366,7 @@ impl Gateway {
         if let Some(objects) = self.objects {
             objects.stop().await;
         }
-        match self.cluster.leave(LEAVE_TIMEOUT).await {
+        match self.node.leave().await {
             Ok(LeaveOutcome::Acknowledged) => {
                 weir_io::log::info!(
                     "left the cluster; peers acknowledged the final counts and token handoff"
@@ -439,33 +425,25 @@ impl fmt::Display for ListeningLine<'_> {
     }
 }
 
-/// Names a new life of a node: the microsecond it starts.
-fn generation() -> anyhow::Result<Generation> {
+/// The start time identifies an incarnation, so it must be representable.
+fn check_clock() -> anyhow::Result<()> {
     let micros = since_epoch().as_micros();
     anyhow::ensure!(micros > 0, "the system clock is set before 1970");
-    let micros = u64::try_from(micros).context("the system clock is set after the year 500000")?;
-    Ok(Generation(micros))
-}
-
-/// Wakes replication.
-fn on_due(flusher: &Flusher) -> OnDue {
-    let flusher = flusher.clone();
-    Arc::new(move || -> Announced { Box::pin(flusher.request()) })
+    u64::try_from(micros).context("the system clock is set after the year 500000")?;
+    Ok(())
 }
 
 fn start_proxy(
     config: &Config,
-    limiter: &Arc<Limiter>,
-    on_due: &OnDue,
-    signals: &Signals,
+    startup: &Startup,
     objects: Option<&Followed>,
 ) -> anyhow::Result<(Proxy, Arc<ProxyMetrics>)> {
     let hasher = IdentityHasher::new(config.identity_key());
     let shared = ProxyShared::new(
         Arc::new(config.clone()),
-        Arc::clone(limiter),
+        Arc::clone(startup.limiter()),
         hasher,
-        Arc::clone(on_due),
+        Arc::clone(startup.on_due()),
     );
     let shared = match objects {
         Some(objects) => shared.with_services(objects.addresses()),
@@ -478,7 +456,7 @@ fn start_proxy(
     // Clients wait until this node knows the counts of the others: whoever restarts fast is asked before any load balancer
     // has heard that it is not ready, and would admit what the cluster has used up.
     let is_open = if config.counts_together() {
-        signals.ready.subscribe()
+        startup.ready()
     } else {
         watch::channel(true).1
     };

@@ -5,11 +5,10 @@ use std::path::{Path, PathBuf};
 use weir_admin::metrics::Metrics;
 use weir_apiserver::ApiserverMetrics;
 use weir_io::metrics::{Metric, MetricKind};
+use weir_node::{CapacityReading, LeaseReading, Monitor};
 use weir_proxy::ProxyMetrics;
 use weir_ratelimit::RatelimitMetrics;
 
-use super::capacity::CapacityReading;
-use super::leases::LeaseReading;
 use super::occupancy::Occupancy;
 use super::standing::Standing;
 
@@ -50,6 +49,7 @@ pub(super) fn missing_of(scrape: &str) -> Vec<&str> {
 fn table() -> String {
     let mut rows = vec!["| Metric | Type | Labels | Description |\n|---|---|---|---|\n".to_owned()];
     rows.extend(Metrics::TABLES.into_iter().flatten().map(row));
+    rows.extend(Monitor::METRICS.iter().map(row));
     rows.extend(Standing::METRICS.iter().map(row));
     rows.extend(LeaseReading::METRICS.iter().map(row));
     rows.extend(Occupancy::METRICS.iter().map(row));

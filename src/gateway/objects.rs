@@ -16,11 +16,11 @@ use serde_json::{Map, Value, json};
 use tokio::sync::{Notify, watch};
 
 use weir_admin::metrics::Scrape;
-use weir_admin::troubles::Trouble;
 use weir_admin::views::rfc3339;
 use weir_apiserver::{Access, ApiserverMetrics, Handle, Pace, Writing, attend};
 use weir_core::limit::{Limiter, SyncMode};
 use weir_io::clock::wall_clock;
+use weir_io::problem::Problem;
 use weir_kubernetes::{Answer, Name, NginxConfigMap, Objects, ReservedNames, answer, references};
 use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_settings::config::{Config, ConfigErrors};
@@ -63,16 +63,16 @@ impl SeenObjects {
     }
 
     /// The problems that `weir status` reports.
-    pub(super) fn troubles(&self) -> impl Iterator<Item = Trouble> + use<> {
+    pub(super) fn problems(&self) -> impl Iterator<Item = Problem> + use<> {
         let forbidden = self.metrics.forbidden().join(", ");
-        let forbidden = (!forbidden.is_empty()).then_some(Trouble::KubernetesForbidden { name: forbidden });
+        let forbidden = (!forbidden.is_empty()).then_some(Problem::KubernetesForbidden { name: forbidden });
         let unenforced = self.metrics.unenforced().map(|(first, count)| {
             let others = if count > 1 {
                 format!(" and {} more", count - 1)
             } else {
                 String::new()
             };
-            Trouble::PolicyNotEnforced {
+            Problem::PolicyNotEnforced {
                 name: format!("{} {}{others}", first.kind.resource().kind, first.name),
                 why: first.message,
             }

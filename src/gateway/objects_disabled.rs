@@ -7,8 +7,8 @@ use tokio::sync::watch;
 
 use super::reload::Load;
 use weir_admin::metrics::Scrape;
-use weir_admin::troubles::Trouble;
 use weir_core::limit::Limiter;
+use weir_io::problem::Problem;
 use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_settings::config::Config;
 
@@ -19,7 +19,7 @@ pub(super) enum Followed {}
 pub(super) enum SeenObjects {}
 
 impl SeenObjects {
-    pub(super) fn troubles(&self) -> Vec<Trouble> {
+    pub(super) fn problems(&self) -> Vec<Problem> {
         match *self {}
     }
 

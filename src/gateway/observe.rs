@@ -1,10 +1,10 @@
-//! This node as the admin API shows it: the parts' own terms, translated.
+//! Presents the parts of this node to the admin API.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -12,8 +12,6 @@ use async_trait::async_trait;
 use tokio::time::MissedTickBehavior;
 
 use super::Shown;
-use super::capacity::{CapacityHistory, CapacityReading};
-use super::leases::LeaseReading;
 use super::objects::SeenObjects;
 use super::occupancy::Occupancy;
 use super::reload::ReloadCounts;
@@ -21,32 +19,31 @@ use super::standing::Standing;
 use weir_admin::metrics::{
     self, DecisionCount, DiscoveryReading, GossipReading, HistogramReading, Metrics, Scrape, WaitReading,
 };
-use weir_admin::status::{Insight, listed};
-use weir_admin::troubles::Trouble;
+use weir_admin::status::Insight;
 use weir_admin::views::{
     ForgetView, ModeView, NameView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
     RuleView, SelfView, StatusView, UnbanView, rfc3339,
 };
 use weir_admin::{self, LimitsChange, Node, Refused};
 use weir_cluster::snapshot::Keeper;
-use weir_cluster::{ClusterHandle, ClusterStatus, Member, ModeVersion, NameStatus, Presence, RowCounts};
+use weir_cluster::{ClusterHandle, ClusterStatus, ModeVersion, NameStatus, RowCounts};
 use weir_core::limit::{KeyHash, Limiter, RowRef, SyncMode, UnixMillis, WindowLimit};
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::replication::AuditReading;
 use weir_io::clock::wall_clock;
+use weir_io::problem::Problem;
+use weir_node::peers::{self, incarnation};
+use weir_node::{CapacityReading, LeaseReading, Monitor, RuleReading};
 use weir_proxy::{
     ProxyMetrics, ProxySnapshot, RefusalReason, ReloadOutcome, RouteReading, TransportFailure,
     UpstreamFailure, UpstreamReading, WaitEnd,
 };
-use weir_ratelimit::standalone::Standalone;
 use weir_ratelimit::{Api, Outcome, RatelimitMetrics, RatelimitSnapshot};
-use weir_settings::config::Config;
 
-/// How often a node looks whether its readiness has changed, for its peers to know: an operator who looks at another node
-/// waits no longer than for that.
+/// A change of readiness is published within this time.
 const READINESS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What a running node is made of, as far as it can be looked at.
+/// The observable parts of a running node.
 pub(super) struct Observed {
     pub(super) config: Arc<ArcSwap<Shown>>,
     pub(super) reloads: Arc<ReloadCounts>,
@@ -54,15 +51,13 @@ pub(super) struct Observed {
     pub(super) limiter: Arc<Limiter>,
     pub(super) proxy_metrics: Arc<ProxyMetrics>,
     pub(super) ratelimit_metrics: Option<Arc<RatelimitMetrics>>,
-    /// Set in `weir ratelimit`.
-    pub(super) standalone: Option<Arc<Standalone>>,
     pub(super) cluster: Arc<ClusterHandle>,
     pub(super) draining: Arc<AtomicBool>,
     pub(super) closed: Arc<AtomicBool>,
     pub(super) keeper: Option<Arc<Keeper>>,
     pub(super) objects: Option<SeenObjects>,
     pub(super) occupancy: Arc<Occupancy>,
-    pub(super) capacity: Mutex<CapacityHistory>,
+    pub(super) monitor: Arc<Monitor>,
 }
 
 #[async_trait]
@@ -88,59 +83,30 @@ impl Node for Observed {
 
     fn peers(&self) -> PeersView {
         let status = self.cluster.status();
-        let members = self.cluster.members();
-        let others = members.iter().filter(|member| member.replica != self.replica);
-        let mut peers: Vec<_> = others.map(|member| self.peer_view(member, &status)).collect();
-        peers.sort_by_key(|peer| {
-            (
-                peer.state != NodeState::Live,
-                peer.node_id.clone(),
-                peer.generation,
-            )
-        });
         PeersView {
             this: self.self_view(&status),
-            peers,
+            peers: peers::views(&self.replica, &self.cluster.members(), &status),
             names: status.discovery.names.iter().map(name_view).collect(),
         }
     }
 
     fn status(&self) -> StatusView {
-        let name_of = |replica: &ReplicaId| (replica.node.to_string(), replica.generation.0);
-        let mut missing: BTreeMap<_, _> = self
-            .cluster
-            .missing()
-            .into_iter()
-            .map(|(replica, missing)| (name_of(&replica), missing))
-            .collect();
-        missing.insert(name_of(&self.replica), self.missing());
-        let members = self.cluster.members();
-        let departed = members
-            .iter()
-            .filter(|member| member.attributes.presence == Presence::Left)
-            .map(|member| name_of(&member.replica))
-            .collect();
-        let troubles = self.cluster.troubles().into_iter();
-        let troubles = troubles.map(|(replica, text)| (name_of(&replica), Trouble::from_text(&text)));
+        let this = incarnation(&self.replica);
+        let missing = self.cluster.missing().into_iter();
+        let missing = missing.map(|(replica, missing)| (incarnation(&replica), missing));
         let insight = Insight {
             now: self.now(),
             mode_configured: (self.cluster.mode().version > 0).then_some(self.config.load().sync.mode),
-            missing,
-            departed,
-            has_share: super::roster::has_share(&members)
-                .map(|(replica, has)| (name_of(replica), has))
-                .collect(),
-            troubles: troubles
-                .chain([(name_of(&self.replica), self.troubles())])
-                .collect(),
+            missing: missing.chain([(this.clone(), self.missing())]).collect(),
+            departed: peers::departed(&self.cluster.members()),
             changed_rules: self.changed_rule_views().collect(),
             metrics: self.metrics(),
+            ..Insight::default()
         };
-        let mut status = weir_admin::status::status(&self.peers(), &insight);
-        if let Some(service) = &self.standalone {
-            super::standalone::add_findings(&mut status, &service.problems);
-        }
-        status
+        let published = self.monitor.peer_problems().into_iter();
+        let published = published.map(|(replica, problems)| (incarnation(&replica), problems));
+        let local = published.chain([(this, self.monitor.local_problems())]).collect();
+        weir_admin::status::status_with(&self.peers(), &insight, &self.monitor.cluster_problems(), &local)
     }
 
     fn mode(&self) -> ModeView {
@@ -200,9 +166,8 @@ impl Node for Observed {
             snapshots: self.keeper.as_ref().map(|keeper| keeper.reading()),
             ..Metrics::default()
         };
-        let proxy = self.proxy_metrics.snapshot();
-        read_proxy(&mut metrics, &proxy);
-        metrics.decisions = decisions(&proxy, &self.limiter);
+        read_proxy(&mut metrics, &self.proxy_metrics.snapshot());
+        read_rules(&mut metrics, self.monitor.rules(), &self.limiter);
         if let Some(service) = &self.ratelimit_metrics {
             read_service(&mut metrics, &service.snapshot());
         }
@@ -214,20 +179,19 @@ impl Node for Observed {
 
     fn add_metrics(&self, scrape: &mut Scrape<'_>) -> fmt::Result {
         let set = self.cluster.mode();
-        let is_not_enforcing = |text: &&String| {
-            let mut troubles = Trouble::from_text(text).into_iter();
-            troubles.any(|trouble| matches!(trouble, Trouble::ConcurrencyNotEnforced { .. }))
-        };
+        let published = self.monitor.peer_problems().into_values().flatten();
+        let unenforced =
+            published.filter(|problem| matches!(problem, Problem::ConcurrencyNotEnforced { .. }));
         let standing = Standing {
-            peers_not_enforcing: self.cluster.troubles().values().filter(is_not_enforcing).count() as u64,
+            peers_not_enforcing: unenforced.count() as u64,
             is_mode_overridden: set.version > 0 && set.mode != self.config.load().sync.mode,
             fullest: weir_admin::audit::fullest(&self.cluster.status().audit, &self.limiter),
         };
+        scrape.add(Monitor::METRICS, &self.monitor)?;
         scrape.add(Standing::METRICS, &standing)?;
-        scrape.add(LeaseReading::METRICS, &self.leases())?;
+        scrape.add(LeaseReading::METRICS, &self.monitor.leases())?;
         scrape.add(Occupancy::METRICS, &self.occupancy)?;
-        let capacity = CapacityReading::new(&self.limiter, &self.proxy_metrics);
-        scrape.add(CapacityReading::METRICS, &capacity)?;
+        scrape.add(CapacityReading::METRICS, &self.monitor.capacity())?;
         scrape.add(ProxyMetrics::METRICS, &self.proxy_metrics)?;
         if let Some(service) = &self.ratelimit_metrics {
             scrape.add(RatelimitMetrics::METRICS, service)?;
@@ -297,7 +261,7 @@ impl Node for Observed {
 }
 
 impl Observed {
-    /// What keeps a node from being ready, but for its end.
+    /// Returns the reasons why this node is not ready, other than a shutdown.
     fn missing_to_serve(&self) -> [Option<&'static str>; 3] {
         let joining = !self.cluster.ready();
         let superseded = self.cluster.superseded();
@@ -310,50 +274,6 @@ impl Observed {
             superseded.then_some("a newer process is running with the same node ID"),
             unheard.then_some("waiting for Gateways and routes from the Kubernetes API server"),
         ]
-    }
-
-    /// What goes wrong here, and no other node would see.
-    fn troubles(&self) -> Vec<Trouble> {
-        let reload = self.reloads.refusal().map(|why| Trouble::ReloadRefused { why });
-        let certificate = self
-            .proxy_metrics
-            .refuses_certificates()
-            .then_some(Trouble::CertificateRefused);
-        let upstreams = self.proxy_metrics.failing_upstreams().into_iter();
-        let upstreams = upstreams.map(|(name, why)| Trouble::UpstreamFails { name, why });
-        let objects = self.objects.iter().flat_map(SeenObjects::troubles);
-        reload
-            .into_iter()
-            .chain(certificate)
-            .chain(self.leases().troubles())
-            .chain(self.capacity_troubles())
-            .chain(self.service_trouble())
-            .chain(objects)
-            .chain(upstreams)
-            .collect()
-    }
-
-    fn service_trouble(&self) -> Option<Trouble> {
-        let service = self.ratelimit_metrics.as_ref()?;
-        let rules = service.unenforced_rules(&self.limiter.rules(), self.now());
-        (!rules.is_empty()).then(|| Trouble::ConcurrencyNotEnforced {
-            rules: listed(rules.into_iter()),
-        })
-    }
-
-    fn capacity_troubles(&self) -> Vec<Trouble> {
-        let reading = CapacityReading::new(&self.limiter, &self.proxy_metrics);
-        let mut history = self.capacity.lock().unwrap_or_else(PoisonError::into_inner);
-        history.troubles(reading, self.now())
-    }
-
-    fn leases(&self) -> LeaseReading {
-        LeaseReading::new(
-            self.cluster.lease_health(),
-            &self.config.load(),
-            &self.limiter,
-            weir_io::clock::wall_clock(),
-        )
     }
 
     fn self_view(&self, status: &ClusterStatus) -> SelfView {
@@ -385,43 +305,12 @@ impl Observed {
             frame_version: status.replication.frame_version,
         }
     }
-
-    fn peer_view(&self, member: &Member, status: &ClusterStatus) -> NodeView {
-        let heard = status.peers.iter().find(|peer| peer.replica == member.replica);
-        let told = &member.attributes;
-        let digest = Some(&told.config_digest).filter(|digest| !digest.is_empty());
-        NodeView {
-            node_id: member.replica.node.to_string(),
-            generation: member.replica.generation.0,
-            gossip_address: Some(member.address.to_string()),
-            admin_address: told.admin.map(|address| address.to_string()),
-            listen_address: first(&told.listen),
-            state: match (told.presence, member.live) {
-                (Presence::Staying, true) => NodeState::Live,
-                (Presence::Leaving, true) => NodeState::Leaving,
-                (_, _) => NodeState::Dead,
-            },
-            last_row_age_ms: heard.and_then(|peer| peer.last_heard).map(millis),
-            clock_offset_ms: heard.and_then(|peer| peer.clock_offset_ms),
-            config_digest: digest.cloned(),
-            config_matches: digest.is_none_or(|digest| *digest == self.config.load().digest()),
-            version: Some(told.version.clone()).filter(|version| !version.is_empty()),
-            mode: told.mode.map(|told| told.set.mode),
-        }
-    }
 }
 
 fn read_proxy(metrics: &mut Metrics, proxy: &ProxySnapshot) {
     metrics.routes = proxy.routes.iter().map(route).collect();
     let reasons = RefusalReason::ALL.map(RefusalReason::label);
     metrics.requests_refused = reasons.into_iter().zip(proxy.refused).collect();
-    for denial in &proxy.denials {
-        let (rule, count) = (denial.rule.clone(), denial.count);
-        match denial.reason {
-            Some(reason) => metrics.denials.push((rule, reason.label(), count)),
-            None => metrics.shadow_denials.push((rule, count)),
-        }
-    }
     metrics.upstreams = proxy.upstreams.iter().map(upstream).collect();
     metrics.requests_in_flight = proxy.in_flight;
     metrics.connections = proxy.connections;
@@ -451,7 +340,7 @@ fn read_proxy(metrics: &mut Metrics, proxy: &ProxySnapshot) {
     };
 }
 
-/// Adds what the service counted to what the proxy did, where both count the same.
+/// Adds the metrics of the rate limit service. Its waits are added to the proxy's.
 fn read_service(metrics: &mut Metrics, service: &RatelimitSnapshot) {
     for (api, counts) in Api::ALL.into_iter().zip(service.requests) {
         let outcomes = Outcome::ALL.map(Outcome::label).into_iter().zip(counts);
@@ -485,30 +374,33 @@ fn route(reading: &RouteReading) -> metrics::RouteReading {
     }
 }
 
-/// What each rule admitted and denied, under the mode that it has now.
-fn decisions(proxy: &ProxySnapshot, limiter: &Limiter) -> Vec<DecisionCount> {
+/// Adds the decisions of each rule, labeled with its current sync mode.
+fn read_rules(metrics: &mut Metrics, readings: BTreeMap<String, RuleReading>, limiter: &Limiter) {
     let rules = limiter.rules();
-    let mode = |name: &str| {
-        let rule = rules.iter().find(|(_, rule)| rule.name == name);
-        rule.map(|(_, rule)| rule.mode_in(limiter.mode()))
-    };
-    let by_rule = proxy.admitted_by_rule.iter();
-    let configured = by_rule.filter(|(name, _)| !name.starts_with(Config::REQUEST_LIMIT_PREFIX));
-    let counts = configured.flat_map(|(name, admitted)| {
-        let denials = proxy
+    let modes = rules.iter().filter(|(_, rule)| readings.contains_key(&rule.name));
+    let modes: BTreeMap<_, _> = modes
+        .map(|(_, rule)| (&rule.name, rule.mode_in(limiter.mode())))
+        .collect();
+    for (rule, reading) in readings {
+        if let Some(admitted) = reading.admitted {
+            let outcomes = [("admitted", admitted), ("denied", reading.denied.values().sum())];
+            metrics
+                .decisions
+                .extend(outcomes.map(|(outcome, count)| DecisionCount {
+                    rule: Some(rule.clone()),
+                    mode: modes.get(&rule).copied(),
+                    outcome,
+                    count,
+                }));
+        }
+        let denials = reading.denied.into_iter();
+        metrics
             .denials
-            .iter()
-            .filter(|denial| denial.rule == *name && denial.reason.is_some());
-        let denied = denials.map(|denial| denial.count).sum();
-        let mode = mode(name);
-        [("admitted", *admitted), ("denied", denied)].map(|(outcome, count)| DecisionCount {
-            rule: Some(name.clone()),
-            mode,
-            outcome,
-            count,
-        })
-    });
-    counts.collect()
+            .extend(denials.map(|(reason, count)| (rule.clone(), reason, count)));
+        if reading.shadowed > 0 {
+            metrics.shadow_denials.push((rule, reading.shadowed));
+        }
+    }
 }
 
 fn upstream(reading: &UpstreamReading) -> metrics::UpstreamReading {
@@ -547,22 +439,18 @@ fn mode_view(set: ModeVersion) -> ModeView {
     }
 }
 
-/// Tells the peers whether this node takes requests, and what goes wrong here, for as long as it is polled.
-pub(super) async fn tell_readiness(node: Arc<Observed>) {
-    let (mut told, mut told_troubles) = (None, Trouble::to_text(Vec::new()));
-    let mut looks = tokio::time::interval(READINESS_INTERVAL);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+/// Publishes this node's readiness to its peers, for as long as it is polled.
+pub(super) async fn publish_readiness(node: Arc<Observed>) {
+    let mut published = None;
+    let mut ticks = tokio::time::interval(READINESS_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        looks.tick().await;
+        ticks.tick().await;
         let missing = node.missing();
-        if told.as_ref() != Some(&missing) && node.cluster.set_missing(&missing).await.is_err() {
+        if published.as_ref() != Some(&missing) && node.cluster.set_missing(&missing).await.is_err() {
             return;
         }
-        let troubles = Trouble::to_text(node.troubles());
-        if told_troubles != troubles && node.cluster.set_troubles(troubles.clone()).await.is_err() {
-            return;
-        }
-        (told, told_troubles) = (Some(missing), troubles);
+        published = Some(missing);
     }
 }
 
@@ -594,10 +482,6 @@ fn read_cluster(metrics: &mut Metrics, status: &ClusterStatus) {
         bytes_sent: status.transport.bytes_sent,
         dropped: status.transport.dropped.clone(),
     };
-}
-
-fn first(addresses: &[SocketAddr]) -> Option<String> {
-    addresses.first().map(SocketAddr::to_string)
 }
 
 fn millis(duration: Duration) -> u64 {

@@ -4,7 +4,6 @@ use weir_admin::Refused;
 use weir_admin::views::{ForgetView, MemberView, RosterView, ShareView, WillView, rfc3339};
 use weir_cluster::{ClusterError, ClusterHandle};
 use weir_core::bounded::{EscrowStatus, ForgetError, MemberStatus, PeriodStatus, WillStatus};
-use weir_core::membership::Member;
 use weir_core::replica::{NodeId, ReplicaId};
 
 /// What `GET /v1/roster` answers.
@@ -30,22 +29,6 @@ pub(super) async fn forget(cluster: &ClusterHandle, node: NodeId) -> Result<Forg
         Err(ClusterError::NotForgotten(reason)) => Err(Refused::Conflict(reason.to_string())),
         Err(error) => Err(Refused::Unavailable(error.to_string())),
     }
-}
-
-/// Of those `members` that have taken part in bounded mode, whether this node still leaves them a share.
-pub(super) fn has_share(members: &[Member]) -> impl Iterator<Item = (&ReplicaId, bool)> {
-    let this = members.iter().find(|member| member.is_self);
-    members.iter().filter_map(
-        move |Member {
-                  replica, attributes, ..
-              }| {
-            let (own, _) = this?.attributes.roster.as_ref().zip(attributes.roster.as_ref())?;
-            Some((
-                replica,
-                own.members.contains_key(replica) && !own.departed.contains_key(replica),
-            ))
-        },
-    )
 }
 
 fn member(status: &MemberStatus) -> MemberView {

@@ -8,7 +8,6 @@ mod discovery;
 mod keys;
 mod placement;
 
-use std::cmp::Reverse;
 use std::convert::Infallible;
 use std::io::Write as _;
 use std::net::SocketAddr;
@@ -19,10 +18,10 @@ use anyhow::Context as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use weir_admin::Node as _;
-use weir_admin::views::{FindingView, StatusView, Urgency};
 use weir_cluster::DynamicSeeds;
 use weir_cluster::keyring::GossipKey;
-use weir_ratelimit::standalone::{Problem, Problems, Sockets, Standalone, Update};
+use weir_io::problem::Urgency;
+use weir_ratelimit::standalone::{Problem, Sockets, Standalone, Update};
 use weir_settings::config::Config;
 
 use super::{Ending, Gateway, Hangups, Load, StopSignals};
@@ -157,10 +156,7 @@ impl Gateway {
             "weir: node {node} listening on {sockets}, admin http://{}, gossip {}\n",
             addresses.admin, addresses.gossip
         );
-        let (limiter, on_due) = (
-            Arc::clone(&self.observed.limiter),
-            super::on_due(&self.cluster.flusher()),
-        );
+        let (limiter, on_due) = (Arc::clone(self.node.limiter()), Arc::clone(self.node.on_due()));
         let running = service.listen(sockets, &config, limiter, on_due, Arc::clone(&self.observed) as _);
         self.ratelimit = Some(running.context("failed to start the rate limit service")?);
         std::io::stdout()
@@ -201,24 +197,16 @@ impl weir_ratelimit::standalone::Replica for super::Observed {
     fn peers(&self) -> weir_ratelimit::standalone::PeerList {
         discovery::peer_list(&self.cluster)
     }
-}
 
-/// Adds the problems of this replica to `status`.
-pub(super) fn add_findings(status: &mut StatusView, problems: &Problems) {
-    for (problem, detail) in problems.current() {
-        let (effect, remedy) = problem.texts();
-        let urgency = if problem.is_urgent() {
-            Urgency::Now
-        } else {
-            Urgency::Soon
-        };
-        status.urgency = status.urgency.max(urgency);
-        status.findings.push(FindingView {
-            urgency,
-            code: problem.code().to_owned(),
-            problem: format!("{}: {effect} ({detail})", status.node_id),
-            remedy: remedy.to_owned(),
-        });
+    fn problem_codes(&self) -> Vec<&'static str> {
+        let findings = self
+            .monitor
+            .problems()
+            .into_iter()
+            .map(|problem| problem.finding(""));
+        findings
+            .filter(|finding| finding.urgency > Urgency::Note)
+            .map(|finding| finding.code)
+            .collect()
     }
-    status.findings.sort_by_key(|finding| Reverse(finding.urgency));
 }

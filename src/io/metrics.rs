@@ -5,7 +5,34 @@
 
 use std::time::Duration;
 
-use crate::admission::LATENCY_BUCKETS;
+/// The upper bounds of the buckets of latency histograms. A final bucket has no bound.
+pub const LATENCY_BUCKETS: [Duration; 14] = [
+    Duration::from_micros(250),
+    Duration::from_micros(500),
+    Duration::from_millis(1),
+    Duration::from_micros(2500),
+    Duration::from_millis(5),
+    Duration::from_millis(10),
+    Duration::from_millis(25),
+    Duration::from_millis(50),
+    Duration::from_millis(100),
+    Duration::from_millis(250),
+    Duration::from_millis(500),
+    Duration::from_secs(1),
+    Duration::from_millis(2500),
+    Duration::from_secs(10),
+];
+
+/// Returns the index of the histogram bucket for `time`.
+pub fn bucket_of(time: Duration) -> usize {
+    let bucket = LATENCY_BUCKETS.iter().position(|bound| time <= *bound);
+    bucket.unwrap_or(LATENCY_BUCKETS.len())
+}
+
+/// Returns `time` in whole microseconds.
+pub fn micros(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
+}
 
 /// One metric of an `S`, which is a part of a node or a reading of one. Made by [`gauge`], [`counter`] and [`histogram`].
 pub struct Metric<S> {

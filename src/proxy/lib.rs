@@ -20,7 +20,6 @@ pub mod client_ip;
 mod connection;
 mod correlation;
 mod date;
-mod denial_counts;
 mod downstream;
 mod exchange;
 mod executor;
@@ -50,7 +49,6 @@ mod tls;
 mod trace;
 mod untrusted;
 mod upstream;
-mod wait;
 mod write_through;
 
 #[cfg(test)]
@@ -71,7 +69,6 @@ use tls::{Certificates, Watch};
 use upstream::Attendance;
 
 pub use access_log::AccessLog;
-pub use denial_counts::DenialReading;
 pub use downstream::proxy_protocol;
 pub use metrics::{
     CertificateReading, LATENCY_BUCKETS, ProxyMetrics, ProxySnapshot, RefusalReason, ReloadOutcome,
@@ -82,7 +79,8 @@ pub use shared::ProxyShared;
 pub use tls::{FileFinding, TlsError, inspect_files};
 pub use trace::RequestTracer;
 pub use upstream::{EndpointReading, ServiceAddresses, UpstreamReading};
-pub use weir_io::admission::{Announced, OnDue};
+pub use weir_node::DenialReading;
+pub use weir_node::admission::{Announced, OnDue};
 
 /// A running proxy. Dropping it without [`Proxy::stop`] cuts off what is in flight.
 pub struct Proxy {

@@ -4,21 +4,20 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 
 use super::access_log::LostLines;
-use super::denial_counts::{DenialReading, Denials};
 use super::memory::MemoryBudget;
 use super::upstream::{UpstreamReading, Upstreams};
 
 use super::tallies::{Responses, RouteName, Tallies, Tally};
-use weir_io::admission::{ConfirmationWaits, bucket_of, micros};
-use weir_io::metrics::{HistogramReading, Metric, counter, gauge, histogram};
+use weir_io::metrics::{Metric, counter, gauge, histogram};
+use weir_io::problem::Problems;
+use weir_node::{DecisionCounts, DenialReading};
 use weir_settings::consumers::TokenRejection;
 
-pub use weir_io::admission::{LATENCY_BUCKETS, WaitEnd};
+pub use weir_node::admission::{LATENCY_BUCKETS, WaitEnd};
 
 /// Counters of the request path. Readers call [`ProxyMetrics::snapshot`].
 pub struct ProxyMetrics {
@@ -26,7 +25,7 @@ pub struct ProxyMetrics {
     routes: Tallies<RouteName, Responses>,
     /// Of requests without a route.
     unrouted: Arc<Tally<Responses>>,
-    rules: Tallies<String, Count>,
+    decisions: Arc<DecisionCounts>,
     upstreams: ArcSwapOption<Upstreams>,
     access_log: ArcSwapOption<LostLines>,
     /// What former access logs dropped.
@@ -34,7 +33,7 @@ pub struct ProxyMetrics {
     certificates: ArcSwap<Vec<CertificateReading>>,
     reloads: [AtomicU64; ReloadOutcome::ALL.len()],
     refused_certificates: AtomicU64,
-    denials: Denials,
+    problems: Arc<Problems>,
     memory: MemoryBudget,
 }
 
@@ -313,24 +312,22 @@ impl ProxyMetrics {
             "confirmation_wait_seconds",
             &[],
             "Time requests spent waiting for a lease (burst protection)",
-            |it, to| to.one(&it.confirmation_waits()),
+            |it, to| to.one(&it.decisions.waits().leases().histogram()),
         ),
         counter(
             "confirmation_waits_overdue",
             &[],
             "Requests decided without burst protection because the wait for a lease timed out",
-            |it, to| {
-                let overdue = it.shards.iter().map(|shard| shard.confirmation_waits.overdue());
-                to.one(overdue.sum::<u64>());
-            },
+            |it, to| to.one(it.decisions.waits().leases().overdue()),
         ),
         counter(
             "queue_waits",
             &["outcome"],
             "Requests that left a rule's queue: served, timed_out (denied) or client_gone",
             |it, to| {
+                let counts = it.decisions.waits().queues().outcomes();
                 for end in [WaitEnd::Served, WaitEnd::TimedOut, WaitEnd::ClientGone] {
-                    to.of([end.label()], it.sum(|shard| &shard.queue_waits[end as usize]));
+                    to.of([end.label()], counts[end as usize]);
                 }
             },
         ),
@@ -338,13 +335,7 @@ impl ProxyMetrics {
             "queue_wait_seconds",
             &[],
             "Time requests spent in a rule's queue",
-            |it, to| {
-                let mut times = [0; LATENCY_BUCKETS.len() + 1];
-                for shard in &it.shards {
-                    add_all(&mut times, &shard.queue_time);
-                }
-                to.one(&HistogramReading::new(times, it.sum(|shard| &shard.queue_micros)));
-            },
+            |it, to| to.one(&it.decisions.waits().queues().histogram()),
         ),
         gauge(
             "memory_budget_bytes",
@@ -450,14 +441,14 @@ impl ProxyMetrics {
             shards: (0..workers.max(1)).map(|_| Shard::default()).collect(),
             unrouted: routes.of(&RouteName::default()),
             routes,
-            rules: Tallies::new(workers),
+            decisions: Arc::new(DecisionCounts::new(workers)),
             upstreams: ArcSwapOption::empty(),
             access_log: ArcSwapOption::empty(),
             dropped_before: AtomicU64::new(0),
             certificates: ArcSwap::default(),
             reloads: Default::default(),
             refused_certificates: AtomicU64::default(),
-            denials: Denials::default(),
+            problems: Arc::default(),
             memory: MemoryBudget::new(),
         }
     }
@@ -466,9 +457,18 @@ impl ProxyMetrics {
         &self.memory
     }
 
-    /// What rules have denied.
-    pub(super) fn denials(&self) -> &Denials {
-        &self.denials
+    /// Returns the counters of limit decisions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn decisions(&self) -> &Arc<DecisionCounts> {
+        &self.decisions
+    }
+
+    /// Returns the set in which the proxy raises problems.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn problems(&self) -> &Arc<Problems> {
+        &self.problems
     }
 
     /// Returns the number of requests and connections that were shed to stay within the memory budget.
@@ -480,7 +480,7 @@ impl ProxyMetrics {
     /// Returns the denials of each rule, without the cost of a [`ProxyMetrics::snapshot`].
     #[must_use]
     pub fn denial_readings(&self) -> Vec<DenialReading> {
-        self.denials.readings()
+        self.decisions.denials()
     }
 
     /// Reads these upstreams from now on.
@@ -503,11 +503,6 @@ impl ProxyMetrics {
     /// What the responses to the requests of a route are counted in.
     pub(super) fn route(&self, name: &RouteName) -> Arc<Tally<Responses>> {
         self.routes.of(name)
-    }
-
-    /// What the requests that a rule admits are counted in.
-    pub(super) fn rule(&self, name: &String) -> Arc<Tally<Count>> {
-        self.rules.of(name)
     }
 
     /// The shard of one worker; only that worker's thread counts in it.
@@ -549,14 +544,18 @@ impl ProxyMetrics {
     /// Adds up what all workers have counted.
     #[must_use]
     pub fn snapshot(&self) -> ProxySnapshot {
+        let (totals, waits) = (self.decisions.totals(), self.decisions.waits());
+        let (wait_time, wait_micros) = waits.tokens().times();
         let mut sum = ProxySnapshot {
-            admitted: self.sum(|shard| &shard.admitted),
-            denied: self.sum(|shard| &shard.denied),
-            denied_short: self.sum(|shard| &shard.denied_short),
-            denied_without_share: self.sum(|shard| &shard.denied_without_share),
-            waits_started: self.sum(|shard| &shard.waits_started),
-            turned_away: self.sum(|shard| &shard.turned_away),
-            wait_micros: self.sum(|shard| &shard.wait_micros),
+            admitted: totals.admitted,
+            denied: totals.denied,
+            denied_short: totals.denied_short,
+            denied_without_share: totals.denied_without_share,
+            waits_started: waits.started(),
+            turned_away: waits.rejected(),
+            waits: waits.tokens().outcomes(),
+            wait_time,
+            wait_micros,
             in_flight: self.sum(|shard| &shard.in_flight),
             connections: self.sum(|shard| &shard.connections),
             accepted: self.sum(|shard| &shard.accepted),
@@ -566,7 +565,8 @@ impl ProxyMetrics {
             access_log_dropped: self.dropped_before.load(Relaxed)
                 + self.access_log.load().as_ref().map_or(0, |log| log.count()),
             certificates: self.certificates.load().to_vec(),
-            denials: self.denials.readings(),
+            denials: self.decisions.denials(),
+            admitted_by_rule: self.decisions.admitted_by_rule(),
             certificate_reloads: [0, 1].map(|outcome: usize| self.reloads[outcome].load(Relaxed)),
             certificates_refused: self.refused_certificates.load(Relaxed),
             ..ProxySnapshot::default()
@@ -574,8 +574,6 @@ impl ProxyMetrics {
         for shard in &self.shards {
             add_all(&mut sum.refused, &shard.refused);
             add_all(&mut sum.transport_failures, &shard.transport_failures);
-            add_all(&mut sum.waits, &shard.waits);
-            add_all(&mut sum.wait_time, &shard.wait_time);
         }
         sum.routes = self.routes.read(|(route, upstream), shards| {
             let mut reading = RouteReading {
@@ -598,23 +596,11 @@ impl ProxyMetrics {
             add(&mut sum.latency, &route.latency);
             sum.latency_micros += route.latency_micros;
         }
-        sum.admitted_by_rule = self
-            .rules
-            .read(|rule, shards| (rule.clone(), shards.map(Count::get).sum()));
         let upstreams = self.upstreams.load();
         sum.upstreams = upstreams
             .as_ref()
             .map_or(Vec::new(), |upstreams| upstreams.readings());
         sum
-    }
-
-    fn confirmation_waits(&self) -> HistogramReading {
-        let mut sum = ([0; LATENCY_BUCKETS.len() + 1], 0);
-        for (times, micros) in self.shards.iter().map(|shard| shard.confirmation_waits.times()) {
-            sum.0.iter_mut().zip(times).for_each(|(sum, count)| *sum += count);
-            sum.1 += micros;
-        }
-        HistogramReading::new(sum.0, sum.1)
     }
 
     /// What all workers have counted.
@@ -631,12 +617,6 @@ pub(super) struct Shard {
     external_auth: [Count; Outcome::LABELS.len()],
     tls_passthrough: [Count; Outcome::LABELS.len()],
     tokens_rejected: [Count; TokenRejection::ALL.len()],
-    pub(super) admitted: Count,
-    pub(super) denied: Count,
-    pub(super) denied_short: Count,
-    pub(super) denied_without_share: Count,
-    pub(super) waits_started: Count,
-    pub(super) turned_away: Count,
     pub(super) in_flight: Count,
     pub(super) connections: Count,
     pub(super) accepted: Count,
@@ -650,33 +630,12 @@ pub(super) struct Shard {
     pub(super) mirrored: Count,
     pub(super) mirrored_refused: Count,
     transport_failures: [Count; TransportFailure::ALL.len()],
-    waits: [Count; WaitEnd::ALL.len()],
-    wait_time: [Count; LATENCY_BUCKETS.len() + 1],
-    wait_micros: Count,
-    queue_waits: [Count; WaitEnd::ALL.len()],
-    queue_time: [Count; LATENCY_BUCKETS.len() + 1],
-    queue_micros: Count,
-    pub(super) confirmation_waits: ConfirmationWaits,
 }
 
 impl Shard {
     /// Counts a request that is refused, beside its response.
     pub(super) fn refused(&self, reason: RefusalReason) {
         self.refused[reason as usize].add(1);
-    }
-
-    /// Counts a wait for rights that `end`ed after `time`.
-    pub(super) fn waited(&self, end: WaitEnd, time: Duration) {
-        self.waits[end as usize].add(1);
-        self.wait_time[bucket_of(time)].add(1);
-        self.wait_micros.add(micros(time));
-    }
-
-    /// Counts a request that left a rule's queue after `time`.
-    pub(super) fn queued(&self, end: WaitEnd, time: Duration) {
-        self.queue_waits[end as usize].add(1);
-        self.queue_time[bucket_of(time)].add(1);
-        self.queue_micros.add(micros(time));
     }
 
     pub(super) fn token_rejected(&self, reason: TokenRejection) {
@@ -724,11 +683,12 @@ pub(super) fn add_all<const N: usize>(sums: &mut [u64; N], counts: &[Count; N]) 
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
+    use std::time::{Duration, Instant};
 
     use http::StatusCode;
     use rand::SeedableRng;
     use rand::rngs::SmallRng;
+    use weir_node::admission::WaitLog as _;
     use weir_settings::config::{AccessLogConfig, AccessLogFormat, AccessLogPath};
 
     use super::*;
@@ -750,7 +710,7 @@ mod tests {
             metrics.shard(0).refused(reason);
         }
         for end in WaitEnd::ALL {
-            metrics.shard(1).waited(end, 3 * ms);
+            metrics.decisions().waits().ended(end, 3 * ms);
         }
         let sum = metrics.snapshot();
         assert_eq!(sum.responses, [0, 2, 0, 0, 1]);

@@ -17,8 +17,8 @@ use super::listeners::{Listening, NotBound};
 use super::shared::Tables;
 use super::tls::{Certificates, TlsError, Watch};
 use super::upstream::{Attendance, Upstreams};
-use super::wait::wall_clock;
 use super::{Proxy, ProxyShared, addresses};
+use weir_io::clock::wall_clock;
 use weir_settings::config::{AccessLogPath, Config};
 
 /// Longest wait for the addresses of new names. Requests to an upstream whose names have none yet wait by themselves.

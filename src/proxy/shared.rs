@@ -8,16 +8,16 @@ use tokio::sync::{Semaphore, watch};
 use super::access_log::AccessLog;
 use super::charge::{ChargePlan, RuleBook};
 use super::issuers::KeySignals;
-use super::metrics::{Count, ProxyMetrics};
+use super::metrics::ProxyMetrics;
 use super::route::authentication::{Authentication, sources_in_queries};
 use super::route::{Destination, Hit, RouteState, Router, Wanted, by_name};
-use super::tallies::Tally;
 use super::trace::RequestTracer;
 use super::upstream::{ServiceAddresses, Upstreams};
 use crate::connection::slots::ClientSlots;
 use weir_core::limit::headers::HeaderNames;
-use weir_core::limit::{Charge, IdentityHasher, Limiter, Rules};
-use weir_io::admission::OnDue;
+use weir_core::limit::{IdentityHasher, Limiter, Rules};
+use weir_node::admission::OnDue;
+use weir_node::{Decider, RuleCounters};
 use weir_settings::config::{Config, RouteConfig};
 use weir_settings::consumers::{Directory, PublishedKeys, Source};
 
@@ -26,8 +26,7 @@ pub struct ProxyShared {
     pub(crate) config: Arc<Config>,
     pub(crate) lasting: Lasting,
     pub(crate) rules: Rules,
-    /// What each rule admits is counted in, by its place.
-    admitted: Vec<Option<Arc<Tally<Count>>>>,
+    pub(crate) counters: RuleCounters,
     router: Router,
     routes: Vec<RouteState>,
     pub(crate) consumers: Directory,
@@ -64,9 +63,8 @@ impl Tables {
 /// What outlasts a configuration.
 #[derive(Clone)]
 pub(crate) struct Lasting {
-    limiter: Arc<Limiter>,
+    decider: Decider,
     hasher: IdentityHasher,
-    on_due: OnDue,
     metrics: Arc<ProxyMetrics>,
     node: HeaderValue,
     connection_slots: Arc<Semaphore>,
@@ -84,14 +82,14 @@ impl ProxyShared {
     pub fn new(config: Arc<Config>, limiter: Arc<Limiter>, hasher: IdentityHasher, on_due: OnDue) -> Self {
         let upstreams = Upstreams::new(&config.upstreams, &config.dns, config.proxy.workers);
         let connections_max = config.proxy.connections_max;
+        let metrics = Arc::new(ProxyMetrics::new(config.proxy.workers));
         let lasting = Lasting {
-            metrics: Arc::new(ProxyMetrics::new(config.proxy.workers)),
+            decider: Decider::new(&config, limiter, on_due, Arc::clone(metrics.decisions())),
+            metrics,
             node: HeaderValue::from_str(config.node_id.as_str()).expect("a node id is visible ASCII"),
             client_slots: ClientSlots::new(config.proxy.connections_per_client_max),
             connection_slots: Arc::new(Semaphore::new(connections_max.clamp(1, Semaphore::MAX_PERMITS))),
-            limiter,
             hasher,
-            on_due,
             tracer: None,
             key_signals: Arc::default(),
         };
@@ -109,8 +107,9 @@ impl ProxyShared {
         upstreams: Arc<Upstreams>,
         access_log: Option<Arc<AccessLog>>,
     ) -> Self {
-        let rules = lasting.limiter.rules();
-        lasting.limiter.names().set_bytes_max(config.limits.name_bytes);
+        let limiter = lasting.decider.limiter();
+        let rules = limiter.rules();
+        limiter.names().set_bytes_max(config.limits.name_bytes);
         let book = RuleBook::new(&config.limits, &rules, &consumers);
         let named = by_name(&config.upstreams);
         let state = |route: &RouteConfig| {
@@ -123,19 +122,14 @@ impl ProxyShared {
             };
             RouteState::new(route, &named, authentication, counted)
         };
-        let places = rules.iter().map(|(place, _)| place + 1).max().unwrap_or(0);
-        let mut admitted = vec![None; places];
-        for (place, rule) in rules.iter() {
-            admitted[place] = Some(lasting.metrics.rule(&rule.name));
-        }
         Self {
-            admitted,
+            counters: lasting.decider.rule_counters(),
             routes: config.routes.iter().map(state).collect(),
             router,
             credentials: sources_in_queries(&config.routes),
             authenticates: config.routes.iter().any(|route| route.auth.is_some()),
             consumers,
-            header_names: lasting.limiter.header_names(),
+            header_names: limiter.header_names(),
             rules,
             config,
             lasting,
@@ -178,16 +172,6 @@ impl ProxyShared {
         self.access_log.as_ref()
     }
 
-    /// Counts a request that `worker` lets pass, for each rule that it was charged to.
-    pub(crate) fn admitted(&self, charges: &[Charge], worker: usize) {
-        for charge in charges {
-            let tally = self.admitted.get(charge.rule).and_then(Option::as_ref);
-            if let Some(count) = tally.and_then(|tally| tally.shard(worker)) {
-                count.add(1);
-            }
-        }
-    }
-
     /// What the request path counts about itself.
     #[must_use]
     pub fn metrics(&self) -> &Arc<ProxyMetrics> {
@@ -210,7 +194,11 @@ impl ProxyShared {
     }
 
     pub(crate) fn limiter(&self) -> &Limiter {
-        &self.lasting.limiter
+        self.lasting.decider.limiter()
+    }
+
+    pub(crate) fn decider(&self) -> &Decider {
+        &self.lasting.decider
     }
 
     pub(crate) fn hasher(&self) -> &IdentityHasher {
@@ -238,7 +226,7 @@ impl ProxyShared {
     }
 
     pub(crate) fn on_due(&self) -> &OnDue {
-        &self.lasting.on_due
+        self.lasting.decider.on_due()
     }
 
     /// The name of the upstream that `destination` is, if it is one.

@@ -12,11 +12,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::task::Poll;
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout, timeout_at};
-use weir_core::limit::{Adjustment, Charge, Decision, DenialReason, Due, Hits, KeyHash, Outcome, UnixMillis};
-use weir_io::admission::{ANNOUNCE_MAX, get_in_touch};
-use weir_io::announce::announce;
+use tokio::time::Instant;
+use weir_core::limit::{Adjustment, Charge, Decision, Due, Hits, KeyHash, Outcome, UnixMillis};
 use weir_io::clock::wall_clock;
+use weir_node::WaitBudget;
 
 use super::LEASE_WAIT_MAX;
 use super::judge::Judge;
@@ -98,13 +97,10 @@ impl Judge {
             .iter()
             .map(|counted| counted.decision.due)
             .fold(self.due_by_volume(counts.len() as u64), Due::max);
-        if let Some(announced) = announce(due, self.on_due()) {
-            // The caller may ask another node next, on behalf of the same client.
-            let _ = timeout_at(
-                (Instant::now() + ANNOUNCE_MAX).min(started + WAITS_MAX),
-                announced,
-            )
-            .await;
+        if let Some(announcement) = self.decider().announce(due) {
+            announcement
+                .sent_within(WAITS_MAX.saturating_sub(started.elapsed()))
+                .await;
         }
         counts
     }
@@ -124,14 +120,10 @@ impl Judge {
         spare: Option<bool>,
         started: Instant,
     ) -> Vec<Counted> {
-        if !self.limiter().is_in_touch(wall_clock()) {
-            let charges: Vec<_> = demands.iter().map(|demand| demand.charge(Hits::ONE)).collect();
-            let _ = timeout(
-                PAUSE_WAIT_MAX,
-                get_in_touch(self.limiter(), self.on_due(), &charges),
-            )
+        let charges = demands.iter().map(|demand| demand.charge(Hits::ONE));
+        self.decider()
+            .resync(charges, WaitBudget::brief(PAUSE_WAIT_MAX, LEASE_WAIT_MAX))
             .await;
-        }
         if let Some(is_any_over) = spare {
             self.spare(&mut demands, is_any_over);
         }
@@ -202,13 +194,10 @@ impl Judge {
         };
         let (limiter, charges) = (self.limiter(), [demand.charge(cost)]);
         let now = self.state_limit(demand);
-        let mut decision = limiter.check_with(&charges, limiter.counters().lead(), now);
-        if !decision.short.is_empty() {
-            let rights = self.rights(LEASE_WAIT_MAX.saturating_sub(started.elapsed()));
-            decision = Box::pin(rights.wait(&**self.metrics(), &charges, decision)).await;
-        }
+        // The pause check has already run for the whole call.
+        let budget = WaitBudget::brief(Duration::ZERO, LEASE_WAIT_MAX.saturating_sub(started.elapsed()));
+        let mut decision = self.decider().decide_without_slots(&charges, now, budget).await;
         if decision.outcome == Outcome::Admitted {
-            self.omit_concurrency(&mut decision);
             let tightest = decision.windows.iter().min_by_key(|state| state.remaining);
             let count = tightest.map_or(0, |state| state.limit.saturating_sub(state.remaining));
             return Counted {
@@ -217,10 +206,6 @@ impl Judge {
                 count,
             };
         }
-        self.metrics().denied(
-            !decision.short.is_empty(),
-            decision.reason == DenialReason::NoShare,
-        );
         let now = self.state_limit(demand);
         if !limiter.exceeds_counted(demand.rule, demand.key, hits, now) {
             self.count_later(*demand, hits, now);
@@ -241,8 +226,9 @@ impl Judge {
     /// Counts hits that were denied at `now` because other calls hold the rest of the limit, after those calls. If their counts
     /// do not arrive, as when a node has failed, the hits are counted after the last pause.
     fn count_later(&self, demand: Demand, hits: u64, now: UnixMillis) {
-        let (limiter, on_due) = (Arc::clone(self.limiter()), Arc::clone(self.on_due()));
+        let decider = self.decider().clone();
         tokio::spawn(async move {
+            let limiter = decider.limiter();
             for pause in RECOUNT_PAUSES {
                 tokio::time::sleep(Duration::from_millis(pause)).await;
                 if limiter.exceeds_counted(demand.rule, demand.key, hits, now) {
@@ -250,7 +236,7 @@ impl Judge {
                 }
             }
             let usage = limiter.adjust(demand.rule, demand.key, Adjustment::Count(hits), now);
-            drop(announce(usage.due, &on_due));
+            drop(decider.announce(usage.due));
         });
     }
 

@@ -14,7 +14,7 @@ use super::answer::{ServiceAnswer, Status};
 use super::counting::{Action, Counted, Demand};
 use super::descriptors::{Descriptors, KnownDescriptor, KnownLimit, Match, drop_replaced};
 use super::events::RequestLog;
-use super::judge::{Edition, Judge};
+use super::judge::{Edition, Judge, SHARD};
 use super::messages::{RateLimitOverride, RateLimitResponse};
 use super::metrics::Api;
 use super::question::{Unanswerable, check_call};
@@ -100,6 +100,14 @@ impl Judge {
                 .then(|| counts.next())
                 .flatten();
             let (status, hit) = self.conclude(&edition, limited, counted.as_ref());
+            if let Some(counted) = &counted {
+                self.record(
+                    &edition,
+                    limited,
+                    counted,
+                    limited.known.shadow || behavior.shadow_mode,
+                );
+            }
             if let (Some(stats), Some(hit)) = (stats, hit) {
                 limited.record(stats, descriptors, (&call.domain, &asked.entries), hit);
             }
@@ -160,7 +168,30 @@ impl Judge {
         })
     }
 
-    /// Returns the status of a descriptor and its statistics, and records the client for the admin API.
+    /// Counts the decision of a descriptor under its rule, and records the client for the admin API.
+    fn record(&self, edition: &Edition, limited: &Limited<'_>, counted: &Counted, is_shadow: bool) {
+        let Counted { key, decision, .. } = counted;
+        let mut is_new = decision.created;
+        match (limited.known.limit, limited.action) {
+            (KnownLimit::Rule(_), Action::Add(_) | Action::Check) if counted.is_over() && !is_shadow => {
+                is_new |= edition.counters.denied(decision, Some(*key), SHARD);
+            }
+            (KnownLimit::Rule(place), Action::Add(_) | Action::Check) => {
+                edition.counters.admitted([place], SHARD);
+                if counted.is_over() {
+                    edition.counters.shadowed(place);
+                }
+            }
+            _ => {}
+        }
+        if is_new {
+            self.limiter()
+                .names()
+                .record(*key, &Identity::Descriptor(&limited.counted_entries));
+        }
+    }
+
+    /// Returns the status of a descriptor and its statistics.
     fn conclude(
         &self,
         edition: &Edition,
@@ -174,19 +205,6 @@ impl Judge {
         status.is_over = is_over && !limited.known.shadow;
         if is_over && limited.known.shadow {
             self.metrics().shadow_denied();
-        }
-        if let Some(Counted { key, decision, .. }) = counted {
-            let mut is_new = decision.created;
-            if let (Verdict::Denied { window }, true) = (decision.outcome, status.is_over) {
-                is_new |= windows
-                    .get(window)
-                    .is_some_and(|state| self.limiter().denied_keys().count(*key, state, now));
-            }
-            if is_new {
-                self.limiter()
-                    .names()
-                    .record(*key, &Identity::Descriptor(&limited.counted_entries));
-            }
         }
         let hits = limited.action.hits();
         let hit = status.window.map(|window| Hit {

@@ -12,6 +12,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use http::HeaderMap;
 
+use super::LEASE_WAIT_MAX;
 use super::answer::{ServiceAnswer, Status};
 use super::descriptors::{Descriptors, KnownDescriptor, KnownLimit, drop_replaced};
 use super::metrics::RatelimitMetrics;
@@ -20,20 +21,24 @@ use super::standalone::Standalone;
 use super::tree::Tree;
 use super::unit::Unit;
 use weir_core::limit::{
-    Charge, CountBy, Decision, DenialReason, HeaderNames, HeaderSettings, Hits, Identity, IdentityHasher,
-    IpPrefixes, KeyHash, Limiter, Outcome, Rules, SyncMode, WindowState, headers,
+    Charge, CountBy, Decision, HeaderNames, HeaderSettings, Hits, Identity, IdentityHasher, IpPrefixes,
+    KeyHash, Limiter, Outcome, Rules, SyncMode, WindowState, headers,
 };
-use weir_io::admission::{ANNOUNCE_MAX, OnDue, Rights, get_in_touch};
-use weir_io::announce::announce;
 use weir_io::clock::wall_clock;
-use weir_settings::config::{BoundedConfig, Config};
+use weir_node::admission::OnDue;
+use weir_node::{Decider, RuleCounters, WaitBudget};
+use weir_settings::config::Config;
 use weir_settings::path::{EscapedSlashes, RequestPath};
 
-/// What the service goes by, for one configuration.
+/// The shard of the decision counters. The threads of the service share one, like its other metrics.
+pub(super) const SHARD: usize = 0;
+
+/// The rules and settings of one configuration generation.
 pub(super) struct Edition {
     /// `None` until `weir ratelimit` has a valid configuration.
     descriptors: Option<Descriptors>,
     rules: Rules,
+    pub(super) counters: RuleCounters,
     request_rules: Vec<(Unit, usize)>,
     header_names: Arc<HeaderNames>,
     header_settings: HeaderSettings,
@@ -42,8 +47,9 @@ pub(super) struct Edition {
 }
 
 impl Edition {
-    /// For `config`, whose rules `limiter` has in force.
-    fn new(config: &Config, limiter: &Limiter, standalone: Option<&Standalone>) -> Self {
+    /// The limiter already has the rules of `config`.
+    fn new(config: &Config, decider: &Decider, standalone: Option<&Standalone>) -> Self {
+        let limiter = decider.limiter();
         let rules = limiter.rules();
         let tree = match standalone {
             Some(standalone) => standalone.tree.load_full(),
@@ -58,6 +64,7 @@ impl Edition {
             request_rules: request_rules.collect(),
             descriptors: tree.map(|tree| Descriptors::new(tree, &rules)),
             rules,
+            counters: decider.rule_counters(),
             header_names: limiter.header_names(),
             header_settings: config.limits.headers,
             prefixes: config.limits.ip_prefixes,
@@ -88,13 +95,10 @@ impl Edition {
     }
 }
 
-/// Answers questions.
+/// Decides the calls of all APIs.
 pub(super) struct Judge {
-    limiter: Arc<Limiter>,
+    decider: Decider,
     hasher: IdentityHasher,
-    on_due: OnDue,
-    bounded: BoundedConfig,
-    confirmation_patience: Duration,
     edition: ArcSwap<Edition>,
     metrics: Arc<RatelimitMetrics>,
     /// Of all of Envoy's calls.
@@ -103,7 +107,7 @@ pub(super) struct Judge {
     standalone: Option<Arc<Standalone>>,
 }
 
-/// One descriptor on its way.
+/// One descriptor of a check, with its limit.
 struct JudgedDescriptor<'q> {
     identity: Identity<'q>,
     key: KeyHash,
@@ -118,17 +122,16 @@ impl Judge {
         config: &Config,
         standalone: Option<Arc<Standalone>>,
     ) -> Self {
+        let metrics = standalone
+            .as_ref()
+            .map_or_else(Arc::default, |standalone| Arc::clone(&standalone.metrics));
+        let decider = Decider::new(config, limiter, on_due, Arc::clone(metrics.decisions()));
         Self {
-            edition: ArcSwap::from_pointee(Edition::new(config, &limiter, standalone.as_deref())),
-            bounded: config.bounded.clone(),
-            confirmation_patience: config.sync.confirmation_wait,
-            metrics: standalone
-                .as_ref()
-                .map_or_else(Arc::default, |standalone| Arc::clone(&standalone.metrics)),
+            edition: ArcSwap::from_pointee(Edition::new(config, &decider, standalone.as_deref())),
+            metrics,
             descriptors_counted: AtomicU64::new(0),
             hasher: IdentityHasher::new(config.identity_key()),
-            limiter,
-            on_due,
+            decider,
             standalone,
         }
     }
@@ -136,7 +139,7 @@ impl Judge {
     /// Applies `config`. The limiter has its rules already.
     pub(super) fn follow(&self, config: &Config) {
         self.edition
-            .store(Arc::new(Edition::new(config, &self.limiter, self.standalone())));
+            .store(Arc::new(Edition::new(config, &self.decider, self.standalone())));
     }
 
     pub(super) fn edition(&self) -> Arc<Edition> {
@@ -159,42 +162,19 @@ impl Judge {
         &self.descriptors_counted
     }
 
-    pub(super) fn on_due(&self) -> &OnDue {
-        &self.on_due
-    }
-
-    /// Returns the source of tokens and leases, with a wait of at most `lease_wait` for a lease.
-    pub(super) fn rights(&self, lease_wait: Duration) -> Rights<'_> {
-        Rights {
-            limiter: &self.limiter,
-            on_due: &self.on_due,
-            patience: self.bounded.wait_at(self.limiter.counters().round_trip()),
-            confirmation_patience: self.confirmation_patience.min(lease_wait),
-        }
+    pub(super) fn decider(&self) -> &Decider {
+        &self.decider
     }
 
     pub(super) fn limiter(&self) -> &Arc<Limiter> {
-        &self.limiter
+        self.decider.limiter()
     }
 
     pub(super) fn metrics(&self) -> &Arc<RatelimitMetrics> {
         &self.metrics
     }
 
-    /// Reports the concurrency limits of an admitted `decision` as not enforced, and removes them from it.
-    pub(super) fn omit_concurrency(&self, decision: &mut Decision) {
-        if decision.outcome != Outcome::Admitted {
-            return;
-        }
-        for state in decision.windows.iter().filter(|state| state.is_concurrency()) {
-            if let Some(rule) = self.limiter.rules().get(state.rule) {
-                self.metrics.concurrency_not_enforced(&rule.name, wall_clock());
-            }
-        }
-        decision.windows.retain(|state| !state.is_concurrency());
-    }
-
-    /// Decides a question about the descriptors of a domain.
+    /// Decides a check of the descriptors of a domain.
     pub(super) async fn ask(
         &self,
         domain: &str,
@@ -231,7 +211,7 @@ impl Judge {
         self.decide(&edition, &items.collect::<Vec<_>>()).await
     }
 
-    /// Decides a question about one key of a rule of the file. What it costs follows from the rule unless it is said.
+    /// Decides a check of one key under a configured rule. `hits` defaults to the rule's cost.
     pub(super) async fn ask_rule(
         &self,
         name: &str,
@@ -277,27 +257,56 @@ impl Judge {
         for (at, item) in items.iter().enumerate().filter(|(_, item)| !enforcing(item)) {
             shadows.extend(charges([item])?.first().map(|charge| (at, *charge)));
         }
-        let mut now = wall_clock();
-        if !self.limiter.is_in_touch(now) {
-            let charges = counted.iter().chain(&looked);
-            Box::pin(get_in_touch(&self.limiter, &self.on_due, charges)).await;
-            now = wall_clock();
-        }
-        let glance = self.limiter.peek(&looked, now);
+        let unbounded = WaitBudget::brief(Duration::MAX, LEASE_WAIT_MAX);
+        self.decider
+            .resync(counted.iter().chain(&looked).copied(), unbounded)
+            .await;
+        let now = wall_clock();
+        let glance = self.limiter().peek(&looked, now);
         let is_barred = items
             .iter()
             .filter(enforcing)
             .any(JudgedDescriptor::admits_nothing);
         let decision = if is_barred || glance.outcome != Outcome::Admitted {
-            self.limiter.peek(&counted, now)
+            self.limiter().peek(&counted, now)
         } else {
-            self.count(&counted, items).await
+            // The pause check has already run.
+            let budget = WaitBudget::brief(Duration::ZERO, LEASE_WAIT_MAX);
+            self.decider.decide_without_slots(&counted, now, budget).await
         };
+        let announcement = self.decider.announce(decision.due);
         let is_denied =
             is_barred || glance.outcome != Outcome::Admitted || decision.outcome != Outcome::Admitted;
+        let mut is_new = decision.created;
+        if is_denied {
+            let outcomes = [(&glance, &looked), (&decision, &counted)];
+            if let Some((denial, charges)) = outcomes
+                .into_iter()
+                .find(|(it, _)| it.outcome != Outcome::Admitted)
+            {
+                is_new |= edition
+                    .counters
+                    .denied(denial, denied_key(charges, denial), SHARD);
+            }
+        } else {
+            let charges = counted
+                .iter()
+                .chain(&looked)
+                .chain(shadows.iter().map(|(_, charge)| charge));
+            edition
+                .counters
+                .admitted(charges.map(|charge| charge.rule), SHARD);
+        }
+        if is_new {
+            let charged = items.iter().filter(|item| item.charged().is_some());
+            charged.for_each(|item| self.limiter().names().record(item.key, &item.identity));
+        }
+        if let Some(announcement) = announcement {
+            announcement.sent().await;
+        }
         let shadowed = shadows
             .iter()
-            .map(|(at, charge)| (*at, self.shadow(*charge, &items[*at], is_denied)));
+            .map(|(at, charge)| (*at, self.shadow(edition, *charge, &items[*at], is_denied)));
         let shadowed: HashMap<usize, Decision> = shadowed.collect();
         let of_counted = by_key(&counted, &decision);
         let of_looked = by_key(&looked, &glance);
@@ -320,59 +329,33 @@ impl Judge {
         })
     }
 
-    /// Counts all of `charges`, or none.
-    async fn count(&self, charges: &[Charge], items: &[JudgedDescriptor<'_>]) -> Decision {
-        let lead = self.limiter.counters().lead();
-        let mut decision = self.limiter.check_with(charges, lead, wall_clock());
-        if !decision.short.is_empty() {
-            let rights = self.rights(crate::LEASE_WAIT_MAX);
-            decision = Box::pin(rights.wait(&*self.metrics, charges, decision)).await;
-        }
-        self.omit_concurrency(&mut decision);
-        let mut is_new = decision.created;
-        if decision.outcome != Outcome::Admitted {
-            if let Some((key, state)) = denied_key(charges, &decision) {
-                is_new |= self.limiter.denied_keys().count(key, state, wall_clock());
-            }
-            self.metrics.denied(
-                !decision.short.is_empty(),
-                decision.reason == DenialReason::NoShare,
-            );
-        }
-        if is_new {
-            let names = self.limiter.names();
-            items
-                .iter()
-                .filter(|item| item.charged().is_some())
-                .for_each(|item| names.record(item.key, &item.identity));
-        }
-        if let Some(announced) = announce(decision.due, &self.on_due) {
-            // The caller may ask another node next, on behalf of the same client.
-            let _ = tokio::time::timeout(ANNOUNCE_MAX, announced).await;
-        }
-        decision
-    }
-
-    /// Counts what denies nobody, unless the question is denied anyway.
-    fn shadow(&self, charge: Charge, item: &JudgedDescriptor<'_>, is_denied: bool) -> Decision {
-        let now = wall_clock();
+    /// Counts the charge of a shadow rule, unless the check is denied.
+    fn shadow(
+        &self,
+        edition: &Edition,
+        charge: Charge,
+        item: &JudgedDescriptor<'_>,
+        is_denied: bool,
+    ) -> Decision {
+        let (limiter, now) = (self.limiter(), wall_clock());
         if is_denied {
-            return self.limiter.peek(&[charge], now);
+            return limiter.peek(&[charge], now);
         }
-        let decision = self.limiter.check(&[charge], now);
-        drop(announce(decision.due, &self.on_due));
+        let decision = limiter.check(&[charge], now);
+        drop(self.decider.announce(decision.due));
         if decision.created {
-            self.limiter.names().record(charge.key, &item.identity);
+            limiter.names().record(charge.key, &item.identity);
         }
         if decision.outcome != Outcome::Admitted {
             self.metrics.shadow_denied();
+            edition.counters.shadowed(charge.rule);
         }
         decision
     }
 }
 
-/// The charges of `items` that have a rule: those of the same key are one charge, so that all of them fit or none
-/// does. What costs nothing is looked at as if it cost one.
+/// Returns the charges of the `items` that have a rule. Items with the same key become one charge, so that all of them fit or none
+/// does. An item without hits is checked as if it had one.
 fn charges<'i, 'q: 'i>(
     items: impl IntoIterator<Item = &'i JudgedDescriptor<'q>>,
 ) -> Result<Vec<Charge>, Unanswerable> {
@@ -421,15 +404,15 @@ fn by_key<'d>(charges: &[Charge], decision: &'d Decision) -> States<'d> {
     states
 }
 
-/// Which of `charges` was denied, and by which window. Several may be of one rule.
-fn denied_key<'d>(charges: &[Charge], decision: &'d Decision) -> Option<(KeyHash, &'d WindowState)> {
+/// Returns the key of the denied charge. Several `charges` can have the same rule.
+fn denied_key(charges: &[Charge], decision: &Decision) -> Option<KeyHash> {
     let Outcome::Denied { window } = decision.outcome else {
         return None;
     };
     let denying = decision.windows.get(window)?;
     let mut all = by_key(charges, decision).into_iter();
     let ((_, key), _) = all.find(|(_, states)| states.iter().any(|state| std::ptr::eq(state, denying)))?;
-    Some((key, denying))
+    Some(key)
 }
 
 impl JudgedDescriptor<'_> {
@@ -453,7 +436,7 @@ impl JudgedDescriptor<'_> {
 }
 
 impl Edition {
-    /// Those of all that enforces.
+    /// Returns the rate limit headers of all enforced limits.
     pub(super) fn headers(&self, mut decision: Decision, glance: Decision) -> HeaderMap {
         let mut map = HeaderMap::new();
         if let (Outcome::Admitted, Outcome::Denied { window }) = (decision.outcome, glance.outcome) {

@@ -26,7 +26,6 @@ pub mod standalone;
 #[cfg(test)]
 mod tests;
 mod tree;
-mod unenforced;
 mod unit;
 mod wire;
 
@@ -39,7 +38,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use weir_core::limit::{Identity, IpPrefixes, Limiter, Rule};
-use weir_io::admission::OnDue;
+use weir_node::admission::OnDue;
 use weir_settings::config::Config;
 
 use judge::Judge;

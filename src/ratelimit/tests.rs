@@ -19,7 +19,7 @@ use super::messages::{
     Unit,
 };
 use super::*;
-use weir_io::admission::Announced;
+use weir_node::admission::Announced;
 
 const DOMAIN: &str = "
 ratelimit:

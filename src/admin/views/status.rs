@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use weir_core::limit::SyncMode;
-
-use super::NodeView;
+use weir_io::problem::{Finding, Urgency};
+use weir_node::peers::NodeView;
 
 /// `GET /v1/status`: the cluster as the asked node sees it, and what needs attention.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -24,20 +24,6 @@ pub struct StatusView {
     pub nodes: Vec<NodeStatusView>,
 }
 
-/// How soon somebody should look.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Urgency {
-    /// There is nothing to tell.
-    None,
-    /// All is well; it is good to know.
-    Note,
-    /// It will do harm if it stays.
-    Soon,
-    /// It does harm already.
-    Now,
-}
-
 /// One thing that an operator should know.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FindingView {
@@ -49,6 +35,17 @@ pub struct FindingView {
     pub problem: String,
     /// What to do.
     pub remedy: String,
+}
+
+impl From<Finding> for FindingView {
+    fn from(finding: Finding) -> Self {
+        Self {
+            urgency: finding.urgency,
+            code: finding.code.to_owned(),
+            problem: finding.problem,
+            remedy: finding.remedy,
+        }
+    }
 }
 
 /// One node, and whether it takes requests.

@@ -28,7 +28,7 @@ use crate::http2::{RecentValues, detach_values};
 use crate::in_force::Plan;
 use crate::memory::Pressure;
 use crate::upstream::{FarEnd, Personal};
-use weir_io::admission::Slots;
+use weir_node::admission::Slots;
 
 /// Estimated buffers of a body that is blocked, of incomplete request headers, and of an idle connection. They only rank
 /// connections and size one round of closing; the next sample shows the real effect.

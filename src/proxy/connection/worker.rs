@@ -28,7 +28,7 @@ use crate::memory::{MemoryBudget, Pressure};
 use crate::metrics::{ProxyMetrics, Shard};
 use crate::route::{Split, Turns};
 use crate::ticks::Ticks;
-use crate::wait::wall_clock;
+use weir_io::clock::wall_clock;
 use weir_settings::config::IdGenerator;
 
 /// Concurrent requests that a worker admits at any memory pressure. Memory that traffic did not cause must not stop a node completely.

@@ -1,4 +1,4 @@
-//! Admitted: the limits have room for a request, and have counted it.
+//! The admission step: charges a request to its limits.
 
 use http::HeaderValue;
 use http::uri::PathAndQuery;
@@ -9,33 +9,32 @@ use super::identify::Identified;
 use crate::charge::Subject;
 use crate::respond::Refusal;
 use crate::route::{Destination, Forwarding, RouteState, Step, host_name};
-use crate::wait::wall_clock;
-use weir_io::admission::get_in_touch;
+use weir_io::clock::wall_clock;
 use weir_settings::consumers::Caller;
 
 /// A request that may go to its upstream.
 pub(super) struct Admitted<'c> {
     pub(super) target: Target<'c>,
-    /// The host that it is for.
+    /// The requested host.
     pub(super) host: Option<HeaderValue>,
 }
 
-/// Where a request goes.
+/// The destination of a request.
 pub(super) struct Target<'c> {
     pub(super) route: &'c RouteState,
     pub(super) forwarding: &'c Forwarding,
-    /// What it asks the upstream for.
+    /// The path and query for the upstream.
     pub(super) path: PathAndQuery,
     /// The value for `X-Forwarded-Prefix`.
     pub(super) prefix: Option<Box<HeaderValue>>,
-    /// Whom it is from, where the route asks.
+    /// The caller, if the route authenticates.
     pub(super) caller: Option<Caller<'c>>,
 }
 
-/// Charges a request that is for `destination` to its limits, and waits for rights where only those are lacking.
+/// Charges a request for `destination` to its limits, which may involve a wait.
 ///
 /// # Errors
-/// They deny it, or its route answers it by itself.
+/// A limit denies the request, or its route has a fixed response.
 pub(super) async fn admit<'c>(
     identified: &Identified<'_, 'c>,
     destination: &'c Destination,
@@ -55,26 +54,21 @@ pub(super) async fn admit<'c>(
     if charges.is_empty() {
         return target(identified, routed.step(destination)?);
     }
-    let (limiter, mut now) = (received.shared().limiter(), wall_clock());
-    limiter.prefetch(&charges, now);
-    // Worked out while the counters are on their way. What cannot be passed on is not counted.
+    let now = wall_clock();
+    received.shared().limiter().prefetch(&charges, now);
+    // Computed while the counters load. A request that cannot be forwarded is not counted.
     let step = routed.step(destination)?;
-    if !limiter.is_in_touch(now) {
-        // Boxed, as what follows.
-        Box::pin(get_in_touch(limiter, received.shared().on_due(), &charges)).await;
-        now = wall_clock();
-    }
     let decision = if plan.decides_plainly() {
         check(received, &charges, &mut bill.slots, now).await
     } else {
-        // Boxed, so that other requests carry none of it.
+        // Boxed to keep the future of other requests small.
         Box::pin(bill.decide_by_options(received, &charges, request)).await
     };
     bill.decided(received, decision, &charges, plan, &subject)?;
     target(identified, step)
 }
 
-/// Where a request goes that may take `step`.
+/// Returns the target of an admitted request, or the response of its route.
 fn target<'c>(identified: &Identified<'_, 'c>, step: Step<'c>) -> Result<Target<'c>, OwnReply> {
     match step {
         Step::Forward(forwarding, path) => Ok(Target {

@@ -1,9 +1,7 @@
-//! What limits have to do with a request: what they decided, and what is still to be counted with its response.
+//! The rate limit state of one request: its decision, and the costs that depend on its response.
 //!
-//! Rules can count in their own way: by what a request or its response says, or only to look. What is known only with the
-//! response is counted provisionally, and corrected before the response goes on: a client that then asks another node comes
-//! after its own count. What only shadows is decided last, so that it counts what its clients were served, and each rule by
-//! itself, as if it were the only one.
+//! Such a cost is reserved at admission, and corrected before the response is sent, so that the client's next request finds the
+//! count on any node. Shadow rules are decided last and separately, and count only admitted requests.
 
 use std::sync::Arc;
 
@@ -11,7 +9,6 @@ use http::Request;
 use smallvec::SmallVec;
 
 use super::answer::Answered;
-use super::follow_up::follow_up;
 use super::receive::Received;
 use crate::ProxyShared;
 use crate::access_log::{Counted, Denial, Verdict};
@@ -19,42 +16,42 @@ use crate::body::Inbound;
 use crate::charge::{ChargePlan, Charges, Subject};
 use crate::fields::Fields;
 use crate::respond::Refusal;
-use crate::wait::{wait_for_rights, wall_clock};
 use weir_core::limit::headers::{FieldSink as _, X_WEIR_DENIED, explanation, tell};
 use weir_core::limit::{
     Charge, Decision, DenialReason, Due, Identity, Outcome, Reservation, UnixMillis, WindowState,
 };
-use weir_io::admission::{ANNOUNCE_MAX, Announced, Slots};
-use weir_io::announce::announce;
+use weir_io::clock::wall_clock;
+use weir_node::admission::Slots;
+use weir_node::{Announcement, Attempt, WaitBudget};
 
-/// Stands for the name of a rule where a list holds for all of them.
-const EVERYWHERE: &str = "*";
+/// The rule name for a list that applies to all rules.
+const ALL_RULES: &str = "*";
 
-/// What a request owes its limits, and what they say of it.
+/// The rate limit state of a request.
 #[derive(Default)]
 pub(super) struct Bill<'c> {
-    /// What was decided, if there was anything to decide.
+    /// The decision, if any rule applies.
     pub(super) decision: Option<Decision>,
-    /// The rule that refuses it whatever is left, and why.
+    /// The rule that rejects the request regardless of its counts, and the reason.
     barred: Option<(&'c str, DenialReason)>,
-    /// What it holds of rules that count it by its response.
+    /// The reservations of rules that count by the response.
     held: SmallVec<[Held; 1]>,
-    /// The places of the rules that would have denied it, but only shadow.
+    /// The places of the shadow rules that would have denied the request.
     shadowed: SmallVec<[usize; 2]>,
-    /// Ends when peers have been told of it; `None` when its response waits for nothing.
-    announced: Option<Announced>,
-    /// Somebody is to be told who was counted.
+    /// The due count that the response waits for.
+    announcement: Option<Announcement>,
+    /// Whether a log or a trace needs the counted client.
     names_counted: bool,
     counted: Option<Box<Counted>>,
     /// Its concurrency slots, until the response takes them over.
     pub(super) slots: Slots,
 }
 
-/// Room that a request holds until its response is known.
+/// Hits that are reserved until the response is known.
 struct Held {
     reservation: Reservation,
-    /// Its windows are in the decision. Those of shadows are told to nobody.
-    is_told: bool,
+    /// Whether its windows are in the decision. Those of shadow rules are not.
+    is_enforced: bool,
 }
 
 /// Counts all of `charges`, or none, and puts the concurrency slots into `slots`. Waits for peers and in queues.
@@ -64,23 +61,21 @@ pub(super) async fn check(
     slots: &mut Slots,
     now: UnixMillis,
 ) -> Decision {
-    let shared = received.shared();
-    let limiter = shared.limiter();
-    let decision = limiter.check_with(charges, limiter.counters().lead(), now);
-    if decision.short.is_empty() {
-        return decision;
-    }
-    let shard = received.connection.worker().shard();
-    // Boxed, so that requests that wait for nothing carry none of it.
+    let decider = received.shared().decider();
+    let pending = match decider.attempt(charges, now) {
+        Attempt::Decided(decision) => return decision,
+        Attempt::Pending(pending) => pending,
+    };
     received.connection.waits_for_limits.set(true);
-    let (decision, held) = Box::pin(wait_for_rights(shared, shard, charges, decision)).await;
+    // Boxed to keep the future of other requests small.
+    let (decision, held) = Box::pin(decider.finish(charges, pending, WaitBudget::FULL)).await;
     received.connection.waits_for_limits.set(false);
     *slots = held;
     decision
 }
 
 impl<'c> Bill<'c> {
-    /// One that notes who was counted, if a log or a trace `names_counted`.
+    /// Creates the state of a request. With `names_counted`, it records the counted client.
     pub(super) fn new(names_counted: bool) -> Self {
         Self {
             names_counted,
@@ -88,10 +83,10 @@ impl<'c> Bill<'c> {
         }
     }
 
-    /// What `plan` charges the request of `subject`.
+    /// Returns the charges of `plan` for the request of `subject`.
     ///
     /// # Errors
-    /// A rule, or a list for all of them, refuses it.
+    /// A rule, or a list for all rules, rejects the request.
     pub(super) fn charges(
         &mut self,
         received: &Received<'c>,
@@ -103,8 +98,8 @@ impl<'c> Bill<'c> {
         let charges = plan.charges(subject, shared.hasher(), &mut shadowed);
         let charges = charges.map_err(|(barred, rule)| {
             let rule = rule.and_then(|place| shared.rules.get(place));
-            let rule = rule.map_or(EVERYWHERE, |rule| rule.name.as_str());
-            shared.metrics().denials().denied(rule, barred.reason());
+            let rule = rule.map_or(ALL_RULES, |rule| rule.name.as_str());
+            shared.counters.rejected(rule, barred.reason());
             self.barred = Some((rule, barred.reason()));
             Refusal::Barred(barred)
         })?;
@@ -114,7 +109,7 @@ impl<'c> Bill<'c> {
         Ok(charges)
     }
 
-    /// Decides `charges`, some of whose rules have ways of their own.
+    /// Decides `charges` that include shadow rules or variable costs.
     pub(super) async fn decide_by_options(
         &mut self,
         received: &Received<'c>,
@@ -123,7 +118,7 @@ impl<'c> Bill<'c> {
     ) -> Decision {
         let (mut enforced, mut later, mut shadows) = (Charges::new(), Charges::new(), Charges::new());
         let shared = received.shared();
-        // As they were last changed, be it live: no request costs more than its rule admits now.
+        // Includes runtime overrides, because the current limit caps the cost.
         let rules = shared.limiter().rules();
         for charge in charges {
             let Some(rule) = rules.get(charge.rule) else {
@@ -151,15 +146,18 @@ impl<'c> Bill<'c> {
     }
 
     /// Keeps the hits that `decision` has counted for `charges` open until the response is known.
-    fn hold(&mut self, shared: &ProxyShared, charges: &[Charge], decision: &Decision, is_told: bool) {
+    fn hold(&mut self, shared: &ProxyShared, charges: &[Charge], decision: &Decision, is_enforced: bool) {
         if !charges.is_empty() {
             let mut reservation = shared.limiter().reserve_counted(charges, decision, wall_clock());
             reservation.let_in();
-            self.held.push(Held { reservation, is_told });
+            self.held.push(Held {
+                reservation,
+                is_enforced,
+            });
         }
     }
 
-    /// Counts what denies nobody, and notes what it would have denied. Returns whether a row was made for it.
+    /// Counts the charge of a shadow rule. Returns whether it created a row.
     fn shadow(&mut self, shared: &ProxyShared, charge: &Charge) -> bool {
         let Some(rule) = shared.rules.get(charge.rule) else {
             return false;
@@ -169,27 +167,21 @@ impl<'c> Bill<'c> {
         if rule.options.hits.is_known_later() {
             self.hold(shared, &[*charge], &decision, false);
         }
-        let mut is_new = false;
-        // What denies nobody holds nobody up.
-        drop(follow_up(&decision, shared.on_due(), || is_new = true));
+        // A shadow rule never delays the response.
+        drop(shared.decider().announce(decision.due));
         if decision.outcome != Outcome::Admitted {
             self.note_shadowed(shared, charge.rule);
         }
-        is_new
+        decision.created
     }
 
-    /// The rule at the place `rule` would have refused the request, did it not only shadow.
+    /// Records that the shadow rule at the place `rule` would have denied the request.
     pub(super) fn note_shadowed(&mut self, shared: &ProxyShared, rule: usize) {
         self.shadowed.push(rule);
-        let Some(rule) = shared.rules.get(rule) else {
-            return;
-        };
-        if shared.metrics().denials().shadowed(&rule.name, wall_clock()) {
-            weir_io::log::info!(target: "weir::proxy::service::held", rule = rule.name, "shadow rule would have denied requests");
-        }
+        shared.counters.shadowed(rule);
     }
 
-    /// Does what `decision` says, on the `charges` of `plan` to the request of `subject`.
+    /// Announces and records the `decision` on the `charges` of `plan`.
     ///
     /// # Errors
     /// The request is denied.
@@ -207,49 +199,41 @@ impl<'c> Bill<'c> {
             let note = |charge: &Charge, identity: &Identity<'_>| names.record(charge.key, identity);
             plan.identities(charges, subject, note);
         };
-        self.announced = follow_up(&decision, shared.on_due(), record_names);
-        let worker = received.connection.worker();
-        let shard = worker.shard();
+        self.announcement = shared.decider().announce(decision.due);
+        if decision.created {
+            record_names();
+        }
+        let worker = received.connection.worker().index();
         let decision = &*self.decision.insert(decision);
         if self.names_counted {
             self.counted = name_counted(shared, decision, charges, plan, subject);
         }
         let Outcome::Denied { window } = decision.outcome else {
-            shard.admitted.add(1);
-            shared.admitted(charges, worker.index());
+            shared
+                .counters
+                .admitted(charges.iter().map(|charge| charge.rule), worker);
             return Ok(());
         };
-        shard.denied.add(1);
-        shard.denied_short.add(u64::from(!decision.short.is_empty()));
-        shard
-            .denied_without_share
-            .add(u64::from(decision.reason == DenialReason::NoShare));
-        let denying = decision.windows.get(window);
-        if let Some(state) = denying
-            && let Some(charge) = charges.iter().find(|charge| charge.rule == state.rule)
-            && shared
-                .limiter()
-                .denied_keys()
-                .count(charge.key, state, wall_clock())
-        {
-            // It may have used its limit up at other nodes.
+        if shared.counters.denied_one_of(decision, charges, worker) {
             record_names();
         }
-        let Some(rule) = denying.and_then(|state| shared.rules.get(state.rule)) else {
-            return Err(Refusal::Denied(Arc::default()));
-        };
-        shared.metrics().denials().denied(&rule.name, decision.reason);
-        Err(Refusal::Denied(Arc::clone(&rule.options.denied)))
+        let rule = decision
+            .windows
+            .get(window)
+            .and_then(|state| shared.rules.get(state.rule));
+        Err(Refusal::Denied(rule.map_or_else(Arc::default, |rule| {
+            Arc::clone(&rule.options.denied)
+        })))
     }
 
-    /// Counts what the request has cost by its response, and lets all that peers are to know of it leave. The upstream has
-    /// answered meanwhile, so as a rule this waits for nothing.
+    /// Counts the costs that depend on the response, and waits until a due count is sent. Normally it was sent while the upstream
+    /// answered.
     pub(super) async fn settle(&mut self, received: &Received<'c>, answered: &Answered) {
         if !self.held.is_empty() {
             self.settle_held(received.shared(), answered);
         }
-        if let Some(announced) = self.announced.take() {
-            let _ = tokio::time::timeout(ANNOUNCE_MAX, announced).await;
+        if let Some(announcement) = self.announcement.take() {
+            announcement.sent().await;
         }
     }
 
@@ -257,7 +241,7 @@ impl<'c> Bill<'c> {
         let (status, headers) = (answered.status(), answered.headers());
         let mut due = Due::No;
         for held in self.held.drain(..) {
-            let windows = self.decision.as_mut().filter(|_| held.is_told);
+            let windows = self.decision.as_mut().filter(|_| held.is_enforced);
             let windows = windows.map_or(&mut [][..], |decision| decision.windows.as_mut_slice());
             let settled = shared.limiter().settle(held.reservation, windows, |rule, hits| {
                 let rule = shared.rules.get(rule);
@@ -265,12 +249,12 @@ impl<'c> Bill<'c> {
             });
             due = due.max(settled);
         }
-        if let Some(announced) = announce(due, shared.on_due()) {
-            self.announced = Some(announced);
+        if let Some(announcement) = shared.decider().announce(due) {
+            self.announcement = Some(announcement);
         }
     }
 
-    /// Tells the client what the limits say of its request. Returns the decision, if there was one.
+    /// Sets the rate limit headers of the response. Returns the decision, if there was one.
     pub(super) fn tell(&self, shared: &ProxyShared, fields: &mut Fields<'_>) -> Option<&Decision> {
         let settings = shared.config().limits.headers;
         if let Some((rule, reason)) = self.barred
@@ -283,7 +267,7 @@ impl<'c> Bill<'c> {
         Some(decision)
     }
 
-    /// What the access log says of the limits, if they had to do with the request.
+    /// Returns the outcome for the access log, if any rule applies.
     pub(super) fn verdict(&self, shared: &ProxyShared) -> Option<Verdict> {
         if let Some((rule, reason)) = self.barred {
             return Some(Verdict::Denied(Denial {
@@ -306,19 +290,19 @@ impl<'c> Bill<'c> {
         }))
     }
 
-    /// Who was counted, by the rule that denied the request or has the least left.
+    /// Returns the client as counted by the rule that denied the request, or has the least remaining.
     pub(super) fn counted(&self) -> Option<Counted> {
         self.counted.as_deref().cloned()
     }
 
-    /// The rules that would have denied the request, but only shadow.
+    /// Returns the shadow rules that would have denied the request.
     pub(super) fn shadowed(&self, shared: &ProxyShared) -> Vec<String> {
         let names = self.shadowed.iter().map(|place| rule_name(shared, *place));
         names.collect()
     }
 }
 
-/// Whom the rule counted that tells most of `decision`.
+/// Computes the value of [`Bill::counted`].
 #[cold]
 fn name_counted(
     shared: &ProxyShared,
@@ -327,7 +311,7 @@ fn name_counted(
     plan: &ChargePlan,
     subject: &Subject<'_>,
 ) -> Option<Box<Counted>> {
-    let telling = match decision.outcome {
+    let tightest = match decision.outcome {
         Outcome::Denied { window } => decision.windows.get(window),
         Outcome::Admitted => {
             let left = |state: &&WindowState| {
@@ -336,7 +320,7 @@ fn name_counted(
             decision.windows.iter().min_by_key(left)
         }
     };
-    let place = telling?.rule;
+    let place = tightest?.rule;
     let bytes_max = shared.config().limits.name_bytes;
     let mut value = None;
     plan.identities(charges, subject, |charge, identity| {

@@ -5,7 +5,7 @@ use super::log::Report;
 use super::route::Routed;
 use crate::respond::Refusal;
 use crate::route::authentication::Authentication;
-use crate::wait::wall_clock;
+use weir_io::clock::wall_clock;
 use weir_settings::consumers::{Caller, Rejection, TokenRejection};
 
 /// A request that has passed the authentication of its route.

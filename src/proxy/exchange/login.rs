@@ -16,10 +16,9 @@ use crate::charge::{Charges, LOGIN_FAILURES, Subject};
 use crate::respond::Refusal;
 use crate::route::{Destination, host_name};
 use crate::untrusted::drop_with_twins;
-use crate::wait::wall_clock;
 use weir_core::limit::{Charge, Decision, Due, Outcome, Reservation, WindowState};
-use weir_io::admission::{Slots, get_in_touch};
-use weir_io::announce::announce;
+use weir_io::clock::wall_clock;
+use weir_node::admission::Slots;
 
 /// A request whose credentials are being checked. If it is dropped because the client disconnected, it counts as failed.
 pub(super) struct Attempt<'c> {
@@ -65,9 +64,6 @@ impl<'c> Attempt<'c> {
         let Some((destination, all)) = charges(routed) else {
             return Ok(None);
         };
-        if !limiter.is_in_touch(wall_clock()) {
-            get_in_touch(limiter, shared.on_due(), &all).await;
-        }
         let is_shadow = |charge: &Charge| {
             shared
                 .rules
@@ -102,7 +98,7 @@ impl<'c> Attempt<'c> {
     pub(super) fn release(self, shared: &ProxyShared) {
         for reservation in self.shadows.into_iter().flatten().chain([self.reservation]) {
             let due = shared.limiter().settle(reservation, &mut [], |_, _| 0);
-            drop(announce(due, shared.on_due()));
+            drop(shared.decider().announce(due));
         }
     }
 

@@ -38,7 +38,6 @@ mod bill;
 mod body;
 mod events;
 mod external_auth;
-mod follow_up;
 mod forward;
 mod identify;
 mod log;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use http_body_util::Empty;
-use weir_io::admission::wall_clock;
+use weir_io::clock::wall_clock;
 
 use super::tokens::get;
 use super::*;

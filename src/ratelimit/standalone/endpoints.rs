@@ -5,6 +5,7 @@
     reason = "a shell: response times are measured by the real clock"
 )]
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
 use std::pin::pin;
 use std::sync::Arc;
@@ -157,8 +158,14 @@ impl Endpoints {
             self.replica.live_peers()
         )?;
         writeln!(page, "# TYPE weir_ratelimit_problem gauge")?;
-        for problem in self.service.problems.current().keys() {
-            writeln!(page, "weir_ratelimit_problem{{code=\"{}\"}} 1", problem.code())?;
+        let own = self
+            .service
+            .problems
+            .current()
+            .into_keys()
+            .map(|problem| problem.code());
+        for code in own.chain(self.replica.problem_codes()).collect::<BTreeSet<_>>() {
+            writeln!(page, "weir_ratelimit_problem{{code=\"{code}\"}} 1")?;
         }
         Ok(page)
     }

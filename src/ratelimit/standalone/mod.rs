@@ -29,7 +29,7 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use tokio::sync::{mpsc, watch};
 use weir_core::limit::{Limiter, Rule};
-use weir_io::admission::OnDue;
+use weir_node::admission::OnDue;
 use weir_settings::config::{Config, ConfigError, FILE_BYTES_MAX};
 
 use self::endpoints::Endpoints;
@@ -61,6 +61,10 @@ pub trait Replica: Send + Sync {
     fn live_peers(&self) -> usize;
     /// Returns the reply to a discovery call.
     fn peers(&self) -> PeerList;
+    /// Returns the codes of the node's problems.
+    fn problem_codes(&self) -> Vec<&'static str> {
+        Vec::new()
+    }
 }
 
 /// The state that outlives configurations.

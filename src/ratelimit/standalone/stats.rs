@@ -103,7 +103,7 @@ impl Stats {
         let millis = usize::try_from(time.as_millis()).unwrap_or(usize::MAX);
         self.response_millis[millis.min(RESPONSE_MILLIS_MAX)].fetch_add(1, Relaxed);
         self.response_micros
-            .fetch_add(weir_io::admission::micros(time), Relaxed);
+            .fetch_add(weir_io::metrics::micros(time), Relaxed);
     }
 
     /// Returns the counters of a limit that matched `entries`. `path` starts with the domain.

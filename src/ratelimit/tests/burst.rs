@@ -10,8 +10,8 @@ use weir_core::limit::{Adjustment, KeyHash, Now, Outcome as Verdict};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_core::replication::codec::FRAME_VERSION_NEWEST;
 use weir_core::replication::{Replication, ReplicationConfig};
-use weir_io::admission::WaitLog as _;
 use weir_io::clock::wall_clock;
+use weir_node::admission::WaitLog as _;
 
 use super::*;
 use crate::counting::{Action, Demand};

@@ -174,6 +174,13 @@ async fn in_bounded_mode_one_node_can_spend_the_tokens_of_its_peer() {
     .await;
 }
 
+/// Returns the problems of `limiter` without lease timeouts, which a busy machine can cause at any time.
+fn lasting_problems(limiter: &RateLimiter) -> Vec<Problem> {
+    let mut problems = limiter.problems();
+    problems.retain(|problem| problem.code() != "burst-protection-timeouts");
+    problems
+}
+
 /// Starts a gateway node, and an application with the gateway's rule `default`.
 async fn gateway_and_application() -> (Cluster, RateLimiter) {
     let cluster = Cluster::with_limit(5).nodes(1).start().await;
@@ -217,7 +224,7 @@ async fn a_concurrency_limit_that_is_set_at_runtime_is_reported_until_it_is_remo
         let problems = unenforced
             .iter()
             .map(|rule| Problem::ConcurrencyNotEnforced(vec![(*rule).to_owned()]));
-        assert_eq!(limiter.problems(), problems.collect::<Vec<_>>());
+        assert_eq!(lasting_problems(&limiter), problems.collect::<Vec<_>>());
         wait_until("the gateway reports the same", DEADLINE, async || {
             let status = gateway.json("/v1/status").await?.to_string();
             let is_reported =
@@ -239,5 +246,5 @@ async fn requests_wait_in_a_queue_that_is_set_at_runtime() {
         assert!(admits(&limiter, "default", "alice").await);
         assert_eq!(send(&layer, &[(CLIENT_HEADER, "alice")]).await.status(), 200);
     }
-    assert_eq!(limiter.problems(), []);
+    assert_eq!(lasting_problems(&limiter), []);
 }

@@ -1,7 +1,6 @@
-//! Denials by rule and reason, for operators.
+//! Counts denials by rule and reason.
 //!
-//! Denied requests are cheap and few beside the others, so workers share these counts, and a lock that is written only
-//! when a rule denies for the first time.
+//! Workers share these counters. Their lock is taken for writing only at the first denial of a rule.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -9,17 +8,17 @@ use std::sync::{PoisonError, RwLock};
 
 use weir_core::limit::{DenialReason, UnixMillis};
 
-/// Most rules counted: those of a configuration, and of many before it.
+/// The most rules with counters, over all reloads.
 const RULES_MAX: usize = 10_000;
 
-/// What one rule denied, or would have denied.
+/// The denials of one rule for one reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DenialReading {
     /// Name of the rule.
     pub rule: String,
-    /// Why; `None` for what it only would have denied, since it shadows.
+    /// The reason; `None` for the requests that a shadow rule would have denied.
     pub reason: Option<DenialReason>,
-    /// How often since the start.
+    /// The count since the start.
     pub count: u64,
 }
 
@@ -33,15 +32,30 @@ struct DenialCounts {
     shadowed: AtomicU64,
     /// The last minute since 1970 in which it would have denied.
     shadowed_in: AtomicU64,
+    /// The time of the last denial for lack of room, in Unix milliseconds.
+    overflowed_at: AtomicU64,
 }
 
 impl Denials {
-    /// `rule` denied a request.
-    pub(super) fn denied(&self, rule: &str, reason: DenialReason) {
-        self.count(rule, |counts| &counts.denied[reason as usize]);
+    pub(super) fn denied(&self, rule: &str, reason: DenialReason, now: UnixMillis) {
+        self.count(rule, |counts| {
+            if reason == DenialReason::Overflow {
+                counts.overflowed_at.store(now.0, Relaxed);
+            }
+            &counts.denied[reason as usize]
+        });
     }
 
-    /// `rule` would have denied a request. True for the first one in each minute: the one to log.
+    /// Returns the rules that denied a request for lack of room after `start`.
+    pub(super) fn overflowed_since(&self, start: UnixMillis) -> Vec<String> {
+        let rules = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let recent = rules
+            .iter()
+            .filter(|(_, counts)| counts.overflowed_at.load(Relaxed) > start.0);
+        recent.map(|(rule, _)| rule.clone()).collect()
+    }
+
+    /// Counts a request that `rule` would have denied. Returns true for the first one in each minute.
     pub(super) fn shadowed(&self, rule: &str, now: UnixMillis) -> bool {
         let minute = now.0 / 60_000;
         let mut is_first = false;
@@ -53,7 +67,6 @@ impl Denials {
     }
 
     fn count(&self, rule: &str, mut number: impl FnMut(&DenialCounts) -> &AtomicU64) {
-        // Counts are whole whenever a thread panics.
         let rules = self.0.read().unwrap_or_else(PoisonError::into_inner);
         if let Some(counts) = rules.get(rule) {
             number(counts).fetch_add(1, Relaxed);
@@ -66,7 +79,7 @@ impl Denials {
         }
     }
 
-    /// Every count that is not zero.
+    /// Returns all nonzero counts.
     pub(super) fn readings(&self) -> Vec<DenialReading> {
         let rules = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let of_rule = |(rule, counts): (&String, &DenialCounts)| {
@@ -83,5 +96,20 @@ impl Denials {
                 .collect::<Vec<_>>()
         };
         rules.iter().flat_map(of_rule).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_recent_denials_for_lack_of_room_are_listed_as_overflows() {
+        let denials = Denials::default();
+        denials.denied("early", DenialReason::Overflow, UnixMillis(10));
+        denials.denied("late", DenialReason::Overflow, UnixMillis(11));
+        denials.denied("other", DenialReason::NoShare, UnixMillis(11));
+        assert_eq!(denials.overflowed_since(UnixMillis(9)), ["early", "late"]);
+        assert_eq!(denials.overflowed_since(UnixMillis(10)), ["late"]);
     }
 }

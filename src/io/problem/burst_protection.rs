@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use weir_core::replication::{LinkHealth, LinkState};
 
-use super::views::{FindingView, Urgency};
+use super::finding::{Finding, Urgency};
 
 /// A lease takes up to two round trips, and the wait must leave a margin.
 const ROUND_TRIPS_PER_WAIT: f64 = 2.5;
@@ -68,19 +68,23 @@ impl Degradation {
     /// Returns the value of the `reason` label in metrics.
     #[must_use]
     pub fn label(self) -> &'static str {
+        self.code().trim_start_matches("burst-protection-")
+    }
+
+    fn code(self) -> &'static str {
         match self {
-            Self::Unreachable => "unreachable",
-            Self::LargeDatagramsDropped => "large-datagrams-dropped",
-            Self::WaitTooShort => "wait-too-short",
-            Self::ServiceWaitTooShort => "service-wait-too-short",
-            Self::OldFrameVersion => "old-frame-version",
-            Self::Timeouts => "timeouts",
-            Self::LimitsNotShared => "limits-not-shared",
+            Self::Unreachable => "burst-protection-unreachable",
+            Self::LargeDatagramsDropped => "burst-protection-large-datagrams-dropped",
+            Self::WaitTooShort => "burst-protection-wait-too-short",
+            Self::ServiceWaitTooShort => "burst-protection-service-wait-too-short",
+            Self::OldFrameVersion => "burst-protection-old-frame-version",
+            Self::Timeouts => "burst-protection-timeouts",
+            Self::LimitsNotShared => "burst-protection-limits-not-shared",
         }
     }
 
     /// Returns the finding for `nodes` that have this problem with `peers`.
-    pub(super) fn finding(self, nodes: &str, peers: &str) -> FindingView {
+    pub(super) fn finding(self, nodes: &str, peers: &str) -> Finding {
         let (urgency, cause, remedy) = match self {
             Self::Unreachable => (
                 Urgency::Now,
@@ -122,12 +126,12 @@ impl Degradation {
                 "if no node has just failed, check for packet loss and CPU throttling",
             ),
         };
-        FindingView {
+        Finding::new(
             urgency,
-            code: format!("burst-protection-{}", self.label()),
-            problem: format!("bursts can exceed limits: {cause}"),
-            remedy: remedy.to_owned(),
-        }
+            self.code(),
+            format!("bursts can exceed limits: {cause}"),
+            remedy,
+        )
     }
 }
 

@@ -1,22 +1,19 @@
-//! The state of burst protection on this node, as metrics and as findings of `weir status`.
+//! The state of burst protection on this node, as metrics and as problems.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use weir_admin::burst_protection::Degradation;
-use weir_admin::status::listed;
-use weir_admin::troubles::Trouble;
 use weir_core::limit::{Limiter, SyncMode, UnixMillis};
 use weir_core::replication::{LeaseHealth, LinkState};
 use weir_io::metrics::{Metric, counter, gauge};
-use weir_settings::config::Config;
+use weir_io::problem::{Degradation, Problem, listed};
 
 /// A lease timeout stays in `weir status` for this long.
 const TIMEOUT_NOTICE: Duration = Duration::from_secs(60);
 
-/// One reading.
-pub(super) struct LeaseReading {
+/// One reading of the state of burst protection.
+pub struct LeaseReading {
     health: Arc<LeaseHealth>,
     /// The peers with a problem, by id.
     degraded: Vec<(Degradation, String)>,
@@ -24,7 +21,8 @@ pub(super) struct LeaseReading {
 }
 
 impl LeaseReading {
-    pub(super) const METRICS: &'static [Metric<Self>] = &[
+    /// The metrics of a reading.
+    pub const METRICS: &'static [Metric<Self>] = &[
         gauge(
             "peer_round_trip_seconds",
             &["peer"],
@@ -61,9 +59,13 @@ impl LeaseReading {
         ),
     ];
 
-    pub(super) fn new(health: Arc<LeaseHealth>, config: &Config, limiter: &Limiter, now: UnixMillis) -> Self {
-        let wait = config.sync.confirmation_wait;
-        let service_wait = config.ratelimit.listen.map(|_| weir_ratelimit::LEASE_WAIT_MAX);
+    /// `wait` is the longest wait for a lease, and `service_wait` that of the rate limit service.
+    pub(super) fn new(
+        health: Arc<LeaseHealth>,
+        (wait, service_wait): (Duration, Option<Duration>),
+        limiter: &Limiter,
+        now: UnixMillis,
+    ) -> Self {
         let rules = limiter.rules();
         let uses_leases = rules
             .iter()
@@ -85,8 +87,8 @@ impl LeaseReading {
         }
     }
 
-    /// Returns one trouble for each reason.
-    pub(super) fn troubles(self) -> Vec<Trouble> {
+    /// Returns one problem for each reason.
+    pub(super) fn problems(self) -> Vec<Problem> {
         let mut by_reason: BTreeMap<Degradation, Vec<String>> = BTreeMap::new();
         for (reason, peer) in self.degraded {
             by_reason.entry(reason).or_default().push(peer);
@@ -94,10 +96,10 @@ impl LeaseReading {
         if by_reason.is_empty() && self.has_recent_timeouts {
             by_reason.insert(Degradation::Timeouts, Vec::new());
         }
-        let trouble = |(reason, peers): (_, Vec<String>)| Trouble::BurstProtectionDegraded {
+        let problem = |(reason, peers): (_, Vec<String>)| Problem::BurstProtectionDegraded {
             reason,
             peers: listed(peers.into_iter()),
         };
-        by_reason.into_iter().map(trouble).collect()
+        by_reason.into_iter().map(problem).collect()
     }
 }

@@ -1,0 +1,59 @@
+//! The problems of the gateway's own parts, for the node's monitor.
+
+use std::sync::Arc;
+
+use weir_io::problem::Problem;
+use weir_node::Sources;
+use weir_proxy::ProxyMetrics;
+use weir_ratelimit::standalone::Standalone;
+use weir_ratelimit::{LEASE_WAIT_MAX, RatelimitMetrics};
+
+use super::objects::SeenObjects;
+use super::reload::ReloadCounts;
+
+/// The parts that are polled for problems.
+pub(super) struct Parts {
+    pub(super) reloads: Arc<ReloadCounts>,
+    pub(super) proxy: Arc<ProxyMetrics>,
+    pub(super) objects: Option<SeenObjects>,
+}
+
+impl Parts {
+    /// Returns the inputs of the monitor, for a node that may also have the rate limit `service`.
+    pub(super) fn into_sources(
+        self,
+        service: Option<&RatelimitMetrics>,
+        standalone: Option<&Standalone>,
+    ) -> Sources {
+        let mut sources = Sources::default();
+        sources.decisions.push(Arc::clone(self.proxy.decisions()));
+        sources
+            .decisions
+            .extend(service.map(|service| Arc::clone(service.decisions())));
+        sources.raised.push(Arc::clone(self.proxy.problems()));
+        sources
+            .raised
+            .extend(standalone.map(|standalone| standalone.problems.shared()));
+        sources.service_lease_wait = service.map(|_| LEASE_WAIT_MAX);
+        sources.detect = Some(Box::new(move || self.detect()));
+        sources
+    }
+
+    fn detect(&self) -> Vec<Problem> {
+        let proxy = &self.proxy;
+        proxy
+            .problems()
+            .track(Problem::MemoryPressure, proxy.shed_for_memory());
+        let mut problems = Vec::new();
+        problems.extend(self.reloads.refusal().map(|why| Problem::ReloadRefused { why }));
+        problems.extend(
+            proxy
+                .refuses_certificates()
+                .then_some(Problem::CertificateRefused),
+        );
+        problems.extend(self.objects.iter().flat_map(SeenObjects::problems));
+        let upstreams = proxy.failing_upstreams().into_iter();
+        problems.extend(upstreams.map(|(name, why)| Problem::UpstreamFails { name, why }));
+        problems
+    }
+}

@@ -1,0 +1,71 @@
+//! The description of a problem for an operator. Pure.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// The most nodes or rules that one sentence names.
+const NAMES_MAX: usize = 5;
+
+/// How soon an operator should act.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Urgency {
+    /// There is nothing to report.
+    None,
+    /// For information only.
+    Note,
+    /// Clients will be affected if the problem persists.
+    Soon,
+    /// Clients are already affected.
+    Now,
+}
+
+/// The description of a problem.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Finding {
+    /// How soon an operator should act.
+    pub urgency: Urgency,
+    /// The stable name for scripts and metrics, such as `node-silent`.
+    pub code: &'static str,
+    /// The cause and its effect.
+    pub problem: String,
+    /// The action to take.
+    pub remedy: String,
+}
+
+impl Finding {
+    /// Creates a finding. Both texts start in lowercase and have no final period.
+    pub fn new(urgency: Urgency, code: &'static str, problem: String, remedy: impl Into<String>) -> Self {
+        Self {
+            urgency,
+            code,
+            problem,
+            remedy: remedy.into(),
+        }
+    }
+}
+
+/// Joins the first few of `names`, and counts the rest.
+#[must_use]
+pub fn listed(mut names: impl ExactSizeIterator<Item = String>) -> String {
+    let shown = names.by_ref().take(NAMES_MAX).collect::<Vec<_>>().join(", ");
+    match names.len() {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
+}
+
+/// Formats `duration` in the largest unit that fits.
+#[must_use]
+pub fn lasting(duration: Duration) -> String {
+    let seconds = duration.as_secs();
+    match seconds {
+        0..10 => format!("{:.1} s", duration.as_secs_f64()),
+        10..120 => format!("{seconds} s"),
+        120..7_200 => format!("{} min", seconds / 60),
+        7_200..172_800 => format!("{} h", seconds / 3_600),
+        _ => format!("{} days", seconds / 86_400),
+    }
+}

@@ -1,0 +1,27 @@
+//! Problems: conditions that need an operator's attention.
+//!
+//! A [`Problem`] appears in `weir status` on every node, in the log, in the metric `weir_problems`, and in `problems()` of an
+//! embedded node.
+//!
+//! # Adding a problem
+//! 1. Add a variant and its row to `table.rs`, and the code to `docs/monitoring.md`.
+//! 2. Raise it in one of these ways:
+//!    - Return it from `weir_node::Monitor::local_problems` if the limiter or the cluster shows it, or from `src/gateway/problems.rs` if
+//!      another part of the gateway does. Both are polled every second. On the request path, only increment a counter, and
+//!      pass the total to [`Problems::track`] there.
+//!    - Call [`Problems::set`] or [`Problems::notice`] where it occurs. The proxy has `ProxyMetrics::problems`, and the gateway
+//!      `Monitor::raised`.
+
+mod burst_protection;
+mod finding;
+mod registry;
+mod service;
+mod table;
+mod wire;
+
+pub use self::burst_protection::Degradation;
+pub use self::finding::{Finding, Urgency, lasting, listed};
+pub use self::registry::{NOTICE, Problems};
+pub use self::service::ServiceProblem;
+pub use self::table::Problem;
+pub use self::wire::{decode, encode};

@@ -1,0 +1,200 @@
+//! The current problems of one part of a node. Logs them when they appear, change and end.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use weir_core::limit::UnixMillis;
+
+use super::finding::Urgency;
+use super::table::Problem;
+use crate::clock::wall_clock;
+use crate::log::{info, warn};
+
+/// An event, such as a dropped ban, remains a problem for this long.
+pub const NOTICE: Duration = Duration::from_secs(300);
+/// Changed details are logged at most this often for each code, because some change every second.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+
+/// A set of problems. Every method takes a lock, so the request path uses counters and [`Problems::track`] instead.
+#[derive(Debug, Default)]
+pub struct Problems(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    by_code: BTreeMap<&'static str, Entry>,
+    /// The last value of each tracked total.
+    totals: BTreeMap<&'static str, u64>,
+}
+
+#[derive(Debug, Default)]
+struct Entry {
+    problems: Vec<Problem>,
+    expires_at: Option<UnixMillis>,
+    logged: Vec<Problem>,
+    logged_at: UnixMillis,
+}
+
+impl Problems {
+    /// Raises or clears a lasting condition. It replaces any problem with the same code.
+    pub fn set(&self, problem: Problem, is_active: bool) {
+        let code = problem.code();
+        let problems = is_active.then_some(problem).into_iter().collect();
+        self.lock().update(code, problems, None, wall_clock());
+    }
+
+    /// Raises an event for [`NOTICE`]. It replaces any problem with the same code.
+    pub fn notice(&self, problem: Problem) {
+        self.lock().notice(problem, wall_clock());
+    }
+
+    /// Raises `problem` as an event if `total` has risen since the last call.
+    pub fn track(&self, problem: Problem, total: u64) {
+        self.lock().track(problem, total, wall_clock());
+    }
+
+    /// Replaces all problems.
+    pub fn replace(&self, problems: Vec<Problem>) {
+        let (mut state, now) = (self.lock(), wall_clock());
+        let mut by_code: BTreeMap<_, Vec<_>> = state.by_code.keys().map(|code| (*code, Vec::new())).collect();
+        for problem in problems {
+            by_code.entry(problem.code()).or_default().push(problem);
+        }
+        for (code, problems) in by_code {
+            state.update(code, problems, None, now);
+        }
+    }
+
+    /// Returns the current problems, in the order of their codes.
+    #[must_use]
+    pub fn current(&self) -> Vec<Problem> {
+        self.lock().current(wall_clock())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn notice(&mut self, problem: Problem, now: UnixMillis) {
+        self.update(problem.code(), vec![problem], Some(now.plus(NOTICE)), now);
+    }
+
+    fn track(&mut self, problem: Problem, total: u64, now: UnixMillis) {
+        let previous = self.totals.entry(problem.code()).or_default();
+        if total > *previous {
+            *previous = total;
+            self.notice(problem, now);
+        }
+    }
+
+    fn current(&mut self, now: UnixMillis) -> Vec<Problem> {
+        let has_expired = |_: &_, entry: &mut Entry| entry.expires_at.is_some_and(|at| at <= now);
+        for (code, _) in self.by_code.extract_if(.., has_expired) {
+            log_resolved(code);
+        }
+        self.by_code
+            .values()
+            .flat_map(|entry| entry.problems.clone())
+            .collect()
+    }
+
+    fn update(
+        &mut self,
+        code: &'static str,
+        problems: Vec<Problem>,
+        expires_at: Option<UnixMillis>,
+        now: UnixMillis,
+    ) {
+        if problems.is_empty() {
+            if self.by_code.remove(code).is_some() {
+                log_resolved(code);
+            }
+            return;
+        }
+        let entry = self.by_code.entry(code).or_default();
+        if entry.logged != problems && (entry.logged.is_empty() || now.since(entry.logged_at) >= LOG_INTERVAL)
+        {
+            problems
+                .iter()
+                .filter(|problem| !entry.logged.contains(problem))
+                .for_each(log);
+            (entry.logged, entry.logged_at) = (problems.clone(), now);
+        }
+        (entry.problems, entry.expires_at) = (problems, expires_at);
+    }
+}
+
+fn log(problem: &Problem) {
+    let finding = problem.finding("this node");
+    // Details can come from files and peers, so they are a field, which the subscriber escapes.
+    let (code, detail, remedy) = (finding.code, finding.problem, finding.remedy);
+    if finding.urgency > Urgency::Note {
+        warn!(target: "weir::problem", code, detail, remedy, "problem detected");
+    } else {
+        info!(target: "weir::problem", code, detail, remedy, "problem detected");
+    }
+}
+
+fn log_resolved(code: &str) {
+    info!(target: "weir::problem", code, "problem resolved");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fails(name: &str) -> Problem {
+        Problem::UpstreamFails {
+            name: name.to_owned(),
+            why: String::new(),
+        }
+    }
+
+    #[test]
+    fn a_rising_total_is_reported_until_five_minutes_after_its_last_increase() {
+        let mut state = State::default();
+        let timeline = [
+            (1, 0, false),
+            (2, 1, true),
+            (301, 1, true),
+            (302, 1, false),
+            (303, 2, true),
+            (500, 3, true),
+            (799, 3, true),
+            (800, 3, false),
+        ];
+        for (second, total, is_reported) in timeline {
+            let now = UnixMillis(second * 1000);
+            state.track(Problem::BansDropped, total, now);
+            assert_eq!(
+                state.current(now) == [Problem::BansDropped],
+                is_reported,
+                "at {second} s"
+            );
+        }
+    }
+
+    #[test]
+    fn a_condition_lasts_until_it_is_cleared_or_replaced() {
+        let problems = Problems::default();
+        problems.set(fails("a"), true);
+        problems.set(fails("b"), true);
+        problems.set(Problem::Alone, true);
+        assert_eq!(problems.current(), [Problem::Alone, fails("b")]);
+        problems.set(fails(""), false);
+        assert_eq!(problems.current(), [Problem::Alone]);
+        problems.replace(vec![fails("c"), fails("d")]);
+        assert_eq!(problems.current(), [fails("c"), fails("d")]);
+    }
+
+    #[test]
+    fn changed_details_are_logged_once_a_minute() {
+        let mut state = State::default();
+        for (second, name, logged) in [(0, "a", "a"), (59, "b", "a"), (60, "b", "b"), (61, "c", "b")] {
+            state.update("code", vec![fails(name)], None, UnixMillis(second * 1000));
+            assert_eq!(state.by_code["code"].logged, [fails(logged)], "at {second} s");
+        }
+    }
+}

@@ -1,0 +1,305 @@
+//! Every problem, with its code, urgency, description and remedy. Pure.
+//!
+//! Variant and field names are the wire format, so they never change. Nodes ignore variants that they do not know.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use weir_core::limit::SyncMode;
+
+use super::burst_protection::Degradation;
+use super::finding::Urgency::{Note, Now, Soon};
+use super::finding::{Finding, lasting, listed};
+use super::service::ServiceProblem;
+
+/// A condition that needs an operator's attention. Lists of names are joined with [`listed`](super::listed).
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(tag = "is", rename_all = "kebab-case")]
+#[non_exhaustive]
+#[expect(
+    missing_docs,
+    reason = "the row of each variant shows the meaning of its fields"
+)]
+pub enum Problem {
+    // The view that a node has of its cluster.
+    /// A peer stopped answering without leaving. `has_share` is set if it takes part in bounded mode.
+    NodeSilent {
+        node: String,
+        address: Option<String>,
+        silence_ms: Option<u64>,
+        has_share: bool,
+    },
+    /// An unreachable peer was removed from the roster.
+    NodeGivenUp { node: String },
+    /// Discovery lists other nodes, but none is a live peer.
+    Alone,
+    /// A newer process has this node's ID.
+    DuplicateNodeId,
+    /// Peers have other rules or identity settings.
+    ConfigurationDiffers { peers: Vec<String> },
+    /// The clock of a peer is ahead, or behind if the offset is negative.
+    ClocksDiffer { peer: String, offset_ms: i64 },
+    /// Peers use another sync mode than this node's `mode`.
+    ModesDiffer { peers: String, mode: SyncMode },
+    /// A discovery name does not resolve.
+    NameNotFound { name: String, why: String },
+    /// Members of the roster are unreachable.
+    MemberMissing { missing: u64, members: u64 },
+    /// The audit found an excess in the last completed window.
+    LimitExceeded {
+        rule: String,
+        period: String,
+        percent: u64,
+    },
+
+    // Enforcement on one node.
+    /// A burst can exceed a limit in gossip mode.
+    BurstProtectionDegraded { reason: Degradation, peers: String },
+    /// An embedded node or the rate limit service uses rules with a concurrency limit.
+    ConcurrencyNotEnforced { rules: String },
+
+    // Capacity.
+    /// Counters were recently evicted or not created.
+    TableFull,
+    /// Bans recently found no room in the counter table.
+    BansDropped,
+    /// Requests were recently denied because there was no room for their bucket, slots or queue.
+    KeysOverflow { rules: String },
+    /// Levels of token buckets recently found no room.
+    BucketsDropped,
+
+    // Configuration.
+    /// The last reload failed.
+    ReloadRefused { why: String },
+    /// A condition of `weir ratelimit`.
+    Service {
+        condition: ServiceProblem,
+        detail: String,
+    },
+
+    // Kubernetes.
+    /// Kubernetes resources have limits or access rules that are not enforced as written.
+    PolicyNotEnforced { name: String, why: String },
+    /// The node may not list or watch required Kubernetes resource types.
+    KubernetesForbidden { name: String },
+
+    // The proxy.
+    /// Changed certificate files cannot be used.
+    CertificateRefused,
+    /// The last requests to an upstream have all failed.
+    UpstreamFails { name: String, why: String },
+    /// Requests or connections were recently shed to stay within the memory budget.
+    MemoryPressure,
+}
+
+impl Problem {
+    /// Returns the stable name for scripts and metrics.
+    #[must_use]
+    pub fn code(&self) -> &'static str {
+        self.finding("").code
+    }
+
+    /// Describes this problem of `nodes`.
+    #[must_use]
+    pub fn finding(&self, nodes: &str) -> Finding {
+        match self {
+            Self::NodeSilent {
+                node,
+                address,
+                silence_ms,
+                has_share,
+            } => node_silent(node, address.as_deref(), *silence_ms, *has_share),
+            Self::NodeGivenUp { node } => Finding::new(
+                Note,
+                "node-given-up",
+                format!("{node} is unreachable and was removed from the roster"),
+                "no action needed if it has stopped; this finding clears after 10 minutes",
+            ),
+            Self::Alone => Finding::new(
+                Now,
+                "alone",
+                format!("{nodes} has no live peers and enforces limits on its own"),
+                "check that the other nodes are running, use the same `cluster.id` and gossip key, and are reachable over UDP",
+            ),
+            Self::DuplicateNodeId => Finding::new(
+                Now,
+                "duplicate-node-id",
+                format!(
+                    "a newer process has the same node ID as {nodes}, so peers ignore the counts of the older one"
+                ),
+                "give each process its own node ID",
+            ),
+            Self::ConfigurationDiffers { peers } => Finding::new(
+                Soon,
+                "configuration-differs",
+                format!(
+                    "rules or identity settings differ between {nodes} and {}: the affected limits are counted separately",
+                    listed(peers.iter().cloned())
+                ),
+                "deploy the same configuration to all nodes and reload (SIGHUP); `weir check --json` prints the digest that must match",
+            ),
+            Self::ClocksDiffer { peer, offset_ms } => Finding::new(
+                Soon,
+                "clocks-differ",
+                format!(
+                    "the clock of {peer} is {} {} {nodes}: their windows start at different times",
+                    lasting(Duration::from_millis(offset_ms.unsigned_abs())),
+                    if *offset_ms > 0 { "ahead of" } else { "behind" },
+                ),
+                "synchronize both clocks with NTP",
+            ),
+            Self::ModesDiffer { peers, mode } => Finding::new(
+                Soon,
+                "modes-differ",
+                format!("the sync mode on {peers} is not {mode}"),
+                format!("mode changes propagate within seconds; if this persists, run `weir mode {mode}`"),
+            ),
+            Self::NameNotFound { name, why } => Finding::new(
+                Soon,
+                "name-not-found",
+                format!("failed to resolve peer discovery name {name}: {why}"),
+                "fix the DNS record, or correct `cluster.seeds` and `cluster.dns`",
+            ),
+            Self::MemberMissing { missing, members } => Finding::new(
+                Now,
+                "member-missing",
+                format!(
+                    "{missing} of {members} roster members are missing, so their share of bounded mode limits is unavailable"
+                ),
+                "list them with `weir roster`; start them, or remove them with `weir roster forget NODE` before restarting any other node",
+            ),
+            Self::LimitExceeded {
+                rule,
+                period,
+                percent,
+            } => Finding::new(
+                Soon,
+                "limit-exceeded",
+                format!(
+                    "rule {rule} exceeded its limit by {percent}% in the last completed window ({period})"
+                ),
+                "check for network partitions; use bounded mode if the limit must never be exceeded",
+            ),
+
+            Self::BurstProtectionDegraded { reason, peers } => reason.finding(nodes, peers),
+            Self::ConcurrencyNotEnforced { rules } => Finding::new(
+                Now,
+                "concurrency-not-enforced",
+                format!(
+                    "requests on {nodes} do not count toward the concurrency limit of rule {rules}: embedded nodes and the rate limit service hold no slots"
+                ),
+                "remove the concurrency limit with `weir limits set` or `weir limits unset`, or give the application or calling proxy its own rule",
+            ),
+
+            Self::TableFull => Finding::new(
+                Now,
+                "table-full",
+                format!("the counter table on {nodes} is full, so some clients are not limited as written"),
+                "increase `limits.max_keys`; this finding clears 5 minutes after the last counter was evicted or rejected",
+            ),
+            Self::BansDropped => Finding::new(
+                Now,
+                "bans-dropped",
+                format!(
+                    "some clients were not banned because the counter table on {nodes} has no room for more bans"
+                ),
+                "increase `limits.max_keys`, or shorten `ban.for`; this finding clears 5 minutes after the last dropped ban",
+            ),
+            Self::KeysOverflow { rules } => Finding::new(
+                Now,
+                "keys-overflow",
+                format!(
+                    "requests within the limits of rule {rules} were denied on {nodes}: there is no room for more keys"
+                ),
+                "increase `limits.max_keys`; this finding clears 5 minutes after the last such denial",
+            ),
+            Self::BucketsDropped => Finding::new(
+                Now,
+                "buckets-dropped",
+                format!(
+                    "some token buckets may have refilled early because {nodes} had no room for their levels"
+                ),
+                "increase `limits.max_keys`; this finding clears 5 minutes after the last dropped level",
+            ),
+
+            Self::ReloadRefused { why } => Finding::new(
+                Soon,
+                "reload-refused",
+                format!(
+                    "configuration reload failed on {nodes}; the previous configuration is still active: {why}"
+                ),
+                "fix the configuration and reload before any node restarts; the node's log lists all errors",
+            ),
+            Self::Service { condition, detail } => {
+                let (effect, remedy) = condition.texts();
+                let urgency = if condition.is_urgent() { Now } else { Soon };
+                Finding::new(
+                    urgency,
+                    condition.code(),
+                    format!("{nodes}: {effect} ({detail})"),
+                    remedy,
+                )
+            }
+
+            Self::PolicyNotEnforced { name, why } => Finding::new(
+                Soon,
+                "policy-not-enforced",
+                format!("a limit or access rule is not enforced as written in {name}: {why}"),
+                "fix the resource; `kubectl describe` shows its problems, and the log lists all affected resources",
+            ),
+            Self::KubernetesForbidden { name } => Finding::new(
+                Now,
+                "kubernetes-forbidden",
+                format!(
+                    "{nodes} may not list or watch {name}: changes are not applied, and new pods do not become ready"
+                ),
+                "grant the service account the RBAC verbs `list` and `watch` on these resources",
+            ),
+
+            Self::CertificateRefused => Finding::new(
+                Soon,
+                "certificate-refused",
+                format!("certificate reload failed on {nodes}; the previous certificates are still active"),
+                "run `weir check` on the affected nodes to see the error",
+            ),
+            Self::UpstreamFails { name, why } => Finding::new(
+                Now,
+                "upstream-fails",
+                format!("requests from {nodes} to upstream {name} are failing: {why}"),
+                "check that its endpoints are running, correctly configured and reachable; this finding clears when a request \
+                 gets a response, or after a minute without requests",
+            ),
+            Self::MemoryPressure => Finding::new(
+                Now,
+                "memory-pressure",
+                format!(
+                    "requests were rejected or connections closed on {nodes} to stay within the memory budget"
+                ),
+                "raise the memory limit or `proxy.memory_bytes_max`, or add nodes; this finding clears 5 minutes after the last rejection",
+            ),
+        }
+    }
+}
+
+fn node_silent(node: &str, address: Option<&str>, silence_ms: Option<u64>, has_share: bool) -> Finding {
+    let (effect, if_gone) = match has_share {
+        false => (
+            "enforcing limits on its own",
+            "this finding clears after 10 minutes".to_owned(),
+        ),
+        true => (
+            "using only its own share of the tokens",
+            format!("run `weir roster forget {node}`"),
+        ),
+    };
+    let silence = silence_ms.map(|ms| format!(" for {}", lasting(Duration::from_millis(ms))));
+    let (silence, address) = (silence.unwrap_or_default(), address.unwrap_or("its gossip port"));
+    Finding::new(
+        Now,
+        "node-silent",
+        format!(
+            "{node} has been unreachable{silence}: it is down, or partitioned from this node and {effect}"
+        ),
+        format!("start it, or allow UDP traffic to {address}; if it is decommissioned, {if_gone}"),
+    )
+}

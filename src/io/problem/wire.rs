@@ -1,0 +1,54 @@
+//! The JSON list in which a node publishes its problems with its membership attributes. Pure.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+/// Bounds on a list and on each text in it, because all nodes gossip it.
+const PROBLEMS_MAX: usize = 8;
+const TEXT_BYTES_MAX: usize = 240;
+
+/// Encodes the first of `problems`, with long texts truncated.
+#[must_use]
+pub fn encode<P: Serialize>(problems: &[P]) -> String {
+    let encoded = problems.iter().take(PROBLEMS_MAX).filter_map(|problem| {
+        let mut value = serde_json::to_value(problem).ok()?;
+        for field in value.as_object_mut()?.values_mut() {
+            if let Value::String(text) = field {
+                text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
+            }
+        }
+        Some(value)
+    });
+    encoded.collect::<Value>().to_string()
+}
+
+/// Decodes the problems in `text` that this version knows.
+#[must_use]
+pub fn decode<P: DeserializeOwned>(text: &str) -> Vec<P> {
+    let values: Vec<Value> = serde_json::from_str(text).unwrap_or_default();
+    let known = values
+        .into_iter()
+        .filter_map(|value| serde_json::from_value(value).ok());
+    known.take(PROBLEMS_MAX).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::problem::Problem;
+
+    #[test]
+    fn a_list_is_bounded_and_unknown_entries_are_ignored() {
+        let refused = |chars| Problem::ReloadRefused {
+            why: format!("a{}", "ü".repeat(chars)),
+        };
+        assert_eq!(
+            decode::<Problem>(&encode(&vec![refused(500); 9])),
+            vec![refused(119); 8]
+        );
+        let newer = r#"[{"is": "on-fire"}, 7, {"is": "certificate-refused"}]"#;
+        assert_eq!(decode::<Problem>(newer), [Problem::CertificateRefused]);
+        assert_eq!(decode::<Problem>("[{"), []);
+    }
+}

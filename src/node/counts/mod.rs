@@ -1,0 +1,280 @@
+//! Counts the decisions of an entry point, in total and for each rule.
+
+mod denials;
+mod tallies;
+mod unenforced;
+pub(crate) mod waits;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use weir_core::limit::{
+    Charge, Decision, DenialReason, KeyHash, Limiter, Outcome, Rules, UnixMillis, WindowState,
+};
+use weir_io::clock::wall_clock;
+use weir_io::problem::NOTICE;
+use weir_settings::config::Config;
+
+use self::denials::Denials;
+use self::unenforced::UnenforcedRules;
+use self::waits::WaitCounts;
+
+pub use self::denials::DenialReading;
+pub use self::tallies::{Tallies, Tally};
+
+/// The counters of one entry point. They outlive reloads.
+pub struct DecisionCounts {
+    outcomes: Tally<Outcomes>,
+    admitted: Tallies<String, AtomicU64>,
+    denials: Denials,
+    waits: WaitCounts,
+    unenforced: UnenforcedRules,
+    without_slot: AtomicU64,
+}
+
+/// The outcomes that one worker has counted.
+#[derive(Default)]
+struct Outcomes {
+    admitted: AtomicU64,
+    denied: AtomicU64,
+    denied_short: AtomicU64,
+    denied_without_share: AtomicU64,
+}
+
+/// The outcomes of an entry point since the start.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct DecisionTotals {
+    /// Admitted requests.
+    pub admitted: u64,
+    /// Denied requests.
+    pub denied: u64,
+    /// Requests that were denied only for lack of local tokens.
+    pub denied_short: u64,
+    /// Requests that were denied in a bounded window of which this node has no share.
+    pub denied_without_share: u64,
+    /// Admissions under a concurrency limit that took no slot.
+    pub without_slot: u64,
+}
+
+/// The decisions of one rule since the start, over all entry points.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RuleReading {
+    /// `None` for a rule beyond the bound on names, and for the lists that apply to all rules.
+    pub admitted: Option<u64>,
+    /// Denials by the label of their reason.
+    pub denied: BTreeMap<&'static str, u64>,
+    /// Requests that a shadow rule would have denied.
+    pub shadowed: u64,
+}
+
+/// The counters of an entry point for one configuration generation, with its rules resolved by place.
+pub struct RuleCounters {
+    limiter: Arc<Limiter>,
+    counts: Arc<DecisionCounts>,
+    rules: Rules,
+    admitted: Vec<Option<Arc<Tally<AtomicU64>>>>,
+}
+
+impl DecisionCounts {
+    /// Creates counters with one shard for each of `workers`.
+    #[must_use]
+    pub fn new(workers: usize) -> Self {
+        Self {
+            outcomes: Tally::new(workers),
+            admitted: Tallies::new(workers),
+            denials: Denials::default(),
+            waits: WaitCounts::default(),
+            unenforced: UnenforcedRules::default(),
+            without_slot: AtomicU64::new(0),
+        }
+    }
+
+    /// Returns the totals over all rules.
+    #[must_use]
+    pub fn totals(&self) -> DecisionTotals {
+        let sum = |count: fn(&Outcomes) -> &AtomicU64| {
+            self.outcomes
+                .shards()
+                .map(|shard| count(shard).load(Relaxed))
+                .sum()
+        };
+        DecisionTotals {
+            admitted: sum(|shard| &shard.admitted),
+            denied: sum(|shard| &shard.denied),
+            denied_short: sum(|shard| &shard.denied_short),
+            denied_without_share: sum(|shard| &shard.denied_without_share),
+            without_slot: self.without_slot.load(Relaxed),
+        }
+    }
+
+    /// Returns the counters of waits.
+    #[must_use]
+    pub fn waits(&self) -> &WaitCounts {
+        &self.waits
+    }
+
+    /// Returns the admissions of each rule.
+    #[must_use]
+    pub fn admitted_by_rule(&self) -> Vec<(String, u64)> {
+        self.admitted
+            .read(|rule, shards| (rule.clone(), shards.map(|count| count.load(Relaxed)).sum()))
+    }
+
+    /// Returns the nonzero denial counts of each rule.
+    #[must_use]
+    pub fn denials(&self) -> Vec<DenialReading> {
+        self.denials.readings()
+    }
+
+    /// Reports any concurrency limit of `rule` as not enforced, now or whenever it gets one.
+    pub fn holds_no_slots_for(&self, rule: &str) {
+        self.unenforced.insert(rule, UnixMillis(u64::MAX));
+    }
+
+    /// Returns the names of the `rules` with a concurrency limit that this entry point uses without enforcing it.
+    #[must_use]
+    pub fn unenforced_rules(&self, rules: &Rules, now: UnixMillis) -> Vec<String> {
+        self.unenforced.current(rules, now)
+    }
+
+    /// Returns the rules that recently denied a request because there was no room for its key.
+    pub(crate) fn overflowing_rules(&self, now: UnixMillis) -> Vec<String> {
+        self.denials.overflowed_since(now.minus(NOTICE))
+    }
+
+    /// Removes the concurrency limits from an admitted `decision`, and records them as not enforced.
+    pub(crate) fn omit_concurrency(&self, limiter: &Limiter, decision: &mut Decision) {
+        if decision.outcome != Outcome::Admitted {
+            return;
+        }
+        for state in decision.windows.iter().filter(|state| state.is_concurrency()) {
+            if let Some(rule) = limiter.rules().get(state.rule) {
+                self.without_slot.fetch_add(1, Relaxed);
+                self.unenforced.insert(&rule.name, wall_clock().plus(NOTICE));
+            }
+        }
+        decision.windows.retain(|state| !state.is_concurrency());
+    }
+
+    /// Adds the counts of each rule to `readings`. The hidden rules for limits that come with a request are left out.
+    pub(crate) fn add_to(&self, readings: &mut BTreeMap<String, RuleReading>) {
+        let is_visible = |rule: &str| !rule.starts_with(Config::REQUEST_LIMIT_PREFIX);
+        for (rule, count) in self
+            .admitted_by_rule()
+            .into_iter()
+            .filter(|(rule, _)| is_visible(rule))
+        {
+            *readings.entry(rule).or_default().admitted.get_or_insert(0) += count;
+        }
+        for denial in self
+            .denials()
+            .into_iter()
+            .filter(|denial| is_visible(&denial.rule))
+        {
+            let reading = readings.entry(denial.rule).or_default();
+            match denial.reason {
+                Some(reason) => *reading.denied.entry(reason.label()).or_default() += denial.count,
+                None => reading.shadowed += denial.count,
+            }
+        }
+    }
+}
+
+/// One shard, for an entry point whose threads are not numbered.
+impl Default for DecisionCounts {
+    fn default() -> Self {
+        Self::new(1)
+    }
+}
+
+impl fmt::Debug for DecisionCounts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.totals().fmt(f)
+    }
+}
+
+impl RuleCounters {
+    pub(crate) fn new(limiter: Arc<Limiter>, counts: Arc<DecisionCounts>) -> Self {
+        let rules = limiter.rules();
+        let mut admitted = vec![None; rules.iter().map(|(place, _)| place + 1).max().unwrap_or(0)];
+        for (place, rule) in rules.iter() {
+            admitted[place] = Some(counts.admitted.of(&rule.name));
+        }
+        Self {
+            limiter,
+            counts,
+            rules,
+            admitted,
+        }
+    }
+
+    /// Counts a request that `worker` admitted under the rules at `places`.
+    #[inline]
+    pub fn admitted(&self, places: impl IntoIterator<Item = usize>, worker: usize) {
+        if let Some(outcomes) = self.counts.outcomes.shard(worker) {
+            outcomes.admitted.fetch_add(1, Relaxed);
+        }
+        for place in places {
+            let tally = self.admitted.get(place).and_then(Option::as_ref);
+            if let Some(count) = tally.and_then(|tally| tally.shard(worker)) {
+                count.fetch_add(1, Relaxed);
+            }
+        }
+    }
+
+    /// Counts a request that `worker` denied by `decision`, and attributes the denial to `key`.
+    ///
+    /// Returns whether this is the first known denial of the key. The caller then records its name, because the client may have
+    /// used up its limit on other nodes.
+    pub fn denied(&self, decision: &Decision, key: Option<KeyHash>, worker: usize) -> bool {
+        if let Some(outcomes) = self.counts.outcomes.shard(worker) {
+            outcomes.denied.fetch_add(1, Relaxed);
+            if !decision.short.is_empty() {
+                outcomes.denied_short.fetch_add(1, Relaxed);
+            }
+            if decision.reason == DenialReason::NoShare {
+                outcomes.denied_without_share.fetch_add(1, Relaxed);
+            }
+        }
+        let Some(state) = denying_window(decision) else {
+            return false;
+        };
+        let now = wall_clock();
+        if let Some(rule) = self.rules.get(state.rule) {
+            self.counts.denials.denied(&rule.name, decision.reason, now);
+        }
+        key.is_some_and(|key| self.limiter.denied_keys().count(key, state, now))
+    }
+
+    /// Like [`RuleCounters::denied`], for a request with at most one of `charges` for each rule.
+    pub fn denied_one_of(&self, decision: &Decision, charges: &[Charge], worker: usize) -> bool {
+        let charge = denying_window(decision)
+            .and_then(|state| charges.iter().find(|charge| charge.rule == state.rule));
+        self.denied(decision, charge.map(|charge| charge.key), worker)
+    }
+
+    /// Counts a request that `rule` rejected without a decision, for example by its deny list.
+    pub fn rejected(&self, rule: &str, reason: DenialReason) {
+        self.counts.denials.denied(rule, reason, wall_clock());
+    }
+
+    /// Counts a request that the shadow rule at `place` would have denied, and logs the first one in each minute.
+    pub fn shadowed(&self, place: usize) {
+        if let Some(rule) = self.rules.get(place)
+            && self.counts.denials.shadowed(&rule.name, wall_clock())
+        {
+            weir_io::log::info!(target: "weir::proxy::service::held", rule = rule.name, "shadow rule would have denied requests");
+        }
+    }
+}
+
+fn denying_window(decision: &Decision) -> Option<&WindowState> {
+    match decision.outcome {
+        Outcome::Denied { window } => decision.windows.get(window),
+        Outcome::Admitted => None,
+    }
+}

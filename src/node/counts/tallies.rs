@@ -1,0 +1,102 @@
+//! Counters by the name of a route or rule, sharded by worker. They outlive reloads.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// The most names with dedicated counters, over all reloads. Further names share the counters of the empty name. Each name costs
+/// at least two cache lines per worker, and about twenty lines in a scrape.
+const NAMES_MAX: usize = 500;
+
+/// The counters of all names so far.
+pub struct Tallies<K, T> {
+    workers: usize,
+    named: Mutex<BTreeMap<K, Arc<Tally<T>>>>,
+}
+
+/// The counters of one name, with one shard per worker.
+#[derive(Default)]
+pub struct Tally<T>(Box<[PaddedShard<T>]>);
+
+/// Shares no cache line with another shard.
+#[derive(Default)]
+#[repr(align(128))]
+struct PaddedShard<T>(T);
+
+impl<K: Ord + Clone + Default, T: Default> Tallies<K, T> {
+    /// Creates an empty set of counters for `workers`.
+    #[must_use]
+    pub fn new(workers: usize) -> Self {
+        Self {
+            workers,
+            named: Mutex::default(),
+        }
+    }
+
+    /// Returns the counters of `name`, which are the same on each call.
+    pub fn of(&self, name: &K) -> Arc<Tally<T>> {
+        let mut named = self.named.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_room = named.len() < NAMES_MAX || named.contains_key(name);
+        let name = if has_room { name.clone() } else { K::default() };
+        Arc::clone(
+            named
+                .entry(name)
+                .or_insert_with(|| Arc::new(Tally::new(self.workers))),
+        )
+    }
+
+    /// Passes the shards of each name to `read`, and returns the results.
+    pub fn read<R>(&self, read: impl Fn(&K, &mut dyn Iterator<Item = &T>) -> R) -> Vec<R> {
+        let named = self.named.lock().unwrap_or_else(PoisonError::into_inner);
+        named
+            .iter()
+            .map(|(name, tally)| read(name, &mut tally.shards()))
+            .collect()
+    }
+}
+
+impl<T: Default> Tally<T> {
+    pub(super) fn new(workers: usize) -> Self {
+        Self((0..workers.max(1)).map(|_| PaddedShard::default()).collect())
+    }
+}
+
+impl<T> Tally<T> {
+    /// Returns the shard of `worker`.
+    #[must_use]
+    pub fn shard(&self, worker: usize) -> Option<&T> {
+        self.0.get(worker % self.0.len().max(1)).map(|shard| &shard.0)
+    }
+
+    pub(super) fn shards(&self) -> impl Iterator<Item = &T> {
+        self.0.iter().map(|shard| &shard.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+    use super::*;
+
+    #[test]
+    fn a_name_keeps_its_counters_and_too_many_share_those_without_one() {
+        let tallies: Tallies<String, AtomicU64> = Tallies::new(2);
+        for name in 0..NAMES_MAX + 50 {
+            tallies
+                .of(&name.to_string())
+                .shard(name)
+                .unwrap()
+                .fetch_add(1, Relaxed);
+        }
+        tallies
+            .of(&"7".to_owned())
+            .shard(1)
+            .unwrap()
+            .fetch_add(1, Relaxed);
+        let sums =
+            tallies.read(|name, shards| (name.clone(), shards.map(|count| count.load(Relaxed)).sum::<u64>()));
+        assert!(sums.len() <= NAMES_MAX + 1);
+        let sum = |name: &str| sums.iter().find(|(found, _)| found == name).unwrap().1;
+        assert_eq!((sum("7"), sum("")), (2, 50));
+    }
+}

@@ -1,0 +1,197 @@
+//! Counts waits for tokens, for leases and in queues.
+//!
+//! Waits are rare, so all threads of an entry point share these counters.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use weir_io::metrics::{HistogramReading, LATENCY_BUCKETS, bucket_of, micros};
+
+/// The outcome of a wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WaitEnd {
+    /// The request was admitted.
+    Served,
+    /// It was denied early, because no node has tokens left.
+    Exhausted,
+    /// It was denied at its deadline.
+    TimedOut,
+    /// Its client disconnected.
+    ClientGone,
+}
+
+impl WaitEnd {
+    /// All outcomes, in the order of their counts.
+    pub const ALL: [Self; 4] = [Self::Served, Self::Exhausted, Self::TimedOut, Self::ClientGone];
+
+    /// Returns the label in metrics.
+    #[must_use]
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Served => "served",
+            Self::Exhausted => "exhausted",
+            Self::TimedOut => "timed_out",
+            Self::ClientGone => "client_gone",
+        }
+    }
+}
+
+/// Receives the events of waits.
+pub trait WaitLog {
+    /// A request began to wait for tokens.
+    fn began(&self);
+    /// A request was denied because too many were waiting.
+    fn turned_away(&self);
+    /// A wait for tokens ended after `time`.
+    fn ended(&self, end: WaitEnd, time: Duration);
+    /// A request left the queue of a rule after `time`.
+    fn left_queue(&self, _end: WaitEnd, _time: Duration) {}
+    /// Returns the counters of waits for leases.
+    fn confirmations(&self) -> &ConfirmationWaits;
+}
+
+/// The waits of one entry point.
+#[derive(Debug, Default)]
+pub struct WaitCounts {
+    started: AtomicU64,
+    turned_away: AtomicU64,
+    tokens: EndedWaits,
+    queues: EndedWaits,
+    leases: ConfirmationWaits,
+}
+
+/// Waits by outcome and by duration.
+#[derive(Debug, Default)]
+pub struct EndedWaits {
+    outcomes: [AtomicU64; WaitEnd::ALL.len()],
+    durations: Durations,
+}
+
+/// Waits for a lease in gossip mode.
+#[derive(Debug, Default)]
+pub struct ConfirmationWaits {
+    durations: Durations,
+    overdue: AtomicU64,
+}
+
+#[derive(Debug, Default)]
+struct Durations {
+    buckets: [AtomicU64; LATENCY_BUCKETS.len() + 1],
+    micros: AtomicU64,
+}
+
+impl WaitCounts {
+    /// Returns the number of requests that began to wait for tokens.
+    pub fn started(&self) -> u64 {
+        self.started.load(Relaxed)
+    }
+
+    /// Returns the number of requests that were denied because too many were waiting.
+    pub fn rejected(&self) -> u64 {
+        self.turned_away.load(Relaxed)
+    }
+
+    /// Returns the waits for tokens.
+    pub fn tokens(&self) -> &EndedWaits {
+        &self.tokens
+    }
+
+    /// Returns the waits in the queues of rules.
+    pub fn queues(&self) -> &EndedWaits {
+        &self.queues
+    }
+
+    /// Returns the waits for leases.
+    pub fn leases(&self) -> &ConfirmationWaits {
+        &self.leases
+    }
+}
+
+impl WaitLog for WaitCounts {
+    fn began(&self) {
+        self.started.fetch_add(1, Relaxed);
+    }
+
+    fn turned_away(&self) {
+        self.turned_away.fetch_add(1, Relaxed);
+    }
+
+    fn ended(&self, end: WaitEnd, time: Duration) {
+        self.tokens.add(end, time);
+    }
+
+    fn left_queue(&self, end: WaitEnd, time: Duration) {
+        self.queues.add(end, time);
+    }
+
+    fn confirmations(&self) -> &ConfirmationWaits {
+        &self.leases
+    }
+}
+
+impl EndedWaits {
+    /// Returns the counts in the order of [`WaitEnd::ALL`].
+    pub fn outcomes(&self) -> [u64; WaitEnd::ALL.len()] {
+        self.outcomes.each_ref().map(|count| count.load(Relaxed))
+    }
+
+    /// Returns the count of each histogram bucket, and the sum in microseconds.
+    pub fn times(&self) -> ([u64; LATENCY_BUCKETS.len() + 1], u64) {
+        self.durations.read()
+    }
+
+    /// Returns the durations for a scrape.
+    pub fn histogram(&self) -> HistogramReading {
+        self.durations.histogram()
+    }
+
+    fn add(&self, end: WaitEnd, time: Duration) {
+        self.outcomes[end as usize].fetch_add(1, Relaxed);
+        self.durations.add(time);
+    }
+}
+
+impl ConfirmationWaits {
+    /// Returns the count of each bucket of [`LATENCY_BUCKETS`] and of longer waits, and the sum in microseconds.
+    pub fn times(&self) -> ([u64; LATENCY_BUCKETS.len() + 1], u64) {
+        self.durations.read()
+    }
+
+    /// Returns the number of requests that were decided without a lease because their wait timed out.
+    pub fn overdue(&self) -> u64 {
+        self.overdue.load(Relaxed)
+    }
+
+    /// Returns the durations for a scrape.
+    #[doc(hidden)]
+    pub fn histogram(&self) -> HistogramReading {
+        self.durations.histogram()
+    }
+
+    pub(crate) fn ended(&self, time: Duration) {
+        self.durations.add(time);
+    }
+
+    pub(crate) fn timed_out(&self) {
+        self.overdue.fetch_add(1, Relaxed);
+    }
+}
+
+impl Durations {
+    fn add(&self, time: Duration) {
+        self.buckets[bucket_of(time)].fetch_add(1, Relaxed);
+        self.micros.fetch_add(micros(time), Relaxed);
+    }
+
+    fn read(&self) -> ([u64; LATENCY_BUCKETS.len() + 1], u64) {
+        (
+            self.buckets.each_ref().map(|count| count.load(Relaxed)),
+            self.micros.load(Relaxed),
+        )
+    }
+
+    fn histogram(&self) -> HistogramReading {
+        let (counts, micros) = self.read();
+        HistogramReading::new(counts, micros)
+    }
+}

@@ -1,0 +1,45 @@
+//! Sends a due count to the peers before the client gets its response.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use weir_core::limit::Due;
+
+/// Completes once all due counts have been handed to the network.
+pub type Announced = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// Wakes replication, to send due counts or to request tokens and leases. It is called on the request's thread, and must not block.
+pub type OnDue = Arc<dyn Fn() -> Announced + Send + Sync>;
+
+/// The longest that a response waits for its count to be sent: many turns of the gossip thread, and too short for a client to notice.
+pub const ANNOUNCE_MAX: Duration = Duration::from_millis(5);
+
+/// A count that is being sent. If the response waits for it, the client's next request finds the count on any node.
+///
+/// The count is sent even if this is dropped or its wait times out.
+pub struct Announcement(Announced);
+
+impl Announcement {
+    #[inline]
+    pub(super) fn start(due: Due, on_due: &OnDue) -> Option<Self> {
+        match due {
+            Due::No => None,
+            Due::Wake => {
+                drop(on_due());
+                None
+            }
+            Due::Await => Some(Self(on_due())),
+        }
+    }
+
+    /// Waits until the count is sent, for at most [`ANNOUNCE_MAX`].
+    pub fn sent(self) -> impl Future<Output = ()> + Send {
+        self.sent_within(ANNOUNCE_MAX)
+    }
+
+    /// Like [`Announcement::sent`], but waits no longer than `time`.
+    pub async fn sent_within(self, time: Duration) {
+        let _ = tokio::time::timeout(time.min(ANNOUNCE_MAX), self.0).await;
+    }
+}

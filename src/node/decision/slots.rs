@@ -1,0 +1,33 @@
+//! Holds the concurrency slots of a request.
+
+use std::sync::Arc;
+
+use weir_core::limit::Permit;
+
+use super::announce::OnDue;
+
+/// The concurrency slots of a request. Dropping them releases them, and notifies the nodes that wait for one.
+#[derive(Default)]
+pub struct Slots(Option<Box<(Permit, OnDue)>>);
+
+impl Slots {
+    /// Adds the slots of `permit`.
+    pub fn add(&mut self, permit: Permit, on_due: &OnDue) {
+        match &mut self.0 {
+            Some(held) => held.0.merge(permit),
+            None if permit.is_empty() => {}
+            None => self.0 = Some(Box::new((permit, Arc::clone(on_due)))),
+        }
+    }
+}
+
+impl Drop for Slots {
+    #[inline]
+    fn drop(&mut self) {
+        if let Some(held) = &mut self.0
+            && held.0.release()
+        {
+            drop((held.1)());
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! Drives the [`Admission`] of a request on the real clock, while it waits for a lease, for tokens or in a queue.
+//!
+//! Dropping the future cancels the wait, and frees the request's place for others.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "a shell: requests are decided by the real clock"
+)]
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::{Poll, ready};
+use std::time::{Duration, Instant};
+
+use weir_core::limit::{Admission, AdmissionEnd, Charge, Decision, Limiter, Now, Outcome, WaitLimits};
+use weir_io::clock::wall_clock;
+
+use super::announce::OnDue;
+use super::slots::Slots;
+use crate::counts::waits::{WaitEnd, WaitLog};
+
+/// The source of tokens and leases: this node's limiter, and the peers that replication asks.
+#[derive(Clone, Copy)]
+pub struct Rights<'a> {
+    /// This node's limiter.
+    pub limiter: &'a Limiter,
+    /// Wakes replication.
+    pub on_due: &'a OnDue,
+    /// The longest wait for tokens; zero disables it.
+    pub patience: Duration,
+    /// The longest wait for a lease.
+    pub confirmation_patience: Duration,
+}
+
+impl Rights<'_> {
+    /// Drives the [`Admission`] of a request that `denied` lists as short of a lease or of tokens, and returns the final
+    /// decision. The request uses no queue and keeps no concurrency slot.
+    pub async fn wait<L: WaitLog + ?Sized>(self, log: &L, charges: &[Charge], denied: Decision) -> Decision {
+        let limits = WaitLimits::new(self.patience, self.confirmation_patience);
+        self.drive(log, charges, Admission::new(denied, limits)).await.0
+    }
+
+    /// Like [`Rights::wait`], but the request also waits in the queues of its rules, and holds its concurrency slots.
+    pub async fn admit<L: WaitLog + ?Sized>(
+        self,
+        log: &L,
+        charges: &[Charge],
+        denied: Decision,
+    ) -> (Decision, Slots) {
+        let limits = WaitLimits::new(self.patience, self.confirmation_patience).with_queues();
+        self.drive(log, charges, Admission::new(denied, limits)).await
+    }
+
+    async fn drive<L: WaitLog + ?Sized>(
+        self,
+        log: &L,
+        charges: &[Charge],
+        mut admission: Admission,
+    ) -> (Decision, Slots) {
+        let started = tokio::time::Instant::now();
+        let mut record = WaitRecord {
+            log,
+            started: Instant::now(),
+            for_lease: false,
+            for_tokens: None,
+            in_queue: None,
+        };
+        let mut timer = pin!(tokio::time::sleep_until(started));
+        let end = poll_fn(|context| {
+            loop {
+                let now = Now {
+                    monotonic: started.elapsed(),
+                    wall: wall_clock(),
+                };
+                let progress = admission.poll(self.limiter, charges, now, context);
+                if admission.take_wake() {
+                    // The result arrives through the waiting room.
+                    drop((self.on_due)());
+                }
+                record.observe(&admission);
+                let (Poll::Pending, Some(deadline)) = (progress, admission.deadline()) else {
+                    return progress;
+                };
+                if timer.deadline() != started + deadline {
+                    timer.as_mut().reset(started + deadline);
+                }
+                ready!(timer.as_mut().poll(context));
+            }
+        })
+        .await;
+        if admission.is_unleased() {
+            log.confirmations().timed_out();
+        }
+        let mut slots = Slots::default();
+        slots.add(admission.take_permit(), self.on_due);
+        let decision = admission.into_decision();
+        record.end(end, decision.outcome);
+        (decision, slots)
+    }
+}
+
+/// Records a wait when it ends, also if the client disconnects.
+struct WaitRecord<'l, L: WaitLog + ?Sized> {
+    log: &'l L,
+    started: Instant,
+    for_lease: bool,
+    /// The outcome so far, once the request has waited for tokens.
+    for_tokens: Option<WaitEnd>,
+    /// The same for the queue of a rule.
+    in_queue: Option<WaitEnd>,
+}
+
+impl<L: WaitLog + ?Sized> WaitRecord<'_, L> {
+    fn observe(&mut self, admission: &Admission) {
+        // Time in a queue is not a network delay.
+        self.for_lease = admission.has_waited_for_lease() && !admission.has_queued();
+        if admission.has_queued() {
+            self.in_queue.get_or_insert(WaitEnd::ClientGone);
+        }
+        if admission.has_waited_for_tokens() && self.for_tokens.is_none() {
+            self.log.began();
+            self.for_tokens = Some(WaitEnd::ClientGone);
+        }
+    }
+
+    fn end(mut self, end: AdmissionEnd, outcome: Outcome) {
+        if end == AdmissionEnd::QueueFull {
+            self.log.turned_away();
+        }
+        self.in_queue = self.in_queue.map(|_| match outcome {
+            Outcome::Admitted => WaitEnd::Served,
+            Outcome::Denied { .. } => WaitEnd::TimedOut,
+        });
+        self.for_tokens = self.for_tokens.map(|_| match (outcome, end) {
+            (Outcome::Admitted, _) => WaitEnd::Served,
+            (_, AdmissionEnd::TimedOut) => WaitEnd::TimedOut,
+            _ => WaitEnd::Exhausted,
+        });
+    }
+}
+
+impl<L: WaitLog + ?Sized> Drop for WaitRecord<'_, L> {
+    fn drop(&mut self) {
+        let time = self.started.elapsed();
+        if self.for_lease {
+            self.log.confirmations().ended(time);
+        }
+        if let Some(end) = self.for_tokens {
+            self.log.ended(end, time);
+        }
+        if let Some(end) = self.in_queue {
+            self.log.left_queue(end, time);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use weir_core::limit::significance::Significance;
+    use weir_core::limit::{Hits, KeyHash, RowRef, Rule, Short, SyncMode};
+
+    use super::*;
+    use crate::counts::waits::WaitCounts;
+
+    #[tokio::test]
+    async fn a_request_that_moves_on_to_other_tokens_keeps_waiting_in_a_full_room() {
+        // Windows that no test outlasts.
+        let rules = ["a", "b"].map(|name| Rule::new(name, ["5/year".parse().unwrap()]));
+        let limiter = Limiter::new(rules.into(), SyncMode::Bounded, Significance::default(), 64);
+        let on_due: OnDue = Arc::new(|| Box::pin(std::future::ready(())));
+        let rights = Rights {
+            limiter: &limiter,
+            on_due: &on_due,
+            patience: Duration::from_secs(600),
+            confirmation_patience: Duration::ZERO,
+        };
+        let charges = [0, 1].map(|rule| Charge {
+            rule,
+            key: KeyHash(7),
+            hits: Hits::ONE,
+        });
+        let row = |charge: &Charge| limiter.check(&[*charge], wall_clock()).short[0].row;
+        let [first, second] = charges.each_ref().map(row);
+        let denied = limiter.check(&charges, wall_clock());
+        let log = WaitCounts::default();
+        let wait = rights.wait(&log, &charges, denied);
+        let grant = async {
+            // The request has its place, and others take all that are left.
+            let room = limiter.waiting();
+            let others = (1_000..).map(|slot| Short {
+                row: RowRef { slot, epoch: 1 },
+                hits: 1,
+            });
+            let _others: Vec<_> = others.map_while(|short| room.enter(&[short])).collect();
+            limiter.counters().raise_and_wake(first, 0, 1);
+            while room.largest(first) > 0 {
+                tokio::task::yield_now().await;
+            }
+            limiter.counters().raise_and_wake(second, 0, 1);
+        };
+        let (decision, ()) = tokio::join!(wait, grant);
+        assert_eq!(decision.outcome, Outcome::Admitted);
+        assert_eq!((log.tokens().outcomes(), log.rejected()), ([1, 0, 0, 0], 0));
+    }
+}

@@ -1,0 +1,44 @@
+//! The part of a node that all entry points share: the proxy, the rate limit service, `weir ratelimit` and `weir-embed`.
+//!
+//! An entry point turns a request into charges, and a decision into a response. This crate owns everything in between, so that
+//! all entry points limit alike and report the same problems. It has no listener and knows nothing of HTTP.
+//!
+//! In reading order:
+//!
+//! - [`Startup`] builds the limiter and joins the cluster, which yields a [`Node`].
+//! - [`Decider`] runs the decision sequence: pause check, decision, wait and count announcement. Start here.
+//! - [`RuleCounters`] records the outcome of each request in the [`DecisionCounts`] of its entry point.
+//! - [`Monitor`] detects problems, logs them and publishes them to peers. They are defined in [`weir_io::problem`].
+//! - [`peers`] describes the other nodes, and [`ClusterState`] derives problems from that description.
+//!
+//! A request that needs no wait takes no lock and allocates nothing here.
+//!
+//! This is an internal crate without a stable API. The `weir` library exports only [`admission`].
+
+mod counts;
+mod decision;
+mod monitor;
+pub mod peers;
+mod start;
+
+pub use self::counts::waits::{EndedWaits, WaitCounts};
+pub use self::counts::{
+    DecisionCounts, DecisionTotals, DenialReading, RuleCounters, RuleReading, Tallies, Tally,
+};
+pub use self::decision::{Announcement, Attempt, Decider, Pending, WaitBudget};
+pub use self::monitor::{
+    AuditedLimit, CapacityReading, ClusterState, LeaseReading, Monitor, Sources, periods_by_id,
+};
+pub use self::start::{Node, Startup};
+
+/// The building blocks of the decision sequence.
+pub mod admission {
+    pub use weir_io::clock::wall_clock;
+    pub use weir_io::metrics::{LATENCY_BUCKETS, bucket_of, micros};
+
+    pub use crate::counts::waits::{ConfirmationWaits, WaitEnd, WaitLog};
+    pub use crate::decision::announce::{ANNOUNCE_MAX, Announced, OnDue};
+    pub use crate::decision::pause::resync_after_pause as get_in_touch;
+    pub use crate::decision::slots::Slots;
+    pub use crate::decision::wait::Rights;
+}

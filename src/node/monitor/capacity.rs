@@ -1,0 +1,89 @@
+//! Counters, bans and bucket levels for which a node had no room, as metrics and as problems.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use weir_core::limit::{DenialReason, Limiter, UnixMillis};
+use weir_io::metrics::{Metric, counter};
+use weir_io::problem::{Problem, Problems, listed};
+
+use crate::counts::DecisionCounts;
+
+/// Totals since the start of the node.
+pub struct CapacityReading {
+    bans_issued: u64,
+    bans_dropped: u64,
+    levels_dropped: u64,
+    /// For each rule with more than windows.
+    overflow_denials: Vec<(String, u64)>,
+}
+
+impl CapacityReading {
+    /// The metrics of a reading.
+    pub const METRICS: &'static [Metric<Self>] = &[
+        counter("bans_issued", &[], "Bans issued by this node", |it, to| {
+            to.one(it.bans_issued);
+        }),
+        counter(
+            "bans_dropped",
+            &[],
+            "Attempts to ban a key that failed because the counter table had no room",
+            |it, to| to.one(it.bans_dropped),
+        ),
+        counter(
+            "bucket_levels_dropped",
+            &[],
+            "Token bucket levels dropped for lack of room, so that the bucket may have refilled early",
+            |it, to| to.one(it.levels_dropped),
+        ),
+        counter(
+            "rule_overflow_denied",
+            &["rule"],
+            "Requests denied by a rule with a bucket, concurrency limit, queue or ban because there was no room for their key",
+            |it, to| to.each(&it.overflow_denials),
+        ),
+    ];
+
+    pub(super) fn new(limiter: &Limiter, decisions: &[Arc<DecisionCounts>]) -> Self {
+        let mut overflows: HashMap<String, u64> = HashMap::new();
+        let denials = decisions.iter().flat_map(|counts| counts.denials());
+        for denial in denials.filter(|denial| denial.reason == Some(DenialReason::Overflow)) {
+            *overflows.entry(denial.rule).or_default() += denial.count;
+        }
+        let rules = limiter.rules();
+        let overflow_denials = rules
+            .iter()
+            .filter(|(_, rule)| !rule.has_only_windows())
+            .map(|(_, rule)| (rule.name.clone(), overflows.get(&rule.name).copied().unwrap_or(0)));
+        let bans = limiter.ban_stats();
+        Self {
+            bans_issued: bans.issued,
+            bans_dropped: bans.dropped,
+            levels_dropped: limiter.counters().bucket_levels_dropped(),
+            overflow_denials: overflow_denials.collect(),
+        }
+    }
+}
+
+/// Raises a problem in `events` for each kind of loss whose total has risen, and returns the recent denials for lack of room.
+pub(super) fn detect(
+    limiter: &Limiter,
+    decisions: &[Arc<DecisionCounts>],
+    events: &Problems,
+    now: UnixMillis,
+) -> Option<Problem> {
+    let (counters, table) = (limiter.counters(), limiter.counters().stats());
+    events.track(
+        Problem::TableFull,
+        table.evicted + table.refused + table.overflowed,
+    );
+    events.track(Problem::BansDropped, limiter.ban_stats().dropped);
+    events.track(Problem::BucketsDropped, counters.bucket_levels_dropped());
+    let rules: BTreeSet<_> = decisions
+        .iter()
+        .flat_map(|counts| counts.overflowing_rules(now))
+        .collect();
+    (!rules.is_empty()).then(|| Problem::KeysOverflow {
+        rules: listed(rules.into_iter()),
+    })
+}

@@ -1,0 +1,206 @@
+//! Derives problems from a node's view of its cluster.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use weir_cluster::{ClusterHandle, Member};
+use weir_core::limit::{Limiter, Period, Rule, RuleId, Rules, SyncMode};
+use weir_core::replica::ReplicaId;
+use weir_core::replication::AuditReading;
+use weir_io::problem::{Problem, listed};
+
+use crate::peers::{self, Incarnation, NodeState, NodeView};
+
+/// Beyond this offset, windows start at noticeably different times. The alert uses the same value.
+const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(500);
+
+/// An excess above this fraction of the limit is reported. The alert uses the same value.
+const EXCESS_MAX: f64 = 0.05;
+
+/// A node's view of its cluster.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ClusterState {
+    /// The active sync mode of this node.
+    pub mode: Option<SyncMode>,
+    /// Whether a newer process has this node's ID.
+    pub is_superseded: bool,
+    /// The other nodes that [`peers::current`] returns.
+    pub peers: Vec<NodeView>,
+    /// For each node that has taken part in bounded mode, whether it still has a share.
+    pub has_share: BTreeMap<Incarnation, bool>,
+    /// Whether discovery lists other nodes, but none is a live peer.
+    pub is_alone: bool,
+    /// The discovery names that do not resolve, with the errors.
+    pub unresolved: Vec<(String, String)>,
+    /// The number of roster members.
+    pub members: u64,
+    /// The number of those that are unreachable.
+    pub members_missing: u64,
+    /// The last completed windows.
+    pub audited: Vec<AuditedLimit>,
+}
+
+/// The last completed window of a limit.
+#[derive(Clone, Debug)]
+pub struct AuditedLimit {
+    /// The name of the rule.
+    pub rule: String,
+    /// The length of the window.
+    pub period: String,
+    /// The sync mode of the window.
+    pub mode: SyncMode,
+    /// The largest excess of a key, as a fraction of the limit.
+    pub excess_ratio: f64,
+}
+
+impl ClusterState {
+    pub(super) fn read(this: &ReplicaId, cluster: &ClusterHandle, limiter: &Limiter) -> Self {
+        let (status, members) = (cluster.status(), cluster.members());
+        let views = peers::views(this, &members, &status);
+        let has_live_peer = views.iter().any(|peer| peer.state == NodeState::Live);
+        let current = peers::current(&peers::incarnation(this), &views, &peers::departed(&members));
+        let names = status.discovery.names.iter();
+        Self {
+            mode: Some(limiter.mode()),
+            is_superseded: cluster.superseded(),
+            peers: current,
+            has_share: has_share(&members),
+            is_alone: status.discovery.addresses > 1 && !has_live_peer,
+            unresolved: names
+                .filter_map(|name| Some((name.name.clone(), name.error.clone()?)))
+                .collect(),
+            members: status.escrow.members,
+            members_missing: status.escrow.members_missing,
+            audited: exceeded(&status.audit, limiter),
+        }
+    }
+
+    /// Returns the problems in this view. Pure.
+    #[must_use]
+    pub fn problems(&self) -> Vec<Problem> {
+        // Peers ignore a superseded node, which explains everything else that it sees.
+        if self.is_superseded {
+            return vec![Problem::DuplicateNodeId];
+        }
+        let (dead, live): (Vec<_>, Vec<_>) =
+            self.peers.iter().partition(|peer| peer.state == NodeState::Dead);
+        let mut problems: Vec<_> = dead.into_iter().map(|peer| self.unreachable(peer)).collect();
+        problems.extend(self.disagreements(&live));
+        let unresolved = self.unresolved.iter().cloned();
+        problems.extend(unresolved.map(|(name, why)| Problem::NameNotFound { name, why }));
+        problems.extend(self.is_alone.then_some(Problem::Alone));
+        let (missing, members) = (self.members_missing, self.members);
+        problems.extend((missing > 0).then_some(Problem::MemberMissing { missing, members }));
+        problems.extend(self.audited.iter().filter_map(AuditedLimit::problem));
+        problems
+    }
+
+    fn unreachable(&self, peer: &NodeView) -> Problem {
+        let node = peer.node_id.clone();
+        match self.has_share.get(&peer.incarnation()).copied() {
+            Some(false) => Problem::NodeGivenUp { node },
+            has_share => Problem::NodeSilent {
+                node,
+                address: peer.gossip_address.clone(),
+                silence_ms: peer.last_row_age_ms,
+                has_share: has_share.is_some(),
+            },
+        }
+    }
+
+    /// Compares the configuration, clock and sync mode of the `live` peers with those of this node.
+    fn disagreements(&self, live: &[&NodeView]) -> Vec<Problem> {
+        let names = |differs: &dyn Fn(&NodeView) -> bool| -> Vec<_> {
+            live.iter()
+                .filter(|peer| differs(peer))
+                .map(|peer| peer.node_id.clone())
+                .collect()
+        };
+        let mut problems = Vec::new();
+        let peers = names(&|peer| !peer.config_matches);
+        if !peers.is_empty() {
+            problems.push(Problem::ConfigurationDiffers { peers });
+        }
+        for peer in live {
+            let offset_ms = peer.clock_offset_ms.unwrap_or(0);
+            if Duration::from_millis(offset_ms.unsigned_abs()) > CLOCK_OFFSET_MAX {
+                problems.push(Problem::ClocksDiffer {
+                    peer: peer.node_id.clone(),
+                    offset_ms,
+                });
+            }
+        }
+        if let Some(mode) = self.mode {
+            let peers =
+                names(&|peer| peer.state == NodeState::Live && peer.mode.is_some_and(|other| other != mode));
+            if !peers.is_empty() {
+                problems.push(Problem::ModesDiffer {
+                    peers: listed(peers.into_iter()),
+                    mode,
+                });
+            }
+        }
+        problems
+    }
+}
+
+impl AuditedLimit {
+    fn problem(&self) -> Option<Problem> {
+        (self.mode != SyncMode::Local && self.excess_ratio > EXCESS_MAX).then(|| Problem::LimitExceeded {
+            rule: self.rule.clone(),
+            period: self.period.clone(),
+            percent: (self.excess_ratio * 100.0).round() as u64,
+        })
+    }
+}
+
+/// Returns the rule and period behind each ID in counters and audits.
+#[must_use]
+pub fn periods_by_id(rules: &Rules) -> HashMap<RuleId, (&Rule, Period)> {
+    let mut periods = HashMap::new();
+    for (_, rule) in rules.iter() {
+        periods.extend(
+            rule.counted_windows()
+                .map(|window| (rule.id(window.period), (rule, window.period))),
+        );
+    }
+    periods
+}
+
+/// Returns the windows of `audit` in which a key exceeded its limit.
+fn exceeded(audit: &AuditReading, limiter: &Limiter) -> Vec<AuditedLimit> {
+    let mut windows = audit
+        .windows
+        .iter()
+        .filter(|window| window.most > window.limit)
+        .peekable();
+    if windows.peek().is_none() {
+        return Vec::new();
+    }
+    let rules = limiter.rules();
+    let periods = periods_by_id(&rules);
+    let named = windows.filter_map(|window| {
+        let (rule, period) = periods.get(&window.rule)?;
+        Some(AuditedLimit {
+            rule: rule.name.clone(),
+            period: period.to_string(),
+            mode: window.mode,
+            excess_ratio: (window.most - window.limit) as f64 / window.limit.max(1) as f64,
+        })
+    });
+    named.collect()
+}
+
+fn has_share(members: &[Member]) -> BTreeMap<Incarnation, bool> {
+    let this = members.iter().find(|member| member.is_self);
+    let Some(roster) = this.and_then(|this| this.attributes.roster.as_ref()) else {
+        return BTreeMap::new();
+    };
+    let bounded = members.iter().filter(|member| member.attributes.roster.is_some());
+    let shares = bounded.map(|Member { replica, .. }| {
+        let has_share = roster.members.contains_key(replica) && !roster.departed.contains_key(replica);
+        (peers::incarnation(replica), has_share)
+    });
+    shares.collect()
+}

@@ -1,0 +1,213 @@
+//! Detects the problems of a node, logs them, and publishes them to its peers.
+
+mod capacity;
+mod cluster;
+mod leases;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::MissedTickBehavior;
+use weir_cluster::ClusterHandle;
+use weir_core::limit::{Limiter, SyncMode};
+use weir_core::replica::ReplicaId;
+use weir_io::clock::wall_clock;
+use weir_io::metrics::{Metric, gauge};
+use weir_io::problem::{self, Problem, Problems, listed};
+use weir_settings::config::Config;
+
+use crate::counts::{DecisionCounts, RuleReading};
+
+pub use self::capacity::CapacityReading;
+pub use self::cluster::{AuditedLimit, ClusterState, periods_by_id};
+pub use self::leases::LeaseReading;
+
+/// Problems reach the log and the peers within this time.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The inputs of the monitor that depend on the entry points of a node.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct Sources {
+    /// The counters of each entry point.
+    pub decisions: Vec<Arc<DecisionCounts>>,
+    /// Sets in which other parts of the node raise problems.
+    pub raised: Vec<Arc<Problems>>,
+    /// Detects further problems. Called every second, and for each status request and scrape.
+    pub detect: Option<Box<dyn Fn() -> Vec<Problem> + Send + Sync>>,
+    /// The longest wait of the rate limit service for a lease, if the node has that service.
+    pub service_lease_wait: Option<Duration>,
+}
+
+/// The problem detection of one node.
+pub struct Monitor {
+    replica: ReplicaId,
+    limiter: Arc<Limiter>,
+    cluster: Arc<ClusterHandle>,
+    lease_wait: Duration,
+    sources: Sources,
+    raised: Problems,
+}
+
+impl Monitor {
+    /// The metrics of the current problems.
+    pub const METRICS: &'static [Metric<Self>] = &[gauge(
+        "problems",
+        &["code"],
+        "Problems that this node has detected, by their [code](monitoring.md#problems) in `weir status`",
+        |it, to| {
+            let mut counts = BTreeMap::new();
+            for problem in it.problems() {
+                *counts.entry(problem.code()).or_default() += 1;
+            }
+            to.each(&Vec::from_iter(counts));
+        },
+    )];
+
+    pub(crate) fn new(
+        config: &Config,
+        replica: ReplicaId,
+        limiter: Arc<Limiter>,
+        cluster: Arc<ClusterHandle>,
+        sources: Sources,
+    ) -> Self {
+        Self {
+            replica,
+            limiter,
+            cluster,
+            lease_wait: config.sync.confirmation_wait,
+            sources,
+            raised: Problems::default(),
+        }
+    }
+
+    /// Returns all problems that this node has detected.
+    #[must_use]
+    pub fn problems(&self) -> Vec<Problem> {
+        [self.relevant_cluster_problems(), self.local_problems()].concat()
+    }
+
+    /// Returns the problems that only this node can see, and which it therefore publishes.
+    #[must_use]
+    pub fn local_problems(&self) -> Vec<Problem> {
+        self.with_raised(self.detect())
+    }
+
+    /// Returns the problems in this node's view of the cluster.
+    #[must_use]
+    pub fn cluster_problems(&self) -> Vec<Problem> {
+        ClusterState::read(&self.replica, &self.cluster, &self.limiter).problems()
+    }
+
+    /// Returns the problems that each live peer has published.
+    #[must_use]
+    pub fn peer_problems(&self) -> BTreeMap<ReplicaId, Vec<Problem>> {
+        let published = self
+            .cluster
+            .troubles()
+            .into_iter()
+            .filter(|(replica, _)| *replica != self.replica);
+        published
+            .map(|(replica, text)| (replica, problem::decode(&text)))
+            .collect()
+    }
+
+    /// Returns a set in which any holder of the monitor can raise problems.
+    #[must_use]
+    pub fn raised(&self) -> &Problems {
+        &self.raised
+    }
+
+    /// Returns the decisions of each rule, over all entry points.
+    #[must_use]
+    pub fn rules(&self) -> BTreeMap<String, RuleReading> {
+        let mut readings = BTreeMap::new();
+        for counts in &self.sources.decisions {
+            counts.add_to(&mut readings);
+        }
+        readings
+    }
+
+    /// Returns the state of burst protection.
+    #[must_use]
+    pub fn leases(&self) -> LeaseReading {
+        let waits = (self.lease_wait, self.sources.service_lease_wait);
+        LeaseReading::new(self.cluster.lease_health(), waits, &self.limiter, wall_clock())
+    }
+
+    /// Returns the losses for lack of room.
+    #[must_use]
+    pub fn capacity(&self) -> CapacityReading {
+        CapacityReading::new(&self.limiter, &self.sources.decisions)
+    }
+
+    /// Logs and publishes problems until the gossip thread stops.
+    pub(crate) async fn run(self: Arc<Self>) {
+        // Raised problems are logged by their own sets.
+        let logged = Problems::default();
+        let mut published = problem::encode::<Problem>(&[]);
+        let mut ticks = tokio::time::interval(INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            if self.cluster.has_stopped() {
+                return;
+            }
+            let detected = self.detect();
+            logged.replace([self.relevant_cluster_problems(), detected.clone()].concat());
+            let mut local = self.with_raised(detected);
+            // The published list is bounded.
+            local.sort_by_cached_key(|problem| Reverse(problem.finding("").urgency));
+            let text = problem::encode(&local);
+            if text != published && self.cluster.set_troubles(text.clone()).await.is_err() {
+                return;
+            }
+            published = text;
+        }
+    }
+
+    /// Polls the limiter and the entry points. New local problems are detected here.
+    fn detect(&self) -> Vec<Problem> {
+        let (rules, now) = (self.limiter.rules(), wall_clock());
+        let mut problems = self.leases().problems();
+        problems.extend(capacity::detect(
+            &self.limiter,
+            &self.sources.decisions,
+            &self.raised,
+            now,
+        ));
+        let unenforced = self
+            .sources
+            .decisions
+            .iter()
+            .flat_map(|counts| counts.unenforced_rules(&rules, now));
+        let unenforced: BTreeSet<_> = unenforced.collect();
+        if !unenforced.is_empty() {
+            problems.push(Problem::ConcurrencyNotEnforced {
+                rules: listed(unenforced.into_iter()),
+            });
+        }
+        problems.extend(self.sources.detect.iter().flat_map(|detect| detect()));
+        problems
+    }
+
+    fn with_raised(&self, mut problems: Vec<Problem>) -> Vec<Problem> {
+        problems.extend(self.raised.current());
+        problems.extend(self.sources.raised.iter().flat_map(|set| set.current()));
+        problems
+    }
+
+    /// The cluster does not affect a node that is still joining, or that has only local rules.
+    fn relevant_cluster_problems(&self) -> Vec<Problem> {
+        let (rules, mode) = (self.limiter.rules(), self.limiter.mode());
+        let shares_counts = rules
+            .iter()
+            .any(|(_, rule)| rule.mode_in(mode) != SyncMode::Local);
+        match shares_counts && self.cluster.ready() {
+            true => self.cluster_problems(),
+            false => Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! The other nodes as this node sees them. The admin API serializes these types. Pure.
+
+use std::collections::{HashMap, HashSet};
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+use weir_cluster::{ClusterStatus, Member, Presence};
+use weir_core::limit::SyncMode;
+use weir_core::replica::ReplicaId;
+use weir_core::replication::PeerStatus;
+
+/// A node ID and the generation of one of its runs.
+pub type Incarnation = (String, u64);
+
+/// One node as the queried node sees it. Values that it has not published yet are `null`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct NodeView {
+    /// Its name.
+    pub node_id: String,
+    /// Its start time in Unix microseconds.
+    pub generation: u64,
+    /// Its gossip address.
+    pub gossip_address: Option<String>,
+    /// The address of its admin API.
+    pub admin_address: Option<String>,
+    /// The address of its first listener for clients.
+    pub listen_address: Option<String>,
+    /// Its membership state.
+    pub state: NodeState,
+    /// Milliseconds since its last frame; `null` before the first one.
+    pub last_row_age_ms: Option<u64>,
+    /// The offset of its wall clock in milliseconds; positive if it is ahead.
+    pub clock_offset_ms: Option<i64>,
+    /// The digest of the settings that must agree across nodes.
+    pub config_digest: Option<String>,
+    /// Whether that digest equals the queried node's; `true` while unknown.
+    pub config_matches: bool,
+    /// The version of its program.
+    pub version: Option<String>,
+    /// Its active cluster-wide sync mode.
+    pub mode: Option<SyncMode>,
+}
+
+/// The membership state of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum NodeState {
+    /// It takes part in gossip.
+    Live,
+    /// It has left, or stopped answering.
+    Dead,
+    /// It has announced its shutdown.
+    Leaving,
+}
+
+impl NodeView {
+    /// Returns its node ID and generation.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn incarnation(&self) -> Incarnation {
+        (self.node_id.clone(), self.generation)
+    }
+}
+
+/// Returns the node ID and generation of `replica`.
+#[must_use]
+pub fn incarnation(replica: &ReplicaId) -> Incarnation {
+    (replica.node.to_string(), replica.generation.0)
+}
+
+/// Describes all `members` except `this`, live ones first.
+#[must_use]
+pub fn views(this: &ReplicaId, members: &[Member], status: &ClusterStatus) -> Vec<NodeView> {
+    let own = members.iter().find(|member| member.replica == *this);
+    let own_digest = own.map(|own| own.attributes.config_digest.as_str());
+    let links: HashMap<_, _> = status.peers.iter().map(|peer| (&peer.replica, peer)).collect();
+    let others = members.iter().filter(|member| member.replica != *this);
+    let mut views: Vec<_> = others
+        .map(|member| view(member, links.get(&member.replica).copied(), own_digest))
+        .collect();
+    views.sort_by_cached_key(|peer| (peer.state != NodeState::Live, peer.incarnation()));
+    views
+}
+
+/// Returns the `members` that have left in an orderly shutdown.
+#[must_use]
+pub fn departed(members: &[Member]) -> Vec<Incarnation> {
+    let left = members
+        .iter()
+        .filter(|member| member.attributes.presence == Presence::Left);
+    left.map(|member| incarnation(&member.replica)).collect()
+}
+
+/// Returns the `peers` of `this` in the order of their IDs, without dead ones that have `departed` or restarted.
+#[must_use]
+pub fn current(this: &Incarnation, peers: &[NodeView], departed: &[Incarnation]) -> Vec<NodeView> {
+    let departed: HashSet<_> = departed.iter().collect();
+    let mut newest = HashMap::from([(this.0.as_str(), this.1)]);
+    for peer in peers {
+        let generation = newest.entry(&peer.node_id).or_default();
+        *generation = peer.generation.max(*generation);
+    }
+    let is_gone = |peer: &NodeView| {
+        newest[peer.node_id.as_str()] > peer.generation || departed.contains(&peer.incarnation())
+    };
+    let current = peers
+        .iter()
+        .filter(|peer| peer.state != NodeState::Dead || !is_gone(peer));
+    let mut current: Vec<_> = current.cloned().collect();
+    current.sort_by_cached_key(NodeView::incarnation);
+    current
+}
+
+fn view(member: &Member, link: Option<&PeerStatus>, own_digest: Option<&str>) -> NodeView {
+    let attributes = &member.attributes;
+    // It is empty until the peer's attributes have arrived.
+    let digest = Some(&attributes.config_digest).filter(|digest| !digest.is_empty());
+    let silence = link.and_then(|link| link.last_heard);
+    NodeView {
+        node_id: member.replica.node.to_string(),
+        generation: member.replica.generation.0,
+        gossip_address: Some(member.address.to_string()),
+        admin_address: attributes.admin.map(|address| address.to_string()),
+        listen_address: attributes.listen.first().map(SocketAddr::to_string),
+        state: match (attributes.presence, member.live) {
+            (Presence::Staying, true) => NodeState::Live,
+            (Presence::Leaving, true) => NodeState::Leaving,
+            (_, _) => NodeState::Dead,
+        },
+        last_row_age_ms: silence.map(|silence| u64::try_from(silence.as_millis()).unwrap_or(u64::MAX)),
+        clock_offset_ms: link.and_then(|link| link.clock_offset_ms),
+        config_digest: digest.cloned(),
+        config_matches: digest.zip(own_digest).is_none_or(|(digest, own)| digest == own),
+        version: Some(attributes.version.clone()).filter(|version| !version.is_empty()),
+        mode: attributes.mode.map(|announced| announced.set.mode),
+    }
+}

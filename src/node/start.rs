@@ -1,0 +1,165 @@
+//! Builds the limiter, joins the cluster and leaves it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use weir_cluster::{Cluster, ClusterError, ClusterHandle, DynamicSeeds, LeaveOutcome, Signals};
+use weir_core::limit::{Limiter, Rule};
+use weir_core::replica::{Generation, ReplicaId};
+use weir_io::clock::since_epoch;
+use weir_io::metrics::micros;
+use weir_settings::config::Config;
+
+use crate::decision::announce::{Announced, OnDue};
+use crate::monitor::{Monitor, Sources};
+
+/// The longest wait for peers to acknowledge the final counts and the token handoff: many rounds of repair, and well below the
+/// 30 s that Kubernetes grants.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A node that has not joined its cluster yet. Entry points bind their listeners in this phase, so that an address in use is a
+/// startup error that peers never see.
+pub struct Startup {
+    replica: ReplicaId,
+    limiter: Arc<Limiter>,
+    on_due: OnDue,
+    signals: Signals,
+}
+
+/// A member of a cluster.
+pub struct Node {
+    replica: ReplicaId,
+    limiter: Arc<Limiter>,
+    on_due: OnDue,
+    cluster: Arc<ClusterHandle>,
+    monitor: Arc<Monitor>,
+    /// Runs the monitor; aborted on drop.
+    _monitoring: JoinSet<()>,
+}
+
+impl Startup {
+    /// Builds the limiter of a new incarnation, with `rules` and the settings of `config`.
+    #[must_use]
+    pub fn new(config: &Config, rules: Vec<Rule>) -> Self {
+        let (limits, sync) = (&config.limits, &config.sync);
+        let limiter = Limiter::new(rules, sync.mode, sync.significance, limits.max_keys);
+        limiter.set_overflow(limits.overflow);
+        limiter.set_without_share(config.bounded.when_without_share);
+        if sync.audit {
+            limiter.counters().audit_local();
+        }
+        let signals = Signals::default();
+        let flusher = signals.flusher.clone();
+        Self {
+            replica: ReplicaId {
+                node: config.node_id.clone(),
+                generation: Generation(micros(since_epoch())),
+            },
+            limiter: Arc::new(limiter),
+            on_due: Arc::new(move || -> Announced { Box::pin(flusher.request()) }),
+            signals,
+        }
+    }
+
+    /// Returns the limiter.
+    #[must_use]
+    pub fn limiter(&self) -> &Arc<Limiter> {
+        &self.limiter
+    }
+
+    /// Returns the function that wakes replication.
+    #[must_use]
+    pub fn on_due(&self) -> &OnDue {
+        &self.on_due
+    }
+
+    /// Returns a flag that becomes true once the node has the counts of a peer, or has waited long enough for one.
+    #[must_use]
+    pub fn ready(&self) -> watch::Receiver<bool> {
+        self.signals.ready.subscribe()
+    }
+
+    /// Starts gossip and the monitor, without waiting for a peer. Sets `cluster.advertise` in `config` if it is unset.
+    ///
+    /// # Errors
+    /// Those of [`Cluster::start`]; nothing is left running.
+    pub async fn join(
+        self,
+        config: &mut Config,
+        seeds: Option<DynamicSeeds>,
+        sources: Sources,
+    ) -> Result<Node, ClusterError> {
+        let Self {
+            replica,
+            limiter,
+            on_due,
+            signals,
+        } = self;
+        if config.cluster.advertise.is_none() {
+            config.cluster.advertise = weir_cluster::find_advertise(config).await;
+        }
+        let cluster =
+            Cluster::start_with_seeds(config, replica.clone(), Arc::clone(&limiter), signals, seeds)?;
+        let cluster = Arc::new(cluster);
+        let monitor = Monitor::new(
+            config,
+            replica.clone(),
+            Arc::clone(&limiter),
+            Arc::clone(&cluster),
+            sources,
+        );
+        let monitor = Arc::new(monitor);
+        let mut monitoring = JoinSet::new();
+        monitoring.spawn(Arc::clone(&monitor).run());
+        Ok(Node {
+            replica,
+            limiter,
+            on_due,
+            cluster,
+            monitor,
+            _monitoring: monitoring,
+        })
+    }
+}
+
+impl Node {
+    /// Returns the ID of this incarnation.
+    #[must_use]
+    pub fn replica(&self) -> &ReplicaId {
+        &self.replica
+    }
+
+    /// Returns the limiter.
+    #[must_use]
+    pub fn limiter(&self) -> &Arc<Limiter> {
+        &self.limiter
+    }
+
+    /// Returns the function that wakes replication.
+    #[must_use]
+    pub fn on_due(&self) -> &OnDue {
+        &self.on_due
+    }
+
+    /// Returns the handle of the gossip thread.
+    #[must_use]
+    pub fn cluster(&self) -> &Arc<ClusterHandle> {
+        &self.cluster
+    }
+
+    /// Returns the monitor.
+    #[must_use]
+    pub fn monitor(&self) -> &Arc<Monitor> {
+        &self.monitor
+    }
+
+    /// Sends the final counts, hands off the tokens and leaves the cluster. Nothing may be counted afterward.
+    ///
+    /// # Errors
+    /// [`ClusterError::Stopped`] if the gossip thread had already ended.
+    pub async fn leave(&self) -> Result<LeaveOutcome, ClusterError> {
+        self.cluster.leave(LEAVE_TIMEOUT).await
+    }
+}
