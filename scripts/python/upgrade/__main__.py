@@ -91,7 +91,13 @@ def burst(cluster: Cluster, customer: str) -> int:
     return statuses.count(200)
 
 
-def roll(report: Report, cluster: Cluster, way: str, to: Path, newest: Path) -> None:
+def has_leases(binary: Path) -> bool:
+    """Returns whether `binary` shares burst protection with the current version. Leases came with 0.3.0."""
+    version = subprocess.check_output([str(binary), "--version"], text=True).split()[1]
+    return tuple(map(int, version.split(".")[:2])) >= (0, 3)
+
+
+def roll(report: Report, cluster: Cluster, way: str, to: Path, newest: Path, all_have_leases: bool) -> None:
     """Replaces all nodes by those of the version `to`."""
     customer, admitted = f"customer-{way}", 0
 
@@ -110,9 +116,10 @@ def roll(report: Report, cluster: Cluster, way: str, to: Path, newest: Path) -> 
         _, told = command(newest, place, "status")
         sees_all = "3 nodes" in told
         report.check(f"{way}, {step + 1} of 3: `weir status` sees all", sees_all, "" if sees_all else told)
-        # Old and new nodes share counts, but not their burst protection. Version 0.1.0 has none.
+        # Nodes without leases share counts, but not burst protection. Version 0.1.0 has none.
         passed = burst(cluster, f"burst-{way}-{step}")
-        most = LIMIT if to == newest and place is cluster.places[-1] else len(NODES) * LIMIT - 1
+        is_upgraded = to == newest and place is cluster.places[-1]
+        most = LIMIT if all_have_leases or is_upgraded else len(NODES) * LIMIT - 1
         report.check(f"{way}, {step + 1} of 3: a burst is limited", LIMIT <= passed <= most, str(passed))
     admitted += asks(12)
     # On a busy machine one request may be faster than the count of the one before.
@@ -127,7 +134,7 @@ def main() -> None:
         for place in cluster.places:
             cluster.start(place, old)
         cluster.settle()
-        roll(report, cluster, "update", new, new)
+        roll(report, cluster, "update", new, new, has_leases(old))
 
         # One old node again: it hears of what is changed on new ones.
         first, last = cluster.places[0], cluster.places[-1]
@@ -148,7 +155,7 @@ def main() -> None:
         report.check("`weir limits top` asks an old node, and others for names", names, "" if names else told)
 
         cluster.start(last, new)
-        roll(report, cluster, "way back", old, new)
+        roll(report, cluster, "way back", old, new, has_leases(old))
     print(summary([report], "upgrade"))
     sys.exit(1 if report.failed else 0)
 
