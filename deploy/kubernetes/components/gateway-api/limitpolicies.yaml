@@ -24,6 +24,10 @@ spec:
               properties:
                 rules:
                   items:
+                    anyOf:
+                      - {required: [windows]}
+                      - {required: [rate]}
+                      - {required: [concurrent]}
                     properties:
                       algorithm:
                         description: 'Fixed or sliding window. Bounded mode requires `fixed`.'
@@ -185,7 +189,6 @@ spec:
                       windows:
                         description: '1 to 12 limits. Periods: `second`, `minute`, `hour`, `day`, `week`, `month`, `year`, or a duration such as `10s`. Periods are in UTC unless written like `day@Asia/Tokyo` or `month-from-15@Europe/Berlin`. A request counts in all windows or none. Longer windows cannot have lower limits. Values: list of `HITS/PERIOD`.'
                         x-kubernetes-preserve-unknown-fields: true
-                    required: [windows]
                     type: object
                   maxItems: 16
                   minItems: 1

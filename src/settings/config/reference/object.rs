@@ -15,7 +15,9 @@ const SAID_ELSEWHERE: [&str; 2] = ["route", "upstream"];
 #[must_use]
 pub fn rule_object_schema() -> Value {
     let mut schema = section(rule(), &SAID_ELSEWHERE);
-    schema["required"] = json!(["windows"]);
+    schema["anyOf"] = ["windows", "rate", "concurrent"]
+        .map(|key| json!({"required": [key]}))
+        .into();
     schema
 }
 
