@@ -64,6 +64,10 @@ released_struct! {
         /// The Kubernetes controller.
         pub kubernetes: KubernetesConfig,
     }
+    added {
+        tenancy: current::TenancyConfig::default(),
+        counter_names: current::CounterNames::default(),
+    }
 }
 
 impl Config {

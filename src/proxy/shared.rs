@@ -110,7 +110,7 @@ impl ProxyShared {
         let limiter = lasting.decider.limiter();
         let rules = limiter.rules();
         limiter.names().set_bytes_max(config.limits.name_bytes);
-        let book = RuleBook::new(&config.limits, &rules, &consumers);
+        let book = RuleBook::new(&config, &rules, &consumers);
         let named = by_name(&config.upstreams);
         let state = |route: &RouteConfig| {
             let auth = route.auth.as_ref();

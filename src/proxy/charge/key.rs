@@ -6,7 +6,6 @@ use super::Subject;
 use weir_core::limit::{
     Combination, CountBy, FormText, Identity, IdentityHasher, IpPrefixes, KeyHash, Missing, Rule,
 };
-use weir_settings::config::RouteConfig;
 
 /// How requests of one route are counted by one rule.
 pub(super) struct PlannedKey {
@@ -15,6 +14,9 @@ pub(super) struct PlannedKey {
     prefixes: IpPrefixes,
     /// Where it is the same for every request.
     fixed: Option<KeyHash>,
+    /// The keys that stand for the names of the route and its upstream, if the rule counts by them.
+    route: Option<Box<str>>,
+    upstream: Option<Box<str>>,
 }
 
 /// What becomes of a request that lacks what it would be counted by.
@@ -28,16 +30,19 @@ impl PlannedKey {
     pub(super) fn new(
         rule: &Rule,
         general: IpPrefixes,
-        (route, upstream): (&RouteConfig, Option<&str>),
+        (route, upstream): (&str, Option<&str>),
         hasher: &IdentityHasher,
     ) -> Self {
         let fixed = match rule.count_by {
-            CountBy::Route => Some(Identity::Route(&route.name)),
+            CountBy::Route => Some(Identity::Route(route)),
             CountBy::Upstream => Some(Identity::Upstream(upstream.unwrap_or_default())),
             CountBy::All => Some(Identity::All),
             _ => None,
         };
+        let has = |part| rule.count_by.parts().contains(&part);
         Self {
+            route: has(CountBy::Route).then(|| route.into()),
+            upstream: upstream.filter(|_| has(CountBy::Upstream)).map(Box::from),
             fixed: fixed.map(|identity| hasher.hash(&identity)),
             prefixes: rule.prefixes(general),
             count_by: rule.count_by.clone(),
@@ -81,7 +86,7 @@ impl PlannedKey {
     }
 
     fn part<'s>(&'s self, part: &'s CountBy, subject: &'s Subject<'_>) -> Result<Identity<'s>, Lacking> {
-        match (find(part, subject, self.prefixes), self.missing) {
+        match (find(part, subject, self), self.missing) {
             (Ok(identity), _) => Ok(identity),
             (Err(Absent::Missing), Missing::Skip) => Err(Lacking::Skip),
             (Err(_), Missing::Deny) => Err(Lacking::Deny),
@@ -103,11 +108,11 @@ enum Absent {
 fn find<'s>(
     part: &'s CountBy,
     subject: &'s Subject<'_>,
-    prefixes: IpPrefixes,
+    key: &'s PlannedKey,
 ) -> Result<Identity<'s>, Absent> {
     let caller = || subject.caller.as_ref().ok_or(Absent::Missing);
     Ok(match part {
-        CountBy::Ip => prefixes.identity(subject.client),
+        CountBy::Ip => key.prefixes.identity(subject.client),
         // However the client writes it, and whatever HTTP it speaks.
         CountBy::Header(name) if *name == HOST => Identity::Header(subject.host.as_bytes()),
         CountBy::Header(name) => {
@@ -118,8 +123,13 @@ fn find<'s>(
         CountBy::Query(name) => Identity::Query(sole(FormText::parameters(subject.query, name))?),
         CountBy::Path => Identity::Path(subject.path),
         CountBy::Method => Identity::Method(subject.method.as_str()),
-        CountBy::Route => Identity::Route(subject.route),
-        CountBy::Upstream => Identity::Upstream(subject.upstream.ok_or(Absent::Missing)?),
+        CountBy::Route => Identity::Route(key.route.as_deref().unwrap_or(subject.route)),
+        CountBy::Upstream => Identity::Upstream(
+            key.upstream
+                .as_deref()
+                .or(subject.upstream)
+                .ok_or(Absent::Missing)?,
+        ),
         CountBy::Consumer => Identity::Consumer(&caller()?.consumer.name),
         CountBy::Credential => {
             let caller = caller()?;

@@ -21,7 +21,7 @@ use weir_core::limit::{
     Charge, CountBy, DenialReason, Hits, Identity, IdentityHasher, IpPrefixes, Rule, RuleScope, RuleSet,
     Rules,
 };
-use weir_settings::config::{LimitsConfig, RouteConfig};
+use weir_settings::config::{Config, CounterNames, RouteConfig};
 use weir_settings::consumers::{Caller, Directory};
 use who::{Gate, Passage};
 
@@ -51,7 +51,7 @@ impl Barred {
 type Listed = (usize, Rule, Option<Arc<Gate>>);
 
 /// The rules in force in the order of the configuration, and whom they concern.
-pub(super) struct RuleBook {
+pub(super) struct RuleBook<'c> {
     rules: Vec<Listed>,
     /// Where those stand that are for some routes or for one upstream, by its name, and those for all.
     of_routes: HashMap<String, Vec<usize>>,
@@ -59,11 +59,13 @@ pub(super) struct RuleBook {
     of_all: Vec<usize>,
     everywhere: Option<Arc<Gate>>,
     prefixes: IpPrefixes,
+    names: &'c CounterNames,
 }
 
-impl RuleBook {
+impl<'c> RuleBook<'c> {
     /// What `config` says of the rules `in_force`, with the consumers of `directory`.
-    pub(super) fn new(config: &LimitsConfig, in_force: &Rules, directory: &Directory) -> Self {
+    pub(super) fn new(whole: &'c Config, in_force: &Rules, directory: &Directory) -> Self {
+        let (config, names) = (&whole.limits, &whole.counter_names);
         let named = config.rules.iter().enumerate();
         let order: HashMap<&str, usize> = named.map(|(at, rule)| (rule.name.as_str(), at)).collect();
         let with_gate = |(place, rule): (usize, &Rule)| {
@@ -79,6 +81,7 @@ impl RuleBook {
             everywhere: Gate::new([&[], &[]], &config.exempt, &config.deny, directory),
             prefixes: config.ip_prefixes,
             rules,
+            names,
         };
         for (at, (_, rule, _)) in book.rules.iter().enumerate() {
             match &rule.scope {
@@ -86,7 +89,10 @@ impl RuleBook {
                 RuleScope::Routes(names) => names
                     .iter()
                     .for_each(|name| book.of_routes.entry(name.clone()).or_default().push(at)),
-                RuleScope::Upstream(name) => book.of_upstreams.entry(name.clone()).or_default().push(at),
+                RuleScope::Upstream(name) => {
+                    let group = names.upstream_group(name).to_owned();
+                    book.of_upstreams.entry(group).or_default().push(at);
+                }
             }
         }
         book
@@ -99,7 +105,7 @@ impl RuleBook {
     /// the rate limit service's.
     fn applying(&self, route: &str, upstream: Option<&str>) -> Vec<&Listed> {
         let of_route = self.of_routes.get(route);
-        let of_upstream = upstream.and_then(|name| self.of_upstreams.get(name));
+        let of_upstream = upstream.and_then(|name| self.of_upstreams.get(self.names.upstream_group(name)));
         let named = of_route.into_iter().chain(of_upstream).flatten();
         let mut places: Vec<_> = self.of_all.iter().chain(named).copied().collect();
         places.sort_unstable();
@@ -165,13 +171,17 @@ impl ChargePlan {
     /// The charges that the rules of `book` make to requests of `route` for `upstream`, in their order, but that those which
     /// exclude one another stand together.
     pub(super) fn new(
-        book: &RuleBook,
+        book: &RuleBook<'_>,
         (route, upstream): (&RouteConfig, Option<&str>),
         hasher: &IdentityHasher,
     ) -> Self {
         let mut sets: Vec<Vec<Planned>> = Vec::new();
         let mut places: HashMap<RuleSet<'_>, usize> = HashMap::new();
         let applying = book.applying(&route.name, upstream);
+        let keys = (
+            book.names.route_key(&route.name),
+            upstream.map(|name| book.names.upstream_key(name)),
+        );
         for (place, rule, gate) in &applying {
             let set = *places.entry(rule.set()).or_insert(sets.len());
             if set == sets.len() {
@@ -180,7 +190,7 @@ impl ChargePlan {
             sets[set].push(Planned {
                 rule: *place,
                 hits: rule.hits,
-                key: PlannedKey::new(rule, book.prefixes, (route, upstream), hasher),
+                key: PlannedKey::new(rule, book.prefixes, keys, hasher),
                 gate: gate.clone(),
                 is_shadow: rule.options.shadow,
                 counts_failed_logins: login::counts_failures(rule),

@@ -37,7 +37,7 @@ fn states(routes: &[RouteConfig]) -> Vec<RouteState> {
     );
     let config = config.unwrap_or_else(|errors| panic!("{errors}"));
     let (hasher, rules) = (IdentityHasher::new([0; 16]), Rules::new(Vec::new()));
-    let book = RuleBook::new(&config.limits, &rules, &Directory::default());
+    let book = RuleBook::new(&config, &rules, &Directory::default());
     let named = by_name(&config.upstreams);
     let state = |route: &RouteConfig| {
         let counted = |upstream: Option<&str>| {

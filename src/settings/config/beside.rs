@@ -28,6 +28,7 @@ impl Config {
         self.upstreams.append(&mut others.upstreams);
         self.routes.append(&mut others.routes);
         self.limits.rules.append(&mut others.limits.rules);
+        self.counter_names.extend(others.counter_names);
         self.add_consumers(others.consumers, others.consumer_groups);
         Ok(self)
     }

@@ -51,7 +51,7 @@ pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Confi
         ("the admin API", vec![admin.listen]),
     ];
     let ratelimit = ratelimit::read(&mut root, &taken, (sync.mode, &bounded), &report);
-    let kubernetes = kubernetes::read(&mut root, &report);
+    let (kubernetes, tenancy) = kubernetes::read(&mut root, &report);
     // A node may serve other proxies only, or what is in the cluster's objects.
     let may_forward_nothing = root.is_section("ratelimit") || kubernetes.enabled;
     let modes = (sync.mode, &bounded);
@@ -103,5 +103,7 @@ pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Confi
         log,
         reload,
         kubernetes,
+        tenancy,
+        counter_names: super::CounterNames::default(),
     })
 }

@@ -17,6 +17,7 @@ mod bounded;
 mod check;
 mod clients;
 mod consumers;
+mod counter_names;
 mod descriptors;
 mod error;
 mod file;
@@ -24,6 +25,8 @@ mod identity;
 mod json;
 mod layer;
 mod live;
+#[doc(hidden)]
+pub mod maxima;
 mod pem;
 mod read;
 mod reference;
@@ -50,6 +53,8 @@ pub use bounded::LONG_WINDOW;
 pub use check::Surroundings;
 pub use clients::ClientIpHeader;
 pub use consumers::CONSUMERS_FILE_BYTES_MAX;
+#[doc(hidden)]
+pub use counter_names::CounterNames;
 pub use descriptors::{DescriptorConfig, DescriptorLimit, DescriptorOptions, DomainConfig};
 pub(crate) use error::{At, Report, did_you_mean};
 pub use error::{ConfigError, ConfigErrors, Origin, nearest};
@@ -60,7 +65,6 @@ pub use layer::Layer;
 pub(crate) use layer::{Entry, Node, Value};
 pub use pem::PemSource;
 pub use reference::{json_schema, rule_object_schema, rule_of_object};
-pub use routes::plain_beginning;
 #[doc(hidden)]
 pub use routes::refused_header;
 pub use routes::{
@@ -70,13 +74,14 @@ pub use routes::{
     Replacement, ResponseChanges, RouteAction, RouteConfig, RouteMatch, RoutePart, RouteTerms, RoutingConfig,
     SessionCookie, Template, UpstreamHost, UrlScheme, UserAgents, ValueMatch,
 };
+pub use routes::{literal_prefix, plain_beginning};
 pub(crate) use scalars::shown;
 pub use settings::access_log::{AccessLogConfig, AccessLogFormat, AccessLogPath};
 pub use settings::admin::AdminConfig;
 pub use settings::bounded::BoundedConfig;
 pub use settings::cluster::ClusterConfig;
 pub use settings::dns::DnsConfig;
-pub use settings::kubernetes::{GatewayServiceConfig, KubernetesConfig};
+pub use settings::kubernetes::{GatewayServiceConfig, KubernetesConfig, TenancyConfig};
 pub use settings::limits::LimitsConfig;
 pub use settings::listeners::{
     CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion, clash,
@@ -139,6 +144,10 @@ pub struct Config {
     pub reload: ReloadConfig,
     /// What is taken from Kubernetes.
     pub kubernetes: KubernetesConfig,
+    /// What Kubernetes namespaces may share.
+    pub tenancy: TenancyConfig,
+    /// The routes and upstreams from Kubernetes that are counted as one.
+    pub counter_names: CounterNames,
 }
 
 impl Config {

@@ -7,15 +7,11 @@ use super::read::{Found, Section};
 use super::routes::{AllRoutes, RouteConfig, RoutingConfig};
 use super::scalars::plain_name;
 use super::settings::{dns, listeners};
-use super::{BoundedConfig, DnsConfig, Surroundings, UpstreamConfig, consumers, routes, rules, upstreams};
+use super::{
+    BoundedConfig, DnsConfig, Surroundings, UpstreamConfig, consumers, maxima, routes, rules, upstreams,
+};
 use crate::consumers::Consumer;
 use weir_core::limit::{Rule, SyncMode, Who};
-
-/// Most routes, and most upstreams: large clusters have as many.
-pub(super) const ROUTES_MAX: usize = 10_000;
-const UPSTREAMS_MAX: usize = 10_000;
-/// Most rules: as many teams of a large cluster may have some.
-const RULES_MAX: usize = 10_000;
 
 /// Most unknown names for which the nearest known one is looked for, as it is held against all: more is not shown at once.
 const NEAREST_MAX: usize = 100;
@@ -49,8 +45,8 @@ pub(super) fn read(
     dns.check(&root.at, report);
     let routing = routes::routing(root);
     let all_routes = routes::all_routes(root, &mut names, routing, report);
-    let upstream_sections = root.sections_up_to("upstreams", UPSTREAMS_MAX);
-    let route_sections = root.sections_up_to("routes", ROUTES_MAX);
+    let upstream_sections = root.sections_up_to("upstreams", maxima::UPSTREAMS);
+    let route_sections = root.sections_up_to("routes", maxima::ROUTES);
     let (upstreams_written, routes_written) = (upstream_sections.len(), route_sections.len());
     let upstreams: Vec<_> = upstream_sections
         .into_iter()
@@ -75,7 +71,7 @@ pub(super) fn read(
         names.routes.insert("default".to_owned(), at.clone());
     }
     let written: Vec<_> = root
-        .sections_up_to("rules", RULES_MAX)
+        .sections_up_to("rules", maxima::RULES)
         .into_iter()
         .flat_map(|section| rules::read(section, &mut names, modes, report))
         .collect();

@@ -20,7 +20,7 @@ pub(super) use auth::{auth, auth_to_json};
 pub use file::CONSUMERS_FILE_BYTES_MAX;
 
 /// Most consumers: a node searches them by their keys, and reads them at once.
-const CONSUMERS_MAX: usize = 100_000;
+const CONSUMERS_MAX: usize = super::maxima::CONSUMERS;
 
 /// Longest name of a consumer, a group or a user in bytes: logs and headers repeat it.
 const NAME_BYTES_MAX: usize = 128;

@@ -3,18 +3,10 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::read::check_count;
-use super::{PathChange, PathMatch, RouteAction, RouteConfig, RouteMatch, ValueMatch};
+use super::{PathChange, PathMatch, Pattern, RouteAction, RouteConfig, RouteMatch, ValueMatch};
 use crate::config::error::{At, Report};
+use crate::config::maxima;
 use crate::config::settings::REDACTED;
-
-/// Most regular expressions: two for each of a thousand routes, one that it matches by and one that it rewrites by. Each is
-/// held against the beginning of the path, which takes nanoseconds, and keeps memory in every thread that gets further.
-const PATTERNS_MAX: usize = 2048;
-/// Most pairs of a host and a match, which the table of routes grows with.
-const PAIRS_MAX: usize = 100_000;
-
-/// Most pairs for each listener that a route names: the tables of listeners grow with them.
-const PLACES_MAX: usize = 1_000_000;
 
 /// Two routes with a match that is the same for the same host and listener: the second would never be reached. `at` is
 /// the place of all routes, `at_of` that of one.
@@ -26,19 +18,40 @@ pub(in crate::config) fn report_ambiguous<'n>(
 ) {
     let pairs_of = |route: &RouteConfig| route.hosts.len().max(1) * route.matches.len();
     let pairs: usize = routes.iter().map(pairs_of).sum();
-    check_count(report, at, pairs, PAIRS_MAX, "host and match combinations");
+    check_count(
+        report,
+        at,
+        pairs,
+        maxima::HOST_MATCHES,
+        "host and match combinations",
+    );
     let places = routes.iter().map(|route| pairs_of(route) * route.listeners.len());
     let places = places.sum();
     check_count(
         report,
         at,
         places,
-        PLACES_MAX,
+        maxima::LISTENER_MATCHES,
         "listener, host and match combinations",
     );
-    let patterns = routes.iter().map(patterns).sum();
-    check_count(report, at, patterns, PATTERNS_MAX, "regular expressions");
-    if pairs > PAIRS_MAX || places > PLACES_MAX {
+    let patterns = routes.iter().flat_map(patterns);
+    let patterns: HashMap<_, _> = patterns.map(|one| (one.as_str(), one.is_large())).collect();
+    check_count(
+        report,
+        at,
+        patterns.len(),
+        maxima::PATTERNS,
+        "regular expressions",
+    );
+    let large = patterns.values().filter(|is_large| **is_large).count();
+    check_count(
+        report,
+        at,
+        large,
+        maxima::LARGE_PATTERNS,
+        "large regular expressions",
+    );
+    if pairs > maxima::HOST_MATCHES || places > maxima::LISTENER_MATCHES {
         return;
     }
     let mut seen: HashMap<_, Holders<'_>> = HashMap::new();
@@ -88,28 +101,29 @@ impl<'r> Holders<'r> {
     }
 }
 
-fn patterns(route: &RouteConfig) -> usize {
-    let is_pattern = |value: &ValueMatch| usize::from(matches!(value, ValueMatch::Regex(_)));
-    let of_match = |one: &RouteMatch| {
-        usize::from(matches!(one.path, PathMatch::Regex(_)))
-            + one
-                .headers
-                .iter()
-                .map(|header| is_pattern(&header.value))
-                .sum::<usize>()
-            + one
-                .query
-                .iter()
-                .map(|parameter| is_pattern(&parameter.value))
-                .sum::<usize>()
-    };
+/// The regular expressions that `route` matches or rewrites by.
+fn patterns(route: &RouteConfig) -> Vec<&Pattern> {
+    let mut patterns = Vec::new();
+    for one in &route.matches {
+        if let PathMatch::Regex(pattern) = &one.path {
+            patterns.push(pattern);
+        }
+        let headers = one.headers.iter().map(|header| &header.value);
+        for value in headers.chain(one.query.iter().map(|parameter| &parameter.value)) {
+            if let ValueMatch::Regex(pattern) = value {
+                patterns.push(pattern);
+            }
+        }
+    }
     let path = match &route.action {
         RouteAction::Redirect(redirect) => redirect.path.as_ref(),
         // Where there are several, they share it.
         action => action.forwards().find_map(|forward| forward.path.as_ref()),
     };
-    let of_change = usize::from(matches!(path, Some(PathChange::Regex(..))));
-    route.matches.iter().map(of_match).sum::<usize>() + of_change
+    if let Some(PathChange::Regex(pattern, ..)) = path {
+        patterns.push(pattern);
+    }
+    patterns
 }
 
 /// A match in words, of which `value` gives those for what fields and parameters are compared with. Where these tell all

@@ -1,32 +1,30 @@
 //! Regular expressions over whole texts, and what to put in the place of what they match.
 
+mod compiled;
+
 use std::fmt;
 use std::ops::Range;
+use std::sync::Arc;
 
-use regex::bytes::{Regex, RegexBuilder};
+use regex_syntax::ast::parse::Parser;
 use thiserror::Error;
+
+use compiled::Compiled;
 
 /// Longest pattern or replacement: far above any that a person writes.
 const TEXT_BYTES_MAX: usize = 1024;
 
-/// Most bytes of a compiled pattern. Matching takes time in proportion to this and to the text.
-const COMPILED_BYTES_MAX: usize = 64 * 1024;
-
-/// Most bytes that each thread keeps of a pattern to match it faster.
-const CACHE_BYTES_MAX: usize = 256 * 1024;
-
 /// A regular expression that matches a text as a whole or not at all, in time linear in the text. Works on
 /// bytes: `.` and classes mean single bytes, `\d` and `\w` ASCII.
 ///
-/// Clones share what was compiled, 6 to 20 KB, and have caches of their own. All workers match with one clone; each
-/// that does keeps a cache of 2 to 14 KB in it, and all but the first take a lock of the `regex` crate's, one of eight
-/// by thread, for 5 to 8 ns a match. A clone for each worker would save these, and cost a copy of all routes.
+/// Equal patterns share their compiled form, 6 to 20 KB. Each worker that matches with it keeps a cache of 2 to 14 KB there, and
+/// all but the first take a lock of the `regex` crate's, one of eight by thread, for 5 to 8 ns a match.
 #[derive(Clone)]
 pub struct Pattern {
-    text: String,
-    /// What all begins with that it matches: most texts are told by it, without a look at the rest.
-    beginning: String,
-    regex: Regex,
+    /// The start of every text that it matches, which rules out most texts.
+    prefix: Box<str>,
+    ignores_case: bool,
+    compiled: Arc<Compiled>,
 }
 
 /// Why a text is no pattern or no replacement.
@@ -41,42 +39,60 @@ impl Pattern {
     /// When `text` is too long, no regular expression, or too large once compiled.
     pub fn try_new(text: &str) -> Result<Self, PatternError> {
         check_length(text)?;
-        // Alone first: `a)|(b` is not to become valid by what is put around it.
-        compile(text)?;
+        let (prefix, ignores_case, _) = literal_prefix(text);
         Ok(Self {
-            text: text.to_owned(),
-            beginning: plain_beginning(text),
-            regex: compile(&format!(r"\A(?:{text})\z"))?,
+            prefix: prefix.into(),
+            ignores_case,
+            compiled: Compiled::shared(text)?,
         })
     }
 
     /// The pattern as it was written.
     #[must_use]
     pub fn as_str(&self) -> &str {
-        &self.text
+        &self.compiled.text
+    }
+
+    /// Whether its compiled form is several times that of a usual path pattern. A configuration can have fewer of these.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_large(&self) -> bool {
+        self.compiled.is_large
     }
 
     /// Whether it matches the whole of `text`.
     #[must_use]
     pub fn matches(&self, text: &[u8]) -> bool {
-        text.starts_with(self.beginning.as_bytes()) && self.regex.is_match(text)
+        let prefix = self.prefix.as_bytes();
+        let has_prefix = match self.ignores_case {
+            true => text
+                .get(..prefix.len())
+                .is_some_and(|start| start.eq_ignore_ascii_case(prefix)),
+            false => text.starts_with(prefix),
+        };
+        has_prefix && self.compiled.regex.is_match(text)
     }
 
     /// What its group `name`, which is a name or a number, takes of `text`.
     #[must_use]
     pub fn capture<'t>(&self, text: &'t str, name: &str) -> Option<&'t str> {
         let group = self.group(name)?;
-        let found = self.regex.captures(text.as_bytes())?.get(group)?;
+        let found = self.compiled.regex.captures(text.as_bytes())?.get(group)?;
         text.get(found.range())
     }
 
     /// The number of the group `name`, which is a name or a number; 0 is the whole.
     pub(super) fn group(&self, name: &str) -> Option<usize> {
-        let by_name = || self.regex.capture_names().position(|group| group == Some(name));
+        let by_name = || {
+            self.compiled
+                .regex
+                .capture_names()
+                .position(|group| group == Some(name))
+        };
         let number = name
             .parse()
             .ok()
-            .filter(|number| *number < self.regex.captures_len());
+            .filter(|number| *number < self.compiled.regex.captures_len());
         number.or_else(by_name)
     }
 }
@@ -113,6 +129,21 @@ pub fn plain_beginning(pattern: &str) -> String {
     plain
 }
 
+/// Like [`plain_beginning`], but also for `(?i)PATTERN` and `(?:PATTERN).*`, the forms of Ingress paths. Returns the prefix, whether
+/// it ignores case, and `PATTERN`.
+#[doc(hidden)]
+#[must_use]
+pub fn literal_prefix(pattern: &str) -> (String, bool, &str) {
+    let unflagged = pattern.strip_prefix("(?i)");
+    let rest = unflagged.unwrap_or(pattern);
+    let inner = rest.strip_prefix("(?:").and_then(|rest| rest.strip_suffix(").*"));
+    // In `(?:a)?(?:b).*`, the parentheses are not one pair.
+    let inner = inner
+        .filter(|inner| Parser::new().parse(inner).is_ok())
+        .unwrap_or(rest);
+    (plain_beginning(inner), unflagged.is_some(), inner)
+}
+
 /// Whether `pattern` may be several, one of which is enough.
 fn has_alternatives(pattern: &str) -> bool {
     let (mut depth, mut is_in_class) = (0_usize, false);
@@ -134,7 +165,7 @@ fn has_alternatives(pattern: &str) -> bool {
 
 impl PartialEq for Pattern {
     fn eq(&self, other: &Self) -> bool {
-        self.text == other.text
+        self.as_str() == other.as_str()
     }
 }
 
@@ -142,7 +173,7 @@ impl Eq for Pattern {}
 
 impl fmt::Debug for Pattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Pattern").field(&self.text).finish()
+        f.debug_tuple("Pattern").field(&self.as_str()).finish()
     }
 }
 
@@ -204,7 +235,7 @@ impl Replacement {
         text: &str,
         written: impl Fn(Range<usize>) -> &'w str,
     ) -> Option<String> {
-        let captures = pattern.regex.captures(text.as_bytes())?;
+        let captures = pattern.compiled.regex.captures(text.as_bytes())?;
         let mut expanded = String::with_capacity(self.text.len() + text.len());
         for part in &self.parts {
             expanded.push_str(match part {
@@ -236,7 +267,7 @@ fn reference<'t>(after: &'t str, pattern: &Pattern) -> Result<(Part, &'t str), P
         Some(group) => Ok((Part::Group(group), behind)),
         None => Err(PatternError(format!(
             "`{}` has no capture group `{name}`",
-            pattern.text
+            pattern.as_str()
         ))),
     }
 }
@@ -248,27 +279,6 @@ fn check_length(text: &str) -> Result<(), PatternError> {
         ));
     }
     Ok(())
-}
-
-fn compile(text: &str) -> Result<Regex, PatternError> {
-    RegexBuilder::new(text)
-        .unicode(false)
-        .size_limit(COMPILED_BYTES_MAX)
-        .dfa_size_limit(CACHE_BYTES_MAX)
-        .build()
-        .map_err(|error| {
-            PatternError(match error {
-                regex::Error::CompiledTooBig(_) => {
-                    "the compiled regular expression exceeds the size limit".to_owned()
-                }
-                // The parser draws a picture; its last line says what is wrong.
-                other => {
-                    let text = other.to_string();
-                    let last = text.lines().last().unwrap_or_default();
-                    last.trim_start_matches("error: ").to_owned()
-                }
-            })
-        })
 }
 
 #[cfg(test)]
@@ -317,6 +327,17 @@ mod tests {
         }
     }
 
+    #[test]
+    fn equal_patterns_share_their_compiled_form_while_one_exists() {
+        let [one, other] = [(); 2].map(|()| pattern("(?i)(?:/shared(/|$)(.*)).*"));
+        assert!(Arc::ptr_eq(&one.compiled, &other.compiled));
+        assert_eq!((&*one.prefix, one.is_large()), ("/shared", false));
+        let compiled = Arc::downgrade(&one.compiled);
+        drop((one, other));
+        assert!(compiled.upgrade().is_none());
+        assert!(pattern("/[a-z]{400}").is_large());
+    }
+
     proptest! {
         #[test]
         fn a_pattern_matches_what_its_regular_expression_does(
@@ -324,11 +345,12 @@ mod tests {
                 "/", "a", "b", "a", "?", "*", "+", "{0,1}", "|", "(", ")", "(?:", "(?i)", "(?x)", "[ab]", "[(]", "[|]", "[^a]",
                 "[[:alpha:]]", r"\.", r"\/", r"\b", r"\d", ".", "^", "$", "#", " ",
             ]), 0..8),
+            (start, end) in prop::sample::select(vec![("", ""), ("(?i)", ""), ("(?:", ").*"), ("(?i)(?:", ").*"), ("(?:a)", "(?:b).*")]),
             texts in prop::collection::vec("[/ab.(|A# ]{0,4}", 20),
         ) {
-            if let Ok(pattern) = Pattern::try_new(&pattern.concat()) {
+            if let Ok(pattern) = Pattern::try_new(&format!("{start}{}{end}", pattern.concat())) {
                 for text in texts {
-                    let expected = pattern.regex.is_match(text.as_bytes());
+                    let expected = pattern.compiled.regex.is_match(text.as_bytes());
                     prop_assert_eq!(pattern.matches(text.as_bytes()), expected, "{:?} {}", &pattern, text);
                 }
             }

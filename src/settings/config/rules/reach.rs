@@ -87,12 +87,12 @@ impl Reach<'_> {
     }
 
     fn has_callers(self, scope: &RuleScope) -> bool {
-        let mut routes = self.routes.iter().filter(|route| match scope {
+        let mut routes = self.routes.iter().filter(|route| route.auth.is_some());
+        routes.any(|route| match scope {
             RuleScope::Everything => true,
             RuleScope::Routes(names) => names.contains(&route.name),
             RuleScope::Upstream(name) => route.upstreams().any(|upstream| upstream == name),
-        });
-        routes.any(|route| route.auth.is_some())
+        })
     }
 }
 

@@ -1,14 +1,15 @@
 //! Which requests a rule applies to: `route`, `upstream`.
 
 use crate::config::error::Report;
+use crate::config::maxima;
 use crate::config::read::Section;
 use crate::config::scalars::plain_name;
-use crate::config::traffic::{Names, ROUTES_MAX};
+use crate::config::traffic::Names;
 use weir_core::limit::RuleScope;
 
 /// Reads the keys.
 pub(super) fn read(section: &mut Section<'_>, names: &mut Names, report: &Report) -> RuleScope {
-    let routes = section.values_up_to("route", ROUTES_MAX, plain_name);
+    let routes = section.values_up_to("route", maxima::ROUTES, plain_name);
     let upstream = section.value("upstream", plain_name);
     if let (Some(_), Some(upstream)) = (&routes, &upstream) {
         let problem = "`route` and `upstream` are mutually exclusive";

@@ -153,6 +153,22 @@ pub(super) static LABEL_KEY: Form = Form {
     hides: Hides::Nothing,
 };
 
+pub(super) static KEY_PATTERN: Form = Form {
+    says: "`KEY`, `PREFIX*`",
+    pattern: r"^([A-Za-z0-9./_-]+\*?|\*)$",
+    fits: &["team", "example.com/*", "*"],
+    misfits: &["", "two words"],
+    hides: Hides::Nothing,
+};
+
+pub(super) static SHARED_HOST: Form = Form {
+    says: "`NAME`, `*.NAME`, `*`",
+    pattern: r"^((\*\.)?[A-Za-z0-9.-]+|\*)$",
+    fits: &["example.com", "*.example.com", "*"],
+    misfits: &["http://example.com", "example.com:80", "example.*"],
+    hides: Hides::Nothing,
+};
+
 pub(super) static LISTENER_NAME: Form = Form {
     says: "1 to 253 letters, digits, `-`, `_`, `.`",
     pattern: "^[A-Za-z0-9._-]{1,253}$",

@@ -6,7 +6,9 @@ use std::path::PathBuf;
 use ipnet::IpNet;
 use serde_json::json;
 
-use super::forms::{ANNOTATION, CONTROLLER, FILE, LABEL, LABEL_KEY, NAMESPACE, NETWORK, OBJECT};
+use super::forms::{
+    ANNOTATION, CONTROLLER, FILE, KEY_PATTERN, LABEL, LABEL_KEY, NAMESPACE, NETWORK, OBJECT, SHARED_HOST,
+};
 use super::setting::{Setting, Settings, key, section};
 use super::values::Values::{Boolean, ByName, Keys, List, Text, Words};
 use crate::config::error::{Report, did_you_mean};
@@ -63,6 +65,18 @@ pub struct GatewayServiceConfig {
     pub source_ranges: Vec<IpNet>,
     /// Their annotations.
     pub annotations: BTreeMap<String, String>,
+}
+
+/// What the objects of different namespaces may share.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TenancyConfig {
+    /// Whether only the namespace with the oldest route for a host may use it.
+    pub exclusive_hosts: bool,
+    /// The hosts on which namespaces are not isolated from each other.
+    pub shared_hosts: Vec<String>,
+    /// The annotation and label keys that a Gateway may set on its Service.
+    pub gateway_keys: Vec<String>,
 }
 
 static ENABLED: Setting<bool> = key("enabled", Boolean)
@@ -138,6 +152,23 @@ static EXTERNAL_NAMES: Setting<bool> = key("external_names", Boolean)
     .value(|config| json!(config.kubernetes.external_names))
     .typed();
 
+static EXCLUSIVE_HOSTS: Setting<bool> = key("exclusive_hosts", Boolean)
+    .means("Reserve each host for the namespace with its oldest Ingress or route; see [tenants](tenants.md#hosts).")
+    .or("false")
+    .value(|config| json!(config.tenancy.exclusive_hosts))
+    .typed();
+
+static SHARED_HOSTS: Setting<String> = key("shared_hosts", List(&Text(&SHARED_HOST)))
+    .means("Hosts on which namespaces trust each other, so that their Ingresses merge as in ingress-nginx.")
+    .value(|config| json!(config.tenancy.shared_hosts))
+    .read_by(shared_host);
+
+static GATEWAY_KEYS: Setting<String> = key("gateway_keys", List(&Text(&KEY_PATTERN)))
+    .means("The only annotations and labels that a Gateway may set on its Service. These also override `annotations`.")
+    .or_else("all but those in `annotations`")
+    .value(|config| json!(config.tenancy.gateway_keys))
+    .read_by(key_pattern);
+
 static COPY: Setting<PathBuf> = key("copy", Text(&FILE))
     .means(
         "Resource cache for starting during an API server outage. Contains Secrets: use a memory-backed \
@@ -180,6 +211,7 @@ static SERVICE: Settings = section(
         EXTERNAL_TRAFFIC_POLICY.key,
         LOAD_BALANCER_CLASS.key,
         SOURCE_RANGES.key,
+        GATEWAY_KEYS.key,
         key("annotations", ByName(&Text(&ANNOTATION)))
             .means("Service annotations.")
             .value(|config| json!(config.kubernetes.service.annotations)),
@@ -197,6 +229,8 @@ pub(super) static KUBERNETES: Settings = section(
         WRITES.key,
         TRIAL.key,
         EXTERNAL_NAMES.key,
+        EXCLUSIVE_HOSTS.key,
+        SHARED_HOSTS.key,
         NGINX_CONFIG_MAP.key,
         DEFAULT_CERTIFICATE.key,
         COPY.key,
@@ -209,7 +243,7 @@ pub(super) static KUBERNETES: Settings = section(
 );
 
 /// Reads the section.
-pub(in crate::config) fn read(root: &mut Section<'_>, report: &Report) -> KubernetesConfig {
+pub(in crate::config) fn read(root: &mut Section<'_>, report: &Report) -> (KubernetesConfig, TenancyConfig) {
     let mut section = root.section("kubernetes");
     let mut pod_labels = texts(&mut section, "pod_labels", label, report);
     if pod_labels.is_empty() {
@@ -237,9 +271,14 @@ pub(in crate::config) fn read(root: &mut Section<'_>, report: &Report) -> Kubern
             annotations: texts(&mut service, "annotations", annotation, report),
         },
     };
+    let tenancy = TenancyConfig {
+        exclusive_hosts: section.read(&EXCLUSIVE_HOSTS),
+        shared_hosts: section.list(&SHARED_HOSTS),
+        gateway_keys: service.list(&GATEWAY_KEYS),
+    };
     service.finish();
     section.finish();
-    config
+    (config, tenancy)
 }
 
 /// The texts of a section whose keys are those of labels or annotations.
@@ -299,6 +338,31 @@ fn label_key(text: &str) -> Result<String, Wrong> {
     }
     let remedy = "use NAME or DOMAIN/NAME, such as `app.kubernetes.io/name`";
     wrong(format!("invalid label key `{}`", shown(text)), remedy)
+}
+
+/// An annotation or label key, or the start of one before a `*`.
+fn key_pattern(text: &str) -> Result<String, Wrong> {
+    let example = text
+        .strip_suffix('*')
+        .map_or(text.to_owned(), |start| format!("{start}a"));
+    if label_key(&example).is_ok() {
+        return Ok(text.to_owned());
+    }
+    let remedy = "use a key or its start, such as `external-dns.alpha.kubernetes.io/*`";
+    wrong(format!("invalid key `{}`", shown(text)), remedy)
+}
+
+fn shared_host(text: &str) -> Result<String, Wrong> {
+    let name = text.strip_prefix("*.").unwrap_or(text);
+    let is_label = |label: &str| label.len() <= LABEL_BYTES_MAX && is_word(label, b"-");
+    let is_address = name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    if text == "*" || (name.len() <= 253 && !is_address && name.split('.').all(is_label)) {
+        return Ok(text.to_owned());
+    }
+    wrong(
+        format!("invalid host `{}`", shown(text)),
+        "use NAME, `*.NAME` or `*`",
+    )
 }
 
 fn namespace(text: &str) -> Result<String, Wrong> {

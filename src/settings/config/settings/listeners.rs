@@ -299,7 +299,7 @@ fn tls(mut section: Section<'_>, report: &Report) -> Option<TlsConfig> {
         "certificates",
         "add at least one certificate, with `cert` and `key`",
     );
-    let certificates = section.sections("certificates");
+    let certificates = section.sections_up_to("certificates", crate::config::maxima::CERTIFICATES);
     let written = certificates.len();
     let certificates: Vec<_> = certificates.into_iter().filter_map(certificate).collect();
     let min_version = section.value_or("min_version", tls_version, TlsVersion::Tls12);

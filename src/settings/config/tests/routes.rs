@@ -364,23 +364,33 @@ fn what_routes_cost_is_bounded() {
         errors.contains("too many host and match combinations (128000); the maximum is 100000"),
         "{errors}"
     );
-    let patterns = |count: usize| {
-        let matches = |n: usize| many(64.min(count - 64 * n), "{path_regex: /N}, ");
+    // `N` stands for the number of a match in its route, and `R` for that of the route.
+    let patterns = |count: usize, pattern: &str| {
         let route = |n: usize| {
-            format!(
-                "- {{name: r{n}, hosts: h{n}, upstream: app, matches: [{}]}}\n",
-                matches(n)
-            )
+            let one = format!("{{path_regex: '{}'}}, ", pattern.replace('R', &n.to_string()));
+            let matches = many(64.min(count - 64 * n), &one);
+            format!("- {{name: r{n}, hosts: h{n}, upstream: app, matches: [{matches}]}}\n")
         };
         let routes: String = (0..count.div_ceil(64)).map(route).collect();
-        Config::from_yaml("w", &with_base(&format!("routes:\n{routes}")))
+        let result = Config::from_yaml("w", &with_base(&format!("routes:\n{routes}")));
+        result.err().map(|errors| errors.to_string()).unwrap_or_default()
     };
-    assert!(patterns(2048).is_ok());
-    let errors = patterns(2049).unwrap_err().to_string();
-    assert!(
-        errors.contains("too many regular expressions (2049); the maximum is 2048"),
-        "{errors}"
-    );
+    assert_eq!(patterns(2049, "/N/a{400}"), "");
+    for (count, pattern, error) in [
+        (
+            16_385,
+            "/R/N",
+            "too many regular expressions (16385); the maximum is 16384",
+        ),
+        (
+            2049,
+            "/R/N/a{400}",
+            "too many large regular expressions (2049); the maximum is 2048",
+        ),
+    ] {
+        let errors = patterns(count, pattern);
+        assert!(errors.contains(error), "{errors}");
+    }
 }
 
 #[test]

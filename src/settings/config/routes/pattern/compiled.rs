@@ -1,0 +1,96 @@
+//! Compiles each regular expression once, however many routes and configuration generations use it.
+//!
+//! The registry is only a cache: it keeps no expression alive, and no result depends on it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use regex::bytes::{Regex, RegexBuilder};
+use regex_syntax::ast::parse::Parser;
+
+use super::PatternError;
+
+/// The largest compiled pattern. Matching takes time in proportion to this and to the text.
+const BYTES_MAX: usize = 64 * 1024;
+
+/// The largest one that does not count as large. It fits a path of about 150 characters.
+const SMALL_BYTES_MAX: usize = 8 * 1024;
+
+/// The largest cache of one pattern in one thread.
+const CACHE_BYTES_MAX: usize = 256 * 1024;
+
+type Registry = BTreeMap<Arc<str>, Weak<Compiled>>;
+
+/// A regular expression that is anchored at both ends.
+pub(super) struct Compiled {
+    /// Without the anchors.
+    pub(super) text: Arc<str>,
+    pub(super) regex: Regex,
+    pub(super) is_large: bool,
+}
+
+impl Compiled {
+    pub(super) fn shared(text: &str) -> Result<Arc<Self>, PatternError> {
+        let known = registry().get(text).and_then(Weak::upgrade);
+        if let Some(known) = known {
+            return Ok(known);
+        }
+        let compiled = Arc::new(Self::new(text)?);
+        registry().insert(Arc::clone(&compiled.text), Arc::downgrade(&compiled));
+        Ok(compiled)
+    }
+
+    fn new(text: &str) -> Result<Self, PatternError> {
+        // `a)|(b` must not become valid through the group around it.
+        Parser::new().parse(text).map_err(|error| syntax_error(&error))?;
+        let anchored = format!(r"\A(?:{text})\z");
+        let compile = |bytes_max| {
+            let mut builder = RegexBuilder::new(&anchored);
+            builder
+                .unicode(false)
+                .size_limit(bytes_max)
+                .dfa_size_limit(CACHE_BYTES_MAX)
+                .build()
+        };
+        let small = compile(SMALL_BYTES_MAX);
+        let is_large = small.is_err();
+        let regex = small
+            .or_else(|_| compile(BYTES_MAX))
+            .map_err(|error| match error {
+                regex::Error::CompiledTooBig(_) => {
+                    PatternError("the compiled regular expression exceeds the size limit".to_owned())
+                }
+                other => syntax_error(&other),
+            })?;
+        Ok(Self {
+            text: text.into(),
+            regex,
+            is_large,
+        })
+    }
+}
+
+impl Drop for Compiled {
+    fn drop(&mut self) {
+        let mut registry = registry();
+        // Another thread may have compiled the same text in the meantime.
+        if registry
+            .get(&self.text)
+            .is_some_and(|entry| entry.strong_count() == 0)
+        {
+            registry.remove(&self.text);
+        }
+    }
+}
+
+fn registry() -> MutexGuard<'static, Registry> {
+    static REGISTRY: Mutex<Registry> = Mutex::new(BTreeMap::new());
+    REGISTRY.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The parser's message quotes the pattern, and names the problem in its last line.
+fn syntax_error(error: &impl ToString) -> PatternError {
+    let text = error.to_string();
+    let last = text.lines().last().unwrap_or_default();
+    PatternError(last.trim_start_matches("error: ").to_owned())
+}
