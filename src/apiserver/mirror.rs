@@ -60,7 +60,6 @@ impl Source {
                 | Kind::IngressClass
                 | Kind::Ingress
                 | Kind::Namespace
-                | Kind::ConfigMap
         )
     }
 
@@ -519,6 +518,7 @@ mod tests {
             Kind::KongPlugin,
             Kind::KongClusterPlugin,
             Kind::BackendTlsPolicy,
+            Kind::ConfigMap,
             Kind::Secret,
         ] {
             let mut mirror = mirror(&[Kind::HttpRoute, kind]);

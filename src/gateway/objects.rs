@@ -38,6 +38,8 @@ pub(super) struct ClusterObjects {
     file: ArcSwap<Config>,
     /// The file that the reload in progress uses, and whether it includes the objects.
     loading: ArcSwapOption<(Arc<Config>, bool)>,
+    /// The settings that the ConfigMap of ingress-nginx had last.
+    nginx_settings: ArcSwapOption<String>,
     changed: Notify,
     addresses: Addresses,
     obstacles: Obstacles,
@@ -128,7 +130,10 @@ impl ClusterObjects {
 
     fn translate(&self, objects: &Objects, mut options: weir_kubernetes::Options) -> Answer {
         self.obstacles.put_into(&mut options);
+        options.last_nginx_settings = self.nginx_settings.load().as_deref().cloned();
         let first = answer(objects, &options);
+        self.nginx_settings
+            .store(first.nginx_settings.clone().map(Arc::new));
         if let Some(config) = &first.configuration {
             options.conflicting_overrides = self.obstacles.conflicting_overrides(config);
         }
@@ -174,6 +179,7 @@ impl Followed {
             asked: ArcSwapOption::empty(),
             file: ArcSwap::from_pointee(config.clone()),
             loading: ArcSwapOption::empty(),
+            nginx_settings: ArcSwapOption::empty(),
             changed: Notify::new(),
             addresses: Addresses::new(),
             obstacles: Obstacles::new(Arc::clone(&limiter)),
@@ -295,6 +301,9 @@ pub(super) fn options(whole: &Config, namespace: &str) -> weir_kubernetes::Optio
         pod_labels: config.pod_labels.clone(),
         service_spec: spec,
         service_annotations: service.annotations.clone(),
+        gateway_keys: whole.tenancy.gateway_keys.clone(),
+        shared_hosts: whole.tenancy.shared_hosts.clone(),
+        has_exclusive_hosts: whole.tenancy.exclusive_hosts,
         address: address.unwrap_or(default.address),
         reserved_names: reserved_names(whole),
         reserved_ports: reserved_ports(whole),

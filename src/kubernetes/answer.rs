@@ -16,7 +16,7 @@ use crate::events::{Event, News};
 use crate::filters::unsupported;
 use crate::gateways::{self, Gateway};
 use crate::grants::Grants;
-use crate::ingress::{Ingresses, NginxConfigMap, Told};
+use crate::ingress::{self, Ingresses, NginxConfigMap, Told};
 use crate::isolation::{self, Rejection, ReservedNames};
 use crate::judge;
 use crate::kong;
@@ -28,10 +28,11 @@ use crate::routes::{self, Route};
 use crate::services;
 use crate::statuses;
 use crate::table::{self, ProxyRoute};
+use crate::tenancy;
 use crate::unenforced::{Gaps, Unenforced};
 
 /// What the Gateway is called that all Ingresses share. No object can be called so.
-const INGRESSES: &str = "ingress_";
+pub(crate) const INGRESSES: &str = "ingress_";
 
 /// The label of Weir's Services that says which instance they are of.
 const INSTANCE: &str = "weir-gateway.github.io/instance";
@@ -68,6 +69,15 @@ pub struct Options {
     pub service_spec: Map<String, Value>,
     /// The annotations of each Service.
     pub service_annotations: BTreeMap<String, String>,
+    /// The annotation and label keys that a Gateway may set on its Service, each with an optional final `*`. If empty, it may set
+    /// all but those of `service_annotations`.
+    pub gateway_keys: Vec<String>,
+    /// The hosts on which namespaces trust each other: `NAME`, `*.NAME` or `*`.
+    pub shared_hosts: Vec<String>,
+    /// Whether every other host is reserved for the namespace with its oldest route.
+    pub has_exclusive_hosts: bool,
+    /// The [`Answer::nginx_settings`] of the previous translation.
+    pub last_nginx_settings: Option<String>,
     /// The address of the pods that clients are listened for on.
     pub address: IpAddr,
     /// Names that the node's configuration file uses.
@@ -99,6 +109,10 @@ impl Default for Options {
             pod_labels: [("app.kubernetes.io/name".to_owned(), "weir".to_owned())].into(),
             service_spec: Map::new(),
             service_annotations: BTreeMap::new(),
+            gateway_keys: Vec::new(),
+            shared_hosts: Vec::new(),
+            has_exclusive_hosts: false,
+            last_nginx_settings: None,
             address: Ipv4Addr::UNSPECIFIED.into(),
             reserved_names: ReservedNames::new(),
             reserved_ports: BTreeSet::new(),
@@ -163,6 +177,8 @@ pub struct Answer {
     pub events: Vec<Event>,
     /// What was left out since nothing could be made of it, a line each.
     pub notes: Vec<String>,
+    /// The settings from the ConfigMap of ingress-nginx, which stay in force if it is deleted.
+    pub nginx_settings: Option<String>,
 }
 
 /// What is to be written at the `status` of an object.
@@ -218,8 +234,11 @@ fn translate(
     let classes = gateways::classes(objects, options, &mut notes);
     let mut gateways = gateways::read(keychain, &classes, &mut notes);
     // DNS points to the address of their Service, which therefore outlives the last Ingress.
-    let shared_service = Name::new(&*options.namespace, services::service_name(&shared, options));
-    if !ingresses.is_empty() || objects.get(Kind::Service, &shared_service).is_some() {
+    if !ingresses.is_empty()
+        || objects
+            .get(Kind::Service, &services::of_ingresses(options))
+            .is_some()
+    {
         let certificates = ingresses.certificates(keychain, options.default_certificate.as_ref(), &mut told);
         gateways.push(Gateway::of_ingresses(
             &shared,
@@ -236,10 +255,16 @@ fn translate(
         policies: &policies,
         allows_external_names: options.allows_external_names,
         expects_tls: false,
+        ignores_protocol_hints: false,
     };
     let mut routes = routes::read(objects, backends, &mut notes);
-    routes.extend(ingresses.routes(backends, &shared, (&mut told, &mut gaps)));
-    let attachments = attachment::all(&routes, &gateways, objects);
+    let mut limits = Limits::read(objects, &mut notes);
+    routes.extend(ingresses.routes(backends, (&shared, &limits), (&mut told, &mut gaps)));
+    let mut attachments = attachment::all(&routes, &gateways, objects);
+    if options.has_exclusive_hosts {
+        tenancy::reserve_hosts(&mut routes, (&gateways, &attachments), options);
+        attachments = attachment::all(&routes, &gateways, objects);
+    }
     // Also for a route that no listener accepts: an annotation may be the reason.
     let own = routes
         .iter()
@@ -253,8 +278,12 @@ fn translate(
     notes.extend(terms.trouble.clone());
     told.append(&mut terms.differences);
     gaps.extend(terms.unenforced.drain(..));
-    let mut limits = Limits::read(objects, &mut notes);
     let mut table = table::build(&gateways, &entrances, &routes, &attachments, &limits);
+    for gateway in table.unserved.iter().map(|index| gateways[*index].object.name) {
+        let message =
+            "some of its ports are not served: the maximum number of listeners or routes has been reached";
+        told.push(((Kind::Gateway, gateway.clone()), message.to_owned()));
+    }
     let restricted = ingresses.restricted();
     let exposed = table.close_exposed(&routes, &restricted);
     let mut common = options.modes();
@@ -279,7 +308,10 @@ fn translate(
         document.put("rules", Item::list(&Origin::Nowhere, rules.iter().cloned()));
         document
     };
-    let validated = isolation::validate(&assemble, &options.reserved_names, options.has_system_roots);
+    let mut validated = isolation::validate(&assemble, &options.reserved_names, options.has_system_roots);
+    if let Ok(config) = &mut validated.config {
+        config.counter_names = table.counter_names();
+    }
     if let Some(source) = source {
         *source = validated.repaired.unwrap_or_else(assemble);
     }
@@ -327,14 +359,22 @@ fn translate(
     // After the statuses: a missing target does not affect the conditions of the other targets.
     limits.report_targets(objects, &mut gaps);
     news.advise(ingresses.advice());
+    let nginx_settings = ingress::nginx_settings(objects, options);
+    let mut services = Vec::new();
+    for (gateway, entrance) in gateways.iter().zip(&entrances) {
+        let settings = nginx_settings
+            .as_deref()
+            .filter(|_| *gateway.object.name == shared);
+        services.extend(services::service(gateway, entrance, settings, options));
+        told.extend(services::ignored_keys(gateway, options));
+    }
     let (statuses, events) = news.finish(told);
-    let services = gateways.iter().zip(&entrances);
-    let services = services.filter_map(|(gateway, entrance)| services::service(gateway, entrance, options));
     Answer {
         configuration: configuration.ok(),
         unenforced: gaps.into_list(),
         statuses: if options.is_trial { Vec::new() } else { statuses },
-        services: services.collect(),
+        services,
+        nginx_settings,
         events,
         notes,
     }

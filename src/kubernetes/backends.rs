@@ -26,11 +26,15 @@ pub(crate) struct Upstream {
     /// From Kong's annotations on the Service.
     pub(crate) kong: Option<Box<ServiceSettings>>,
     pub(crate) tuning: Tuning,
+    /// The TLS settings that apply only to requests from an HTTPS listener.
+    pub(crate) listener_tls: Option<Box<BackendTls>>,
 }
 
 /// Upstream settings from the annotations of an Ingress, or from a Gateway. Each combination is a separate upstream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Tuning {
+    /// Names the use of TLS, if that is not the Service's own.
+    pub(crate) transport: Option<String>,
     pub(crate) connect_seconds: Option<u32>,
     pub(crate) idle_seconds: Option<u32>,
     /// The key of `balance: hash:KEY`.
@@ -43,6 +47,7 @@ impl Tuning {
     /// The end of the upstream's name; empty for the defaults.
     fn suffix(&self) -> String {
         let parts = [
+            self.transport.as_ref().map(|transport| format!("_{transport}")),
             self.connect_seconds.map(|seconds| format!("_connect{seconds}")),
             self.idle_seconds.map(|seconds| format!("_idle{seconds}")),
             self.hash_by
@@ -73,13 +78,29 @@ impl Tuning {
 impl Upstream {
     /// What routes call it. No part of it has an underscore in Kubernetes.
     pub(crate) fn name(&self) -> String {
-        let Name { namespace, name } = &self.service;
         let protocol = if self.is_http2 { "_h2" } else { "" };
-        format!(
-            "{namespace}_{name}_{}{protocol}{}",
-            self.port,
-            self.tuning.suffix()
-        )
+        format!("{}{protocol}{}", self.counter_key(), self.tuning.suffix())
+    }
+
+    /// Its key for `by: upstream`, which does not depend on connection settings.
+    pub(crate) fn counter_key(&self) -> String {
+        format!("{}_{}_{}", self.service.namespace, self.service.name, self.port)
+    }
+
+    /// Uses `tls` instead of the settings of the Service. That takes another name, or other routes to the Service would change too.
+    pub(crate) fn secure(&mut self, tls: BackendTls) {
+        if self.tls.as_ref() == Some(&tls) {
+            return;
+        }
+        let client = tls.client.as_ref().map(|client| &client.cert);
+        self.tuning.transport = Some(match tls == BackendTls::with_anybody(&self.service) {
+            true => "tls".to_owned(),
+            false => hashed(
+                "tls",
+                &format!("{} {:?} {client:?}", tls.server_name, tls.authorities),
+            ),
+        });
+        self.tls = Some(tls);
     }
 
     /// Whether it uses TLS, and the Service specifies no client certificate.
@@ -128,6 +149,14 @@ impl Upstream {
     }
 }
 
+/// The Service of the upstream with this [`Upstream::name`], as `NAMESPACE_NAME`.
+pub(crate) fn service_of(upstream: &str) -> &str {
+    upstream
+        .match_indices('_')
+        .nth(1)
+        .map_or(upstream, |(end, _)| &upstream[..end])
+}
+
 /// How the configuration names a port of a Service, whose addresses come from [`crate::endpoints()`].
 pub(crate) fn target(service: &Name, port: u16) -> String {
     format!("service:{service}:{port}")
@@ -148,6 +177,8 @@ pub(crate) struct Backends<'o> {
     pub(crate) allows_external_names: bool,
     /// The caller uses TLS even without a BackendTLSPolicy.
     pub(crate) expects_tls: bool,
+    /// Like ingress-nginx, the caller chooses the protocol, whatever `appProtocol` or Kong's annotations say.
+    pub(crate) ignores_protocol_hints: bool,
 }
 
 impl Backends<'_> {
@@ -201,10 +232,13 @@ impl Backends<'_> {
             client: annotated.and_then(|annotated| annotated.client.clone()),
             ..tls
         });
-        let tls = tls.or_else(|| annotated.cloned());
-        let is_http2 = is_http2(of_port, tls.is_some() || self.expects_tls, &name)?
-            || from == Kind::GrpcRoute
-            || kong.as_ref().is_some_and(|settings| settings.is_http2);
+        let is_plain =
+            self.ignores_protocol_hints && !self.expects_tls && tls.is_none() && annotated.is_some();
+        let tls = tls.or_else(|| annotated.cloned()).filter(|_| !is_plain);
+        let can_use_tls = tls.is_some() || self.expects_tls || self.ignores_protocol_hints;
+        let hints_http2 =
+            is_http2(of_port, can_use_tls, &name)? || kong.as_ref().is_some_and(|settings| settings.is_http2);
+        let is_http2 = from == Kind::GrpcRoute || (hints_http2 && !self.ignores_protocol_hints);
         Ok(Upstream {
             service: name,
             port,
@@ -212,7 +246,11 @@ impl Backends<'_> {
             is_http2,
             tls,
             kong,
-            tuning: Tuning::default(),
+            tuning: Tuning {
+                transport: is_plain.then(|| "plain".to_owned()),
+                ..Tuning::default()
+            },
+            listener_tls: None,
         })
     }
 

@@ -129,6 +129,34 @@ impl Keychain<'_> {
         })
     }
 
+    /// The CA certificates and the client certificate in a `proxy-ssl-secret` of ingress-nginx. It may lack either.
+    pub(crate) fn proxy_secret(self, name: &Name) -> Result<(Option<String>, Option<Certificate>), Problem> {
+        if self.objects.assumes(Kind::Secret, name) {
+            return Ok((Some("assumed.crt".to_owned()), None));
+        }
+        let secret = self.objects.read::<Texts>(Kind::Secret, name);
+        let secret = secret
+            .ok_or_else(|| Problem::new("InvalidCertificateRef", format!("Secret `{name}` not found")))?;
+        let authorities = secret.decoded("ca.crt").and_then(|text| pem(text.into_bytes()));
+        let client = secret
+            .data
+            .contains_key("tls.crt")
+            .then(|| self.named_certificate(name));
+        Ok((
+            authorities.filter(|pem| are_authorities(pem)),
+            client.transpose()?,
+        ))
+    }
+
+    /// The certificate in the Secret `name`, which the caller may use.
+    pub(crate) fn named_certificate(self, name: &Name) -> Result<Certificate, Problem> {
+        let reference = Reference {
+            name: name.name.clone(),
+            ..Reference::default()
+        };
+        self.certificate(&reference, &name.namespace)
+    }
+
     fn texts(
         self,
         reference: &Reference,

@@ -59,6 +59,21 @@ impl Hostname {
         }
     }
 
+    /// The wildcards that overlap it and are at least as wide, the narrowest first.
+    pub(crate) fn wildcards(&self) -> Vec<Self> {
+        let parent = match self {
+            Self::Any => None,
+            Self::Below(name) | Self::Child(name) => Some(&**name),
+            Self::Exact(name) => name.split_once('.').map(|(_, parent)| parent),
+        };
+        let ancestors = std::iter::successors(parent, |name| name.split_once('.').map(|(_, parent)| parent));
+        let child = parent.map(|parent| Self::Child(parent.to_owned()));
+        child
+            .into_iter()
+            .chain(ancestors.map(|name| Self::Below(name.to_owned())))
+            .collect()
+    }
+
     /// The hosts that both are for. Of two that share any, one covers the other.
     pub(crate) fn shared<'h>(&'h self, other: &'h Self) -> Option<&'h Self> {
         if self.covers(other) {

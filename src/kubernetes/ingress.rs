@@ -3,16 +3,20 @@
 //! Those of ingress-nginx and of Kong are taken over with their annotations. What an annotation asks for that Weir does not do is
 //! told; where it may have kept callers out, its paths are closed.
 
+mod areas;
 pub(crate) mod differences;
 mod encoding;
+mod guests;
 mod hosts;
 mod kong;
 mod nginx;
 mod passthrough;
 mod path;
+mod ports;
 mod precedence;
 mod redirects;
 mod review;
+mod snippets;
 mod tls;
 mod ways;
 
@@ -27,18 +31,22 @@ use weir_settings::document::Item;
 use crate::answer::{CLASS, Options, Status};
 use crate::backends::Backends;
 use crate::hostname::Hostname;
+use crate::limits::Limits;
 use crate::objects::{GATEWAY_API, Kind, Name, ObjectKey, Objects, origin};
 use crate::routes::{Route, judge_rules};
 use crate::services::Entrance;
-use crate::types::core::Service;
-use crate::types::ingress::{IngressClassSpec, IngressPath, IngressService, IngressSpec};
+use crate::tenancy::Tenancy;
+use crate::types::ingress::{IngressClassSpec, IngressPath, IngressSpec};
 use crate::types::route::ParentRef;
 use crate::types::{self, Object};
 use crate::unenforced::Gaps;
 use hosts::Hosts;
 pub use nginx::NginxConfigMap;
 pub(crate) use nginx::PREFIX as NGINX_PREFIX;
+pub(crate) use nginx::nginx_settings;
 use path::PathOf;
+pub(crate) use ports::backends;
+use precedence::Claim;
 pub(crate) use review::{Review, review};
 use ways::Ways;
 
@@ -61,12 +69,38 @@ const ESCAPED_SLASHES: &str = "with `routing.escaped_slashes: pass`, a request w
 pub(crate) type Told = Vec<(ObjectKey, String)>;
 
 /// All Ingresses of Weir's classes, the older first.
-pub(crate) struct Ingresses<'o>(Vec<Ingress<'o>>);
+pub(crate) struct Ingresses<'o> {
+    all: Vec<Ingress<'o>>,
+    tenancy: Tenancy,
+}
 
 struct Ingress<'o> {
     object: Object<'o, IngressSpec>,
     origin: Origin,
     ways: Ways,
+    /// Its position among all, the oldest first.
+    age: usize,
+}
+
+/// The route of one path, before the routes of its host are ordered.
+struct Draft<'i, 'o> {
+    ingress: &'i Ingress<'o>,
+    role: Role,
+    /// Routes with a higher rank come first.
+    rank: (usize, String),
+    claim: Option<Claim<'i>>,
+    route: Route<'o>,
+}
+
+/// What a route of an Ingress stands for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Path,
+    /// A rewrite or location of a snippet.
+    Snippet,
+    DefaultBackend,
+    /// The 404 for the requests of a host that match no path.
+    NotFound,
 }
 
 impl<'o> Ingresses<'o> {
@@ -93,7 +127,7 @@ impl<'o> Ingresses<'o> {
                 is_nginx: controller == "nginx",
                 ..Ways::default()
             };
-            let read_defaults = || nginx::Defaults::read(objects, &options.nginx_config_map, told);
+            let read_defaults = || nginx::Defaults::read(objects, options, (told, gaps));
             let defaults = ways
                 .is_nginx
                 .then(|| &*defaults.get_or_insert_with(read_defaults));
@@ -114,7 +148,12 @@ impl<'o> Ingresses<'o> {
                 told.push((key.clone(), text.clone()));
                 gaps.add(key.clone(), text);
             }
-            all.push(Ingress { object, origin, ways });
+            all.push(Ingress {
+                object,
+                origin,
+                ways,
+                age: 0,
+            });
         }
         all.sort_by_cached_key(|one| {
             // Among equally old ones, ingress-nginx prefers the last name.
@@ -125,35 +164,42 @@ impl<'o> Ingresses<'o> {
                 one.object.name,
             )
         });
-        Self(all)
+        for (age, ingress) in all.iter_mut().enumerate() {
+            ingress.age = age;
+        }
+        Self {
+            all,
+            tenancy: Tenancy::new(options),
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.all.is_empty()
     }
 
     pub(crate) fn has_passthrough(&self) -> bool {
-        self.0.iter().any(|ingress| ingress.ways.is_passthrough)
+        self.all.iter().any(|ingress| ingress.ways.is_passthrough)
     }
 
     /// Remarks that are no difference from the previous controller.
     pub(crate) fn advice(&self) -> impl Iterator<Item = (ObjectKey, String)> {
-        self.0.iter().flat_map(|Ingress { object, ways, .. }| {
+        self.all.iter().flat_map(|Ingress { object, ways, .. }| {
             ways.advice
                 .iter()
                 .map(|text| ((Kind::Ingress, object.name.clone()), text.clone()))
         })
     }
 
-    /// The TLS and htpasswd Secrets that they refer to.
+    /// The Secrets that they refer to.
     pub(crate) fn secrets(&self) -> impl Iterator<Item = Name> {
-        self.0.iter().flat_map(|Ingress { object, ways, .. }| {
+        self.all.iter().flat_map(|Ingress { object, ways, .. }| {
             object
                 .spec
                 .tls
                 .iter()
                 .map(|tls| Name::new(&*object.name.namespace, &*tls.secret_name))
                 .chain(ways.htpasswd_secret.clone())
+                .chain(ways.proxy_tls.secret.clone())
         })
     }
 
@@ -161,7 +207,7 @@ impl<'o> Ingresses<'o> {
     pub(crate) fn routes(
         &self,
         backends: Backends<'_>,
-        gateway: &Name,
+        (gateway, limits): (&Name, &Limits<'_>),
         (told, gaps): (&mut Told, &mut Gaps),
     ) -> Vec<Route<'o>> {
         let parent = ParentRef {
@@ -172,75 +218,76 @@ impl<'o> Ingresses<'o> {
             section_name: None,
             port: None,
         };
-        let hosts = Hosts::new(&self.0);
-        let names = hosts.names();
-        let (mut routes, mut canaries_used) = (Vec::new(), BTreeSet::new());
-        for ingress in self.0.iter().filter(|ingress| ingress.ways.canary.is_none()) {
+        let hosts = Hosts::new(&self.all, &self.tenancy);
+        let (mut drafts, mut canaries_used) = (Vec::new(), BTreeSet::new());
+        for ingress in self.all.iter().filter(|ingress| ingress.ways.canary.is_none()) {
             let key = (Kind::Ingress, ingress.object.name.clone());
             let (paths, shadowed) = ingress.paths(&hosts);
-            for message in shadowed.iter().filter(|_| ingress.ways.is_protected()) {
-                let message =
-                    format!("{message}, so the access control of this Ingress does not apply to it");
+            for message in ingress.unenforced(&paths, &shadowed) {
                 told.push((key.clone(), message.clone()));
                 gaps.add(key.clone(), message);
             }
-            for path in paths {
-                if let Some(reason) = path
-                    .host
-                    .closed
-                    .as_ref()
-                    .filter(|_| ingress.ways.closes_host.is_none())
-                {
-                    let message = format!("{reason}; requests are rejected with 503");
-                    told.push((key.clone(), message.clone()));
-                    gaps.add(key.clone(), message);
-                }
-                ingress.report_passthrough(&path, told, gaps);
-                canaries_used.extend(
-                    path.path
-                        .and_then(|one| path.host.canary(one))
-                        .map(|(canary, _)| canary.object.name),
-                );
-                match ingress.route(&path, backends, &parent) {
-                    Ok((claim, route)) => routes.push((ingress.rank(&path), (claim, route))),
+            let mut add = |role, rank, (claim, route)| {
+                drafts.push(Draft {
+                    ingress,
+                    role,
+                    rank,
+                    claim,
+                    route,
+                });
+            };
+            for path in &paths {
+                ingress.report_passthrough(path, told, gaps);
+                let canary = path.path.and_then(|one| path.host.canary(one));
+                canaries_used.extend(canary.map(|(canary, _)| canary.object.name));
+                match ingress.route(path, backends, &parent) {
+                    Ok(claimed) => add(path.role(), ingress.rank(path), claimed),
                     Err(problem) => told.push((key.clone(), problem.message)),
                 }
             }
+            for route in ingress.snippet_routes(&paths, backends, &parent) {
+                add(Role::Snippet, (usize::MAX, String::new()), (None, route));
+            }
             for (number, rule) in ingress.object.spec.rules.iter().enumerate() {
                 if let Some((host, rule)) = ingress.www_redirect(&rule.host, format!("{number}-www"))
-                    && let Some(hostname) = Hostname::read(&host).filter(|_| !names.contains(&*host))
+                    && let Some(hostname) = Hostname::read(&host).filter(|_| !hosts.has(&host))
                 {
                     let mut route = ingress.empty_route(vec![hostname], &parent);
                     route.rules.push(rule);
-                    routes.push(((0, String::new()), (None, route)));
+                    add(Role::Path, (0, String::new()), (None, route));
                 }
             }
         }
-        for Ingress { object, ways, .. } in &self.0 {
+        for Ingress { object, ways, .. } in &self.all {
             if ways.canary.is_some() && !canaries_used.contains(object.name) {
-                let message = "the canary gets no requests: no main Ingress has its host, path and path type, or an older canary has them too";
+                let message = "the canary gets no requests: no main Ingress in its namespace has its host, path and path type, or an older canary has them too";
                 told.push(((Kind::Ingress, object.name.clone()), message.to_owned()));
             }
         }
         // The sort is stable: of equal paths the older Ingress is first.
-        routes.sort_by(|(one, _), (other, _)| other.cmp(one));
-        let mut routes: Vec<_> = routes.into_iter().map(|(_, claimed)| claimed).collect();
-        precedence::assign_tiers(&mut routes);
-        let mut routes: Vec<_> = routes.into_iter().map(|(_, route)| route).collect();
+        drafts.sort_by(|one, other| other.rank.cmp(&one.rank));
+        precedence::assign_tiers(&mut drafts, &self.tenancy);
+        guests::confine(
+            &mut drafts,
+            (&self.tenancy, limits, backends.keychain.objects),
+            (told, gaps),
+        );
+        let routes = drafts.into_iter().map(|draft| draft.route);
+        let mut routes: Vec<_> = routes.filter(|route| !route.hostnames.is_empty()).collect();
         judge_rules(&mut routes);
         routes
     }
 
     /// The Ingresses that may restrict access.
     pub(crate) fn restricted(&self) -> BTreeSet<&'o Name> {
-        let restricted = self.0.iter().filter(|ingress| ingress.may_restrict_access());
+        let restricted = self.all.iter().filter(|ingress| ingress.may_restrict_access());
         restricted.map(|ingress| ingress.object.name).collect()
     }
 
     /// The limits of annotations, for the routes of the proxy that `names` has by their Ingress.
     pub(crate) fn limits(&self, names: &BTreeMap<&Name, Vec<&str>>, options: &Options) -> Vec<Item> {
         let mut rules = Vec::new();
-        for ingress in &self.0 {
+        for ingress in &self.all {
             let Name { namespace, name } = ingress.object.name;
             let Some(routes) = names.get(ingress.object.name) else {
                 continue;
@@ -283,7 +330,7 @@ impl<'o> Ingresses<'o> {
             resource_version: ingress.object.metadata.resource_version.clone(),
             status: json!({"loadBalancer": {"ingress": addresses}}),
         };
-        self.0.iter().filter(is_due).map(status)
+        self.all.iter().filter(is_due).map(status)
     }
 }
 
@@ -373,6 +420,21 @@ impl Ingress<'_> {
         (paths, shadowed)
     }
 
+    /// Messages about its access controls that do not apply as written. `paths` and `shadowed` come from [`Self::paths`].
+    fn unenforced(&self, paths: &[PathOf<'_>], shadowed: &[String]) -> Vec<String> {
+        let shadowed = shadowed.iter().filter(|_| self.ways.is_protected());
+        let shadowed = shadowed
+            .map(|message| format!("{message}, so the access control of this Ingress does not apply to it"));
+        let of_hosts = paths.iter().filter_map(|PathOf { host, .. }| match &self.ways.closes_host {
+            None => Some(format!("{}; requests are rejected with 503", host.closed.as_ref()?)),
+            Some(annotation) => Some(format!(
+                "`{annotation}` does not protect the older Ingress `{}`, which has the same host in another namespace",
+                host.senior?
+            )),
+        });
+        shadowed.chain(of_hosts).collect()
+    }
+
     /// Whether it has an access control, or Kong plugins that may be one.
     fn may_restrict_access(&self) -> bool {
         self.ways.is_protected()
@@ -393,39 +455,6 @@ impl Ingress<'_> {
         let mut sections = self.object.spec.tls.iter();
         sections.any(|tls| self.ways.is_nginx || tls.hosts.is_empty() || tls.hosts.iter().any(covers))
     }
-}
-
-/// The ports of Services that the Ingresses among `objects` refer to.
-pub(crate) fn backends(objects: &Objects, notes: &mut Vec<String>) -> Vec<(Name, u16)> {
-    let mut backends = Vec::new();
-    for ingress in types::all::<IngressSpec>(objects, Kind::Ingress, notes) {
-        let namespace = &ingress.name.namespace;
-        let paths = ingress.spec.rules.iter().flat_map(|rule| &rule.http.paths);
-        let all = paths
-            .map(|path| &path.backend)
-            .chain(&ingress.spec.default_backend);
-        for service in all.filter_map(|backend| backend.service.as_ref()) {
-            let port = port_of(service, namespace, objects);
-            backends.extend(port.map(|port| (Name::new(&**namespace, &*service.name), port)));
-        }
-    }
-    backends
-}
-
-/// The port that is meant, by its number or the name that the Service has for it.
-fn port_of(service: &IngressService, namespace: &str, objects: &Objects) -> Option<u16> {
-    service.port.number.or_else(|| {
-        let name = Name::new(namespace, &*service.name);
-        if objects.assumes(Kind::Service, &name) && !service.port.name.is_empty() {
-            return Some(80);
-        }
-        let object = objects.read::<Service>(Kind::Service, &name);
-        let ports = object?.spec.ports;
-        ports
-            .iter()
-            .find(|port| port.name == service.port.name)
-            .map(|port| port.port)
-    })
 }
 
 /// The classes whose Ingresses are Weir's, and whose they were.

@@ -5,10 +5,12 @@
 //! element is removed together with the references to it. Every repair shrinks the document, so the process ends.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
-use weir_settings::config::{Config, ConfigError, ConfigErrors, Origin, Surroundings};
+use weir_settings::config::{Config, ConfigError, ConfigErrors, Origin, Surroundings, maxima};
 use weir_settings::document::Item;
 
+use crate::backends::service_of;
 use crate::judge::told;
 use crate::salvage::{locate, root_causes, salvage, without};
 
@@ -188,9 +190,7 @@ impl Draft {
                 let (of, index, path) = locate(&error.key);
                 let length = self.list(list).len();
                 // An error of the list itself is an exceeded maximum, and the newest elements come last.
-                let indexes = index.map_or(length - length.div_ceil(64)..length, |index| {
-                    index..length.min(index + 1)
-                });
+                let indexes = index.map_or(excess(list, length), |index| index..length.min(index + 1));
                 for index in indexes.filter(|_| of == list) {
                     paths.entry(index).or_default().push(path);
                     self.reject(list, index, told(error));
@@ -205,7 +205,7 @@ impl Draft {
     }
 
     fn repair_list(&mut self, list: &str, paths: &BTreeMap<usize, Vec<&str>>) {
-        let (mut routes, mut upstreams) = (BTreeSet::new(), BTreeSet::new());
+        let (mut routes, mut services) = (BTreeSet::new(), BTreeSet::new());
         self.edit(list, |index, element| {
             let Some(paths) = paths.get(&index) else {
                 return Some(element.clone());
@@ -217,17 +217,17 @@ impl Draft {
                     let salvaged = salvage(element, paths);
                     if salvaged.closes_routes {
                         routes.extend(texts(element, "route").map(str::to_owned));
-                        upstreams.extend(texts(element, "upstream").map(str::to_owned));
+                        services.extend(texts(element, "upstream").map(|one| service_of(one).to_owned()));
                     }
                     salvaged.rule
                 }
                 _ => None,
             }
         });
-        if !routes.is_empty() || !upstreams.is_empty() {
+        if !routes.is_empty() || !services.is_empty() {
             self.edit("routes", |_, route| {
-                let closes =
-                    routes.contains(name(route)) || upstreams_of(route).any(|one| upstreams.contains(one));
+                let closes = routes.contains(name(route))
+                    || upstreams_of(route).any(|one| services.contains(service_of(one)));
                 Some(if closes { closed(route) } else { route.clone() })
             });
         }
@@ -242,9 +242,15 @@ impl Draft {
             Some(if is_complete { route } else { closed(&route) })
         });
         let routes = self.names("routes");
+        let by_service: BTreeMap<_, _> = upstreams.iter().map(|one| (service_of(one), one)).collect();
         self.edit("rules", |_, rule| {
-            let has_upstream = texts(rule, "upstream").all(|one| upstreams.contains(one));
-            restricted(rule, "route", &routes).filter(|_| has_upstream)
+            let mut rule = restricted(rule, "route", &routes)?;
+            // A rule of a Service remains as long as any of its upstreams does.
+            let removed = texts(&rule, "upstream").find(|one| !upstreams.contains(*one));
+            if let Some(other) = removed.map(|one| by_service.get(service_of(one)).copied()) {
+                rule.set("upstream", other?);
+            }
+            Some(rule)
         });
         // If even the placeholder was rejected, the error is not in any route.
         let placeholder = placeholder_route();
@@ -253,6 +259,22 @@ impl Draft {
                 .put("routes", Item::list(&Origin::Nowhere, [placeholder]));
         }
     }
+}
+
+/// The elements to remove from a `list` of this length that exceeds a maximum.
+fn excess(list: &str, length: usize) -> Range<usize> {
+    let maximum = match list {
+        "consumers" => maxima::CONSUMERS,
+        "rules" => maxima::RULES,
+        _ => length,
+    };
+    // If the maximum is not that of the length, several passes approach it.
+    let kept = if length > maximum {
+        maximum
+    } else {
+        length - length.div_ceil(64)
+    };
+    kept..length
 }
 
 /// Only certificates are removed from a listener: without any other TLS setting it would be less secure than specified.

@@ -34,6 +34,9 @@ pub(crate) use route_annotations::apply as apply_annotations;
 /// Closes the routes of a plugin that cannot be read, as one does that Weir does not have.
 const UNREADABLE: &str = "unreadable";
 
+/// The most sets of plugins. Each is one route of a Kong file, which can have 5,000.
+const CLASSES_MAX: usize = 4_999;
+
 /// What all of Kong's objects come to.
 #[derive(Debug, Default)]
 pub(crate) struct Terms {
@@ -90,6 +93,10 @@ pub(crate) fn read<'r, 'o: 'r>(
     let callers = Callers::read(objects, &plugins, grants, options, notes);
     let mut differences = Vec::new();
     let mut classes = BTreeMap::from([(Class::default(), 0)]);
+    let mut referrers = BTreeSet::new();
+    // If there are too many classes, the oldest routes keep theirs.
+    let mut routes: Vec<_> = routes.collect();
+    routes.sort_by(|a, b| a.metadata.creation_timestamp.cmp(&b.metadata.creation_timestamp));
     for route in routes {
         let referrer = (route.kind, route.name.clone());
         let annotations = &route.metadata.annotations;
@@ -112,6 +119,7 @@ pub(crate) fn read<'r, 'o: 'r>(
             }
             let namespace = &referrer.1.namespace;
             for plugin in class.route.union(&class.service) {
+                referrers.insert((plugin.clone(), namespace.clone()));
                 differences.extend(callers.unscoped(plugin, namespace));
                 if callers.is_scoped(plugin, namespace) {
                     class.namespace = Some(namespace.clone());
@@ -119,6 +127,14 @@ pub(crate) fn read<'r, 'o: 'r>(
             }
             let conflicts = class.check_conflicts(&plugins, &callers);
             differences.extend(conflicts.into_iter().map(|message| (referrer.clone(), message)));
+            if classes.len() >= CLASSES_MAX && !classes.contains_key(&class) {
+                let message = "the maximum number of plugin combinations has been reached; requests are rejected with 503";
+                differences.push((referrer.clone(), message.to_owned()));
+                class = Class {
+                    lacks: true,
+                    ..Class::default()
+                };
+            }
             let next = classes.len();
             rule.class = *classes.entry(class).or_insert(next);
         }
@@ -142,6 +158,7 @@ pub(crate) fn read<'r, 'o: 'r>(
         plugins: &mut plugins,
         callers: &callers,
         classes: &by_number,
+        referrers: &referrers,
     })
 }
 
@@ -194,6 +211,8 @@ struct Reading<'r> {
     plugins: &'r mut Plugins,
     callers: &'r Callers,
     classes: &'r [Class],
+    /// Each plugin of a route or Service, with the namespace of that route.
+    referrers: &'r BTreeSet<(ObjectKey, String)>,
 }
 
 /// By which level a plugin holds for a class.
@@ -265,21 +284,37 @@ impl Reading<'_> {
             item.set("route", format!("r{number}"));
             instances.push(item);
         }
-        let attached: BTreeSet<_> = levels.keys().map(|(_, key)| key.clone()).collect();
-        // Those that consumers name alone hold wherever these call.
-        for key in self.callers.plugins().filter(|key| !attached.contains(*key)) {
-            for caller in self.callers.referring(key, None, broken) {
-                let mut item = self.plugins.to_item(key, broken);
-                caller.iter().for_each(|(key, name)| item.set(*key, name));
-                instances.push(item);
-            }
-        }
+        instances.extend(self.of_callers(broken));
         instances.extend(
             self.plugins
                 .everywhere()
                 .map(|key| self.plugins.to_item(key, broken)),
         );
         (instances, levels)
+    }
+
+    /// The plugins that apply wherever a consumer or group calls: those that no route references. A route of another namespace
+    /// cannot switch off one that limits or restricts the consumer.
+    fn of_callers(&self, broken: &BTreeMap<ObjectKey, Problem>) -> Vec<Item> {
+        let attached: BTreeSet<_> = self.referrers.iter().map(|(key, _)| key).collect();
+        let (shared, own): (Vec<_>, Vec<_>) = self.callers.plugins().partition(|key| attached.contains(key));
+        let (mut instances, mut taken) = (Vec::new(), BTreeSet::new());
+        for key in own
+            .into_iter()
+            .chain(shared.into_iter().filter(|key| self.plugins.protects(key)))
+        {
+            let is_unpaired =
+                |namespace: &str| !self.referrers.contains(&(key.clone(), namespace.to_owned()));
+            for caller in self.callers.referring(key, is_unpaired, broken) {
+                // A conflict would invalidate the plugin for the routes too.
+                if taken.insert((self.plugins.kind(key), caller.clone())) || !attached.contains(key) {
+                    let mut item = self.plugins.to_item(key, broken);
+                    caller.iter().for_each(|(key, name)| item.set(*key, name));
+                    instances.push(item);
+                }
+            }
+        }
+        instances
     }
 
     /// The object without which nothing is wrong that `errors` do not place.

@@ -11,7 +11,8 @@
 //! - `routes`, of which each `rule` has `matches`, `filters` and `backends`; the configuration's own readers `judge` them.
 //! - `ingress`: the same of Ingresses, with the annotations of others.
 //! - `attachment`: which listener takes which route; `table`: which rule takes which request, as the proxy's configuration.
-//! - `kong`: what plugins say of routes; `limits`: who may ask for how much of it.
+//! - `tenancy`: which namespace may use which host.
+//! - `kong`: what plugins say of routes; `limits`: who may ask for how much of it, by a policy that fits `limit_schema`.
 //! - `isolation`: confines any remaining error to one element; `salvage`: keeps the valid parts of a rule; `unenforced`: reports
 //!   the limits and access rules that are not enforced as written.
 //! - `statuses`, made of `conditions`; `events`: the same for who looks at an object.
@@ -35,6 +36,7 @@ mod ingress;
 mod isolation;
 mod judge;
 mod kong;
+mod limit_schema;
 mod limits;
 mod listener_sets;
 mod manifest;
@@ -48,6 +50,7 @@ mod salvage;
 mod services;
 mod statuses;
 mod table;
+mod tenancy;
 #[cfg(test)]
 mod tests;
 mod types;

@@ -81,8 +81,8 @@ enum Depth {
 struct Reach {
     /// Routes of the proxy.
     routes: Vec<String>,
-    /// Upstreams of the proxy.
-    upstreams: BTreeSet<String>,
+    /// The upstreams of the proxy by Service, each with whether a route to it authenticates.
+    upstreams: BTreeMap<Name, BTreeMap<String, bool>>,
     /// Whether some of these ask who calls.
     is_guarded: bool,
 }
@@ -111,6 +111,17 @@ impl<'o> Limits<'o> {
         whole.chain(section.filter(|_| listener.set.is_none())).collect()
     }
 
+    /// Whether a policy targets the Ingress `route`, one of its paths or one of its Services.
+    pub(crate) fn has_policy_for(&self, route: &Route<'_>) -> bool {
+        let sections = route.rules.iter().map(|rule| Some(&*rule.label)).chain([None]);
+        let of_route = sections.flat_map(|section| self.at(route.kind, route.name, section));
+        let of_services = route
+            .services
+            .iter()
+            .flat_map(|service| self.at(Kind::Service, service, None));
+        of_route.chain(of_services).next().is_some()
+    }
+
     fn at(&self, kind: Kind, name: &Name, section: Option<&str>) -> impl Iterator<Item = Attached> + '_ {
         // Thousands of routes ask, as a rule for nothing.
         let place = (!self.attached.is_empty()).then(|| (kind, name.clone(), section.map(str::to_owned)));
@@ -132,11 +143,18 @@ impl<'o> Limits<'o> {
         let (reaches, mut reached) = self.reaches(table, routes, is_guarded);
         let mut rules = Vec::new();
         for ((policy, rule), reach) in &reaches {
-            let rule = &self.policies[*policy].rules[*rule];
-            rules.extend(rule.item.iter().flat_map(|item| reach.apply(item)));
+            let policy = &self.policies[*policy];
+            let (rule, has_one_target) = (&policy.rules[*rule], policy.object.spec.target_refs.len() == 1);
+            rules.extend(
+                rule.item
+                    .iter()
+                    .flat_map(|item| reach.apply(item, has_one_target)),
+            );
             if rule.closes_routes {
                 reached.closed_routes.extend(reach.routes.iter().cloned());
-                reached.closed_upstreams.extend(reach.upstreams.iter().cloned());
+                reached
+                    .closed_upstreams
+                    .extend(reach.upstreams.values().flat_map(BTreeMap::keys).cloned());
             }
         }
         (rules, reached)
@@ -180,7 +198,8 @@ impl<'o> Limits<'o> {
                     reached.targets.insert((policy, target));
                     for index in 0..self.policies[policy].rules.len() {
                         let reach = reaches.entry((policy, index)).or_default();
-                        reach.upstreams.insert(upstream.name());
+                        let upstreams = reach.upstreams.entry(upstream.service.clone()).or_default();
+                        *upstreams.entry(upstream.name()).or_default() |= guarded;
                         reach.is_guarded |= guarded;
                     }
                 }
@@ -417,8 +436,9 @@ impl<'o> Policy<'o> {
 }
 
 impl Reach {
-    /// `rule` for all of this: one for the routes, which are counted together, and one for each upstream.
-    fn apply(&self, rule: &Item) -> Vec<Item> {
+    /// `rule` for all of this: one for the routes, which are counted together, and one for each Service. Counters are kept
+    /// by name, so a name depends only on the policy and the target.
+    fn apply(&self, rule: &Item, has_one_target: bool) -> Vec<Item> {
         let origin = rule.origin();
         let mut rules = Vec::new();
         if !self.routes.is_empty() {
@@ -427,10 +447,14 @@ impl Reach {
             rules.push(rule);
         }
         let name = rule.get("name").and_then(Item::as_text).unwrap_or_default();
-        for upstream in &self.upstreams {
+        for (service, upstreams) in &self.upstreams {
+            // The rule applies to all upstreams of the Service, but is validated against the one that it names.
+            let Some((upstream, _)) = upstreams.iter().min_by_key(|(_, is_guarded)| !**is_guarded) else {
+                continue;
+            };
             let mut rule = rule.clone();
-            if !self.routes.is_empty() || self.upstreams.len() > 1 {
-                rule.set("name", format!("{name}_{upstream}"));
+            if !has_one_target {
+                rule.set("name", format!("{name}_{}", service.name));
             }
             rule.set("upstream", upstream);
             rules.push(rule);
@@ -512,7 +536,7 @@ fn ancestor(target: &PolicyTarget, namespace: &str) -> Value {
 
 /// Makes the names of `rules` unique, and removes `one_of` from a rule that is alone in its set. Counters are keyed by rule name,
 /// so the configuration file, and then the older object, keeps a contested name. The other rule gets a suffix, and so does one whose
-/// runtime override conflicts with it.
+/// runtime override conflicts with it. The result is sorted oldest first, so that an excess of rules affects only the newest.
 pub(crate) fn settled(
     mut settled: Vec<Item>,
     objects: &Objects,
@@ -520,6 +544,10 @@ pub(crate) fn settled(
     gaps: &mut Gaps,
 ) -> Vec<Item> {
     let text = |rule: &Item, key| rule.get(key).and_then(Item::as_text).map(str::to_owned);
+    settled.sort_by_cached_key(|rule| {
+        let (kind, name) = key_of(rule.origin())?;
+        Some(types::metadata(objects.get(kind, &name)?)?.creation_timestamp)
+    });
     let mut by_name = BTreeMap::<String, Vec<usize>>::new();
     let mut sets = BTreeMap::<String, usize>::new();
     for (index, rule) in settled.iter().enumerate() {
@@ -531,15 +559,11 @@ pub(crate) fn settled(
             *sets.entry(set).or_default() += 1;
         }
     }
-    for (name, mut indexes) in by_name {
+    for (name, indexes) in by_name {
         let is_reserved = options
             .reserved_names
             .get("rules")
             .is_some_and(|names| names.contains(&name));
-        indexes.sort_by_cached_key(|index| {
-            let (kind, name) = key_of(settled[*index].origin())?;
-            Some(types::metadata(objects.get(kind, &name)?)?.creation_timestamp)
-        });
         let has_conflict = !is_reserved && options.conflicting_overrides.contains(&name);
         if has_conflict {
             let message = format!(

@@ -5,11 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use weir_settings::config::maxima;
+
 use crate::certificates::Keychain;
 use crate::conditions::Problem;
 use crate::gateways::{self, Gateway, Listener, Namespaces};
 use crate::objects::{GATEWAY_API, Kind, Name, Objects};
-use crate::table::CERTIFICATES_MAX;
 use crate::types::gateway::{GatewaySpec, ListenerSetSpec};
 use crate::types::{self, Object};
 
@@ -68,7 +69,10 @@ pub(crate) fn attach<'o>(
                 listener.set = Some(gateway.sets.len());
                 listener.conflict = conflict(&listener, &object.spec, &gateway.listeners);
                 if exceeds_certificates(&listener, &gateway.listeners) {
-                    let message = format!("a Gateway port supports at most {CERTIFICATES_MAX} certificates");
+                    let message = format!(
+                        "a Gateway port supports at most {} certificates",
+                        maxima::CERTIFICATES
+                    );
                     listener.refused = Some(Problem::new("TooManyListeners", message));
                 }
                 gateway.listeners.push(listener);
@@ -124,5 +128,5 @@ fn exceeds_certificates(listener: &Listener, earlier: &[Listener]) -> bool {
         .iter()
         .filter(|other| other.port == listener.port && other.is_programmed());
     let count: usize = served.map(|other| other.certificates.len()).sum();
-    count + listener.certificates.len() > CERTIFICATES_MAX
+    count + listener.certificates.len() > maxima::CERTIFICATES
 }

@@ -125,11 +125,22 @@ impl Match {
         })
     }
 
-    /// How many regular expressions it has.
-    pub(crate) fn patterns(&self) -> usize {
+    /// Its regular expressions.
+    pub(crate) fn patterns(&self) -> impl Iterator<Item = &str> {
         let compared = self.headers.values().chain(self.query.values());
-        let patterns = compared.filter(|one| matches!(one, Compared::Regex(_))).count();
-        patterns + usize::from(matches!(self.path, Path::Regex(_)))
+        let values = compared.filter_map(|one| match one {
+            Compared::Regex(pattern) => Some(&**pattern),
+            Compared::Exact(_) => None,
+        });
+        values.chain(match &self.path {
+            Path::Regex(pattern) => Some(&**pattern),
+            _ => None,
+        })
+    }
+
+    /// Whether it has a condition on the method, a header or a query parameter.
+    pub(crate) fn has_conditions(&self) -> bool {
+        self.method.is_some() || !self.headers.is_empty() || !self.query.is_empty()
     }
 
     /// As an element of a route's `matches`.

@@ -198,6 +198,7 @@ fn read_rule(parts: &RuleParts<'_>, context: Context<'_>, unresolved: &mut Vec<P
 fn broken(matches: Vec<Match>, context: Context<'_>, problem: Problem) -> Rule {
     Rule {
         label: String::new(),
+        counted_as: None,
         matches,
         action: Action::failing(context.failure()),
         class: 0,

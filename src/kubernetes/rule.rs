@@ -27,6 +27,8 @@ pub(crate) const WEIGHT_MAX: u32 = 1_000_000;
 pub(crate) struct Rule {
     /// What tells it from the others of its route: its name, else its number.
     pub(crate) label: String,
+    /// The label under which `by: route` counts it, if it is a variant of another rule.
+    pub(crate) counted_as: Option<String>,
     /// Empty where it is left out.
     pub(crate) matches: Vec<Match>,
     pub(crate) action: Action,
@@ -74,6 +76,7 @@ impl Rule {
     pub(crate) fn new(label: String, matches: Vec<Match>, action: Action) -> Self {
         Self {
             label,
+            counted_as: None,
             matches,
             action,
             class: 0,
@@ -252,10 +255,14 @@ impl Action {
         }
     }
 
-    /// Whether it changes the path with a regular expression.
-    pub(crate) fn rewrites_by_regex(&self) -> bool {
-        let mut keys = self.filters.upstream.iter();
-        keys.any(|(key, item)| *key == "rewrite" && item.get("regex").is_some())
+    /// The regular expression by which it changes the path.
+    pub(crate) fn path_pattern(&self) -> Option<&str> {
+        let rewrite = self.filters.upstream.iter().find(|(key, _)| *key == "rewrite");
+        let redirect = self.filters.redirect.as_ref().map(|redirect| &redirect.item);
+        redirect
+            .or(rewrite.map(|(_, item)| item))?
+            .get("regex")?
+            .as_text()
     }
 
     /// Whether it answers all requests with a server error.

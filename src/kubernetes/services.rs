@@ -8,9 +8,9 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::answer::Options;
+use crate::answer::{INGRESSES, Options};
 use crate::gateways::Gateway;
-use crate::objects::{Kind, Name, Objects};
+use crate::objects::{Kind, Name, ObjectKey, Objects};
 use crate::types::core::{Ingress, Service};
 use crate::unenforced::Gaps;
 
@@ -23,6 +23,9 @@ const LABEL_BYTES_MAX: usize = 63;
 
 /// Whose Service it is: the namespace and name of its Gateway.
 const GATEWAY: &str = "weir-gateway.github.io/gateway";
+
+/// On the Service of the Ingresses: the settings that the ConfigMap of ingress-nginx had last.
+pub(crate) const NGINX_SETTINGS: &str = "weir-gateway.github.io/nginx-settings";
 
 /// What is known of a Gateway's Service.
 #[derive(Debug, Default)]
@@ -150,13 +153,19 @@ pub(crate) fn report_blocked(
 }
 
 /// The Service that `gateway` is to have; `None` without a port to connect to.
-pub(crate) fn service(gateway: &Gateway<'_>, entrance: &Entrance, options: &Options) -> Option<Value> {
+pub(crate) fn service(
+    gateway: &Gateway<'_>,
+    entrance: &Entrance,
+    nginx_settings: Option<&str>,
+    options: &Options,
+) -> Option<Value> {
     if entrance.ports.is_empty() {
         return None;
     }
     let name = gateway.object.name;
     let infrastructure = &gateway.object.spec.infrastructure;
     let mut labels = infrastructure.labels.clone();
+    labels.retain(|key, _| may_set(key, options));
     let of = name.name.trim_end_matches('_');
     labels.insert(
         "gateway.networking.k8s.io/gateway-name".to_owned(),
@@ -165,8 +174,10 @@ pub(crate) fn service(gateway: &Gateway<'_>, entrance: &Entrance, options: &Opti
     labels.extend(options.service_labels());
     let mut annotations = options.service_annotations.clone();
     if !options.is_trial {
-        annotations.extend(infrastructure.annotations.clone());
+        let requested = infrastructure.annotations.clone().into_iter();
+        annotations.extend(requested.filter(|(key, _)| may_set(key, options)));
     }
+    annotations.extend(nginx_settings.map(|text| (NGINX_SETTINGS.to_owned(), text.to_owned())));
     annotations.insert(GATEWAY.to_owned(), name.to_string());
     let mut spec = options.service_spec.clone();
     spec.entry("type").or_insert_with(|| "LoadBalancer".into());
@@ -188,6 +199,42 @@ pub(crate) fn service(gateway: &Gateway<'_>, entrance: &Entrance, options: &Opti
         },
         "spec": spec,
     }))
+}
+
+/// Whether a Gateway may set the annotation or label `key` on its Service.
+fn may_set(key: &str, options: &Options) -> bool {
+    if options.gateway_keys.is_empty() {
+        return !options.service_annotations.contains_key(key);
+    }
+    let mut patterns = options.gateway_keys.iter();
+    patterns.any(|pattern| {
+        pattern
+            .strip_suffix('*')
+            .map_or(pattern == key, |start| key.starts_with(start))
+    })
+}
+
+/// A message about the annotations and labels of `gateway` that its Service does not get.
+pub(crate) fn ignored_keys(gateway: &Gateway<'_>, options: &Options) -> Option<(ObjectKey, String)> {
+    let infrastructure = &gateway.object.spec.infrastructure;
+    let annotations = infrastructure.annotations.iter();
+    let annotations = annotations.filter(|(key, value)| options.service_annotations.get(*key) != Some(value));
+    let keys = annotations.chain(&infrastructure.labels).map(|(key, _)| key);
+    let ignored: Vec<_> = keys
+        .filter(|key| !may_set(key, options))
+        .map(|key| format!("`{key}`"))
+        .collect();
+    let message = format!(
+        "{} in `infrastructure` is ignored; the operator can allow it with `kubernetes.service.gateway_keys`",
+        ignored.join(", ")
+    );
+    (!ignored.is_empty()).then(|| ((Kind::Gateway, gateway.object.name.clone()), message))
+}
+
+/// The Service that all Ingresses share.
+pub(crate) fn of_ingresses(options: &Options) -> Name {
+    let gateway = Name::new(&*options.namespace, INGRESSES);
+    Name::new(&*options.namespace, service_name(&gateway, options))
 }
 
 /// The name of a Gateway's Service: what a person recognises of it, and a hash that tells it from all others.

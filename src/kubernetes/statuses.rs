@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::answer::{Options, Status};
+use crate::answer::{INGRESSES, Options, Status};
 use crate::attachment::Attachment;
 use crate::conditions::{Condition, Problem, merged};
 use crate::gateways::{Gateway, Listener, Protocol};
@@ -12,7 +12,7 @@ use crate::listener_sets::ListenerSet;
 use crate::objects::{GATEWAY_API, Kind, Name, Objects};
 use crate::policies::Policy;
 use crate::routes::Route;
-use crate::services::Entrance;
+use crate::services::{Entrance, of_ingresses};
 use crate::types::gateway::GatewayClassSpec;
 use crate::types::limits::LimitPolicySpec;
 use crate::types::{self, Metadata, Object};
@@ -330,18 +330,18 @@ pub(crate) fn policy<'g>(
 ) -> Option<Status<Value>> {
     let entries = gateways.take(ANCESTORS_MAX).map(|gateway| {
         let name = gateway.object.name;
-        let ancestor = json!({
-            "group": GATEWAY_API,
-            "kind": "Gateway",
-            "namespace": name.namespace,
-            "name": name.name,
-        });
+        // The Gateway of the Ingresses is no object, so their Service stands for it.
+        let (group, kind, name, controller) = match name.name == INGRESSES {
+            true => ("", "Service", &of_ingresses(options), &options.controller),
+            false => (GATEWAY_API, "Gateway", name, &gateway.controller),
+        };
+        let ancestor = json!({"group": group, "kind": kind, "namespace": name.namespace, "name": name.name});
         let conditions = vec![
             Condition::of("Accepted", policy.refused()),
             Condition::of("ResolvedRefs", policy.unresolved.as_ref()),
         ];
         Entry {
-            controller: gateway.controller.clone(),
+            controller: controller.clone(),
             reference: ancestor,
             conditions,
         }

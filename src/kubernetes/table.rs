@@ -4,14 +4,16 @@
 //! host, the most specific answers alone: what its routes do not take is a 404, never another's. Of two rules that match the
 //! same, the proxy refuses the second; here it is left out.
 
+mod room;
+
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use weir_settings::config::Origin;
+use weir_settings::config::{CounterNames, Origin, maxima};
 use weir_settings::document::Item;
 
-use crate::answer::Options;
+use crate::answer::{INGRESSES, Options};
 use crate::attachment::Attachment;
-use crate::backends::Upstream;
+use crate::backends::{Upstream, service_of};
 use crate::gateways::{Gateway, Listener};
 use crate::hostname::Hostname;
 use crate::isolation::{closed, placeholder_route};
@@ -22,13 +24,10 @@ use crate::objects::{Kind, Name, origin};
 use crate::routes::Route;
 use crate::rule::{Action, Rule};
 use crate::services::{Entrance, hashed};
+use room::Room;
 
-/// What the proxy can have at most, of all routes together: those, pairs of a host and a match, the same for each listener,
-/// regular expressions, and upstreams.
-const BOUNDS: [usize; 5] = [10_000, 100_000, 1_000_000, 2_048, 10_000];
-/// The most listeners, and certificates of one.
+/// The most listeners.
 const LISTENERS_MAX: usize = 1_000;
-pub(crate) const CERTIFICATES_MAX: usize = 1_000;
 /// The longest name of a listener.
 const LISTENER_NAME_BYTES_MAX: usize = 253;
 /// The highest priority of a match.
@@ -41,6 +40,9 @@ pub(crate) struct Table<'r> {
     pub(crate) routes: Vec<ProxyRoute<'r>>,
     /// The rules for which there was no room: the place of a route, and that of the rule in it.
     pub(crate) left_out: BTreeSet<(usize, usize)>,
+    /// The indexes of the Gateways with a port for which there was no room.
+    pub(crate) unserved: BTreeSet<usize>,
+    room: Room,
 }
 
 /// A port of a Gateway that Weir serves.
@@ -54,12 +56,15 @@ struct Socket {
     listeners: Vec<usize>,
     /// Whether the Gateway presents a certificate to TLS backends.
     has_client_certificate: bool,
+    has_tls: bool,
 }
 
 /// A route of the proxy: a rule, for the hosts where it comes first.
 #[derive(Debug)]
 pub(crate) struct ProxyRoute<'r> {
     pub(crate) name: String,
+    /// Its key for `by: route`, if that is not its name.
+    counter_key: Option<String>,
     pub(crate) origin: Origin,
     /// Never [`Hostname::Any`] beside others.
     pub(crate) hosts: Vec<Hostname>,
@@ -78,8 +83,9 @@ pub(crate) struct ProxyRoute<'r> {
     pub(crate) action: std::borrow::Cow<'r, Action>,
 }
 
-/// How specific a host is to a request: first by its listener, then as the route has written it. Last comes the route's tier.
-type Level = ((usize, usize), (usize, usize), usize);
+/// How specific a host is to a request: first by its listener, then as the route has written it. A wildcard for one label
+/// precedes one for any depth. Last comes the route's tier.
+type Level = ((usize, usize), (usize, usize), (bool, usize));
 
 /// What is the same for all listeners that a part of a rule is for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -92,6 +98,8 @@ struct Piece {
     limits: BTreeSet<Attached>,
     /// The index of the Gateway whose client certificate the backends get.
     client: Option<usize>,
+    /// The backends are called over TLS because the listener has it.
+    follows_tls: bool,
 }
 
 /// Builds the table of `routes`, which are in the order of precedence.
@@ -112,13 +120,12 @@ pub(crate) fn build<'r>(
             limits.of_listener(gateway.object.name, listener)
         })
     };
-    let sockets = sockets(gateways, entrances);
+    let mut table = Table::default();
+    let mut sockets = sockets(gateways, entrances, &mut table.unserved);
     let mut claims: Vec<Claims> = sockets
         .iter()
         .map(|socket| Claims::of(socket, gateways, routes, attachments))
         .collect();
-    let mut table = Table::default();
-    let mut room = Room::new(claims.iter().map(|claims| claims.closed.len()).sum());
     let mut wanted = Vec::new();
     for (place, route) in routes.iter().enumerate() {
         for (index, rule) in route.rules.iter().enumerate() {
@@ -131,30 +138,49 @@ pub(crate) fn build<'r>(
                     ..proxy_route((route, rule), number, piece, listeners, gateways)
                 })
                 .collect();
-            wanted.push(((place, index), new));
+            wanted.push((
+                (&route.metadata.creation_timestamp, route.name),
+                Ok((place, index)),
+                new,
+            ));
         }
+    }
+    for (index, (socket, claims)) in sockets.iter().zip(&claims).enumerate() {
+        let object = &gateways[socket.gateway].object;
+        wanted.push((
+            (&object.metadata.creation_timestamp, object.name),
+            Err(index),
+            claims.closing_routes(socket),
+        ));
     }
     // Room goes to the oldest objects, whatever their precedence.
-    wanted.sort_by_cached_key(|((place, _), _)| {
-        let route = &routes[*place];
-        (route.metadata.creation_timestamp.clone(), route.name)
-    });
-    for (source, new) in wanted {
-        if room.take(&new) {
-            table.routes.extend(new);
-        } else {
-            table.left_out.insert(source);
+    wanted.sort_by_key(|(age, ..)| *age);
+    let mut dropped = BTreeSet::new();
+    for (_, source, new) in wanted {
+        match (table.room.take(&new), source) {
+            (true, _) => table.routes.extend(new),
+            (false, Ok(rule)) => drop(table.left_out.insert(rule)),
+            // Without its closing routes, a port would let one listener answer for the hosts of another.
+            (false, Err(socket)) => {
+                table.unserved.insert(sockets[socket].gateway);
+                dropped.insert(sockets[socket].name.clone());
+            }
         }
     }
-    table.routes.sort_by_key(|route| route.source);
-    for (socket, claims) in sockets.iter().zip(&claims) {
-        table.routes.extend(claims.closing_routes(socket));
-    }
+    table.routes.retain_mut(|route| {
+        route.listeners.retain(|name| !dropped.contains(name));
+        !route.listeners.is_empty()
+    });
+    table
+        .routes
+        .sort_by_key(|route| (route.source.is_none(), route.source));
+    sockets.retain(|socket| !dropped.contains(&socket.name));
     table.sockets = sockets;
     table
 }
 
-fn sockets(gateways: &[Gateway<'_>], entrances: &[Entrance]) -> Vec<Socket> {
+/// The ports to listen on. The Gateways for which there is no room are added to `unserved`.
+fn sockets(gateways: &[Gateway<'_>], entrances: &[Entrance], unserved: &mut BTreeSet<usize>) -> Vec<Socket> {
     let mut sockets = Vec::new();
     for (place, (gateway, entrance)) in gateways.iter().zip(entrances).enumerate() {
         for (port, pod_port) in &entrance.ports {
@@ -162,13 +188,19 @@ fn sockets(gateways: &[Gateway<'_>], entrances: &[Entrance]) -> Vec<Socket> {
             let listeners = listeners.filter(|(_, one)| one.port == *port && one.is_programmed());
             let listeners: Vec<_> = listeners.map(|(index, _)| index).collect();
             let is_served = gateway.problem.is_none() && !listeners.is_empty();
-            if is_served && sockets.len() < LISTENERS_MAX {
+            // The two ports of the Ingresses come last, and always have room.
+            if is_served && sockets.len() >= LISTENERS_MAX - 2 && gateway.object.name.name != INGRESSES {
+                unserved.insert(place);
+            } else if is_served {
                 sockets.push(Socket {
                     name: name_of(gateway.object.name, *port),
                     gateway: place,
                     port: *port,
                     pod_port: *pod_port,
                     has_client_certificate: matches!(gateway.client_certificate, Some(Ok(_))),
+                    has_tls: listeners
+                        .iter()
+                        .any(|index| !gateway.listeners[*index].certificates.is_empty()),
                     listeners,
                 });
             }
@@ -234,7 +266,11 @@ impl Claims {
                         continue;
                     }
                     let tier = route.tiers.get(written).copied().unwrap_or(0);
-                    let level = (hostname.precedence(), written.precedence(), tier);
+                    let level = (
+                        hostname.precedence(),
+                        written.precedence(),
+                        (matches!(written, Hostname::Child(_)), tier),
+                    );
                     let known = levels
                         .entry(place)
                         .or_default()
@@ -248,7 +284,8 @@ impl Claims {
             here.iter()
                 .any(|other| other != *hostname && other.covers(hostname))
         });
-        let closed = closed.map(|hostname| ((*hostname).clone(), (hostname.precedence(), (0, 0), 0)));
+        let closed =
+            closed.map(|hostname| ((*hostname).clone(), (hostname.precedence(), (0, 0), (false, 0))));
         let closed: BTreeMap<_, Level> = closed.collect();
         let priorities = priorities(&levels, &closed);
         let priority = |level: &Level| priorities.get(level).copied().unwrap_or_default();
@@ -300,6 +337,7 @@ impl Claims {
         }
         let route = |(priority, hosts)| ProxyRoute {
             name: format!("none_{}_{priority}", socket.name),
+            counter_key: None,
             origin: Origin::Nowhere,
             hosts,
             listeners: vec![socket.name.clone()],
@@ -352,6 +390,10 @@ fn pieces(
     let redirect = rule.action.filters.redirect.as_ref();
     let needs_port = redirect.is_some_and(|redirect| redirect.has_listeners_port);
     let needs_client = rule.action.upstreams().any(Upstream::lacks_client_certificate);
+    let may_follow_tls = rule
+        .action
+        .upstreams()
+        .any(|upstream| upstream.listener_tls.is_some());
     let mut pieces = BTreeMap::<Piece, Vec<String>>::new();
     for (socket, claims) in sockets.iter().zip(claims) {
         for ((priority, _, matches), hosts) in claims.claim(route, rule) {
@@ -367,6 +409,7 @@ fn pieces(
                     port: needs_port.then_some(socket.port),
                     limits,
                     client: (needs_client && socket.has_client_certificate).then_some(socket.gateway),
+                    follows_tls: may_follow_tls && socket.has_tls,
                 };
                 pieces.entry(piece).or_default().push(socket.name.clone());
             }
@@ -390,6 +433,13 @@ fn proxy_route<'r>(
             upstream.present(certificate, gateway.object.name);
         }
     }
+    if piece.follows_tls {
+        for upstream in action.to_mut().upstreams_mut() {
+            if let Some(tls) = upstream.listener_tls.take() {
+                upstream.secure(*tls);
+            }
+        }
+    }
     let kind = match route.kind {
         Kind::GrpcRoute => "grpc",
         Kind::Ingress => "ingress",
@@ -397,12 +447,15 @@ fn proxy_route<'r>(
     };
     let Name { namespace, name } = route.name;
     // No part of it has an underscore in Kubernetes.
-    let mut name = format!("{kind}_{namespace}_{name}_{}", rule.label);
+    let named = |label: &str| format!("{kind}_{namespace}_{name}_{label}");
+    let key = named(rule.counted_as.as_ref().unwrap_or(&rule.label));
+    let mut name = named(&rule.label);
     if number > 0 {
         name.push_str(&format!("_{number}"));
     }
     let matches = piece.matches.iter().filter_map(|index| rule.matches.get(*index));
     ProxyRoute {
+        counter_key: (key != name).then_some(key),
         name,
         origin: route.origin(),
         hosts: piece.hosts,
@@ -414,62 +467,6 @@ fn proxy_route<'r>(
         class: rule.class,
         source: None,
         action,
-    }
-}
-
-/// What is left of the bounds that all routes share. Beyond them the proxy would refuse all, so the youngest have to wait.
-struct Room {
-    left: [usize; 5],
-    upstreams: BTreeSet<String>,
-}
-
-impl Room {
-    /// With room for as many closing routes as there are hosts to be `closed`, and for one more.
-    fn new(closed: usize) -> Self {
-        let mut left = BOUNDS;
-        for bound in &mut left[..3] {
-            *bound = bound.saturating_sub(closed + 1);
-        }
-        Self {
-            left,
-            upstreams: BTreeSet::new(),
-        }
-    }
-
-    /// Takes what `routes` need, if there is so much.
-    fn take(&mut self, routes: &[ProxyRoute<'_>]) -> bool {
-        let pairs = |route: &ProxyRoute<'_>| route.hosts.len() * route.matches.len();
-        let patterns = routes
-            .iter()
-            .flat_map(|route| &route.matches)
-            .map(Match::patterns);
-        let upstreams = routes.iter().flat_map(|route| route.action.all_upstreams());
-        let upstreams: BTreeSet<String> = upstreams
-            .map(Upstream::name)
-            .filter(|name| !self.upstreams.contains(name))
-            .collect();
-        let needed = [
-            routes.len(),
-            routes.iter().map(pairs).sum(),
-            routes
-                .iter()
-                .map(|route| pairs(route) * route.listeners.len())
-                .sum(),
-            patterns.sum::<usize>()
-                + routes
-                    .iter()
-                    .filter(|route| route.action.rewrites_by_regex())
-                    .count(),
-            upstreams.len(),
-        ];
-        if needed.iter().zip(&self.left).any(|(needed, left)| needed > left) {
-            return false;
-        }
-        for (left, needed) in self.left.iter_mut().zip(needed) {
-            *left -= needed;
-        }
-        self.upstreams.extend(upstreams);
-        true
     }
 }
 
@@ -486,14 +483,22 @@ impl Table<'_> {
         let missing = self.left_out.iter().map(|(route, _)| &routes[*route]);
         let hosts: BTreeMap<_, _> = missing
             .filter(|route| is_protected(route) == Some(true))
-            .flat_map(|route| route.hostnames.iter().map(|host| (host, route.name)))
+            .flat_map(|route| {
+                route
+                    .hostnames
+                    .iter()
+                    .map(|host| ((host, &route.name.namespace), route.name))
+            })
             .collect();
         let mut closed = BTreeMap::new();
         for one in &mut self.routes {
             let source = one
                 .source
                 .filter(|(route, _)| is_protected(&routes[*route]) == Some(false));
-            if let Some((source, name)) = source.zip(one.hosts.iter().find_map(|host| hosts.get(host))) {
+            let Some(source) = source else { continue };
+            // The paths of another namespace cannot lead to the protected backend.
+            let namespace = &routes[source.0].name.namespace;
+            if let Some(name) = one.hosts.iter().find_map(|host| hosts.get(&(host, namespace))) {
                 one.action = std::borrow::Cow::Owned(Action::failing(503));
                 let reason = format!(
                     "the route table has no room for a protected path of Ingress `{name}` on the same host; requests are rejected with 503"
@@ -515,6 +520,23 @@ impl Table<'_> {
             let route = one.source.map(|(route, _)| &routes[route]);
             if let Some(route) = route.filter(|route| route.kind == Kind::Ingress) {
                 names.entry(route.name).or_default().push(&*one.name);
+            }
+        }
+        names
+    }
+
+    /// The names by which rate limits count its routes and upstreams, however other objects split them.
+    pub(crate) fn counter_names(&self) -> CounterNames {
+        let mut names = CounterNames::default();
+        for route in &self.routes {
+            if let Some(key) = &route.counter_key {
+                names.add_route(route.name.clone(), key.clone());
+            }
+            for upstream in route.action.upstreams() {
+                let name = upstream.name();
+                // The slash keeps it apart from the upstreams of the configuration file.
+                let group = format!("service/{}", service_of(&name));
+                names.add_upstream(name, upstream.counter_key(), group);
             }
         }
         names
@@ -630,7 +652,7 @@ impl Socket {
                 item
             })
         });
-        let certificates: Vec<_> = certificates.take(CERTIFICATES_MAX).collect();
+        let certificates: Vec<_> = certificates.take(maxima::CERTIFICATES).collect();
         if !certificates.is_empty() {
             let mut tls = Item::section(&origin);
             tls.put("certificates", Item::list(&origin, certificates));

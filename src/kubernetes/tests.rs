@@ -3,6 +3,8 @@
 
 mod check;
 mod client_certificates;
+mod config_map;
+mod counters;
 mod definition;
 mod endpoints;
 mod gateways;
@@ -16,12 +18,15 @@ mod limits;
 mod listener_sets;
 mod migration;
 mod nginx;
+mod nginx_backends;
 mod obstacles;
 mod protection;
 mod routes;
 mod services;
 mod setups;
 mod shared_hosts;
+mod snippets;
+mod tenants;
 
 use std::cmp::Reverse;
 
@@ -164,6 +169,14 @@ impl Cluster {
             .unwrap_or_else(|| panic!("no route {name}: {}", self.document))
     }
 
+    /// The upstream of `route`.
+    fn upstream_of(&self, route: &Value) -> Value {
+        let mut upstreams = elements(&self.document["upstreams"]).into_iter();
+        upstreams
+            .find(|one| one["name"] == route["upstream"])
+            .unwrap_or_default()
+    }
+
     /// The Events of all objects.
     fn events(&self) -> Vec<String> {
         let events = crate::answer(&self.objects, &self.options).events;
@@ -217,6 +230,13 @@ impl Cluster {
 
     /// Who answers a request to the `listener` called `NAMESPACE_GATEWAY_PORT`, such as `GET a.test/x?y=1 version:two`.
     fn ask(&self, listener: &str, request: &str) -> String {
+        self.route_for(listener, request)
+            .as_ref()
+            .map_or("404".to_owned(), outcome)
+    }
+
+    /// The route that takes such a request. Scheme conditions count only if it has the word `scheme:SCHEME`.
+    fn route_for(&self, listener: &str, request: &str) -> Option<Value> {
         let request = Request::read(request);
         let routes = elements(&self.document["routes"]);
         let mut ranked = Vec::new();
@@ -243,9 +263,12 @@ impl Cluster {
             }
         }
         let first = ranked.into_iter().max_by_key(|(rank, _)| *rank);
-        first.map_or("404".to_owned(), |(_, route)| outcome(route))
+        first.map(|(_, route)| route.clone())
     }
 }
+
+/// The precedence of a match: by path, method, headers, query and scheme.
+type Rank = ((u8, usize), bool, usize, usize, bool);
 
 /// What a request asks for.
 struct Request {
@@ -294,7 +317,15 @@ impl Request {
         }
     }
 
-    fn rank(&self, one: &Value) -> Option<((u8, usize), bool, usize, usize)> {
+    fn rank(&self, one: &Value) -> Option<Rank> {
+        let scheme = self
+            .headers
+            .iter()
+            .find(|(name, _)| name == "scheme")
+            .map(|(_, scheme)| scheme);
+        let has_scheme = scheme
+            .zip(one.get("scheme"))
+            .map(|(own, wanted)| *own == text(wanted));
         let path = |key: &str| one.get(key).map(text);
         let path = if let Some(exact) = path("path") {
             (exact == self.path).then_some((2, 0))
@@ -327,7 +358,13 @@ impl Request {
         };
         let headers = all_met(&one["headers"], &self.headers, true)?;
         let query = all_met(&one["query"], &self.query, false)?;
-        has_method.then_some((path, !methods.is_empty(), headers, query))
+        (has_method && has_scheme != Some(false)).then_some((
+            path,
+            !methods.is_empty(),
+            headers,
+            query,
+            has_scheme.is_some(),
+        ))
     }
 }
 

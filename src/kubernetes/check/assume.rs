@@ -9,11 +9,11 @@ use weir_settings::config::Config;
 use crate::answer::{CLASS, KONG_CONTROLLER, Options};
 use crate::backends::parse_target;
 use crate::ingress::{IS_DEFAULT, OTHERS};
-use crate::objects::{Kind, Name, Objects};
+use crate::objects::{Kind, Name, Objects, WEIR};
 
 /// Adds the classes that objects name but the input lacks, and returns a sentence for each one that is a guess.
 pub(super) fn classes(objects: &mut Objects, options: &Options) -> Vec<String> {
-    let mut assumptions = Vec::new();
+    let mut assumptions = adopt_chart_classes(objects, options);
     let has_classes = objects.of(Kind::IngressClass).next().is_some();
     let used = |kind, class: fn(&Value) -> Option<&str>| -> BTreeSet<Option<String>> {
         let all = objects.of(kind);
@@ -54,6 +54,39 @@ pub(super) fn classes(objects: &mut Objects, options: &Options) -> Vec<String> {
                 name,
                 json!({"metadata": {}, "spec": {"controllerName": controller}}),
             );
+        }
+    }
+    assumptions
+}
+
+/// The Helm chart gives each release a controller name of its own. Unless the configuration names one, all count as Weir's.
+fn adopt_chart_classes(objects: &mut Objects, options: &Options) -> Vec<String> {
+    let mut assumptions = Vec::new();
+    if options.controller != Options::default().controller {
+        return assumptions;
+    }
+    for (kind, key) in [
+        (Kind::IngressClass, "controller"),
+        (Kind::GatewayClass, "controllerName"),
+    ] {
+        let classes: Vec<_> = objects
+            .of(kind)
+            .map(|(name, class)| (name.clone(), class.to_value()))
+            .collect();
+        for (name, mut class) in classes {
+            let controller = class["spec"][key].as_str().unwrap_or_default();
+            if controller != options.controller
+                && controller
+                    .split_once('/')
+                    .is_some_and(|(domain, _)| domain == WEIR)
+            {
+                let word = kind.resource().kind;
+                assumptions.push(format!(
+                    "{word} `{name}`, with the controller `{controller}`, is served by this Weir"
+                ));
+                class["spec"][key] = json!(options.controller);
+                objects.insert(kind, name, class.into());
+            }
         }
     }
     assumptions

@@ -25,6 +25,7 @@ pub(super) fn validate(kind: Kind, name: &Name, object: &Value) -> Result<(), St
     }
     match kind {
         Kind::Ingress => ingress(&object["spec"]),
+        Kind::LimitPolicy => crate::limit_schema::validate(&object["spec"]),
         _ => Ok(()),
     }
 }

@@ -1,4 +1,6 @@
-//! What Ingresses with the same host share, because ingress-nginx merges them into one server.
+//! The settings that Ingresses with the same host share, because ingress-nginx merges them into one server.
+//!
+//! Between namespaces, settings flow in one direction only: to the guests of a host, from the namespaces that had it before them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,17 +11,37 @@ use super::passthrough::Passthrough;
 use super::path::is_root;
 use crate::hostname::Hostname;
 use crate::objects::Name;
+use crate::tenancy::Tenancy;
 use crate::types::ingress::IngressPath;
 
-/// The Ingresses that can affect each other: all those of ingress-nginx (`None`), or else those of one namespace.
-type Group<'i> = Option<&'i str>;
+/// The Ingresses of one host that are merged: those of one namespace, or on a shared host all those of ingress-nginx.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Group<'i> {
+    is_nginx: bool,
+    namespace: &'i str,
+}
 
-/// All hosts of the Ingresses.
-pub(super) struct Hosts<'i>(BTreeMap<(Group<'i>, &'i str), Host<'i>>);
+type Groups<'i> = BTreeMap<Group<'i>, Host<'i>>;
 
-/// The settings of one host.
+/// All hosts of the Ingresses, by name.
+pub(super) struct Hosts<'i> {
+    by_name: BTreeMap<&'i str, Groups<'i>>,
+    tenancy: &'i Tenancy,
+}
+
+/// The settings of one host, for one group.
 #[derive(Default)]
 pub(super) struct Host<'i> {
+    /// The age of its oldest Ingress, and of its oldest one with TLS.
+    age: Option<usize>,
+    tls_age: Option<usize>,
+    tenant: &'i str,
+    /// The oldest Ingress of another namespace that had the host before this one.
+    pub(super) senior: Option<&'i Name>,
+    /// Such a namespace has `tls` for the host.
+    pub(super) senior_has_tls: bool,
+    /// The Ingress of such a namespace that gets the TLS connections.
+    pub(super) relayed_by: Option<&'i Name>,
     /// All of its paths are regular expressions.
     pub(super) has_patterns: bool,
     pub(super) has_tls: bool,
@@ -33,12 +55,12 @@ pub(super) struct Host<'i> {
     pub(super) passthrough: Passthrough<'i>,
     /// Its paths as they are written, with their lengths, which order regular expressions.
     paths: BTreeSet<(usize, &'i str)>,
-    /// The oldest Ingress with each path and path type, and with a default backend.
-    owners: BTreeMap<(&'i str, &'i str), &'i Name>,
+    /// The oldest Ingress with each path, by [`owner_key`], and with a default backend.
+    owners: BTreeMap<(&'i str, bool), (&'i Ingress<'i>, &'i IngressPath)>,
     default_owner: Option<&'i Name>,
     /// The oldest Ingress, whose annotations apply to requests that match no path.
     first: Option<&'i Name>,
-    /// Some path or default backend takes all requests, or an Ingress of another class shares the host.
+    /// Some path or default backend takes all requests, or another group answers the rest.
     is_covered: bool,
     /// The oldest canary by path and path type, and that path in it.
     canaries: BTreeMap<(&'i str, &'i str), (&'i Ingress<'i>, &'i IngressPath)>,
@@ -46,65 +68,188 @@ pub(super) struct Host<'i> {
 
 impl<'i> Hosts<'i> {
     /// Merges `ingresses`, which are sorted oldest first.
-    pub(super) fn new(ingresses: &'i [Ingress<'i>]) -> Self {
-        let mut hosts = BTreeMap::<_, Host<'_>>::new();
+    pub(super) fn new(ingresses: &'i [Ingress<'i>], tenancy: &'i Tenancy) -> Self {
+        let mut hosts = Self {
+            by_name: BTreeMap::new(),
+            tenancy,
+        };
         for ingress in ingresses {
             for rule in &ingress.object.spec.rules {
-                hosts.entry((group(ingress), &*rule.host)).or_default().add(
-                    ingress,
-                    &rule.host,
-                    &rule.http.paths,
-                );
+                hosts
+                    .entry(ingress, &rule.host)
+                    .add(ingress, &rule.host, &rule.http.paths);
             }
             if ingress.object.spec.default_backend.is_some() {
-                let defaults = ingress.default_hosts().into_iter();
-                defaults.for_each(|(_, name)| {
-                    hosts
-                        .entry((group(ingress), name))
-                        .or_default()
-                        .add(ingress, name, &[]);
-                });
+                for (_, name) in ingress.default_hosts() {
+                    hosts.entry(ingress, name).add(ingress, name, &[]);
+                }
             }
         }
-        // A host also uses the certificate of the wildcard host above it.
-        let has_wildcard_tls = |(group, name): &&(Group<'i>, &'i str)| {
-            let wildcard = name.split_once('.').map(|(_, parent)| format!("*.{parent}"));
-            wildcard.is_some_and(|wildcard| hosts.get(&(*group, &*wildcard)).is_some_and(|host| host.has_tls))
-        };
-        let covered: Vec<_> = hosts.keys().filter(has_wildcard_tls).copied().collect();
-        for key in covered {
-            hosts
-                .entry(key)
-                .and_modify(|host| (host.has_tls, host.may_redirect) = (true, true));
+        hosts.inherit_wildcard_tls();
+        hosts.share_protection(ingresses);
+        hosts.drop_taken_aliases();
+        for (name, groups) in hosts.by_name.iter_mut().filter(|(_, groups)| groups.len() > 1) {
+            inherit_from_seniors(name, groups);
+            assign_unmatched_requests(groups);
         }
-        let shared: Vec<_> = hosts
-            .keys()
-            .filter(|(group, _)| group.is_some())
-            .map(|(_, name)| (None, *name))
-            .collect();
-        for key in shared {
-            hosts.entry(key).and_modify(|host| host.is_covered = true);
-        }
-        share_protection(&mut hosts, ingresses);
-        // ingress-nginx drops an alias that is the host of an Ingress.
-        let names: BTreeSet<Hostname> = hosts
-            .keys()
-            .filter_map(|(_, name)| Hostname::read(name))
-            .collect();
-        for host in hosts.values_mut() {
-            host.aliases.retain(|alias| !names.contains(alias));
-        }
-        Self(hosts)
+        hosts
     }
 
-    /// The names of all hosts.
-    pub(super) fn names(&self) -> BTreeSet<&'i str> {
-        self.0.keys().map(|(_, name)| *name).collect()
+    /// Whether an Ingress has this host.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.by_name.contains_key(name)
     }
 
     /// The settings of a host that `ingress` has.
-    pub(super) fn get(&self, ingress: &'i Ingress<'i>, name: &'i str) -> Option<&Host<'i>> {
-        self.0.get(&(group(ingress), name))
+    pub(super) fn get(&self, ingress: &'i Ingress<'i>, name: &str) -> Option<&Host<'i>> {
+        self.by_name.get(name)?.get(&self.group(ingress, name))
+    }
+
+    fn group(&self, ingress: &'i Ingress<'i>, name: &str) -> Group<'i> {
+        let (is_nginx, namespace) = (ingress.ways.is_nginx, &*ingress.object.name.namespace);
+        let namespace = if is_nginx {
+            self.tenancy.tenant_by_name(name, namespace)
+        } else {
+            namespace
+        };
+        Group { is_nginx, namespace }
+    }
+
+    fn entry(&mut self, ingress: &'i Ingress<'i>, name: &'i str) -> &mut Host<'i> {
+        let group = self.group(ingress, name);
+        let tenant = self.tenancy.tenant_by_name(name, &ingress.object.name.namespace);
+        let host = self.by_name.entry(name).or_default().entry(group).or_default();
+        host.tenant = tenant;
+        host
+    }
+
+    /// A host also uses the certificate of the wildcard host above it, unless that is a newer one of another namespace.
+    fn inherit_wildcard_tls(&mut self) {
+        let mut covered = Vec::new();
+        for (name, groups) in &self.by_name {
+            let wildcard = name.split_once('.').map(|(_, parent)| format!("*.{parent}"));
+            let Some(wildcards) = wildcard.and_then(|wildcard| self.by_name.get(&*wildcard)) else {
+                continue;
+            };
+            for (group, host) in groups {
+                let applies = |(other, wildcard): (&Group<'_>, &Host<'_>)| {
+                    let is_trusted = host.tenant.is_empty() || wildcard.tls_age < host.age;
+                    wildcard.has_tls && (other == group || (group.is_nginx && other.is_nginx && is_trusted))
+                };
+                covered.extend(wildcards.iter().any(applies).then_some((*name, *group)));
+            }
+        }
+        for (name, group) in covered {
+            if let Some(host) = self
+                .by_name
+                .get_mut(name)
+                .and_then(|groups| groups.get_mut(&group))
+            {
+                (host.has_tls, host.may_redirect) = (true, true);
+            }
+        }
+    }
+
+    /// Lets access controls hold on hosts where one tenant has Ingresses of several groups.
+    fn share_protection(&mut self, ingresses: &'i [Ingress<'i>]) {
+        for ingress in ingresses {
+            let namespace = &*ingress.object.name.namespace;
+            for rule in &ingress.object.spec.rules {
+                let (own, tenant) = (
+                    self.group(ingress, &rule.host),
+                    self.tenancy.tenant_by_name(&rule.host, namespace),
+                );
+                let Some(groups) = self.by_name.get_mut(&*rule.host) else {
+                    continue;
+                };
+                if ingress.may_restrict_access() {
+                    let others = groups
+                        .iter_mut()
+                        .filter(|(group, host)| **group != own && host.tenant == tenant);
+                    others.for_each(|(_, host)| host.passthrough.guard(ingress));
+                }
+                // A namespace that moves an Ingress from ingress-nginx to another class keeps the settings of the host.
+                let keys = [
+                    own,
+                    Group {
+                        is_nginx: false,
+                        namespace,
+                    },
+                ];
+                if let (true, Some(nginx), Some(other)) =
+                    (own.is_nginx, groups.get(&keys[0]), groups.get(&keys[1]))
+                {
+                    let has_patterns = nginx.has_patterns || other.has_patterns;
+                    let closed = nginx.closed.clone().or_else(|| other.closed.clone());
+                    for key in keys {
+                        groups.entry(key).and_modify(|host| {
+                            host.has_patterns = has_patterns;
+                            host.closed.clone_from(&closed);
+                        });
+                    }
+                }
+            }
+        }
+    }
+
+    /// ingress-nginx drops an alias that is the host of an Ingress. A newer Ingress of another namespace does not have that effect.
+    fn drop_taken_aliases(&mut self) {
+        let mut users = BTreeMap::<Hostname, Vec<_>>::new();
+        for (name, groups) in &self.by_name {
+            let of_name = groups.values().map(|host| (host.tenant, host.age));
+            users
+                .entry(Hostname::read(name).unwrap_or(Hostname::Any))
+                .or_default()
+                .extend(of_name);
+        }
+        for host in self.by_name.values_mut().flat_map(BTreeMap::values_mut) {
+            let takes =
+                |(tenant, age): &(&str, _)| tenant.is_empty() || *tenant == host.tenant || *age < host.age;
+            host.aliases
+                .retain(|alias| !users.get(alias).is_some_and(|users| users.iter().any(takes)));
+        }
+    }
+}
+
+/// Passes the settings of each namespace on to those that came to the host `name` after it.
+fn inherit_from_seniors<'i>(name: &str, groups: &mut Groups<'i>) {
+    let mut by_tenant = BTreeMap::<_, Vec<_>>::new();
+    for (group, host) in groups.iter_mut().filter(|(_, host)| host.age.is_some()) {
+        by_tenant
+            .entry(host.tenant)
+            .or_default()
+            .push((group.is_nginx, host));
+    }
+    let mut tenants: Vec<_> = by_tenant.into_values().collect();
+    tenants.sort_by_key(|hosts| hosts.iter().map(|(_, host)| host.age).min());
+    let mut seniors = Host::<'i>::default();
+    for mut hosts in tenants {
+        for (is_nginx, host) in &mut hosts {
+            (host.senior, host.senior_has_tls, host.relayed_by) =
+                (seniors.senior, seniors.senior_has_tls, seniors.relayed_by);
+            host.passthrough.senior = seniors.senior;
+            if *is_nginx {
+                host.inherit(&seniors);
+            }
+        }
+        for (is_nginx, host) in hosts {
+            seniors.senior = seniors.senior.or(host.first);
+            seniors.senior_has_tls |= host.has_tls;
+            seniors.relayed_by = seniors.relayed_by.or(host.passthrough.owner(name).ok().flatten());
+            if is_nginx {
+                seniors.inherit(host);
+            }
+        }
+    }
+}
+
+/// Only the oldest tenant answers the requests that match no path, and only if all of its Ingresses are of ingress-nginx.
+fn assign_unmatched_requests(groups: &mut Groups<'_>) {
+    let has_other_class = groups
+        .iter()
+        .any(|(group, host)| host.age.is_some() && host.senior.is_none() && !group.is_nginx);
+    for host in groups.values_mut() {
+        host.is_covered |= has_other_class || host.senior.is_some();
     }
 }
 
@@ -125,10 +270,9 @@ impl<'i> Host<'i> {
             }
             return;
         }
+        self.age.get_or_insert(ingress.age);
         for path in paths {
-            self.owners
-                .entry((&path.path, &path.path_type))
-                .or_insert(ingress.object.name);
+            self.owners.entry(owner_key(path)).or_insert((ingress, path));
         }
         if ingress.object.spec.default_backend.is_some() {
             self.default_owner.get_or_insert(ingress.object.name);
@@ -142,6 +286,7 @@ impl<'i> Host<'i> {
         self.passthrough.add(ingress, paths);
         self.has_patterns |= ways.has_patterns || paths.iter().any(|path| ways.target_for(path).is_some());
         self.has_tls |= ingress.has_tls_for(name);
+        self.tls_age = self.tls_age.or(self.has_tls.then_some(ingress.age));
         self.may_redirect |= self.has_tls || ways.is_https_forced;
         if self.aliases.is_empty() {
             self.aliases.clone_from(&ways.aliases);
@@ -155,17 +300,30 @@ impl<'i> Host<'i> {
         ingress: &Ingress<'_>,
         path: Option<&'i IngressPath>,
     ) -> Option<&'i Name> {
-        let mut owners = self.owners.iter();
         let owner = match path {
-            Some(path) => self.owners.get(&(&*path.path, &*path.path_type)),
+            Some(path) => self.owners.get(&owner_key(path)).and_then(|(owner, theirs)| {
+                // In other classes, the route table settles equal paths, which conditions can tell apart.
+                let would_expose = theirs.path_type != path.path_type && owner.may_restrict_access();
+                (ingress.ways.is_nginx || would_expose).then_some(owner.object.name)
+            }),
             None => {
-                let root = owners.find(|((path, kind), _)| matches!(*path, "" | "/") && *kind != "Exact");
-                root.map(|(_, owner)| owner).or(self.default_owner.as_ref())
+                let root = self.owners.get(&("/", false)).map(|(owner, _)| owner.object.name);
+                root.or(self.default_owner).filter(|_| ingress.ways.is_nginx)
             }
         };
-        owner
-            .copied()
-            .filter(|owner| ingress.ways.is_nginx && *owner != ingress.object.name)
+        owner.filter(|owner| *owner != ingress.object.name)
+    }
+
+    /// Adopts the host-wide settings of `other` that it does not have itself.
+    fn inherit(&mut self, other: &Self) {
+        self.has_patterns |= other.has_patterns;
+        self.has_tls |= other.has_tls;
+        self.may_redirect |= other.may_redirect;
+        self.closed = self.closed.take().or_else(|| other.closed.clone());
+        self.app_root = other.app_root.or(self.app_root);
+        if self.aliases.is_empty() {
+            self.aliases.clone_from(&other.aliases);
+        }
     }
 
     /// ingress-nginx turns the plain Prefix path `/a` into `/a/` and `/a`. Among regular expressions, the first is longer and so
@@ -178,7 +336,12 @@ impl<'i> Host<'i> {
         }
         let longer = format!("{path}/");
         let between = (path.len(), path)..=(longer.len(), &*longer);
-        self.paths.range(between).any(|(_, other)| *other != path)
+        self.senior.is_some() || self.paths.range(between).any(|(_, other)| *other != path)
+    }
+
+    /// Its paths, each with its Ingress.
+    pub(super) fn owned_paths(&self) -> impl Iterator<Item = (&'i Ingress<'i>, &'i IngressPath)> {
+        self.owners.values().copied()
     }
 
     pub(super) fn has_path(&self, path: &str) -> bool {
@@ -197,39 +360,10 @@ impl<'i> Host<'i> {
     }
 }
 
-/// Lets access controls hold on hosts with Ingresses of several classes or namespaces.
-fn share_protection<'i>(hosts: &mut BTreeMap<(Group<'i>, &'i str), Host<'i>>, ingresses: &'i [Ingress<'i>]) {
-    let mut passthrough_groups = BTreeMap::<_, Vec<_>>::new();
-    for ((group, name), _) in hosts.iter().filter(|(_, host)| host.passthrough.is_requested) {
-        passthrough_groups.entry(*name).or_default().push(*group);
-    }
-    for ingress in ingresses {
-        let namespace = Some(&*ingress.object.name.namespace);
-        for rule in &ingress.object.spec.rules {
-            let others = passthrough_groups.get(&*rule.host).into_iter().flatten();
-            for other in others.filter(|other| **other != group(ingress) && ingress.may_restrict_access()) {
-                hosts
-                    .entry((*other, &*rule.host))
-                    .and_modify(|host| host.passthrough.guard(ingress));
-            }
-            // A namespace that moves an Ingress from ingress-nginx to another class keeps the settings of the host.
-            let keys = [(None, &*rule.host), (namespace, &*rule.host)];
-            if ingress.ways.is_nginx
-                && let (Some(nginx), Some(own)) = (hosts.get(&keys[0]), hosts.get(&keys[1]))
-            {
-                let has_patterns = nginx.has_patterns || own.has_patterns;
-                let closed = nginx.closed.clone().or_else(|| own.closed.clone());
-                for key in keys {
-                    hosts.entry(key).and_modify(|host| {
-                        host.has_patterns = has_patterns;
-                        host.closed.clone_from(&closed);
-                    });
-                }
-            }
-        }
-    }
-}
-
-fn group<'i>(ingress: &Ingress<'i>) -> Group<'i> {
-    Some(&*ingress.object.name.namespace).filter(|_| !ingress.ways.is_nginx)
+/// The text of `path`, and whether it is exact. The types Prefix and ImplementationSpecific compete for the same requests.
+fn owner_key(path: &IngressPath) -> (&str, bool) {
+    (
+        if is_root(path) { "/" } else { &path.path },
+        path.path_type == "Exact",
+    )
 }

@@ -7,6 +7,7 @@ mod config_map;
 mod headers;
 mod htpasswd;
 mod limits;
+mod locations;
 mod routing;
 mod snippet;
 mod table;
@@ -17,14 +18,17 @@ use std::collections::BTreeMap;
 use weir_settings::config::Origin;
 
 use super::ways::Ways;
-use crate::objects::Objects;
+use crate::objects::{Name, Objects};
 pub(super) use access::AuthService;
 pub(super) use affinity::Cookie;
 pub(super) use canary::Canary;
 pub(super) use config_map::Defaults;
 pub use config_map::NginxConfigMap;
+pub(crate) use config_map::nginx_settings;
 pub(super) use headers::{Headers, Variables, expand};
+pub(super) use locations::{Location, Reply, Rewrite, SnippetRoutes};
 use table::{Handling, Row, Scope, TABLE};
+pub(super) use upstream::ProxyTls;
 
 pub(crate) const PREFIX: &str = "nginx.ingress.kubernetes.io/";
 
@@ -40,6 +44,16 @@ const RETIRED: [&str; 7] = [
     "lua-resty-waf",
     "opentracing",
     "secure-backends",
+];
+
+/// The annotations that set an access rule, or override one of the ConfigMap.
+const ACCESS_RULES: [&str; 6] = [
+    "allowlist-source-range",
+    "auth-type",
+    "auth-url",
+    "denylist-source-range",
+    "enable-global-auth",
+    "whitelist-source-range",
 ];
 
 /// The annotations of one Ingress, without their prefix and without empty ones.
@@ -69,8 +83,11 @@ pub(super) fn read(
         ways.advice
             .push(format!("`{key}` is ignored, as in ingress-nginx"));
     }
-    let allowlist = annotations.get(&format!("{PREFIX}allowlist-source-range"));
-    let has_empty_allowlist = allowlist.is_some_and(|list| list.trim().is_empty());
+    let is_empty = |name: &str| {
+        annotations
+            .get(&format!("{PREFIX}{name}"))
+            .is_some_and(|value| value.trim().is_empty())
+    };
     let own = annotations
         .iter()
         .filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?, value.trim())));
@@ -85,10 +102,8 @@ pub(super) fn read(
     if annotations.flag("canary") == Some(true) {
         return canary::read(&annotations, ways);
     }
-    // An unset Helm value yields this, and ingress-nginx then denies all clients.
-    if has_empty_allowlist && annotations.own("whitelist-source-range").is_none() {
-        ways.close_because("`allowlist-source-range` has no address");
-    }
+    annotations.check_empty_values(is_empty, ways);
+    ways.has_own_access_rules = ACCESS_RULES.iter().any(|name| annotations.own(name).is_some());
     if let Some(defaults) = defaults {
         defaults.apply(ways);
     }
@@ -130,7 +145,7 @@ impl<'a> Annotations<'a> {
                 Handling::NoEffect => {}
                 Handling::Unenforced => ways.lack_limit(&annotation, note),
                 Handling::Ignored => ways.lack(&annotation, note),
-                Handling::Snippet(Scope::Ingress) if snippet::apply(value, ways) => {}
+                Handling::Snippet(scope) if snippet::apply(value, scope, &annotation, ways) => {}
                 Handling::Snippet(scope) if snippet::is_harmless(value) => {
                     if matches!(scope, Scope::Ingress) {
                         snippet::protect_headers(value, ways);
@@ -146,6 +161,44 @@ impl<'a> Annotations<'a> {
                 }
             }
         }
+    }
+
+    /// An unset Helm value yields an empty access rule, which must not open the Ingress unnoticed.
+    fn check_empty_values(&self, is_empty: impl Fn(&str) -> bool, ways: &mut Ways) {
+        let [allowlist, whitelist] = ["allowlist-source-range", "whitelist-source-range"];
+        let has_list = self.own(allowlist).or(self.get(whitelist)).is_some();
+        // ingress-nginx denies all clients in the first case, even if the ConfigMap has a list.
+        if is_empty(allowlist) && self.own(whitelist).is_none() {
+            ways.close_because(&format!("`{allowlist}` has no address"));
+        } else if !has_list && is_empty(whitelist) {
+            ways.close_because(&format!(
+                "`{whitelist}` has no address; to admit all clients, remove it"
+            ));
+        } else if !has_list && self.defaults.is_some_and(|defaults| defaults.has_empty_allowlist) {
+            ways.close_because(&format!(
+                "`{whitelist}` in the ConfigMap has no address; to admit all clients, remove it"
+            ));
+        }
+        for name in ["auth-type", "auth-url"]
+            .into_iter()
+            .filter(|name| is_empty(name))
+        {
+            ways.lack_limit(&format!("{PREFIX}{name}"), "it is empty, so set it or remove it");
+        }
+    }
+
+    /// The Secret that the annotation value `written` names, as `NAME` or `NAMESPACE/NAME`.
+    fn secret(&self, written: &str) -> Result<Name, String> {
+        let (namespace, name) = written.split_once('/').unwrap_or((self.namespace, written));
+        let may_cross = self
+            .defaults
+            .and_then(|defaults| defaults.get("allow-cross-namespace-resources"));
+        if namespace != self.namespace && may_cross.and_then(boolean) != Some(true) {
+            return Err(format!(
+                "Secret `{written}` is in another namespace, which requires `allow-cross-namespace-resources` in the ConfigMap"
+            ));
+        }
+        Ok(Name::new(namespace, name))
     }
 
     /// The Ingress's value, or else the controller's.

@@ -9,7 +9,9 @@ use crate::unenforced::Gaps;
 /// What the Ingresses of one host say about TLS passthrough.
 #[derive(Default)]
 pub(super) struct Passthrough<'i> {
-    pub(super) is_requested: bool,
+    is_requested: bool,
+    /// An Ingress of another namespace that had the host first.
+    pub(super) senior: Option<&'i Name>,
     /// The oldest Ingress with the path `/`, whose backend gets the connections.
     owner: Option<&'i Name>,
     /// The oldest Ingress with a default backend, which takes its place.
@@ -46,6 +48,11 @@ impl<'i> Passthrough<'i> {
         if !self.is_requested || host.is_empty() || host.starts_with('*') {
             return Ok(None);
         }
+        if let Some(senior) = self.senior {
+            return Err(format!(
+                "the older Ingress `{senior}` shares the host from another namespace"
+            ));
+        }
         let owner = self.owner.or(self.fallback).ok_or("the host has no path `/`")?;
         for ingress in &self.ingresses {
             let name = ingress.object.name;
@@ -53,7 +60,11 @@ impl<'i> Passthrough<'i> {
                 return Err(format!("Ingress `{name}` shares the host from another namespace"));
             }
             // The owner's address lists are applied to the connection.
-            if ingress.ways.authenticates() || (name != owner && ingress.may_restrict_access()) {
+            let has_locations = !ingress.ways.snippet_routes.locations.is_empty();
+            if ingress.ways.authenticates()
+                || has_locations
+                || (name != owner && ingress.may_restrict_access())
+            {
                 return Err(format!("it would bypass the access control of Ingress `{name}`"));
             }
         }
@@ -65,6 +76,13 @@ impl Ingress<'_> {
     /// Reports where passthrough for the host of a path differs from ingress-nginx, or defeats a limit.
     pub(super) fn report_passthrough(&self, of: &PathOf<'_>, told: &mut Told, gaps: &mut Gaps) {
         let (key, host) = ((Kind::Ingress, self.object.name.clone()), of.host_name);
+        if let Some(relay) = of.host.relayed_by {
+            let message = format!(
+                "it gets no HTTPS requests for `{host}`: TLS is passed through to the older Ingress `{relay}`"
+            );
+            told.push((key.clone(), message.clone()));
+            gaps.extend(self.may_restrict_access().then(|| (key.clone(), message)));
+        }
         match of.host.passthrough.owner(host) {
             Err(reason) if self.ways.is_passthrough => {
                 told.push((

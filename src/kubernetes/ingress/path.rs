@@ -13,8 +13,9 @@ use super::encoding::{
 };
 use super::hosts::Host;
 use super::nginx::{Variables, expand};
+use super::ports::{nginx_port_of, port_of};
 use super::precedence::Claim;
-use super::{Ingress, NO_BACKEND, port_of};
+use super::{Ingress, NO_BACKEND, Role};
 use crate::backends::{Backends, Upstream};
 use crate::conditions::Problem;
 use crate::filters::unsupported;
@@ -43,6 +44,14 @@ pub(super) struct PathOf<'p> {
 }
 
 impl PathOf<'_> {
+    pub(super) fn role(&self) -> Role {
+        match (self.path, self.backend) {
+            (Some(_), _) => Role::Path,
+            (None, Some(_)) => Role::DefaultBackend,
+            (None, None) => Role::NotFound,
+        }
+    }
+
     /// The text of the path; `None` for a default backend.
     pub(super) fn written(&self) -> Option<String> {
         Some(format!(
@@ -60,22 +69,7 @@ impl<'o> Ingress<'o> {
         backends: Backends<'_>,
         parent: &ParentRef,
     ) -> Result<(Option<Claim<'p>>, Route<'o>), Problem> {
-        let mut hostnames = match path.host_name {
-            "" => vec![Hostname::Any],
-            host => vec![match Hostname::read(host) {
-                Some(Hostname::Below(parent)) if !self.ways.is_kong => Hostname::Child(parent),
-                read => read.ok_or_else(|| unsupported(format!("invalid hostname `{host}`")))?,
-            }],
-        };
-        if hostnames != [Hostname::Any] {
-            let aliases = if self.ways.is_nginx {
-                &path.host.aliases
-            } else {
-                &self.ways.aliases
-            };
-            hostnames.extend(aliases.iter().cloned());
-        }
-        let mut route = self.empty_route(hostnames, parent);
+        let mut route = self.empty_route(self.hostnames(path.host_name, path.host)?, parent);
         let (matched, unsupported_pattern) = self.matched(path, &mut route.notes)?;
         let is_closed = self.ways.closed.is_some() || path.host.closed.is_some();
         let mut matches = match self.matches_decoded() {
@@ -99,14 +93,36 @@ impl<'o> Ingress<'o> {
         }
         route.rules = self.canary_rules(&mut main, path, backends, &mut route.notes);
         route.rules.push(main);
+        let label = path.label.trim_end_matches("-below");
+        for rule in route.rules.iter_mut().filter(|rule| rule.label != label) {
+            rule.counted_as = Some(label.to_owned());
+        }
         self.add_redirects(&mut route.rules, path, &matched);
         if self.may_restrict_access() {
             route.rules.extend(refuse_spellings(&path.label, &matched));
         }
-        let upstreams = route.rules.iter().flat_map(|rule| rule.action.upstreams());
-        route.services = upstreams.map(|one| one.service.clone()).collect();
-        crate::kong::apply_annotations(&mut route);
+        finish(&mut route);
         Ok((Claim::new(self, path, &matched), route))
+    }
+
+    /// The hostnames of its paths for the host `name`, with the aliases.
+    pub(super) fn hostnames(&self, name: &str, host: &Host<'_>) -> Result<Vec<Hostname>, Problem> {
+        let mut hostnames = match name {
+            "" => vec![Hostname::Any],
+            host => vec![match Hostname::read(host) {
+                Some(Hostname::Below(parent)) if !self.ways.is_kong => Hostname::Child(parent),
+                read => read.ok_or_else(|| unsupported(format!("invalid hostname `{host}`")))?,
+            }],
+        };
+        if hostnames != [Hostname::Any] {
+            let aliases = if self.ways.is_nginx {
+                &host.aliases
+            } else {
+                &self.ways.aliases
+            };
+            hostnames.extend(aliases.iter().cloned());
+        }
+        Ok(hostnames)
     }
 
     pub(super) fn empty_route(&self, hostnames: Vec<Hostname>, parent: &ParentRef) -> Route<'o> {
@@ -230,7 +246,7 @@ impl<'o> Ingress<'o> {
             || (self.ways.is_nginx && of.path.is_some_and(|one| one.path.starts_with(ACME_PREFIX)))
     }
 
-    fn action(
+    pub(super) fn action(
         &self,
         of: &PathOf<'_>,
         matched: &Path,
@@ -243,18 +259,8 @@ impl<'o> Ingress<'o> {
             .redirect
             .clone()
             .or_else(|| super::ways::redirect_of(target?, matched, origin));
-        let service = of.backend.and_then(|backend| backend.service.as_ref());
-        let port = service.map(|one| {
-            one.port
-                .number
-                .map_or(one.port.name.clone(), |number| number.to_string())
-        });
-        let variables = [
-            &*self.object.name.namespace,
-            &self.object.name.name,
-            service.map_or("", |one| &one.name),
-            port.as_deref().unwrap_or_default(),
-        ];
+        let variables = self.variables(of.backend);
+        let variables = variables.each_ref().map(String::as_str);
         let mut action = match (redirect, of.backend) {
             (Some(redirect), _) => Action::redirecting(redirect),
             (None, None) => {
@@ -267,7 +273,7 @@ impl<'o> Ingress<'o> {
                 let mut action = Action::failing(NO_BACKEND);
                 action.backends.push(Backend {
                     upstream: self
-                        .upstream(self, backend, backends)
+                        .upstream(of, backend, backends)
                         .map_err(|problem| *unresolved = Some(problem))
                         .ok(),
                     weight: 1,
@@ -295,6 +301,17 @@ impl<'o> Ingress<'o> {
             action.filters.always.push(("response_headers", changes));
         }
         Ok(action)
+    }
+
+    /// The values of the nginx variables that are constant for a path with this `backend`.
+    fn variables(&self, backend: Option<&IngressBackend>) -> [String; 4] {
+        let service = backend.and_then(|backend| backend.service.as_ref());
+        [
+            self.object.name.namespace.clone(),
+            self.object.name.name.clone(),
+            service.map(|one| one.name.clone()).unwrap_or_default(),
+            service.map(|one| one.port.to_string()).unwrap_or_default(),
+        ]
     }
 
     /// The route keys for requests that go to the backend.
@@ -345,10 +362,10 @@ impl<'o> Ingress<'o> {
         keys
     }
 
-    /// Resolves a backend of `owner`, which is this Ingress or its canary, with the settings of this Ingress.
+    /// Resolves a backend of this Ingress or of its canary, with the settings of this Ingress.
     fn upstream(
         &self,
-        owner: &Ingress<'_>,
+        of: &PathOf<'_>,
         backend: &IngressBackend,
         backends: Backends<'_>,
     ) -> Result<Upstream, Problem> {
@@ -356,22 +373,29 @@ impl<'o> Ingress<'o> {
             let message = "resource backends are not supported; use a Service";
             return Err(Problem::new("InvalidKind", message));
         };
-        let namespace = &owner.object.name.namespace;
+        let namespace = &self.object.name.namespace;
         let reference = BackendRef {
             backend: Reference {
                 name: service.name.clone(),
                 ..Reference::default()
             },
-            port: port_of(service, namespace, backends.keychain.objects),
+            port: match self.ways.is_nginx {
+                true => nginx_port_of(service, namespace, backends.keychain.objects),
+                false => port_of(service, namespace, backends.keychain.objects),
+            },
             weight: None,
             filters: Vec::new(),
         };
         let backends = Backends {
-            expects_tls: self.ways.is_secure || self.ways.is_passthrough,
+            expects_tls: self.ways.uses_tls(),
+            ignores_protocol_hints: self.ways.is_nginx,
             ..backends
         };
+        let upstream = backends.upstream(&reference, (Kind::Ingress, namespace))?;
+        let variables = self.variables(Some(backend));
+        let variables = variables.each_ref().map(String::as_str);
         self.ways
-            .spoken_to(backends.upstream(&reference, (Kind::Ingress, namespace))?)
+            .configure(upstream, (of.host_name, variables), backends.keychain)
     }
 
     /// Gives the path's canary its weight in `main`, and returns its rules for headers and cookies.
@@ -410,7 +434,7 @@ impl<'o> Ingress<'o> {
                 "the session cookie does not keep clients on or off canary `{name}`"
             ));
         }
-        let upstream = self.upstream(ingress, &path.backend, backends);
+        let upstream = self.upstream(of, &path.backend, backends);
         let Ok(upstream) = upstream
             .map_err(|problem| notes.push(format!("canary `{name}` is ignored: {}", problem.message)))
         else {
@@ -435,12 +459,19 @@ impl<'o> Ingress<'o> {
     }
 }
 
+/// Notes the Services of `route`, and applies Kong's annotations to its rules.
+pub(super) fn finish(route: &mut Route<'_>) {
+    let upstreams = route.rules.iter().flat_map(|rule| rule.action.upstreams());
+    route.services = upstreams.map(|one| one.service.clone()).collect();
+    crate::kong::apply_annotations(route);
+}
+
 pub(super) fn is_root(path: &IngressPath) -> bool {
     matches!(&*path.path, "" | "/")
 }
 
 /// Respells text that is literal in PCRE but an operator in Rust: `&&` and `~~` in a class, `\<` and `\>`.
-fn keep_pcre_literals(pattern: &str) -> String {
+pub(super) fn keep_pcre_literals(pattern: &str) -> String {
     let mut text = String::new();
     let mut characters = pattern.chars().peekable();
     while let Some(character) = characters.next() {

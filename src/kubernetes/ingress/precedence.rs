@@ -1,4 +1,4 @@
-//! Keeps a regular expression from taking the requests of a protected path that another class or namespace has on the same host.
+//! Keeps a regular expression from taking the requests of a protected path that another class of the same tenant has on the same host.
 //!
 //! The router prefers any regular expression to any prefix, and orders regular expressions by length. That is right among the
 //! Ingresses of one controller, but no controller has ordered those of two. On such a host, each path gets a tier, which precedes
@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 
 use weir_settings::config::plain_beginning;
 
-use super::Ingress;
 use super::path::PathOf;
+use super::{Draft, Ingress, Role};
 use crate::hostname::Hostname;
 use crate::matches::Path;
-use crate::routes::Route;
+use crate::tenancy::Tenancy;
 
 /// Ingresses whose order among each other is defined.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -99,16 +99,18 @@ impl<'i> Claim<'i> {
 }
 
 /// Sets the tiers of `routes` on the hosts that need them, and adds a note to each path that yields to a protected one.
-pub(super) fn assign_tiers(routes: &mut [(Option<Claim<'_>>, Route<'_>)]) {
-    let mut by_host = BTreeMap::<Hostname, Vec<_>>::new();
-    for (index, (claim, route)) in routes.iter().enumerate() {
+pub(super) fn assign_tiers(routes: &mut [Draft<'_, '_>], tenancy: &Tenancy) {
+    let mut by_host = BTreeMap::<(&Hostname, &str), Vec<_>>::new();
+    for (index, Draft { claim, route, .. }) in routes.iter().enumerate() {
         for host in &route.hostnames {
-            let claims = by_host.entry(host.clone()).or_default();
+            let claims = by_host
+                .entry((host, tenancy.tenant(host, &route.name.namespace)))
+                .or_default();
             claims.extend(claim.as_ref().map(|claim| (index, claim)));
         }
     }
     let mut changes = Vec::new();
-    for (host, claims) in &by_host {
+    for (&(host, tenant), claims) in &by_host {
         let all = || claims.iter().map(|(_, claim)| *claim);
         if all().all(|claim| claim.party == claims[0].1.party) {
             continue;
@@ -121,6 +123,17 @@ pub(super) fn assign_tiers(routes: &mut [(Option<Claim<'_>>, Route<'_>)]) {
             continue;
         }
         let protected_tiers: Vec<_> = protected.iter().map(|claim| claim.tier(&protected)).collect();
+        // The locations of a snippet may deny requests, so no path must outrank them by its tier.
+        let is_own_snippet = |draft: &Draft<'_, '_>| {
+            draft.role == Role::Snippet
+                && draft.route.hostnames.contains(host)
+                && tenancy.tenant(host, &draft.route.name.namespace) == tenant
+        };
+        let snippets = routes
+            .iter()
+            .enumerate()
+            .filter(|(_, draft)| is_own_snippet(draft));
+        changes.extend(snippets.map(|(index, _)| (index, host.clone(), usize::MAX, None)));
         for (index, claim) in claims {
             let tier = claim.tier(&protected);
             // A shorter literal path yields to a longer one on any host.
@@ -151,7 +164,7 @@ pub(super) fn assign_tiers(routes: &mut [(Option<Claim<'_>>, Route<'_>)]) {
         }
     }
     for (index, host, tier, note) in changes {
-        let route = &mut routes[index].1;
+        let route = &mut routes[index].route;
         route.tiers.insert(host, tier);
         route.notes.extend(note);
     }

@@ -12,27 +12,10 @@ impl Ingress<'_> {
     /// Puts the redirects of a path before its `rules`.
     pub(super) fn add_redirects(&self, rules: &mut Vec<Rule>, of: &PathOf<'_>, matched: &Path) {
         let ways = &self.ways;
-        let plain = |one: &Match| Match {
-            is_plain: true,
-            ..one.clone()
-        };
-        let is_due = (ways.is_https_forced || of.host.has_tls) && !self.is_acme_challenge(of, matched);
-        if let Some(status) = ways.https_status.filter(|_| is_due) {
-            let mut item = Item::section(&self.origin);
-            item.set("scheme", "https");
-            item.set("status", status);
-            let mut action = Action::redirecting(item);
-            // nginx rejects a large body first, so that it is not uploaded twice.
-            let limit = ways.always.iter().filter(|(key, _)| *key == "body_bytes_max");
-            action.filters.always.extend(limit.cloned());
-            let matches = rules.iter().flat_map(|rule| &rule.matches).map(plain).collect();
-            rules.insert(0, Rule::new(format!("{}-https", of.label), matches, action));
-        } else if ways.is_nginx && of.host.has_patterns && of.host.may_redirect {
-            // Among regular expressions, the scheme condition of another path's redirect would outrank this path.
-            for rule in rules.iter_mut() {
-                let matches: Vec<_> = rule.matches.iter().map(plain).collect();
-                rule.matches.extend(matches);
-            }
+        let is_redirected = !self.is_acme_challenge(of, matched)
+            && self.add_https_redirect(rules, &of.label, of.host.has_tls);
+        if !is_redirected && ways.is_nginx && of.host.has_patterns && of.host.may_redirect {
+            add_plain_matches(rules);
         }
         rules.extend(self.slash_redirect(of));
         if let Some(redirect) = of.host.app_root.filter(|_| of.path.is_none_or(is_root)) {
@@ -49,6 +32,24 @@ impl Ingress<'_> {
             );
             rules.insert(0, redirect);
         }
+    }
+
+    /// Puts a redirect to HTTPS before `rules` if one is due, and returns whether it did.
+    pub(super) fn add_https_redirect(&self, rules: &mut Vec<Rule>, label: &str, has_tls: bool) -> bool {
+        let ways = &self.ways;
+        let Some(status) = ways.https_status.filter(|_| ways.is_https_forced || has_tls) else {
+            return false;
+        };
+        let mut item = Item::section(&self.origin);
+        item.set("scheme", "https");
+        item.set("status", status);
+        let mut action = Action::redirecting(item);
+        // nginx rejects a large body first, so that it is not uploaded twice.
+        let limit = ways.always.iter().filter(|(key, _)| *key == "body_bytes_max");
+        action.filters.always.extend(limit.cloned());
+        let matches = rules.iter().flat_map(|rule| &rule.matches).map(plain).collect();
+        rules.insert(0, Rule::new(format!("{label}-https"), matches, action));
+        true
     }
 
     /// For the path `/a/`, nginx redirects `/a` to it, unless that is a path too.
@@ -85,5 +86,20 @@ impl Ingress<'_> {
             other,
             Rule::new(label, vec![Match::default()], Action::redirecting(item)),
         ))
+    }
+}
+
+/// Among regular expressions, the scheme condition of another path's redirect would outrank `rules`, unless they have it too.
+pub(super) fn add_plain_matches(rules: &mut [Rule]) {
+    for rule in rules {
+        let matches: Vec<_> = rule.matches.iter().map(plain).collect();
+        rule.matches.extend(matches);
+    }
+}
+
+fn plain(one: &Match) -> Match {
+    Match {
+        is_plain: true,
+        ..one.clone()
     }
 }

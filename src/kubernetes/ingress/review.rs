@@ -22,8 +22,11 @@ pub(crate) struct Review {
 /// Reviews the Ingresses of Weir's classes.
 pub(crate) fn review<'o>(objects: &'o Objects, options: &Options) -> BTreeMap<&'o Name, Review> {
     let reports = (&mut Told::new(), &mut Gaps::default());
-    let Ingresses(ingresses) = Ingresses::read(objects, options, reports, &mut Vec::new());
-    let hosts = Hosts::new(&ingresses);
+    let Ingresses {
+        all: ingresses,
+        tenancy,
+    } = Ingresses::read(objects, options, reports, &mut Vec::new());
+    let hosts = Hosts::new(&ingresses, &tenancy);
     let mut reviews = BTreeMap::new();
     for ingress in &ingresses {
         let (spec, is_main) = (&ingress.object.spec, ingress.ways.canary.is_none());

@@ -2,11 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use weir_settings::config::maxima;
+
+use super::hosts::Hosts;
 use super::{Ingress, Ingresses, Told};
 use crate::certificates::{Certificate, Keychain};
 use crate::hostname::Hostname;
 use crate::objects::{Kind, Name};
-use crate::types::Reference;
+use crate::tenancy::{Owners, Tenancy};
 
 impl Ingresses<'_> {
     /// The default certificate, which must come first, and those that they name. Reports TLS hosts that have neither.
@@ -16,14 +19,8 @@ impl Ingresses<'_> {
         default: Option<&Name>,
         told: &mut Told,
     ) -> Vec<Certificate> {
-        let mut certificates = self.own_certificates(keychain, told);
-        let default = default.map(|name| {
-            let reference = Reference {
-                name: name.name.clone(),
-                ..Reference::default()
-            };
-            keychain.certificate(&reference, &name.namespace)
-        });
+        let mut certificates = self.own_certificates(keychain, default.is_some(), told);
+        let default = default.map(|name| keychain.named_certificate(name));
         let remedy = match default {
             Some(Ok(default)) => {
                 certificates.insert(0, default);
@@ -35,11 +32,13 @@ impl Ingresses<'_> {
             ),
             None => "set `secretName` or `kubernetes.default_certificate`".to_owned(),
         };
-        let served: Vec<_> = certificates.iter().flat_map(|one| &one.hosts).collect();
+        let served: BTreeSet<_> = certificates.iter().flat_map(|one| &one.hosts).collect();
         let is_served = |host: &String| {
-            Hostname::read(host).is_some_and(|host| served.iter().any(|one| one.covers(&host)))
+            Hostname::read(host).is_some_and(|host| {
+                served.contains(&host) || host.wildcards().iter().any(|one| served.contains(one))
+            })
         };
-        for Ingress { object, ways, .. } in self.0.iter().filter(|ingress| !ingress.ways.is_passthrough) {
+        for Ingress { object, ways, .. } in self.all.iter().filter(|ingress| !ingress.ways.is_passthrough) {
             let mut hosts = object.spec.rules.iter().map(|rule| &rule.host);
             if ways.is_nginx && ways.is_https_forced && object.spec.tls.is_empty() && !hosts.all(is_served) {
                 let message = format!(
@@ -57,22 +56,19 @@ impl Ingresses<'_> {
         certificates
     }
 
-    /// The certificates that they name, each for the hosts that no older one has.
-    fn own_certificates(&self, keychain: Keychain<'_>, told: &mut Told) -> Vec<Certificate> {
-        let mut taken = BTreeSet::<Hostname>::new();
-        // Only a namespace with a rule for a host may set its certificate, if there is such a namespace.
-        let mut users = BTreeMap::<&str, BTreeSet<&str>>::new();
-        for Ingress { object, .. } in &self.0 {
-            for rule in &object.spec.rules {
-                users
-                    .entry(&*rule.host)
-                    .or_default()
-                    .insert(&*object.name.namespace);
-            }
-        }
-        let (mut certificates, mut by_own_names) = (Vec::new(), Vec::new());
-        for ingress in &self.0 {
+    /// The certificates that they name, each for the hosts that no older one has. The oldest come first.
+    fn own_certificates(
+        &self,
+        keychain: Keychain<'_>,
+        has_default: bool,
+        told: &mut Told,
+    ) -> Vec<Certificate> {
+        let mut claims = Claims::new(self, has_default);
+        let mut secrets = BTreeMap::new();
+        let (mut certificates, mut by_own_names) = (Certificates::default(), BTreeMap::new());
+        for ingress in &self.all {
             let name = ingress.object.name;
+            claims.add_rules(ingress);
             for tls in ingress
                 .object
                 .spec
@@ -80,40 +76,139 @@ impl Ingresses<'_> {
                 .iter()
                 .filter(|tls| !tls.secret_name.is_empty())
             {
-                let reference = Reference {
-                    name: tls.secret_name.clone(),
-                    ..Reference::default()
-                };
-                let is_own = |host: &&String| {
-                    users
-                        .get(host.as_str())
-                        .is_none_or(|all| all.contains(&*name.namespace))
-                };
                 let hosts: BTreeSet<_> = tls
                     .hosts
                     .iter()
-                    .filter(is_own)
-                    .filter_map(|host| Hostname::read(host))
+                    .filter_map(|host| claims.permitted(ingress, host))
                     .collect();
-                let hosts: Vec<_> = hosts.into_iter().filter(|host| !taken.contains(host)).collect();
                 if hosts.is_empty() && !tls.hosts.is_empty() {
                     continue;
                 }
-                match keychain.certificate(&reference, &name.namespace) {
-                    Ok(certificate) => {
-                        taken.extend(hosts.iter().cloned());
-                        // ingress-nginx also uses it for an unlisted host that it is valid for.
-                        if ingress.ways.is_nginx && !hosts.is_empty() && ingress.has_unlisted_host() {
-                            by_own_names.push(certificate.clone());
-                        }
-                        certificates.push(Certificate { hosts, ..certificate });
+                let secret = Name::new(&*name.namespace, &*tls.secret_name);
+                let certificate = secrets
+                    .entry(secret.clone())
+                    .or_insert_with(|| keychain.named_certificate(&secret));
+                let certificate = match certificate {
+                    Ok(certificate) => &*certificate,
+                    Err(problem) => {
+                        told.push(((Kind::Ingress, name.clone()), problem.message.clone()));
+                        continue;
                     }
-                    Err(problem) => told.push(((Kind::Ingress, name.clone()), problem.message)),
+                };
+                // ingress-nginx also uses it for an unlisted host that it is valid for.
+                if ingress.ways.is_nginx && !hosts.is_empty() && ingress.has_unlisted_host() {
+                    by_own_names
+                        .entry(secret.clone())
+                        .or_insert_with(|| (ingress.age, certificate.clone()));
+                }
+                claims.taken.extend(hosts.iter().cloned());
+                if !certificates.add(secret, certificate, hosts) {
+                    let message =
+                        "its certificate is not served: the maximum number of certificates has been reached";
+                    told.push(((Kind::Ingress, name.clone()), message.to_owned()));
                 }
             }
         }
-        certificates.append(&mut by_own_names);
+        let mut by_own_names: Vec<_> = by_own_names.into_values().collect();
+        by_own_names.sort_by_key(|(age, _)| *age);
         certificates
+            .list
+            .extend(by_own_names.into_iter().map(|(_, certificate)| certificate));
+        certificates.list
+    }
+}
+
+/// The certificates of the listener. The hosts of one Secret share an entry.
+#[derive(Default)]
+struct Certificates {
+    list: Vec<Certificate>,
+    /// The last entry of each Secret with hosts, and the one without.
+    last: BTreeMap<(Name, bool), usize>,
+}
+
+impl Certificates {
+    /// Returns false if there is no room. One entry is reserved for the default certificate.
+    fn add(&mut self, secret: Name, certificate: &Certificate, hosts: BTreeSet<Hostname>) -> bool {
+        /// The longest list in a configuration.
+        const HOSTS_MAX: usize = 1_000;
+        let key = (secret, hosts.is_empty());
+        let known = self.last.get(&key).and_then(|index| self.list.get_mut(*index));
+        if let Some(known) = known.filter(|known| known.hosts.len() + hosts.len() <= HOSTS_MAX) {
+            known.hosts.extend(hosts);
+        } else if self.list.len() < maxima::CERTIFICATES - 1 {
+            self.last.insert(key, self.list.len());
+            self.list.push(Certificate {
+                hosts: hosts.into_iter().collect(),
+                ..certificate.clone()
+            });
+        } else {
+            return false;
+        }
+        true
+    }
+}
+
+/// Decides which Ingress may set the certificate of a host.
+struct Claims<'i> {
+    tenancy: &'i Tenancy,
+    hosts: Hosts<'i>,
+    has_default: bool,
+    /// The namespaces with a rule for each host.
+    users: BTreeMap<&'i str, BTreeSet<&'i str>>,
+    owners: Owners<'i>,
+    taken: BTreeSet<Hostname>,
+}
+
+impl<'i> Claims<'i> {
+    fn new(ingresses: &'i Ingresses<'i>, has_default: bool) -> Self {
+        let mut users = BTreeMap::<_, BTreeSet<_>>::new();
+        for Ingress { object, .. } in &ingresses.all {
+            for rule in &object.spec.rules {
+                users
+                    .entry(&*rule.host)
+                    .or_default()
+                    .insert(&*object.name.namespace);
+            }
+        }
+        Self {
+            tenancy: &ingresses.tenancy,
+            hosts: Hosts::new(&ingresses.all, &ingresses.tenancy),
+            has_default,
+            users,
+            owners: Owners::default(),
+            taken: BTreeSet::new(),
+        }
+    }
+
+    fn add_rules(&mut self, ingress: &'i Ingress<'i>) {
+        let rules = ingress
+            .object
+            .spec
+            .rules
+            .iter()
+            .filter(|_| self.tenancy.is_exclusive);
+        for host in rules.filter_map(|rule| Hostname::read(&rule.host)) {
+            let tenant = self.tenancy.tenant(&host, &ingress.object.name.namespace);
+            self.owners.claim(host, tenant);
+        }
+    }
+
+    /// The host `name`, if `ingress` may set its certificate.
+    fn permitted(&self, ingress: &'i Ingress<'i>, name: &str) -> Option<Hostname> {
+        let (host, namespace) = (Hostname::read(name)?, &*ingress.object.name.namespace);
+        let is_user = self.users.get(name).is_none_or(|users| users.contains(namespace));
+        let is_reserved = self
+            .owners
+            .rival(&host, self.tenancy.tenant(&host, namespace))
+            .is_some();
+        // A guest must not replace the default or wildcard certificate that an older namespace relies on.
+        let has_fallback = || self.has_default || host.wildcards().iter().any(|one| self.taken.contains(one));
+        let displaces = self
+            .hosts
+            .get(ingress, name)
+            .is_some_and(|own| own.senior_has_tls)
+            && has_fallback();
+        (is_user && !is_reserved && !displaces && !self.taken.contains(&host)).then_some(host)
     }
 }
 

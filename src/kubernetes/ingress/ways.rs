@@ -1,17 +1,18 @@
 //! What the annotations of an Ingress come to, whoever's they are.
 
-use weir_settings::config::{Origin, Pattern, Replacement};
+use regex_syntax::ParserBuilder;
+
+use weir_settings::config::Origin;
 use weir_settings::document::Item;
 use weir_settings::kong::redirect_to;
 
-use super::nginx::{AuthService, Canary, Cookie, Headers};
+use super::nginx::{AuthService, Canary, Cookie, Headers, ProxyTls, SnippetRoutes, Variables};
 use crate::backends::{Tuning, Upstream};
+use crate::certificates::Keychain;
 use crate::conditions::Problem;
-use crate::filters::unsupported;
 use crate::hostname::Hostname;
 use crate::matches::Path;
 use crate::objects::Name;
-use crate::policies::BackendTls;
 use crate::types::ingress::IngressPath;
 
 /// What becomes of requests beside what the Ingress itself says.
@@ -66,8 +67,13 @@ pub(super) struct Ways {
     /// How the pods are spoken to.
     pub(super) is_http2: bool,
     pub(super) is_secure: bool,
-    /// The backend's certificate must be verified.
-    pub(super) verifies_backend: bool,
+    /// The backend is called over TLS if the client came that way.
+    pub(super) follows_listener: bool,
+    pub(super) proxy_tls: ProxyTls,
+    /// The rewrites and locations of its snippets.
+    pub(super) snippet_routes: SnippetRoutes,
+    /// It has an access rule that does not come from the ConfigMap, or overrides one that does.
+    pub(super) has_own_access_rules: bool,
     pub(super) tuning: Tuning,
     /// Limits by the end of their names.
     pub(super) limits: Vec<(&'static str, Item)>,
@@ -123,25 +129,33 @@ impl Ways {
         self.nginx_target.as_deref().filter(|target| *target != written)
     }
 
-    /// Adds the protocol and the connection settings to `upstream`.
-    pub(super) fn spoken_to(&self, upstream: Upstream) -> Result<Upstream, Problem> {
-        if self.is_secure
-            && self.verifies_backend
-            && upstream.tls.as_ref().is_none_or(|tls| tls.believes_anybody)
-        {
-            return Err(unsupported(format!(
-                "`proxy-ssl-verify` requires a BackendTLSPolicy for Service `{}`",
-                upstream.service
-            )));
+    /// Adds the protocol and the connection settings to `upstream`, for a path of `host`.
+    pub(super) fn configure(
+        &self,
+        mut upstream: Upstream,
+        (host, variables): (&str, Variables<'_>),
+        keychain: Keychain<'_>,
+    ) -> Result<Upstream, Problem> {
+        upstream.is_http2 |= self.is_http2;
+        upstream.tuning = Tuning {
+            transport: upstream.tuning.transport.take(),
+            ..self.tuning.clone()
+        };
+        if self.uses_tls() {
+            upstream.secure(self.proxy_tls.resolve(&upstream, (host, variables), keychain)?);
+        } else if self.follows_listener {
+            upstream.listener_tls = Some(Box::new(self.proxy_tls.resolve(
+                &upstream,
+                (host, variables),
+                keychain,
+            )?));
         }
-        let tls = upstream.tls.clone();
-        let anybody = || BackendTls::with_anybody(&upstream.service);
-        Ok(Upstream {
-            is_http2: upstream.is_http2 || self.is_http2,
-            tls: tls.or_else(|| self.is_secure.then(anybody)),
-            tuning: self.tuning.clone(),
-            ..upstream
-        })
+        Ok(upstream)
+    }
+
+    /// Whether the backend is always called over TLS. The backend of TLS passthrough also gets plain HTTP requests that way.
+    pub(super) fn uses_tls(&self) -> bool {
+        self.is_secure || self.is_passthrough
     }
 
     /// Adds to `keys` how the path changes that `path` has matched. `nginx_target` comes from [`Self::target_for`].
@@ -203,13 +217,16 @@ pub(super) fn redirect_of(target: &str, path: &Path, origin: &Origin) -> Option<
 }
 
 /// `target` in the syntax of a replacement. As in nginx, groups that `pattern` lacks are empty.
-fn replacement(target: &str, pattern: &str) -> String {
+pub(super) fn replacement(target: &str, pattern: &str) -> String {
     let mut text = braced(target);
-    if let Ok(pattern) = Pattern::try_new(pattern) {
-        for group in (1..=9).map(|number| format!("${{{number}}}")) {
-            if text.contains(&group) && Replacement::try_new(&group, &pattern).is_err() {
-                text = text.replace(&group, "");
-            }
+    if let Ok(parsed) = ParserBuilder::new()
+        .unicode(false)
+        .utf8(false)
+        .build()
+        .parse(pattern)
+    {
+        for number in parsed.properties().explicit_captures_len() + 1..=9 {
+            text = text.replace(&format!("${{{number}}}"), "");
         }
     }
     if text.starts_with('$') {

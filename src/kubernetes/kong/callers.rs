@@ -181,24 +181,26 @@ impl Callers {
         broken: &BTreeMap<ObjectKey, Problem>,
     ) -> Vec<Caller> {
         match namespace.filter(|namespace| self.is_scoped(plugin, namespace)) {
-            Some(namespace) => self.referring(plugin, Some(namespace), broken),
+            Some(namespace) => self.referring(plugin, |other| other == namespace, broken),
             None => vec![None],
         }
     }
 
-    /// The consumers that reference `plugin`, or else the groups, in one namespace or in all.
+    /// The consumers that reference `plugin`, or else the groups, in the namespaces that `is_selected` accepts.
     pub(super) fn referring(
         &self,
         plugin: &ObjectKey,
-        namespace: Option<&str>,
+        is_selected: impl Fn(&str) -> bool,
         broken: &BTreeMap<ObjectKey, Problem>,
     ) -> Vec<Caller> {
         let references = self.naming.get(plugin).into_iter().flatten();
-        let references =
-            references.filter(|(.., caller)| namespace.is_none_or(|name| caller.1.namespace == name));
-        let has_consumers = references.clone().any(|(word, ..)| *word == "consumer");
+        let references = references.filter(|(.., caller)| is_selected(&caller.1.namespace));
+        // A consumer must not switch off the plugin of a group in another namespace.
+        let consumers = references.clone().filter(|(word, ..)| *word == "consumer");
+        let with_consumers: BTreeSet<_> = consumers.map(|(.., caller)| &caller.1.namespace).collect();
         let named = references.filter(|(word, _, caller)| {
-            (!has_consumers || *word == "consumer") && !broken.contains_key(caller)
+            (*word == "consumer" || !with_consumers.contains(&caller.1.namespace))
+                && !broken.contains_key(caller)
         });
         named.map(|(word, name, _)| Some((*word, name.clone()))).collect()
     }

@@ -9,7 +9,7 @@ use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
 
 use weir_kubernetes::{Answer, Kind, Name, Objects, Options, answer};
-use weir_settings::config::Config;
+use weir_settings::config::{Config, RouteConfig};
 
 /// Panics if a node refuses the configuration that `objects` come to.
 fn assert_resolves(objects: &Objects, options: &Options, what: &str) -> Answer {
@@ -312,6 +312,9 @@ impl Dice {
             "backend-protocol",
             "force-ssl-redirect",
             "x-forwarded-prefix",
+            "server-snippet",
+            "ssl-passthrough",
+            "proxy-ssl-name",
             "newer",
         ];
         let values = [
@@ -327,6 +330,8 @@ impl Dice {
             "a b",
             "$",
             "/(",
+            "https://web.tenant.svc:80/",
+            "rewrite ^/a(.*) /b/$1; location /a { deny all; }",
         ];
         let mut annotations = self.plugins();
         for _ in 0..self.0.random_range(0..4) {
@@ -497,8 +502,17 @@ fn tenant_of(config: &Config) -> String {
     // Priorities are numbered for each listener. Only their order matters: no route for all hosts may outrank the tenant's.
     for route in &mut routes {
         let priority = std::mem::take(&mut route.matches[0].priority);
+        // Another namespace's certificate opens port 443 for all Ingresses.
+        route.listeners.retain(|name| !name.ends_with("__443"));
         let shares_listener =
             |listeners: &[String]| listeners.iter().any(|name| route.listeners.contains(name));
+        let shares_host = |other: &&RouteConfig| other.hosts.iter().any(|host| route.hosts.contains(host));
+        assert!(
+            !others
+                .iter()
+                .filter(shares_host)
+                .any(|other| shares_listener(&other.listeners))
+        );
         let rivals = others
             .iter()
             .filter(|one| one.hosts.is_empty() && shares_listener(&one.listeners));
@@ -516,17 +530,29 @@ fn tenant_of(config: &Config) -> String {
         .collect();
     let consumers: Vec<_> = config.consumers.iter().filter(|one| one.name == "c0").collect();
     assert_eq!((routes.len(), rules.len(), consumers.len()), (2, 3, 1));
-    format!("{routes:#?} {rules:#?} {consumers:#?}")
+    let upstream = config
+        .upstreams
+        .iter()
+        .find(|one| Some(&*one.name) == routes[0].upstream());
+    format!("{routes:#?} {rules:#?} {consumers:#?} {upstream:#?}")
 }
 
 #[test]
 fn no_objects_in_other_namespaces_change_a_tenants_routes() {
-    let options = Options {
-        take_over: ["kong", "nginx"].map(str::to_owned).into(),
-        ..Options::default()
-    };
-    let tenant: Vec<(String, String, Value)> = serde_saphyr::from_str(TENANT).unwrap();
     for seed in 0..seeds(40) {
+        // With exclusive hosts, the other namespaces may also use the tenant's host.
+        let options = Options {
+            take_over: ["kong", "nginx"].map(str::to_owned).into(),
+            has_exclusive_hosts: seed % 2 == 1,
+            ..Options::default()
+        };
+        let host = if options.has_exclusive_hosts {
+            "a.test"
+        } else {
+            "tenant.example"
+        };
+        let tenant: Vec<(String, String, Value)> =
+            serde_saphyr::from_str(&TENANT.replace("tenant.example", host)).unwrap();
         let mut noisy = Dice(StdRng::seed_from_u64(seed)).objects();
         // A global plugin is meant to affect everyone.
         noisy.remove(Kind::KongClusterPlugin, &Name::new("", "all"));
@@ -536,7 +562,7 @@ fn no_objects_in_other_namespaces_change_a_tenants_routes() {
                 .of(kind)
                 .for_each(|(name, object)| quiet.insert(kind, name.clone(), object.clone()));
         }
-        for (kind, name, mut object) in tenant.clone() {
+        for (kind, name, mut object) in tenant {
             let kind = Kind::ALL
                 .into_iter()
                 .find(|one| one.resource().kind == kind)

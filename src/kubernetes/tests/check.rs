@@ -396,3 +396,65 @@ fn a_renamed_or_malformed_config_map_is_reported() {
         "{reasons}"
     );
 }
+
+#[test]
+fn the_classes_of_the_helm_chart_are_checked_unless_the_configuration_names_a_controller() {
+    let class = json!({"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "edge"},
+        "spec": {"controller": "weir-gateway.github.io/weir/weir"}});
+    let text = json!([class, ingress("app", Some("edge"), &json!({}))]).to_string();
+    assert_eq!(result(&check(&text), "app").0, Verdict::Working);
+    let mut manifests = Manifests::default();
+    manifests.add("a.yaml", &text).unwrap();
+    let controller = "weir-gateway.github.io/weir/second".to_owned();
+    assert_eq!(
+        result(
+            &manifests.check(&Options {
+                controller,
+                ..options()
+            }),
+            "app"
+        )
+        .0,
+        Verdict::Skipped
+    );
+}
+
+#[test]
+fn a_limit_policy_that_the_crd_rejects_is_closed() {
+    for (rule, reason) in [
+        (json!({"rate": "5/second", "burst": 10}), ""),
+        (json!({"concurrent": 5}), ""),
+        (
+            json!({"by": "ip"}),
+            r#"`spec.rules[0]`: it needs "windows" or "rate" or "concurrent""#,
+        ),
+        (
+            json!({"concurrent": "5"}),
+            "`spec.rules[0].concurrent`: it must be of type integer",
+        ),
+        (json!({"concurrent": 0}), "it must be at least 1"),
+        (
+            json!({"concurrent": 5, "one_of": "a"}),
+            "`spec.rules[0].one_of`: unknown field",
+        ),
+        (json!({"concurrent": 5, "name": "a b"}), "it must match"),
+    ] {
+        let target = json!({"group": "networking.k8s.io", "kind": "Ingress", "name": "app"});
+        let policy = json!({"apiVersion": "weir-gateway.github.io/v1alpha1", "kind": "LimitPolicy", "metadata": {"name": "limit"},
+            "spec": {"targetRefs": [target], "rules": [rule]}});
+        let (verdict, reasons) = result(
+            &check(&json!([policy, ingress("app", Some("nginx"), &json!({}))]).to_string()),
+            "limit",
+        );
+        assert_eq!(
+            verdict,
+            if reason.is_empty() {
+                Verdict::Working
+            } else {
+                Verdict::Closed
+            },
+            "{rule}: {reasons}"
+        );
+        assert!(reasons.contains(reason), "{reasons}");
+    }
+}

@@ -25,7 +25,7 @@ pub(super) fn ingress(name: &str, annotations: &str, url: &str, more: &str) -> S
     )
 }
 
-fn config_map(data: &str) -> String {
+pub(super) fn config_map(data: &str) -> String {
     format!(
         "- {{kind: ConfigMap, namespace: ingress-nginx, name: ingress-nginx-controller, data: {{{data}}}}}\n"
     )
@@ -42,7 +42,7 @@ pub(super) fn cluster(objects: &[String]) -> Cluster {
 }
 
 /// A cluster with the Ingress `web` for `a.test/`, and that route.
-fn single(annotations: &str) -> (Cluster, Value) {
+pub(super) fn single(annotations: &str) -> (Cluster, Value) {
     let cluster = cluster(&[ingress("web", annotations, "a.test/ one", "")]);
     let route = cluster.route("ingress_infra_web_0-0");
     (cluster, route)
@@ -71,7 +71,10 @@ fn an_unsupported_access_control_closes_what_it_protects_in_nginx() {
         ("configuration-snippet: 'internal;'", "infra_two_8080"),
         ("allowlist-source-range: ','", "infra_two_8080"),
         ("auth-tls-secret: infra/ca", "503"),
-        ("server-snippet: 'location /api/debug { deny all; }'", "503"),
+        (
+            "server-snippet: 'location /api/debug { allow 10.0.0.0/8; deny all; }'",
+            "503",
+        ),
     ] {
         let cluster = cluster(&[
             ingress("guarded", annotation, "a.test/ one", ""),
@@ -419,9 +422,21 @@ fn passthrough_never_bypasses_an_access_control() {
         ("", other(allowlist, "/admin"), false, "would bypass"),
         (
             "",
-            other("", "/api").replace("name: other", "namespace: web, name: other"),
+            other("", "/api").replace(
+                "name: other",
+                "namespace: web, created: '2020-01-01T00:00:00Z', name: other",
+            ),
             false,
             "another namespace",
+        ),
+        (
+            "",
+            other("", "/api").replace(
+                "name: other",
+                "namespace: web, created: '2030-01-01T00:00:00Z', name: other",
+            ),
+            true,
+            "gets no HTTPS requests",
         ),
     ] {
         let cluster = cluster(&[
@@ -595,8 +610,22 @@ fn a_protected_path_is_not_open_under_another_spelling() {
 
 #[test]
 fn an_empty_allowlist_closes_the_path() {
-    let (cluster, _) = single("allowlist-source-range: ''");
-    assert_eq!(cluster.ask(HTTP, "a.test/"), "503");
+    let web = |annotations| ingress("web", annotations, "a.test/ one", "");
+    for (objects, expected) in [
+        ([web("allowlist-source-range: ''"), String::new()], "503"),
+        ([web("whitelist-source-range: ' '"), String::new()], "503"),
+        ([web(""), config_map("whitelist-source-range: ''")], "503"),
+        (
+            [
+                web("whitelist-source-range: 10.0.0.0/8"),
+                config_map("whitelist-source-range: ''"),
+            ],
+            "infra_one_8080",
+        ),
+    ] {
+        assert_eq!(cluster(&objects).ask(HTTP, "a.test/"), expected, "{objects:?}");
+    }
+    assert_eq!(single("auth-url: ''").0.unenforced(), ["Ingress infra/web"]);
 }
 
 #[test]

@@ -4,11 +4,19 @@ use serde_json::{Value, json};
 
 use weir_settings::path::{EscapedSlashes, normalize};
 
-use super::nginx::{HTTP, TLS, cluster, events, ingress};
+use super::nginx::{HTTP, TLS, events, ingress};
 use super::{Cluster, elements};
 
 const GUARD: &str = "allowlist-source-range: 10.0.0.0/8";
 const REGEX: &str = "use-regex: 'true'";
+
+/// A cluster whose namespaces share all hosts.
+fn cluster(objects: &[String]) -> Cluster {
+    let mut cluster = super::nginx::cluster(objects);
+    cluster.options.shared_hosts = vec!["*".to_owned()];
+    cluster.settle();
+    cluster
+}
 
 /// The Service `two` is behind the protected path.
 fn is_protected(cluster: &Cluster, path: &str) -> bool {
@@ -325,14 +333,14 @@ fn a_full_route_table_neither_displaces_an_older_ingress_nor_exposes_a_protected
         ingress("old", REGEX, "a.test/ one", ""),
         ingress("open", REGEX, "b.test/ one", ""),
     ]);
-    cluster.put(&ingress("guarded", GUARD, "b.test/admin two", "").replace(
+    cluster.put(&ingress("guarded", GUARD, "b.test/admin/a{400} two", "").replace(
         "kind: Ingress,",
         "kind: Ingress, created: '2028-01-01T00:00:00Z',",
     ));
     let backend = json!({"service": {"name": "one", "port": {"number": 8080}}});
-    // Longer paths rank first.
-    let rule = |number| json!({"host": format!("h{number}.test"), "http": {"paths": [{"path": "/~/", "pathType": "Prefix", "backend": backend}]}});
-    let rules: Value = (0..2048).map(rule).collect();
+    // Longer paths rank first. These and the protected one are large regular expressions.
+    let rule = |number| json!({"host": format!("h{number}.test"), "http": {"paths": [{"path": format!("/~/{number}/a{{400}}"), "pathType": "Prefix", "backend": backend}]}});
+    let rules: Value = (0..2049).map(rule).collect();
     cluster.put(&format!(
         "- {{kind: Ingress, name: new, created: '2027-01-01T00:00:00Z', spec: {{ingressClassName: weir, rules: {rules}}}}}"
     ));

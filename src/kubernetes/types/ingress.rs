@@ -53,7 +53,7 @@ pub(crate) struct IngressBackend {
     pub(crate) resource: Option<Value>,
 }
 
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(crate) struct IngressService {
     pub(crate) name: String,
@@ -61,9 +61,18 @@ pub(crate) struct IngressService {
 }
 
 /// By its number, or by its name.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(crate) struct IngressPort {
     pub(crate) name: String,
     pub(crate) number: Option<u16>,
+}
+
+impl std::fmt::Display for IngressPort {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.number {
+            Some(number) => write!(f, "{number}"),
+            None => f.write_str(&self.name),
+        }
+    }
 }

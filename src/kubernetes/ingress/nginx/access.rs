@@ -3,8 +3,8 @@
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
 
-use super::{Annotations, PREFIX};
-use crate::backends::{Backends, Upstream};
+use super::{Annotations, PREFIX, snippet};
+use crate::backends::{Backends, Tuning, Upstream};
 use crate::conditions::Problem;
 use crate::filters::unsupported;
 use crate::hostname::Hostname;
@@ -25,6 +25,35 @@ const VARIABLES: [(&str, &str); 8] = [
     ("$scheme", "{scheme}"),
     ("$host", "{host}"),
 ];
+
+/// The headers of every subrequest, with the nginx variables that have the same value.
+const SUBREQUEST_HEADERS: [(&str, &[&str]); 10] = [
+    ("x-auth-request-redirect", &["$request_uri"]),
+    ("x-forwarded-for", &["$remote_addr", "$proxy_add_x_forwarded_for"]),
+    ("x-forwarded-host", &["$best_http_host", "$host", "$http_host"]),
+    ("x-forwarded-method", &["$request_method"]),
+    ("x-forwarded-proto", &["$pass_access_scheme", "$scheme"]),
+    ("x-forwarded-uri", &["$request_uri"]),
+    ("x-original-method", &["$request_method"]),
+    ("x-original-uri", &["$request_uri"]),
+    (
+        "x-original-url",
+        &["$scheme://$host$request_uri", "$scheme://$http_host$request_uri"],
+    ),
+    ("x-real-ip", &["$remote_addr"]),
+];
+
+/// Whether an `auth-snippet` only sets headers that Weir sends anyway, as those of authentik and Authelia do, or tunes buffers.
+pub(super) fn is_redundant_snippet(text: &str) -> bool {
+    let is_redundant = |directive: &snippet::Directive| match directive.words()[..] {
+        ["proxy_set_header", name, value] => SUBREQUEST_HEADERS
+            .iter()
+            .any(|(known, values)| known.eq_ignore_ascii_case(name) && values.contains(&value)),
+        [name, ..] => name.starts_with("proxy_buffer") || name == "proxy_busy_buffers_size",
+        [] => false,
+    };
+    snippet::parse(text).is_some_and(|directives| directives.iter().all(is_redundant))
+}
 
 pub(super) fn addresses(annotations: &Annotations<'_>, ways: &mut Ways) {
     let allowed = annotations
@@ -72,6 +101,15 @@ pub(super) fn external_auth(annotations: &Annotations<'_>, ways: &mut Ways) {
     if annotations.defaults.is_none() {
         return ways.close_because(&format!(
             "`{PREFIX}auth-url` is supported only for Ingresses of ingress-nginx"
+        ));
+    }
+    if annotations
+        .own("auth-snippet")
+        .is_some_and(|text| !is_redundant_snippet(text))
+    {
+        return ways.close_because(&format!(
+            "`{PREFIX}auth-snippet` is not supported and may restrict access (it can only set headers that Weir sends anyway; \
+             pass other values in the query of `auth-url`)"
         ));
     }
     let Some(mut service) = AuthService::parse(url, annotations.origin) else {
@@ -148,6 +186,29 @@ impl AuthService {
         is_service.then_some((service, self.port))
     }
 
+    /// The host and path of the URL, for a request to `host`.
+    pub(in crate::ingress) fn endpoint(&self, host: &str) -> (String, &str) {
+        let path = self
+            .settings
+            .get("path")
+            .and_then(Item::as_text)
+            .unwrap_or_default();
+        (
+            self.host.replace("$host", host),
+            path.split('?').next().unwrap_or(path),
+        )
+    }
+
+    /// The path of the sign-in page, if that is on `host`.
+    pub(in crate::ingress) fn sign_in_path(&self, host: &str) -> Option<&str> {
+        let url = self.settings.get("sign_in")?.as_text()?.split('?').next()?;
+        let Some((_, rest)) = url.split_once("://") else {
+            return Some(url);
+        };
+        let (authority, path) = rest.split_at(rest.find('/')?);
+        (authority == "{host}" || authority == host).then_some(path)
+    }
+
     /// Resolves the URL for a path of `host`, in an Ingress of `namespace`.
     pub(in crate::ingress) fn upstream(
         &self,
@@ -167,13 +228,14 @@ impl AuthService {
             };
             let backends = Backends {
                 expects_tls: self.is_secure,
+                ignores_protocol_hints: true,
                 ..backends
             };
             // ingress-nginx needs no ReferenceGrant for a Service in another namespace.
             let mut upstream = backends.upstream(&reference, (Kind::Ingress, &service.namespace))?;
-            upstream.tls = upstream
-                .tls
-                .or_else(|| self.is_secure.then(|| BackendTls::with_anybody(&service)));
+            if self.is_secure && upstream.tls.is_none() {
+                upstream.secure(BackendTls::with_anybody(&service));
+            }
             return Ok(upstream);
         }
         let host = self.host.replace("$host", host);
@@ -200,7 +262,12 @@ impl AuthService {
             }),
             external_name: Some(host),
             kong: None,
-            tuning: Default::default(),
+            tuning: Tuning {
+                transport: (self.is_secure != (self.port == 443))
+                    .then(|| if self.is_secure { "tls" } else { "plain" }.to_owned()),
+                ..Tuning::default()
+            },
+            listener_tls: None,
         })
     }
 }

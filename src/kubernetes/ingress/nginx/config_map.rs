@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 
 use super::headers::Headers;
-use super::{boolean, snippet};
+use super::{access, boolean, snippet};
+use crate::answer::Options;
 use crate::ingress::Told;
 use crate::ingress::ways::Ways;
 use crate::objects::{Kind, Name, Objects};
-use crate::types::core::Texts;
+use crate::services::{self, NGINX_SETTINGS};
+use crate::types::{self, core::Texts};
+use crate::unenforced::Gaps;
 
 /// Keys that are the default of the annotation with the same name.
 const INHERITED: &[&str] = &[
@@ -32,6 +35,7 @@ const SUPPORTED: &[&str] = &[
     "global-auth-response-headers",
     "global-auth-signin",
     "global-auth-signin-redirect-param",
+    "global-auth-snippet",
     "global-auth-url",
     "hsts",
     "hsts-include-subdomains",
@@ -46,7 +50,6 @@ const GUARDS: &[&str] = &[
     "block-user-agents",
     "enable-modsecurity",
     "enable-owasp-modsecurity-crs",
-    "global-auth-snippet",
 ];
 
 /// Snippets that nginx adds to every host or path.
@@ -60,10 +63,16 @@ const CLIENT_ADDRESS: &[&str] = &[
     "use-proxy-protocol",
 ];
 
+/// The largest copy of the settings. All annotations of an object together can have 256 KiB.
+const COPY_BYTES_MAX: usize = 128 * 1024;
+
+/// Stands for settings that are too large to be copied.
+const TOO_LARGE: &str = "too large";
+
 /// Where the ConfigMap of ingress-nginx is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum NginxConfigMap {
-    /// `ingress-nginx/ingress-nginx-controller`, if it exists.
+    /// `ingress-nginx/ingress-nginx-controller`, if it exists. If it is deleted, its last settings stay in force.
     #[default]
     Standard,
     /// This one, which must exist.
@@ -84,24 +93,87 @@ pub(in crate::ingress) struct Defaults {
     data: BTreeMap<String, String>,
     /// Why all of them are closed.
     closed: Option<String>,
+    /// The key `whitelist-source-range` is there, but has no address.
+    pub(super) has_empty_allowlist: bool,
+}
+
+/// The settings to keep in case the standard ConfigMap is deleted, as JSON: its current ones, or else the last known. A new pod
+/// finds those on the Service of the Ingresses.
+pub(crate) fn nginx_settings(objects: &Objects, options: &Options) -> Option<String> {
+    if options.nginx_config_map != NginxConfigMap::Standard || !options.take_over.contains("nginx") {
+        return None;
+    }
+    let Some(Texts { mut data, .. }) = objects.read(Kind::ConfigMap, &options.nginx_config_map.name()) else {
+        return options.last_nginx_settings.clone().or_else(|| {
+            let service = objects.get(Kind::Service, &services::of_ingresses(options))?;
+            types::metadata(service)?.annotations.remove(NGINX_SETTINGS)
+        });
+    };
+    let has_effect = |key: &str| {
+        [INHERITED, SUPPORTED, GUARDS, SNIPPETS]
+            .iter()
+            .any(|keys| keys.contains(&key))
+    };
+    data.retain(|key, _| has_effect(key));
+    let text = serde_json::to_string(&data).ok();
+    Some(
+        text.filter(|text| text.len() <= COPY_BYTES_MAX)
+            .unwrap_or_else(|| TOO_LARGE.to_owned()),
+    )
+}
+
+/// The data of the ConfigMap, or of its copy. `None` if it is missing but may restrict access.
+fn load(
+    objects: &Objects,
+    options: &Options,
+    (told, gaps): (&mut Told, &mut Gaps),
+) -> Option<BTreeMap<String, String>> {
+    let name = options.nginx_config_map.name();
+    if let Some(found) = objects.read::<Texts>(Kind::ConfigMap, &name) {
+        return Some(found.data);
+    }
+    let Some(copy) = nginx_settings(objects, options) else {
+        let is_optional =
+            options.nginx_config_map == NginxConfigMap::Standard || objects.assumes(Kind::ConfigMap, &name);
+        return is_optional.then(BTreeMap::new);
+    };
+    let data: BTreeMap<String, String> = serde_json::from_str(&copy).ok()?;
+    if !data.is_empty() {
+        let service = services::of_ingresses(options);
+        let message = format!(
+            "ConfigMap `{name}` was deleted; its last settings stay in force, from the annotation `{NGINX_SETTINGS}` of Service \
+             `{service}`; create it again, or name another one in `kubernetes.nginx_config_map`"
+        );
+        told.push(((Kind::Service, service), message.clone()));
+        gaps.add((Kind::ConfigMap, name), message);
+    }
+    Some(data)
 }
 
 impl Defaults {
     /// Reads the ConfigMap, and reports its unsupported keys as Events on it.
-    pub(in crate::ingress) fn read(objects: &Objects, location: &NginxConfigMap, told: &mut Told) -> Self {
-        let name = location.name();
-        let found = objects.read::<Texts>(Kind::ConfigMap, &name);
-        let is_missing = found.is_none()
-            && *location != NginxConfigMap::Standard
-            && !objects.assumes(Kind::ConfigMap, &name);
-        let mut closed =
-            is_missing.then(|| format!("ConfigMap `{name}` was not found and may restrict access"));
-        let mut data = found.unwrap_or_default().data;
+    pub(in crate::ingress) fn read(
+        objects: &Objects,
+        options: &Options,
+        (told, gaps): (&mut Told, &mut Gaps),
+    ) -> Self {
+        let name = options.nginx_config_map.name();
+        let found = load(objects, options, (told, gaps));
+        let mut closed = found
+            .is_none()
+            .then(|| format!("ConfigMap `{name}` was not found and may restrict access"));
+        let mut data = found.unwrap_or_default();
+        let has_empty_allowlist = data
+            .get("whitelist-source-range")
+            .is_some_and(|list| list.trim().is_empty());
         data.retain(|_, value| !value.trim().is_empty());
         let mut ignored = Vec::new();
         for (key, value) in &data {
             let (key, is_on) = (key.as_str(), boolean(value.trim()) != Some(false));
-            if (GUARDS.contains(&key) && is_on) || (SNIPPETS.contains(&key) && !snippet::is_harmless(value)) {
+            if (GUARDS.contains(&key) && is_on)
+                || (SNIPPETS.contains(&key) && !snippet::is_harmless(value))
+                || (key == "global-auth-snippet" && !access::is_redundant_snippet(value))
+            {
                 closed = Some(format!(
                     "`{key}` in ConfigMap `{name}` is not supported and may restrict access"
                 ));
@@ -123,7 +195,11 @@ impl Defaults {
                 format!("Weir ignores {}", ignored.join(", ")),
             ));
         }
-        Self { data, closed }
+        Self {
+            data,
+            closed,
+            has_empty_allowlist,
+        }
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&str> {

@@ -3,9 +3,9 @@
 use weir_settings::consumers::HtpasswdUser;
 use weir_settings::document::Item;
 
-use super::{Annotations, PREFIX, boolean};
+use super::{Annotations, PREFIX};
 use crate::ingress::ways::Ways;
-use crate::objects::{Kind, Name};
+use crate::objects::Kind;
 use crate::types::core::Texts;
 
 /// Stands in for the users of a Secret that `weir check` was not given.
@@ -38,7 +38,9 @@ pub(super) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
 
 /// The usable lines of the Secret. The others are reported by position, because they may contain a password.
 fn users(annotations: &Annotations<'_>, ways: &mut Ways) -> Result<Vec<String>, String> {
-    let name = secret_name(annotations)?;
+    let written = annotations.own("auth-secret");
+    let name =
+        annotations.secret(written.ok_or_else(|| format!("`{PREFIX}auth-type` requires `auth-secret`"))?)?;
     ways.htpasswd_secret = Some(name.clone());
     if annotations.objects.assumes(Kind::Secret, &name) {
         return Ok(vec![ASSUMED_USER.to_owned()]);
@@ -86,21 +88,4 @@ fn users(annotations: &Annotations<'_>, ways: &mut Ways) -> Result<Vec<String>, 
         true => Err(format!("Secret `{name}` has no usable user")),
         false => Ok(users),
     }
-}
-
-fn secret_name(annotations: &Annotations<'_>) -> Result<Name, String> {
-    let written = annotations.own("auth-secret");
-    let written = written.ok_or_else(|| format!("`{PREFIX}auth-type` requires `auth-secret`"))?;
-    let (namespace, name) = written
-        .split_once('/')
-        .unwrap_or((annotations.namespace, written));
-    let may_cross = annotations
-        .defaults
-        .and_then(|defaults| defaults.get("allow-cross-namespace-resources"));
-    if namespace != annotations.namespace && may_cross.and_then(boolean) != Some(true) {
-        return Err(format!(
-            "Secret `{written}` is in another namespace, which requires `allow-cross-namespace-resources` in the ConfigMap"
-        ));
-    }
-    Ok(Name::new(namespace, name))
 }

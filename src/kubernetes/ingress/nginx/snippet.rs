@@ -1,6 +1,7 @@
 //! Decides whether an nginx snippet can be applied, or ignored without opening anything. Unknown directives count as access controls.
 
 use super::headers::apply_snippet;
+use super::table::Scope;
 use crate::ingress::ways::Ways;
 
 /// Directives that cannot deny a request or keep it from its backend. A final `*` matches any ending.
@@ -23,6 +24,7 @@ const HARMLESS: &[&str] = &[
     "if",
     "keepalive_*",
     "large_client_header_buffers",
+    "log_not_found",
     "more_clear_headers",
     "more_set_headers",
     "proxy_buffer*",
@@ -44,24 +46,92 @@ const HARMLESS: &[&str] = &[
     "underscores_in_headers",
 ];
 
-/// Applies a snippet that only changes headers, and returns whether it is one.
-pub(super) fn apply(snippet: &str, ways: &mut Ways) -> bool {
-    directives(snippet).is_some_and(|directives| apply_snippet(&directives, ways).is_some())
+/// Directives that only concern nginx's own version header and error log.
+const NO_EFFECT: [&str; 2] = ["log_not_found", "server_tokens"];
+
+/// The deepest nesting of blocks.
+const DEPTH_MAX: usize = 16;
+
+/// One directive of a snippet.
+#[derive(Default)]
+pub(super) struct Directive {
+    words: Vec<String>,
+    /// The directives between its braces.
+    pub(super) block: Vec<Directive>,
+}
+
+impl Directive {
+    /// Its name and arguments.
+    pub(super) fn words(&self) -> Vec<&str> {
+        self.words.iter().map(String::as_str).collect()
+    }
+
+    /// Whether neither it nor its block can deny a request or keep it from its backend.
+    pub(super) fn is_harmless(&self) -> bool {
+        is_harmless_directive(&self.words) && self.block.iter().all(Self::is_harmless)
+    }
+
+    /// Keeps clients from forging the request headers that it would set.
+    fn protect_headers(&self, ways: &mut Ways) {
+        if let ["proxy_set_header", name, value] = self.words()[..] {
+            ways.request_headers.set_or_remove(name, value);
+        }
+        self.block
+            .iter()
+            .for_each(|directive| directive.protect_headers(ways));
+    }
+}
+
+/// Applies the snippet in `annotation` and returns true, if it only changes headers, or if it has supported rewrites and locations
+/// and is otherwise harmless.
+pub(super) fn apply(snippet: &str, scope: Scope, annotation: &str, ways: &mut Ways) -> bool {
+    let Some(directives) = parse(snippet) else {
+        return false;
+    };
+    let is_routing = |directive: &&Directive| matches!(directive.words()[..], ["location" | "rewrite", ..]);
+    let (routing, mut rest): (Vec<_>, Vec<_>) = directives.iter().partition(is_routing);
+    rest.retain(|directive| {
+        !directive
+            .words()
+            .first()
+            .is_some_and(|name| NO_EFFECT.contains(name))
+    });
+    let mut routes = ways.snippet_routes.clone();
+    if routing
+        .iter()
+        .any(|directive| routes.add(directive, scope).is_none())
+    {
+        return false;
+    }
+    // Each location of ingress-nginx has its own request headers, which replace those of the server.
+    let is_inherited = |directive: &&Directive| {
+        matches!(scope, Scope::Ingress) || !directive.words[0].ends_with("_set_header")
+    };
+    let words: Vec<_> = rest.iter().map(|directive| directive.words.clone()).collect();
+    if !rest.iter().all(is_inherited) || apply_snippet(&words, ways).is_none() {
+        if routing.is_empty() || !rest.iter().all(|directive| directive.is_harmless()) {
+            return false;
+        }
+        if matches!(scope, Scope::Ingress) {
+            protect_headers(snippet, ways);
+        }
+        ways.told.push(format!(
+            "only `rewrite` and `location` in `{annotation}` are applied; its other directives are ignored"
+        ));
+    }
+    ways.snippet_routes = routes;
+    true
 }
 
 /// Keeps clients from forging the request headers that an ignored snippet sets.
 pub(super) fn protect_headers(snippet: &str, ways: &mut Ways) {
-    for words in directives(snippet).unwrap_or_default() {
-        if let [directive, name, value] = &words[..]
-            && directive == "proxy_set_header"
-        {
-            ways.request_headers.set_or_remove(name, value);
-        }
+    for directive in parse(snippet).unwrap_or_default() {
+        directive.protect_headers(ways);
     }
 }
 
 pub(super) fn is_harmless(snippet: &str) -> bool {
-    directives(snippet).is_some_and(|directives| directives.iter().all(|words| is_harmless_directive(words)))
+    parse(snippet).is_some_and(|directives| directives.iter().all(Directive::is_harmless))
 }
 
 fn is_harmless_directive(words: &[String]) -> bool {
@@ -84,37 +154,57 @@ fn is_harmless_directive(words: &[String]) -> bool {
     }
 }
 
-/// Splits a snippet into the words of each directive; `None` if a quote is not closed.
-fn directives(snippet: &str) -> Option<Vec<Vec<String>>> {
-    let (mut all, mut words) = (Vec::new(), Vec::new());
-    let mut chars = snippet.chars().peekable();
+/// The directives of a snippet; `None` if its quotes or braces do not match.
+pub(super) fn parse(snippet: &str) -> Option<Vec<Directive>> {
+    // The directives whose blocks are open, below one for the snippet itself.
+    let mut open = vec![Directive::default()];
+    let mut words = Vec::new();
+    // The last directive may lack its semicolon.
+    let mut chars = snippet.chars().chain("\n;".chars()).peekable();
     while let Some(first) = chars.next() {
-        let mut word = String::new();
         match first {
-            ';' | '{' | '}' => all.push(std::mem::take(&mut words)),
-            '#' => while chars.next_if(|c| *c != '\n').is_some() {},
-            '"' | '\'' => {
-                loop {
-                    match chars.next()? {
-                        '\\' => word.push(chars.next()?),
-                        c if c == first => break,
-                        c => word.push(c),
-                    }
+            '{' if words.is_empty() || open.len() > DEPTH_MAX => return None,
+            '{' => open.push(Directive {
+                words: std::mem::take(&mut words),
+                block: Vec::new(),
+            }),
+            ';' | '}' => {
+                if !words.is_empty() {
+                    open.last_mut()?.block.push(Directive {
+                        words: std::mem::take(&mut words),
+                        block: Vec::new(),
+                    });
                 }
-                words.push(word);
+                if first == '}' {
+                    let closed = open.pop()?;
+                    open.last_mut()?.block.push(closed);
+                }
             }
+            '#' => while chars.next_if(|c| *c != '\n').is_some() {},
+            '"' | '\'' => words.push(quoted(&mut chars, first)?),
             c if c.is_whitespace() => {}
             c => {
-                word.push(c);
-                word.extend(std::iter::from_fn(|| {
-                    chars.next_if(|c| !c.is_whitespace() && !";{".contains(*c))
-                }));
-                words.push(word);
+                let rest = std::iter::from_fn(|| chars.next_if(|c| !c.is_whitespace() && !";{".contains(*c)));
+                words.push(std::iter::once(c).chain(rest).collect());
             }
         }
     }
-    all.push(words);
-    Some(all)
+    open.pop().filter(|_| open.is_empty()).map(|root| root.block)
+}
+
+/// The text up to the closing `quote`. As in nginx, a backslash before any other character stays, as in `"\.php$"`.
+fn quoted(chars: &mut impl Iterator<Item = char>, quote: char) -> Option<String> {
+    let mut word = String::new();
+    loop {
+        match chars.next()? {
+            '\\' => match chars.next()? {
+                escaped @ ('"' | '\'' | '\\') => word.push(escaped),
+                other => word.extend(['\\', other]),
+            },
+            c if c == quote => return Some(word),
+            c => word.push(c),
+        }
+    }
 }
 
 #[cfg(test)]

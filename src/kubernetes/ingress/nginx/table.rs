@@ -27,7 +27,7 @@ pub(super) enum Handling {
     Unenforced,
     /// An access control: requests get 503.
     Closes(Scope),
-    /// nginx configuration: applied if it only changes headers of one Ingress, ignored with an Event if it cannot restrict access, or else like `Closes`.
+    /// nginx configuration: applied if it only changes headers, rewrites or answers, ignored with an Event if it cannot restrict access, or else like `Closes`.
     Snippet(Scope),
 }
 
@@ -59,7 +59,7 @@ impl Row {
 pub(super) const TABLE: &[Row] = &[
     row(&["allowlist-source-range", "whitelist-source-range", "denylist-source-range"], Supported(access::addresses),
         "an invalid address closes the Ingress"),
-    row(&["auth-url", "auth-method", "auth-response-headers", "auth-signin", "auth-signin-redirect-param", "enable-global-auth"],
+    row(&["auth-url", "auth-method", "auth-response-headers", "auth-signin", "auth-signin-redirect-param", "auth-snippet", "enable-global-auth"],
         Supported(access::external_auth), "see [external authentication](#external-authentication)"),
     row(&["auth-type", "auth-secret", "auth-secret-type", "auth-realm"], Supported(htpasswd::read),
         "`basic`, with the [usual hashes](authentication.md#htpasswd); `digest` or a missing Secret closes the Ingress"),
@@ -80,8 +80,8 @@ pub(super) const TABLE: &[Row] = &[
         Supported(routing::cors), "invalid origins are skipped, with an Event"),
     row(&["canary", "canary-by-cookie", "canary-by-header", "canary-by-header-pattern", "canary-by-header-value", "canary-weight", "canary-weight-total"],
         Supported(canary::read), "the main Ingress's annotations apply; on a host with regex paths, only the weight is used"),
-    row(&["backend-protocol", "proxy-ssl-verify"], Supported(upstream::protocol),
-        "`FCGI` closes the Ingress; verification requires a BackendTLSPolicy"),
+    row(&["backend-protocol", "proxy-ssl-name", "proxy-ssl-secret", "proxy-ssl-verify"], Supported(upstream::protocol),
+        "see [backends](#backends); `FCGI` closes the Ingress"),
     row(&["proxy-connect-timeout", "proxy-read-timeout", "proxy-send-timeout"], Supported(upstream::timeouts),
         "the read timeout also applies to sending; WebSockets use `proxy.tunnel_timeout`"),
     row(&["upstream-vhost", "x-forwarded-prefix"], Supported(headers::read),
@@ -91,7 +91,7 @@ pub(super) const TABLE: &[Row] = &[
         "`upstream-hash-by` takes one client IP, path, header, cookie or query variable"),
 
     row(&["enable-modsecurity", "enable-owasp-core-rules", "modsecurity-snippet"], Closes(Scope::Ingress), "run the firewall in front of Weir").unless(&["false"]),
-    row(&["auth-proxy-set-headers", "auth-snippet"], Closes(Scope::Ingress), "pass these values in the query of `auth-url`"),
+    row(&["auth-proxy-set-headers"], Closes(Scope::Ingress), "pass these values in the query of `auth-url`"),
     row(&["auth-tls-secret", "auth-tls-match-cn"], Closes(Scope::Host), "use a Gateway with client certificate validation"),
     row(&["configuration-snippet"], Snippet(Scope::Ingress), "use an HTTPRoute with filters"),
     row(&["server-snippet"], Snippet(Scope::Host), "use an HTTPRoute with filters"),
@@ -111,9 +111,7 @@ pub(super) const TABLE: &[Row] = &[
     row(&["load-balance", "upstream-hash-by-subset"], Ignored, "requests are balanced over all pods").unless(&["round_robin", "false"]),
     row(&["service-upstream"], Ignored, "requests go to the pods instead of the cluster IP").unless(&["false"]),
     row(&["mirror-target"], Ignored, "use an HTTPRoute with a RequestMirror filter"),
-    row(&["proxy-ssl-secret", "proxy-ssl-name", "proxy-ssl-ciphers", "proxy-ssl-protocols"], Ignored,
-        "use a BackendTLSPolicy; no client certificate is sent"),
-    row(&["ssl-ciphers"], Ignored, "Weir's cipher suites apply"),
+    row(&["ssl-ciphers", "proxy-ssl-ciphers", "proxy-ssl-protocols"], Ignored, "Weir's TLS versions and cipher suites apply"),
     row(&["enable-access-log"], Ignored, "`access_log` applies to all routes").unless(&["true"]),
     row(&["enable-opentelemetry"], Ignored, "`tracing` applies to all routes"),
     row(&["stream-snippet"], Ignored, "TCP and UDP are not proxied"),
@@ -122,12 +120,12 @@ pub(super) const TABLE: &[Row] = &[
           "proxy-max-temp-file-size", "proxy-request-buffering"], NoEffect, "bodies are streamed"),
     row(&["auth-keepalive", "auth-keepalive-requests", "auth-keepalive-share-vars", "auth-keepalive-timeout", "proxy-http-version"],
         NoEffect, "connections are pooled"),
-    row(&["auth-always-set-cookie", "preserve-trailing-slash", "session-cookie-change-on-failure"], NoEffect, "always on"),
+    row(&["auth-always-set-cookie", "preserve-trailing-slash", "proxy-ssl-server-name", "session-cookie-change-on-failure"], NoEffect, "always on"),
     row(&["enable-rewrite-log", "http2-push-preload", "ssl-prefer-server-ciphers"], NoEffect, "specific to nginx"),
     row(&["affinity-canary-behavior", "auth-tls-error-page", "auth-tls-pass-certificate-to-upstream",
           "auth-tls-verify-client", "auth-tls-verify-depth", "disable-proxy-intercept-errors", "fastcgi-index", "fastcgi-params-configmap",
           "mirror-host", "mirror-request-body", "modsecurity-transaction-id", "opentelemetry-operation-name", "opentelemetry-trust-incoming-span",
-          "proxy-ssl-server-name", "proxy-ssl-verify-depth", "upstream-hash-by-subset-size"],
+          "proxy-ssl-verify-depth", "upstream-hash-by-subset-size"],
         NoEffect, "options of features that are reported above"),
 ];
 
@@ -146,7 +144,7 @@ mod tests {
             Closes(Scope::Ingress) => "Closes the Ingress",
             Closes(Scope::Host) => "Closes the host",
             Snippet(Scope::Ingress) => "[Applied, ignored or closes](#snippets) the Ingress",
-            Snippet(Scope::Host) => "[May close](#snippets) the host",
+            Snippet(Scope::Host) => "[Applied, ignored or closes](#snippets) the host",
         };
         format!("| {} | {result} | {} |\n", names.join(", "), row.note)
     }

@@ -2,8 +2,15 @@
 
 use weir_settings::document::Item;
 
-use super::{Annotations, PREFIX};
+use super::{Annotations, PREFIX, Variables, expand};
+use crate::backends::Upstream;
+use crate::certificates::Keychain;
+use crate::conditions::Problem;
+use crate::filters::unsupported;
+use crate::hostname::Hostname;
 use crate::ingress::ways::Ways;
+use crate::objects::Name;
+use crate::policies::BackendTls;
 use crate::rule::RESPONSE_TIMEOUT_MAX;
 
 /// The default read timeout in seconds, of ingress-nginx and of Weir.
@@ -16,6 +23,60 @@ const TUNNEL_TIMEOUT: u32 = 60 * 60;
 const CONNECT_TIMEOUT_MAX: u32 = 5 * 60;
 const IDLE_TIMEOUT_MAX: u32 = 24 * 60 * 60;
 
+/// The `proxy-ssl-*` annotations.
+#[derive(Default)]
+pub(in crate::ingress) struct ProxyTls {
+    server_name: Option<String>,
+    /// Has the CA certificates, and may have a client certificate.
+    pub(in crate::ingress) secret: Option<Name>,
+    verifies: bool,
+}
+
+impl ProxyTls {
+    /// The TLS settings for `upstream`, in a path of `host`. Those of a BackendTLSPolicy take precedence.
+    pub(in crate::ingress) fn resolve(
+        &self,
+        upstream: &Upstream,
+        (host, variables): (&str, Variables<'_>),
+        keychain: Keychain<'_>,
+    ) -> Result<BackendTls, Problem> {
+        let mut tls = upstream
+            .tls
+            .clone()
+            .unwrap_or_else(|| BackendTls::with_anybody(&upstream.service));
+        let secret = self
+            .secret
+            .as_ref()
+            .map(|name| keychain.proxy_secret(name))
+            .transpose()?;
+        let (authorities, client) = secret.unwrap_or_default();
+        tls.client = client.or(tls.client);
+        if !tls.believes_anybody {
+            return Ok(tls);
+        }
+        if let Some(written) = &self.server_name {
+            let name = expand(written, variables)
+                .replace("$host", host)
+                .replace("$http_host", host);
+            let Some(Hostname::Exact(name)) = Hostname::read(&name) else {
+                return Err(unsupported(format!(
+                    "`proxy-ssl-name: {written}` is not a hostname"
+                )));
+            };
+            tls.server_name = name;
+        }
+        if self.verifies {
+            let service = &upstream.service;
+            let message = format!(
+                "`proxy-ssl-verify` requires `ca.crt` in `proxy-ssl-secret`, or a BackendTLSPolicy for Service `{service}`"
+            );
+            tls.authorities = Some(authorities.ok_or_else(|| unsupported(message))?);
+            tls.believes_anybody = false;
+        }
+        Ok(tls)
+    }
+}
+
 pub(super) fn protocol(annotations: &Annotations<'_>, ways: &mut Ways) {
     let protocol = annotations
         .get("backend-protocol")
@@ -23,18 +84,23 @@ pub(super) fn protocol(annotations: &Annotations<'_>, ways: &mut Ways) {
         .to_ascii_uppercase();
     match &*protocol {
         "HTTP" | "GRPC" => {}
-        "AUTO_HTTP" => ways.lack(
-            &format!("{PREFIX}backend-protocol: AUTO_HTTP"),
-            "the backend is called over HTTP",
-        ),
+        "AUTO_HTTP" => ways.follows_listener = true,
         "HTTPS" | "GRPCS" => ways.is_secure = true,
-        _ => ways.close_because(&format!(
-            "`{PREFIX}backend-protocol: {protocol}` is not supported"
+        "FCGI" => ways.close_because(&format!("`{PREFIX}backend-protocol: FCGI` is not supported")),
+        _ => ways.advice.push(format!(
+            "`{PREFIX}backend-protocol: {protocol}` is invalid; as in ingress-nginx, the backend is called over HTTP"
         )),
     }
-    ways.is_http2 = protocol.starts_with("GRPC");
-    ways.verifies_backend = annotations.get("proxy-ssl-verify") == Some("on");
-    if ways.is_secure && !ways.verifies_backend {
+    ways.is_http2 = matches!(&*protocol, "GRPC" | "GRPCS");
+    let secret = annotations
+        .get("proxy-ssl-secret")
+        .map(|written| annotations.secret(written));
+    ways.proxy_tls = ProxyTls {
+        server_name: annotations.get("proxy-ssl-name").map(str::to_owned),
+        secret: secret.and_then(|secret| secret.map_err(|reason| ways.close_because(&reason)).ok()),
+        verifies: annotations.get("proxy-ssl-verify") == Some("on"),
+    };
+    if (ways.is_secure || ways.follows_listener) && !ways.proxy_tls.verifies {
         let note = "backend certificates are not verified, as in ingress-nginx; create a BackendTLSPolicy to verify them";
         ways.advice.push(note.to_owned());
     }

@@ -1,0 +1,375 @@
+//! Confines the guests of a host: the namespaces that came to it after another one, their senior.
+//!
+//! A guest may serve the requests that no senior serves, and add more specific paths below a senior's path that has no access control
+//! or limit. A path that lies entirely in a senior's is dropped. If the router might still prefer a guest's path, as it does with
+//! regular expressions, all paths of that guest get a lower tier, which keeps their order among each other.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use super::areas::Area;
+use super::{Draft, Ingress, Role, Told};
+use crate::hostname::Hostname;
+use crate::limits::Limits;
+use crate::matches::Match;
+use crate::objects::{Kind, Objects};
+use crate::routes::Route;
+use crate::tenancy::Tenancy;
+use crate::types;
+use crate::unenforced::Gaps;
+
+const REMEDY: &str = "if the namespaces trust each other, add the host to `kubernetes.shared_hosts`";
+
+/// One match of a route on one host.
+struct Entry<'d> {
+    /// The position of the route, which orders regular expressions.
+    index: usize,
+    ingress: &'d Ingress<'d>,
+    role: Role,
+    area: Area<'d>,
+    has_conditions: bool,
+    /// The route also has a match with the scheme condition, which outranks other regular expressions.
+    has_plain_match: bool,
+    is_limited: bool,
+    /// The layer of its namespace. A higher one takes precedence.
+    layer: isize,
+}
+
+/// The routes of one host, while its namespaces are added oldest first.
+struct SharedHost<'d> {
+    name: &'d Hostname,
+    objects: &'d Objects,
+    /// The paths of the host that `auth-url`s name, each with its Ingress.
+    auth_paths: &'d [(String, &'d Ingress<'d>)],
+    /// The entries of the seniors, by prefix.
+    seniors: BTreeMap<String, Vec<Entry<'d>>>,
+    layers: (isize, isize),
+}
+
+/// What happens to one route on one host.
+enum Change {
+    Drop(String),
+    /// Drops the 404 of a host, because a guest takes all requests.
+    Replace,
+    Note(String),
+    Tier(usize),
+}
+
+/// Drops and reorders the paths of guests in `drafts`, which are in the order of the configuration, and reports that.
+pub(super) fn confine(
+    drafts: &mut [Draft<'_, '_>],
+    (tenancy, limits, objects): (&Tenancy, &Limits<'_>, &Objects),
+    (told, gaps): (&mut Told, &mut Gaps),
+) {
+    let mut hosts = BTreeMap::<&Hostname, BTreeMap<&str, Vec<usize>>>::new();
+    let mut auth_paths = BTreeMap::<Hostname, Vec<_>>::new();
+    for (index, Draft { ingress, route, .. }) in drafts.iter().enumerate() {
+        for host in &route.hostnames {
+            let tenant = tenancy.tenant(host, &route.name.namespace);
+            hosts
+                .entry(host)
+                .or_default()
+                .entry(tenant)
+                .or_default()
+                .push(index);
+            if let Some((name, path)) = ingress
+                .ways
+                .auth
+                .as_ref()
+                .map(|auth| auth.endpoint(&host.to_string()))
+                && let Some(name) = Hostname::read(&name)
+            {
+                auth_paths
+                    .entry(name)
+                    .or_default()
+                    .push((path.to_ascii_lowercase(), *ingress));
+            }
+        }
+    }
+    let mut changes = Vec::new();
+    for (name, tenants) in hosts.into_iter().filter(|(_, tenants)| tenants.len() > 1) {
+        let host = SharedHost {
+            name,
+            objects,
+            auth_paths: auth_paths.get(name).map_or(&[], Vec::as_slice),
+            seniors: BTreeMap::new(),
+            layers: (0, 0),
+        };
+        let of_host = host.arrange(tenants.into_values().collect(), drafts, limits);
+        changes.extend(
+            of_host
+                .into_iter()
+                .map(|(index, change)| (index, name.clone(), change)),
+        );
+    }
+    for (index, host, change) in changes {
+        let Draft { ingress, route, .. } = &mut drafts[index];
+        let key = (Kind::Ingress, route.name.clone());
+        let message = match change {
+            Change::Tier(tier) => {
+                route.tiers.insert(host, tier);
+                continue;
+            }
+            Change::Replace => {
+                route.hostnames.retain(|other| *other != host);
+                continue;
+            }
+            Change::Drop(message) => {
+                route.hostnames.retain(|other| *other != host);
+                message
+            }
+            Change::Note(message) => message,
+        };
+        gaps.extend(
+            ingress
+                .may_restrict_access()
+                .then(|| (key.clone(), message.clone())),
+        );
+        told.push((key, message));
+    }
+}
+
+impl<'d> SharedHost<'d> {
+    /// Decides about the routes of all `tenants`, which are indexes into `drafts`.
+    fn arrange(
+        mut self,
+        mut tenants: Vec<Vec<usize>>,
+        drafts: &'d [Draft<'d, 'd>],
+        limits: &Limits<'_>,
+    ) -> Vec<(usize, Change)> {
+        tenants.sort_by_cached_key(|indexes| indexes.iter().map(|index| drafts[*index].ingress.age).min());
+        let (mut changes, mut ranks) = (Vec::new(), Vec::new());
+        let own_tier = |index: usize| drafts[index].route.tiers.get(self.name).copied();
+        let unmatched = tenants
+            .iter()
+            .flatten()
+            .copied()
+            .filter(|index| drafts[*index].role == Role::NotFound);
+        let mut unmatched: Vec<_> = unmatched.collect();
+        for indexes in tenants {
+            let mut entries = Vec::new();
+            for index in indexes
+                .iter()
+                .copied()
+                .filter(|index| drafts[*index].role != Role::NotFound)
+            {
+                let of_route = self.entries(index, &drafts[index], limits);
+                match self.drop_reason(&of_route) {
+                    Some(message) => changes.push((index, Change::Drop(message))),
+                    None => entries.extend(of_route),
+                }
+            }
+            if entries
+                .iter()
+                .any(|one| one.area.is_everything() && !one.has_conditions)
+            {
+                changes.extend(unmatched.drain(..).map(|index| (index, Change::Replace)));
+            }
+            let has_tiers = indexes.iter().any(|index| own_tier(*index).is_some());
+            let layer = self.layer(&entries, has_tiers, &mut changes);
+            self.layers = (self.layers.0.min(layer), self.layers.1.max(layer));
+            let claiming: BTreeSet<_> = entries
+                .iter()
+                .filter(|one| one.role != Role::DefaultBackend || one.is_guarded())
+                .map(|one| one.index)
+                .collect();
+            // Open default backends and the 404 only get what no path of any namespace matches.
+            ranks.extend(
+                claiming
+                    .into_iter()
+                    .map(|index| (index, (layer, own_tier(index).unwrap_or(0)))),
+            );
+            for entry in entries {
+                self.seniors
+                    .entry(entry.area.prefix.clone())
+                    .or_default()
+                    .push(Entry { layer, ..entry });
+            }
+        }
+        if self.layers != (0, 0) {
+            let distinct: BTreeSet<_> = ranks.iter().map(|(_, rank)| *rank).collect();
+            let tiers: BTreeMap<_, _> = distinct.into_iter().zip(1..).collect();
+            changes.extend(
+                ranks
+                    .iter()
+                    .map(|(index, rank)| (*index, Change::Tier(tiers[rank]))),
+            );
+        }
+        changes
+    }
+
+    fn entries(&self, index: usize, draft: &'d Draft<'d, 'd>, limits: &Limits<'_>) -> Vec<Entry<'d>> {
+        let matches = || draft.route.rules.iter().flat_map(|rule| &rule.matches);
+        let has_plain_match = matches().any(|one| one.is_plain);
+        let is_limited = !draft.ingress.ways.limits.is_empty()
+            || limits.has_policy_for(&draft.route)
+            || has_plugins(&draft.route, self.objects);
+        let entry = |one: &'d Match| Entry {
+            index,
+            ingress: draft.ingress,
+            role: draft.role,
+            area: Area::of(&one.path),
+            has_conditions: one.has_conditions(),
+            has_plain_match,
+            is_limited,
+            layer: 0,
+        };
+        matches().filter(|one| !one.is_plain).map(entry).collect()
+    }
+
+    /// The entries of seniors that may match a request of `guest`.
+    fn overlapping<'s>(&'s self, guest: &'s Entry<'d>) -> impl Iterator<Item = &'s Entry<'d>> {
+        let prefix = &*guest.area.prefix;
+        let above = (1..prefix.len()).filter_map(|length| self.seniors.get(prefix.get(..length)?));
+        let below = self
+            .seniors
+            .range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        let below = below
+            .take_while(move |(other, _)| other.starts_with(prefix))
+            .map(|(_, entries)| entries);
+        above
+            .chain(below)
+            .flatten()
+            .filter(|senior| senior.area.overlaps(&guest.area))
+    }
+
+    /// Why the route with these `entries` would get no requests.
+    fn drop_reason(&self, entries: &[Entry<'d>]) -> Option<String> {
+        let owners = entries.iter().map(|guest| {
+            let takes_all = |senior: &&Entry<'d>| {
+                !senior.has_conditions && senior.area.covers(&guest.area) && !self.may_precede(guest, senior)
+            };
+            Some((guest, self.overlapping(guest).find(takes_all)?))
+        });
+        let owners: Vec<_> = owners.collect::<Option<_>>()?;
+        let (guest, senior) = owners.first()?;
+        Some(format!(
+            "path `{}` of host `{}` is not served, because the older Ingress `{}` has `{}` in another namespace; {REMEDY}",
+            guest.area.prefix, self.name, senior.ingress.object.name, senior.area.prefix
+        ))
+    }
+
+    /// The layer for the `entries` of one guest: the router's own order if that is safe.
+    fn layer(&self, entries: &[Entry<'d>], has_tiers: bool, changes: &mut Vec<(usize, Change)>) -> isize {
+        let (mut is_hidden, mut has_conflict, mut yielding) = (false, false, BTreeMap::new());
+        for guest in entries {
+            for senior in self.overlapping(guest) {
+                if self.may_precede(guest, senior) {
+                    is_hidden |= guest.ingress.may_restrict_access()
+                        && senior.area.is_regex()
+                        && !guest.area.is_regex();
+                    continue;
+                }
+                has_conflict = true;
+                if senior.layer < 0 || (senior.layer == 0 && (has_tiers || guest.may_outrank(senior))) {
+                    yielding.entry(guest.index).or_insert((guest, senior));
+                }
+            }
+        }
+        if yielding.is_empty() {
+            return if is_hidden && !has_conflict {
+                self.layers.1 + 1
+            } else {
+                0
+            };
+        }
+        for (index, (guest, senior)) in yielding {
+            let message = format!(
+                "the paths of this namespace on `{}` only get requests that match no path of an older namespace, because one at `{}` \
+                 could take those of Ingress `{}`; {REMEDY}",
+                self.name, guest.area.prefix, senior.ingress.object.name
+            );
+            changes.push((index, Change::Note(message)));
+        }
+        self.layers.0 - 1
+    }
+
+    /// Whether `guest` may get requests that `senior` matches too.
+    fn may_precede(&self, guest: &Entry<'d>, senior: &Entry<'d>) -> bool {
+        let is_new = match senior.role {
+            Role::DefaultBackend => guest.role != Role::DefaultBackend,
+            _ => !guest.area.is_same_path(&senior.area),
+        };
+        let is_below = is_new && guest.area.prefix.starts_with(&senior.area.prefix);
+        is_below
+            && (self.delegates(senior, guest)
+                || !(senior.is_guarded_against(guest) || self.would_take_authentication(guest)))
+    }
+
+    /// Whether `senior` relies on `guest` for its logins: the guest's namespace has the Service of `auth-url`, or its path has that
+    /// URL or the sign-in page. The documented setups of authentik and oauth2-proxy need this.
+    fn delegates(&self, senior: &Entry<'d>, guest: &Entry<'d>) -> bool {
+        let Some(auth) = senior
+            .ingress
+            .ways
+            .auth
+            .as_ref()
+            .filter(|_| guest.area.prefix != "/")
+        else {
+            return false;
+        };
+        if let Some((service, _)) = auth.service(self.objects) {
+            return service.namespace == guest.ingress.object.name.namespace;
+        }
+        let host = self.name.to_string();
+        let (auth_host, auth_path) = auth.endpoint(&host);
+        let mut paths = (auth_host == host)
+            .then_some(auth_path)
+            .into_iter()
+            .chain(auth.sign_in_path(&host));
+        paths.any(|path| guest.area.may_contain(&path.to_ascii_lowercase()))
+    }
+
+    /// Whether `guest` would answer the authentication requests of an older Ingress in another namespace.
+    fn would_take_authentication(&self, guest: &Entry<'d>) -> bool {
+        self.auth_paths.iter().any(|(path, ingress)| {
+            let is_foreign = ingress.object.name.namespace != guest.ingress.object.name.namespace;
+            is_foreign && ingress.age < guest.ingress.age && guest.area.may_contain(path)
+        })
+    }
+}
+
+impl Entry<'_> {
+    /// Whether it has a limit or access control of its own.
+    fn is_guarded(&self) -> bool {
+        let ways = &self.ingress.ways;
+        self.is_limited
+            || self.role == Role::Snippet
+            || ways.closed.is_some()
+            || (ways.is_protected() && ways.has_own_access_rules)
+    }
+
+    /// An access control from the ConfigMap of ingress-nginx counts only against a guest that does not inherit it as it is.
+    fn is_guarded_against(&self, guest: &Self) -> bool {
+        let theirs = &guest.ingress.ways;
+        self.is_guarded()
+            || (self.ingress.ways.is_protected() && (theirs.has_own_access_rules || !theirs.is_nginx))
+    }
+
+    /// Whether the router may prefer it to `other` within one tier.
+    fn may_outrank(&self, other: &Self) -> bool {
+        if self.area.is_exact() || other.area.is_exact() {
+            return self.area.is_exact();
+        }
+        match (self.area.is_regex(), other.area.is_regex()) {
+            (true, true) => {
+                self.has_conditions
+                    || (self.has_plain_match && !other.has_plain_match)
+                    || self.index < other.index
+            }
+            (false, false) => self.area.prefix.len() >= other.area.prefix.len(),
+            (is_regex, _) => is_regex,
+        }
+    }
+}
+
+/// Whether `route` or one of its Services has Kong plugins.
+fn has_plugins(route: &Route<'_>, objects: &Objects) -> bool {
+    const KEY: &str = "konghq.com/plugins";
+    let mut services = route
+        .services
+        .iter()
+        .filter_map(|name| types::metadata(objects.get(Kind::Service, name)?));
+    route.metadata.annotations.contains_key(KEY)
+        || services.any(|metadata| metadata.annotations.contains_key(KEY))
+}

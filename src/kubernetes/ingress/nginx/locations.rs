@@ -1,0 +1,194 @@
+//! Reads the `rewrite` and `location` directives of snippets, as far as routes can express them.
+
+use regex_syntax::ast::Ast;
+use regex_syntax::ast::parse::Parser;
+
+use weir_settings::config::{Origin, Pattern};
+use weir_settings::document::Item;
+use weir_settings::kong::redirect_to;
+
+use super::snippet::Directive;
+use super::table::Scope;
+
+/// The most directives of one Ingress. Each rewrite is compared with all others.
+const DIRECTIVES_MAX: usize = 64;
+
+/// The ways to start a URL with the request's own scheme and host.
+const OWN_ORIGINS: [&str; 3] = [
+    "$scheme://$host",
+    "$scheme://$http_host",
+    "$scheme://$server_name",
+];
+
+/// The rewrites and locations of an Ingress, in the order of its snippets.
+#[derive(Clone, Default)]
+pub(in crate::ingress) struct SnippetRoutes {
+    pub(in crate::ingress) rewrites: Vec<Rewrite>,
+    pub(in crate::ingress) locations: Vec<Location>,
+}
+
+/// A `rewrite` directive.
+#[derive(Clone)]
+pub(in crate::ingress) struct Rewrite {
+    /// Starts with `^`.
+    pub(in crate::ingress) pattern: String,
+    /// The new path, in which `$1` is the first group.
+    pub(in crate::ingress) path: String,
+    /// Constant query parameters to add.
+    pub(in crate::ingress) query: Vec<(String, String)>,
+    /// It redirects the client, with this section apart from the path.
+    pub(in crate::ingress) redirect: Option<Item>,
+    /// It comes from `server-snippet`, and so applies to all paths of the host.
+    pub(in crate::ingress) is_host_wide: bool,
+    /// It has no flag, so the following rewrites see its result.
+    pub(in crate::ingress) continues: bool,
+    /// It has the flag `break` in a `configuration-snippet`, so its result is not routed again.
+    pub(in crate::ingress) keeps_backend: bool,
+}
+
+/// A `location` block that answers by itself.
+#[derive(Clone)]
+pub(in crate::ingress) struct Location {
+    /// `=`, `~`, `~*`, `^~` or nothing.
+    pub(in crate::ingress) modifier: String,
+    pub(in crate::ingress) path: String,
+    pub(in crate::ingress) reply: Reply,
+}
+
+#[derive(Clone)]
+pub(in crate::ingress) enum Reply {
+    Status(u16),
+    /// A `redirect` section.
+    Redirect(Item),
+}
+
+impl SnippetRoutes {
+    /// Adds a `rewrite` or `location`. `None` if it is not supported.
+    pub(super) fn add(&mut self, directive: &Directive, scope: Scope) -> Option<()> {
+        let is_host_wide = matches!(scope, Scope::Host);
+        match directive.words()[..] {
+            ["rewrite", pattern, target] => self.rewrites.push(rewrite(pattern, target, "", is_host_wide)?),
+            ["rewrite", pattern, target, flag] => {
+                self.rewrites.push(rewrite(pattern, target, flag, is_host_wide)?);
+            }
+            ["location", path] if is_host_wide => self.locations.push(location("", path, &directive.block)?),
+            ["location", modifier, path] if is_host_wide => {
+                self.locations.push(location(modifier, path, &directive.block)?);
+            }
+            _ => return None,
+        }
+        (self.rewrites.len() + self.locations.len() <= DIRECTIVES_MAX).then_some(())
+    }
+}
+
+fn rewrite(pattern: &str, target: &str, flag: &str, is_host_wide: bool) -> Option<Rewrite> {
+    let status = match flag {
+        "permanent" => Some(301),
+        "redirect" => Some(302),
+        "" | "last" | "break" => (!target.starts_with('/')).then_some(302),
+        _ => return None,
+    };
+    let (target, query) = target
+        .split_once('?')
+        .map_or((target, None), |(path, query)| (path, Some(query)));
+    let (redirect, path) = match status {
+        Some(status) => {
+            let mut item = redirect(target, status).filter(|_| query.is_none())?;
+            let path = item.take("path")?.as_text()?.to_owned();
+            (Some(item), path)
+        }
+        None => (None, target.to_owned()),
+    };
+    let has_only_groups = path
+        .split('$')
+        .skip(1)
+        .all(|rest| rest.starts_with(|c: char| matches!(c, '1'..='9')));
+    // In `^/a|/b`, the second alternative matches anywhere.
+    let is_anchored = pattern.starts_with('^') && !has_top_level_alternatives(pattern);
+    (has_only_groups && is_anchored && Pattern::try_new(pattern).is_ok()).then_some(())?;
+    Some(Rewrite {
+        pattern: pattern.to_owned(),
+        path,
+        query: query.map_or(Some(Vec::new()), parameters)?,
+        redirect,
+        is_host_wide,
+        continues: flag.is_empty(),
+        keeps_backend: flag == "break" && !is_host_wide,
+    })
+}
+
+fn has_top_level_alternatives(pattern: &str) -> bool {
+    matches!(Parser::new().parse(pattern), Ok(Ast::Alternation(_)))
+}
+
+/// The parameters of a query that has no variables and needs no decoding.
+fn parameters(query: &str) -> Option<Vec<(String, String)>> {
+    let is_plain = |text: &str| {
+        text.bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte))
+    };
+    let parameter = |pair: &str| {
+        let (name, value) = pair
+            .split_once('=')
+            .filter(|(name, value)| is_plain(name) && is_plain(value))?;
+        Some((name.to_owned(), value.to_owned()))
+    };
+    query.split('&').map(parameter).collect()
+}
+
+fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location> {
+    match modifier {
+        "" | "=" | "^~" if path.starts_with('/') => crate::matches::normal(path).map(drop).ok()?,
+        "~" | "~*" => Pattern::try_new(path).map(drop).ok()?,
+        _ => return None,
+    }
+    let (mut returned, mut access) = (None, None);
+    for directive in block {
+        match directive.words()[..] {
+            ["return", status] => {
+                returned = returned.or(Some(Reply::Status(
+                    status
+                        .parse()
+                        .ok()
+                        .filter(|status| matches!(status, 200 | 204 | 400..=443 | 445..=599))?,
+                )));
+            }
+            ["return", status @ ("301" | "302" | "303" | "307" | "308"), url]
+                if !url.contains(['?', '#']) =>
+            {
+                let item = redirect(url, status.parse().ok()?).filter(|item| {
+                    item.get("path")
+                        .and_then(Item::as_text)
+                        .is_some_and(|path| !path.contains('$'))
+                })?;
+                returned = returned.or(Some(Reply::Redirect(item)));
+            }
+            ["deny", "all"] => access = access.or(Some(403)),
+            ["allow", "all"] | ["internal"] => access = access.or(Some(404)),
+            _ if directive.is_harmless() => {}
+            _ => return None,
+        }
+    }
+    Some(Location {
+        modifier: modifier.to_owned(),
+        path: path.to_owned(),
+        // Without a backend, nginx looks for a file, and its image has none.
+        reply: returned.unwrap_or(Reply::Status(access.unwrap_or(404))),
+    })
+}
+
+/// The `redirect` section for `url`, whose path may have variables.
+fn redirect(url: &str, status: u16) -> Option<Item> {
+    let path = OWN_ORIGINS
+        .iter()
+        .find_map(|origin| url.strip_prefix(origin))
+        .unwrap_or(url);
+    if !path.starts_with('/') {
+        let item = redirect_to(url, status, false, &Origin::Nowhere).filter(|_| url.starts_with("http"))?;
+        return (!item.get("host")?.as_text()?.contains('$')).then_some(item);
+    }
+    let mut item = Item::section(&Origin::Nowhere);
+    item.set("status", status);
+    item.set("path", path);
+    Some(item)
+}
