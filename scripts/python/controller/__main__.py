@@ -9,8 +9,8 @@ from conformance import report
 
 from .control_plane import control_plane
 
-PARTS = ("gateways", "protection", "isolation", "switches", "memory", "outage")
-BENCHMARKS = ("scale",)
+PARTS = ("gateways", "examples", "ingresses", "protection", "isolation", "switches", "memory", "outage")
+BENCHMARKS = ("scale", "rewrites")
 
 
 def main() -> int:

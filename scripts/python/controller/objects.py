@@ -37,6 +37,15 @@ def route(namespace: str, name: str, service: str = "blue", plugins: str = "", p
     return made
 
 
+def ingress(namespace: str, name: str, path: str = "/", **annotations: str) -> Object:
+    """An Ingress of ingress-nginx for the host `NAME.test`. Underscores in `annotations` stand for dashes."""
+    backend = {"service": {"name": "blue", "port": {"number": 80}}}
+    paths = [{"path": path, "pathType": "ImplementationSpecific", "backend": backend}]
+    spec = {"ingressClassName": "nginx", "rules": [{"host": f"{name}.test", "http": {"paths": paths}}]}
+    prefixed = {f"nginx.ingress.kubernetes.io/{key.replace('_', '-')}": value for key, value in annotations.items()}
+    return make("networking.k8s.io/v1", "Ingress", namespace, name, annotations=prefixed, spec=spec)
+
+
 def listener_set(namespace: str, name: str) -> list[Object]:
     """A ListenerSet for the host `NAME.test`, and its route."""
     listeners = [{"name": "http", "port": 80, "protocol": "HTTP", "hostname": f"{name}.test"}]
