@@ -22,6 +22,8 @@ PARTS = (
     "grpc",
     "grpc_go",
     "browser",
+    "s3",
+    "restarts",
 )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -10,10 +11,19 @@ import grpc
 from certificates import Certificate
 from conformance import grpc as calls
 from conformance.report import Report
-from processes import LOOPBACK, Weir, free_address
+from processes import LOOPBACK, Address, Weir, free_address
 
 # What a server allows whose clients send PING often; by itself it closes their connections.
 ALLOWS_PINGS = [("grpc.http2.min_ping_interval_without_data_ms", 10), ("grpc.http2.max_ping_strikes", 0)]
+
+# Without pushback, all attempts are used up within a few milliseconds.
+RETRY_POLICY = {
+    "maxAttempts": 3,
+    "initialBackoff": "0.001s",
+    "maxBackoff": "0.001s",
+    "backoffMultiplier": 1,
+    "retryableStatusCodes": ["RESOURCE_EXHAUSTED"],
+}
 
 
 def start(port: int, seen: calls.Seen, *options: tuple[str, int]) -> grpc.Server:
@@ -50,6 +60,7 @@ def run(report: Report, certificate: Certificate) -> None:
                 call = calls.method(channel, "unary_unary", "Unary")
                 found = {outcome(call) for _ in range(500)}
                 report.equal(f"{way}: calls while the server ends its connections by age", found, {"OK"})
+    retries(report, server_address)
     server.stop(0).wait()
 
 
@@ -59,6 +70,19 @@ def outcome(call: Any) -> str:
     except grpc.RpcError as error:
         return f"{error.code().name}: {error.details()}"
     return "OK"
+
+
+def retries(report: Report, server: Address) -> None:
+    """A client with a retry policy waits out a short denial, and reports a long one without retrying."""
+    service_config = json.dumps({"methodConfig": [{"name": [{}], "retryPolicy": RETRY_POLICY}]})
+    for rate, expected in (("1/3s", "OK"), ("1/30d", "RESOURCE_EXHAUSTED: API rate limit exceeded")):
+        with (
+            Weir(calls.config(server, rules=[{"name": "calls", "rate": rate}])) as weir,
+            calls.Target(weir.address).channel(("grpc.service_config", service_config)) as channel,
+        ):
+            call = calls.method(channel, "unary_unary", "Unary")
+            found = [outcome(call), outcome(call), weir.metric("weir_requests_refused_total", "rate_limit")]
+            report.equal(f"a client with retries under the rate {rate}", found, ["OK", expected, 1])
 
 
 def pings(report: Report, way: str, target: calls.Target) -> None:

@@ -112,3 +112,5 @@ async function handle(request, response) {
 const server = (protocol === 'h2' ? http2 : http).createServer(handle);
 server.keepAliveTimeout = Number(idle) * 1000;
 server.listen(Number(port), '127.0.0.1');
+// A graceful shutdown, for rolling restarts. SIGTERM ends the process at once.
+process.on('SIGUSR2', () => server.close(() => process.exit()));
