@@ -1,5 +1,6 @@
 //! The body of a client's request as its connection hands it over.
 
+use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -103,10 +104,31 @@ impl Inbound {
         }
     }
 
+    /// Runs `admission` to its end, unless this body must be evicted first because it blocks admitted uploads.
+    pub(crate) fn unless_evicted<'a, F: Future>(
+        &'a self,
+        mut admission: Pin<&'a mut F>,
+    ) -> impl Future<Output = Option<F::Output>> {
+        poll_fn(move |cx| {
+            let polled = admission.as_mut().poll(cx).map(Some);
+            match self {
+                Self::Stream(StreamBody {
+                    frames: Some(frames), ..
+                }) if polled.is_ready() => frames.protect(),
+                Self::Stream(StreamBody {
+                    frames: Some(frames), ..
+                }) => return frames.poll_evicted(cx).map(|()| None),
+                _ => {}
+            }
+            polled
+        })
+    }
+
     /// Nobody wants the body: a client that waits to be told to go on is not told so.
     pub(crate) fn decline(&mut self) {
         if let Self::Stream(stream) = self {
             stream.is_awaited = false;
+            stream.frames.iter().for_each(Inflow::decline);
         }
     }
 }

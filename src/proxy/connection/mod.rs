@@ -75,6 +75,7 @@ pub(super) struct Connection {
     upload_bytes: Cell<usize>,
     /// Its HTTP/1 request waits for its limits.
     pub(super) waits_for_limits: Cell<bool>,
+    waiting_bytes: Cell<usize>,
     /// What it has to upstreams for itself.
     personal: Rc<Personal>,
 }
@@ -110,6 +111,7 @@ impl Connection {
             uploads: Rc::new(Uploads::new(patience)),
             upload_bytes: Cell::new(0),
             waits_for_limits: Cell::new(false),
+            waiting_bytes: Cell::new(0),
             personal: Rc::default(),
         }
     }
@@ -225,6 +227,15 @@ impl Connection {
     pub(super) fn set_upload_bytes(&self, bytes: usize) {
         let before = self.upload_bytes.replace(bytes);
         self.worker.memory().change_upload_bytes(before, bytes);
+    }
+
+    /// Records the bytes that are buffered for requests that are not being forwarded yet.
+    #[inline]
+    pub(super) fn set_waiting_bytes(&self, bytes: usize) {
+        let before = self.waiting_bytes.replace(bytes);
+        if before != bytes {
+            self.worker.memory().change_waiting_bytes(before, bytes);
+        }
     }
 
     /// Estimates the memory that closing this connection frees. Zero if it has requests and none of them is blocked.

@@ -141,7 +141,7 @@ impl Future for Http2 {
 impl Http2 {
     fn resize_window(&mut self) {
         if let State::Open(http, _) = &mut self.state
-            && let Some(bytes) = self.window.resize(self.inflows.queued_bytes())
+            && let Some(bytes) = self.window.resize(&self.inflows)
         {
             http.set_target_window_size(bytes);
         }

@@ -47,6 +47,7 @@ mod receive;
 mod route;
 mod validate;
 
+use std::pin::pin;
 use std::rc::Rc;
 
 use http::{Request, Response};
@@ -86,7 +87,11 @@ pub(super) fn serve(
         events::received(&received, &request);
         let mut report = Report::new(&received, &request);
         let mut is_read = false;
-        let reply = match decide(&received, &request, &mut report).await {
+        let decided = request
+            .body()
+            .unless_evicted(pin!(decide(&received, &request, &mut report)))
+            .await;
+        let reply = match decided.unwrap_or_else(|| Err(received.reject_for_memory().into())) {
             Ok(admitted) => {
                 let mut outbound = Outbound::new(&admitted, request, &report);
                 outbound.send(&received).await

@@ -91,10 +91,14 @@ impl<'c> Received<'c> {
     pub(super) fn check_memory(&self, request: &Request<Inbound>) -> Result<(), Refusal> {
         let worker = self.connection.worker();
         if worker.is_overloaded(|| headers::wanted_tunnel(request).is_some()) {
-            worker.shard().memory_rejected.add(1);
-            return Err(Refusal::Overloaded);
+            return Err(self.reject_for_memory());
         }
         Ok(())
+    }
+
+    pub(super) fn reject_for_memory(&self) -> Refusal {
+        self.connection.worker().shard().memory_rejected.add(1);
+        Refusal::Overloaded
     }
 
     /// The address of the client that a request with `headers` is from.

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::pin::pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
@@ -53,10 +53,47 @@ impl Unread {
         if !self.bytes.try_reclaim(self.read_bytes) && room < self.read_bytes / 2 {
             self.bytes.reserve(self.read_bytes);
         }
-        let read = ready!(pin!(stream.read_buf(&mut self.bytes)).poll(cx))?;
-        if read >= self.read_bytes {
+        let Poll::Ready(read) = pin!(stream.read_buf(&mut self.bytes)).poll(cx)? else {
+            if self.read_bytes > READ_BYTES_MIN && self.bytes.is_empty() {
+                // A stream may be quiet for hours after one large message.
+                self.bytes = BytesMut::new();
+            }
+            return Poll::Pending;
+        };
+        if self.bytes.len() >= self.read_bytes {
             self.read_bytes = READ_BYTES_MAX.min(self.read_bytes * 2);
         }
         Poll::Ready(Ok(read))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use tokio::io::AsyncWriteExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_quiet_stream_keeps_no_large_buffer() {
+        for piece_bytes in [1000, 100_000] {
+            let ((mut near, mut far), mut unread) = (tokio::io::duplex(1 << 20), Unread::default());
+            let mut fill = |unread: &mut Unread| {
+                while unread
+                    .poll_fill(&mut near, &mut Context::from_waker(Waker::noop()))
+                    .is_ready()
+                {}
+            };
+            for piece in vec![0; 500_000].chunks(piece_bytes) {
+                far.write_all(piece).await.unwrap();
+                fill(&mut unread);
+            }
+            tokio::task::yield_now().await;
+            fill(&mut unread);
+            assert_eq!(unread.bytes.split().len(), 500_000);
+            fill(&mut unread);
+            assert_eq!(unread.bytes.capacity(), 0);
+        }
     }
 }

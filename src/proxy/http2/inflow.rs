@@ -22,6 +22,10 @@ pub(crate) struct Inflows {
     streams: RefCell<Vec<Weak<RefCell<Received>>>>,
     /// Sum of all queues.
     queued_bytes: Cell<usize>,
+    /// Sum of the queues that have no reader yet.
+    waiting_bytes: Cell<usize>,
+    /// Such queues have filled the connection window.
+    is_blocked: Cell<bool>,
     /// Bytes read in this turn of the connection's task.
     turn_bytes: Cell<usize>,
     /// Bytes read in earlier turns since the last compaction.
@@ -43,6 +47,17 @@ struct Received {
     blocks: VecDeque<Bytes>,
     tail: BytesMut,
     queued_bytes: usize,
+    phase: Phase,
+    /// Its reader only discards it.
+    is_unwanted: bool,
+}
+
+enum Phase {
+    /// Nobody has read the body yet. With a waker, its request is not admitted and can be evicted.
+    Waiting(Option<Waker>),
+    /// Its request is to be rejected, to free the connection window.
+    Evicted,
+    Reading,
 }
 
 impl Inflows {
@@ -54,6 +69,8 @@ impl Inflows {
             blocks: VecDeque::new(),
             tail: BytesMut::new(),
             queued_bytes: 0,
+            phase: Phase::Waiting(None),
+            is_unwanted: false,
         }));
         let mut streams = self.streams.borrow_mut();
         if streams.len() == streams.capacity() {
@@ -87,6 +104,40 @@ impl Inflows {
         self.queued_bytes.get()
     }
 
+    /// The part of [`Self::queued_bytes`] that has no reader yet.
+    pub(crate) fn waiting_bytes(&self) -> usize {
+        self.waiting_bytes.get()
+    }
+
+    /// Reports the size of the connection window, if it cannot grow to make up for waiting bodies.
+    pub(crate) fn set_window(&self, limited_to: Option<usize>) {
+        let is_full = |window| self.queued_bytes() + COMPACTION_INTERVAL_BYTES >= window;
+        self.is_blocked.set(limited_to.is_some_and(is_full));
+        self.unblock();
+    }
+
+    /// Evicts the newest waiting body if the window is blocked while a reader needs data. One eviction runs at a time.
+    fn unblock(&self) {
+        if !self.is_blocked.get() {
+            return;
+        }
+        let streams: Vec<_> = self.streams.borrow().iter().filter_map(Weak::upgrade).collect();
+        let any = |test: fn(&Received) -> bool| streams.iter().any(|stream| test(&stream.borrow()));
+        if any(|body| matches!(body.phase, Phase::Evicted)) || !any(Received::is_starving) {
+            return;
+        }
+        let mut bodies = streams.iter().rev().map(|stream| stream.borrow_mut());
+        let newest =
+            bodies.find(|body| body.queued_bytes > 0 && matches!(body.phase, Phase::Waiting(Some(_))));
+        if let Some(mut body) = newest
+            && let Phase::Waiting(Some(waker)) = std::mem::replace(&mut body.phase, Phase::Evicted)
+        {
+            // The next resize decides whether that was enough.
+            self.is_blocked.set(false);
+            waker.wake();
+        }
+    }
+
     pub(super) fn turn_bytes(&self) -> &Cell<usize> {
         &self.turn_bytes
     }
@@ -98,7 +149,44 @@ impl Inflow {
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
+        let polled = self.poll_next(cx);
+        if polled.is_pending() {
+            self.unblock();
+        }
+        polled
+    }
+
+    /// Ready when the request, which is not admitted yet, must be rejected so that admitted ones can receive their bodies.
+    pub(crate) fn poll_evicted(&self, cx: &Context<'_>) -> Poll<()> {
+        match &mut self.received.borrow_mut().phase {
+            Phase::Evicted => return Poll::Ready(()),
+            Phase::Waiting(waker) => *waker = Some(cx.waker().clone()),
+            Phase::Reading => {}
+        }
+        self.unblock();
+        Poll::Pending
+    }
+
+    /// Ends the period of [`Self::poll_evicted`].
+    pub(crate) fn protect(&self) {
+        if let phase @ (Phase::Waiting(_) | Phase::Evicted) = &mut self.received.borrow_mut().phase {
+            *phase = Phase::Waiting(None);
+        }
+    }
+
+    /// Marks the body as discarded, so that no other is evicted for it.
+    pub(crate) fn decline(&self) {
+        self.received.borrow_mut().is_unwanted = true;
+    }
+
+    fn unblock(&self) {
+        let connection = Rc::clone(&self.received.borrow().connection);
+        connection.unblock();
+    }
+
+    fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
         let mut received = self.received.borrow_mut();
+        received.start_reading();
         if self.has_data {
             let data = match received.pop() {
                 Some(data) => Some(data),
@@ -127,6 +215,21 @@ impl Inflow {
 }
 
 impl Received {
+    fn start_reading(&mut self) {
+        if !matches!(std::mem::replace(&mut self.phase, Phase::Reading), Phase::Reading) {
+            self.connection
+                .waiting_bytes
+                .update(|total| total - self.queued_bytes);
+        }
+    }
+
+    fn is_starving(&self) -> bool {
+        matches!(self.phase, Phase::Reading)
+            && !self.is_unwanted
+            && self.queued_bytes == 0
+            && !self.stream.is_end_stream()
+    }
+
     /// Moves the data that waits in h2 into the queue.
     fn compact(&mut self) {
         // Polling only while h2 has data never replaces the reader's waker, and h2 woke the reader when the data arrived.
@@ -163,8 +266,11 @@ impl Received {
     }
 
     fn set_queued(&mut self, bytes: usize) {
-        let total = &self.connection.queued_bytes;
-        total.set(total.get() - self.queued_bytes + bytes);
+        let change = |total| total - self.queued_bytes + bytes;
+        self.connection.queued_bytes.update(change);
+        if !matches!(self.phase, Phase::Reading) {
+            self.connection.waiting_bytes.update(change);
+        }
         self.queued_bytes = bytes;
     }
 }

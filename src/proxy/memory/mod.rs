@@ -16,6 +16,8 @@ const HYSTERESIS_PERCENT: u64 = 3;
 /// Upload windows grow until buffered HTTP/2 uploads take a quarter of the budget, or this much. More would only hide a
 /// stalled upstream.
 const UPLOAD_BYTES_MAX: u64 = 128 << 20;
+/// The bodies of requests that are not being forwarded yet may take an eighth of the budget, or this much.
+const WAITING_BYTES_MAX: u64 = 128 << 20;
 
 /// How close the node is to its budget. Each level includes the measures of those below.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +39,7 @@ pub(crate) struct MemoryBudget {
     bytes_max: AtomicU64,
     pressure: AtomicU8,
     upload_bytes: AtomicU64,
+    waiting_bytes: AtomicU64,
     /// Replaces the measurement unless it is zero, because tests share a process.
     #[cfg(test)]
     pub(crate) simulated_bytes: AtomicU64,
@@ -71,6 +74,7 @@ impl MemoryBudget {
             bytes_max: AtomicU64::new(default_bytes),
             pressure: AtomicU8::new(Pressure::Normal as u8),
             upload_bytes: AtomicU64::new(0),
+            waiting_bytes: AtomicU64::new(0),
             #[cfg(test)]
             simulated_bytes: AtomicU64::new(0),
         }
@@ -135,11 +139,30 @@ impl MemoryBudget {
 
     /// Records that one connection's buffered uploads changed from `before` to `after` bytes.
     pub(crate) fn change_upload_bytes(&self, before: usize, after: usize) {
-        if before != after {
-            // The addition wraps, which subtracts for a decrease.
-            self.upload_bytes
-                .fetch_add((after as u64).wrapping_sub(before as u64), Relaxed);
-        }
+        change(&self.upload_bytes, before, after);
+    }
+
+    /// Whether more may be buffered for requests that are not being forwarded yet.
+    pub(crate) fn has_waiting_allowance(&self) -> bool {
+        self.pressure() == Pressure::Normal
+            && self.waiting_bytes() < WAITING_BYTES_MAX.min(self.bytes_max() / 8)
+    }
+
+    /// Bytes that are buffered for such requests, over any HTTP version.
+    pub(crate) fn waiting_bytes(&self) -> u64 {
+        self.waiting_bytes.load(Relaxed)
+    }
+
+    /// Records that one connection's part of them changed from `before` to `after`.
+    pub(crate) fn change_waiting_bytes(&self, before: usize, after: usize) {
+        change(&self.waiting_bytes, before, after);
+    }
+}
+
+fn change(total: &AtomicU64, before: usize, after: usize) {
+    if before != after {
+        // The addition wraps, which subtracts for a decrease.
+        total.fetch_add((after as u64).wrapping_sub(before as u64), Relaxed);
     }
 }
 

@@ -85,3 +85,17 @@ async fn hints_of_an_upstream_reach_the_client_before_the_response_and_not_witho
     })
     .await;
 }
+
+#[tokio::test]
+async fn an_empty_http1_upload_gets_its_100_whether_it_is_admitted_or_denied() {
+    let upstream = Upstream::mirror().await;
+    let gateway = Gateway::start(upstream.address, "rules: [{name: r, windows: 1/year}]");
+    let mut client = gateway.connect().await;
+    for status in [200, 429] {
+        client
+            .send("PUT /b/k HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 0\r\n\r\n")
+            .await;
+        assert_eq!(within(client.receive()).await.status(), 100);
+        assert_eq!(within(client.receive()).await.status(), status);
+    }
+}

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
-use http::{Request, Version};
+use http::{Method, Request, Version};
 use hyper::body::{Frame, SizeHint};
 
 use crate::body::{BodySource, DISCARDED_BYTES_MAX};
@@ -17,7 +17,6 @@ use crate::connection::Connection;
 use crate::downstream::preface::Prefixed;
 use crate::expectation::waits_for_leave;
 use crate::http1::{BodyReader, Limits, RequestReader, Unread, Unsent};
-use crate::memory::Pressure;
 
 /// No more of a body is read before somebody asks for it.
 const AHEAD_BYTES_MAX: usize = 8 * 1024;
@@ -74,11 +73,12 @@ impl Wires {
     pub(super) fn read_head<B>(&mut self, request: &mut Request<B>) -> bool {
         match self.requests.read(&mut self.unread.bytes, request) {
             Ok(None) => return false,
-            Ok(Some(BodyReader::Over)) => {}
-            Ok(Some(body)) => {
-                let waits = request.version() > Version::HTTP_10 && waits_for_leave(request.headers());
-                self.begin_body(body, waits);
+            // RFC 9110 §10.1.1 allows omitting the 100 for an empty body, but boto3 and Java's HttpClient then hang.
+            Ok(Some(BodyReader::Over)) if request.method() != Method::GET && expects_continue(request) => {
+                self.send_continue();
             }
+            Ok(Some(BodyReader::Over)) => {}
+            Ok(Some(body)) => self.begin_body(body, expects_continue(request)),
             Err(violation) => {
                 request.extensions_mut().insert(violation);
                 self.failure = Some(io::ErrorKind::InvalidData);
@@ -87,10 +87,14 @@ impl Wires {
         true
     }
 
+    fn send_continue(&mut self) {
+        self.leave = Leave::Given;
+        self.unsent
+            .text()
+            .extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
+    }
+
     fn begin_body(&mut self, body: BodyReader, waits_for_leave: bool) {
-        if let BodyReader::Length(bytes) = body {
-            self.unread.expect(bytes);
-        }
         (self.body, self.is_wanted) = (body, true);
         self.note_buffered_body();
         self.connection.ledger().count_body(self.unread.bytes.len());
@@ -105,6 +109,7 @@ impl Wires {
     /// body will be read to its end, even if the upstream stops reading it.
     pub(super) fn begin_response(&mut self, is_rejection: bool) -> bool {
         let is_withheld = std::mem::replace(&mut self.leave, Leave::Settled) == Leave::Awaited;
+        self.connection.set_waiting_bytes(0);
         self.discard_buffered();
         let left = self.body.size_hint().exact();
         let is_short = left.is_some_and(|bytes| bytes <= DISCARDED_BYTES_MAX);
@@ -181,15 +186,27 @@ impl Wires {
                 Poll::Pending => {}
             }
         }
+        let is_queued = self.connection.waits_for_limits.get();
+        let polled = self.poll_ahead(is_queued, cx);
+        self.connection.set_waiting_bytes(if is_queued {
+            self.unread.bytes.capacity()
+        } else {
+            0
+        });
+        polled
+    }
+
+    /// Reads ahead of the body's reader, to notice a disconnect.
+    fn poll_ahead(&mut self, is_queued: bool, cx: &mut Context<'_>) -> Poll<io::Error> {
         if self.reader.is_some() {
             self.wake_reader_if_broken();
             return Poll::Pending;
         }
-        let is_queued = self.connection.waits_for_limits.get();
         // Of the next request, no more is read than shows that the client is there.
         let enough = if !self.has_body_left() {
+            self.unread.rest();
             1
-        } else if is_queued && self.connection.worker().memory().pressure() == Pressure::Normal {
+        } else if is_queued && self.connection.worker().memory().has_waiting_allowance() {
             QUEUED_AHEAD_BYTES_MAX
         } else {
             AHEAD_BYTES_MAX
@@ -270,6 +287,7 @@ impl Wires {
     /// The connection, for another use or its end. Whoever still reads from it fails.
     pub(super) fn take(&mut self) -> Option<Prefixed> {
         self.reader.take().into_iter().for_each(Waker::wake);
+        self.connection.set_waiting_bytes(0);
         self.stream.take()
     }
 
@@ -282,20 +300,23 @@ impl Wires {
             if let Some(failure) = self.failure {
                 return Poll::Ready(Err(failure.into()));
             }
+            if let BodyReader::Length(bytes) = self.body {
+                self.unread.expect(bytes);
+            }
             ready!(self.poll_fill(cx))?;
         }
     }
+}
+
+fn expects_continue<B>(request: &Request<B>) -> bool {
+    request.version() > Version::HTTP_10 && waits_for_leave(request.headers())
 }
 
 impl BodySource for RefCell<Wires> {
     fn poll_frame(&self, cx: &mut Context<'_>) -> Poll<io::Result<Option<Frame<Bytes>>>> {
         let mut wires = self.borrow_mut();
         if wires.leave == Leave::Awaited {
-            wires.leave = Leave::Given;
-            wires
-                .unsent
-                .text()
-                .extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
+            wires.send_continue();
             wires.connection.wake_from(cx);
         }
         let polled = wires.poll_body(cx);

@@ -62,7 +62,7 @@ async fn stall_uploads(client: &mut Peer, streams: u32) -> usize {
     sent
 }
 
-async fn upload(client: &SendRequest<Bytes>, path: &str, bytes: usize) -> ResponseFuture {
+pub(super) async fn upload(client: &SendRequest<Bytes>, path: &str, bytes: usize) -> ResponseFuture {
     let request = Request::post(format!("http://a{path}")).body(()).unwrap();
     let (response, mut body) = client
         .clone()

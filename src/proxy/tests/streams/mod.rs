@@ -5,6 +5,7 @@ mod early;
 mod memory;
 mod neighbors;
 mod pools;
+mod queued;
 
 use bytes::Bytes;
 use h2::RecvStream;
