@@ -15,6 +15,7 @@ use tower_layer::Layer;
 use tower_service::Service;
 use weir_core::limit::{Charge, Decision, HeaderNames, Outcome, headers};
 use weir_io::grpc;
+use weir_io::retry_hint::retry_hint;
 
 use crate::node::{Attempt, Node};
 use crate::rule::{KeyedRule, NoKey};
@@ -217,6 +218,13 @@ impl Policy {
         let mut response = rejection(request, answer.status, &answer.message);
         response.headers_mut().extend(answer.headers.iter().cloned());
         self.add_headers(decision, &mut response);
+        let headers = response.headers_mut();
+        let seconds = headers
+            .get(http::header::RETRY_AFTER)
+            .and_then(|value| value.to_str().ok()?.parse().ok());
+        if let Some((name, value)) = seconds.and_then(|seconds| retry_hint(seconds, grpc::is_grpc(request))) {
+            headers.entry(name).or_insert(value);
+        }
         response.extensions_mut().insert(Denied);
         Some(response)
     }

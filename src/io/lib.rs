@@ -9,6 +9,7 @@
 //! - [`pages`]: whether a web page had a browser make a request.
 //! - [`problem`]: conditions that need an operator's attention.
 //! - [`resolver`]: how names of upstreams and peers become addresses.
+//! - [`retry_hint`]: headers that tell client libraries whether to retry a denial.
 //! - [`sockets`]: listening sockets of several threads.
 
 pub mod clock;
@@ -21,4 +22,5 @@ pub mod metrics;
 pub mod pages;
 pub mod problem;
 pub mod resolver;
+pub mod retry_hint;
 pub mod sockets;

@@ -61,6 +61,22 @@ impl<'f> Fields<'f> {
         self.lengths & length_bit(name) != 0 && self.map.contains_key(name)
     }
 
+    /// The first field of the map that is called `name`.
+    #[inline]
+    pub(crate) fn get(&self, name: &HeaderName) -> Option<&HeaderValue> {
+        (self.lengths & length_bit(name) != 0).then(|| self.map.get(name))?
+    }
+
+    /// The value of the field `name`, in the map or the lines, if it is a number.
+    pub(crate) fn number(&self, name: &HeaderName) -> Option<u64> {
+        let in_lines = || {
+            let mut lines = self.lines.as_ref()?.rsplit(|byte| *byte == b'\n');
+            lines.find_map(|line| line.strip_prefix(name.as_str().as_bytes())?.strip_prefix(b":"))
+        };
+        let value = self.get(name).map(HeaderValue::as_bytes).or_else(in_lines)?;
+        std::str::from_utf8(value.trim_ascii()).ok()?.parse().ok()
+    }
+
     /// Takes those called `name` out of the map.
     #[inline]
     pub(crate) fn remove(&mut self, name: &HeaderName) {

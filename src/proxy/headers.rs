@@ -14,6 +14,9 @@ use weir_core::limit::headers::FieldSink as _;
 
 /// Names one request through all hops and logs.
 pub(super) const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+/// The `X-Request-Id` of an upstream's response, if it differs from Weir's.
+pub(super) const X_WEIR_UPSTREAM_REQUEST_ID: HeaderName =
+    HeaderName::from_static("x-weir-upstream-request-id");
 /// Whole milliseconds that a request spent in Weir.
 pub(super) const X_WEIR_PROXY_LATENCY: HeaderName = HeaderName::from_static("x-weir-proxy-latency");
 /// Whole milliseconds from sending a request upstream to the head of its response.

@@ -165,6 +165,7 @@ async fn keep_fresh(keys: Arc<PublishedKeys>, connector: Rc<Connector>, signals:
                 if failures == 0 {
                     weir_io::log::warn!(%url, %error, "failed to fetch JWKS");
                 }
+                keys.fetch_failed(error.to_string());
                 failures += 1;
                 pause_after(failures)
             }

@@ -15,7 +15,7 @@ use super::tallies::{Responses, RouteName, Tallies, Tally};
 use weir_io::metrics::{Metric, counter, gauge, histogram};
 use weir_io::problem::Problems;
 use weir_node::{DecisionCounts, DenialReading};
-use weir_settings::consumers::TokenRejection;
+use weir_settings::consumers::{PublishedKeys, TokenRejection};
 
 pub use weir_node::admission::{LATENCY_BUCKETS, WaitEnd};
 
@@ -27,6 +27,7 @@ pub struct ProxyMetrics {
     unrouted: Arc<Tally<Responses>>,
     decisions: Arc<DecisionCounts>,
     upstreams: ArcSwapOption<Upstreams>,
+    issuer_keys: ArcSwap<Vec<Arc<PublishedKeys>>>,
     access_log: ArcSwapOption<LostLines>,
     /// What former access logs dropped.
     dropped_before: AtomicU64,
@@ -443,6 +444,7 @@ impl ProxyMetrics {
             routes,
             decisions: Arc::new(DecisionCounts::new(workers)),
             upstreams: ArcSwapOption::empty(),
+            issuer_keys: ArcSwap::default(),
             access_log: ArcSwapOption::empty(),
             dropped_before: AtomicU64::new(0),
             certificates: ArcSwap::default(),
@@ -483,8 +485,9 @@ impl ProxyMetrics {
         self.decisions.denials()
     }
 
-    /// Reads these upstreams from now on.
-    pub(super) fn watch(&self, upstreams: &Arc<Upstreams>) {
+    /// Reads these upstreams and issuers from now on.
+    pub(super) fn watch(&self, upstreams: &Arc<Upstreams>, issuer_keys: Vec<Arc<PublishedKeys>>) {
+        self.issuer_keys.store(issuer_keys.into());
         self.upstreams.store(Some(Arc::clone(upstreams)));
     }
 
@@ -528,6 +531,13 @@ impl ProxyMetrics {
             .iter()
             .flat_map(|upstreams| upstreams.failing())
             .collect()
+    }
+
+    /// The key sets of the token issuers in the active configuration.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn issuer_keys(&self) -> Arc<Vec<Arc<PublishedKeys>>> {
+        self.issuer_keys.load_full()
     }
 
     /// Whether some changed certificate files are not in force.

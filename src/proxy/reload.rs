@@ -202,7 +202,9 @@ impl Successor {
         let shared = former
             .shared
             .followed_by(self.config, self.tables, self.upstreams, self.access_log);
-        shared.metrics().watch(&shared.upstreams);
+        shared
+            .metrics()
+            .watch(&shared.upstreams, shared.consumers.published());
         let known = former.shared.access_log.as_ref();
         if let Some(log) = &shared.access_log
             && !known.is_some_and(|known| Arc::ptr_eq(known, log))

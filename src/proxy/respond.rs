@@ -12,9 +12,12 @@ use http::{HeaderMap, Response, StatusCode};
 use super::charge::Barred;
 use super::metrics::RefusalReason;
 use super::upstream::UpstreamError;
+use crate::fields::Fields;
 use crate::http1::Violation;
 use weir_core::limit::DeniedAnswer;
+use weir_core::limit::headers::FieldSink as _;
 use weir_io::grpc;
+use weir_io::retry_hint::retry_hint;
 
 /// Why Weir answers a request itself.
 #[derive(Debug)]
@@ -227,6 +230,16 @@ impl Audience {
             is_grpc: grpc::is_grpc(headers),
         }
     }
+
+    /// Repeats the `Retry-After` of a denial in the header that the client's library reads, unless the operator has set that.
+    pub(super) fn add_retry_hint(&self, fields: &mut Fields<'_>) {
+        let hint = fields
+            .number(&header::RETRY_AFTER)
+            .and_then(|seconds| retry_hint(seconds, self.is_grpc));
+        if let Some((name, value)) = hint.filter(|(name, _)| !fields.has(name)) {
+            fields.set(&name, &value);
+        }
+    }
 }
 
 /// The response that tells `audience` of `refusal`, in a `body` of its text.
@@ -238,6 +251,9 @@ pub(super) fn refuse<B>(
 ) -> Response<B> {
     if audience.is_grpc && !refusal.status().is_success() {
         let mut response = Response::new(body(Bytes::new()));
+        if let Refusal::Denied(answer) = refusal {
+            response.headers_mut().extend(answer.headers.iter().cloned());
+        }
         grpc::tell(&mut response, refusal.status(), refusal.words());
         return response;
     }

@@ -95,7 +95,9 @@ impl ProxyShared {
         };
         let tables = Tables::new(&config);
         let shared = Self::build(config, tables, lasting, Arc::new(upstreams), None);
-        shared.metrics().watch(&shared.upstreams);
+        shared
+            .metrics()
+            .watch(&shared.upstreams, shared.consumers.published());
         shared
     }
 
@@ -233,6 +235,10 @@ impl ProxyShared {
     pub(crate) fn name_of(&self, destination: &Destination) -> Option<&str> {
         let config = self.config.upstreams.get(destination.upstream()?)?;
         Some(&config.name)
+    }
+
+    pub(crate) fn router(&self) -> &Router {
+        &self.router
     }
 
     pub(crate) fn route(&self, wanted: &Wanted<'_>) -> Option<(&RouteState, Hit<'_>)> {

@@ -50,6 +50,10 @@ impl PlannedKey {
         }
     }
 
+    pub(super) fn has_path(&self) -> bool {
+        self.count_by.parts().contains(&CountBy::Path)
+    }
+
     /// The key that the request of `subject` counts under.
     #[inline]
     pub(super) fn hash(&self, subject: &Subject<'_>, hasher: &IdentityHasher) -> Result<KeyHash, Lacking> {

@@ -233,9 +233,21 @@ impl ChargePlan {
 
     /// Whether the rules apply to, spare and refuse requests for one path as those for the other.
     pub(super) fn concerns_alike(&self, one: &str, other: &str) -> bool {
+        self.gates().all(|gate| gate.concerns_alike(one, other))
+    }
+
+    /// Whether a rule selects, exempts or denies `directory` or a path in it.
+    pub(super) fn names_path_in(&self, directory: &str) -> bool {
+        self.gates().any(|gate| gate.names_path_in(directory))
+    }
+
+    pub(super) fn counts_by_path(&self) -> bool {
+        self.entries.iter().any(|planned| planned.key.has_path())
+    }
+
+    fn gates(&self) -> impl Iterator<Item = &Arc<Gate>> {
         let gates = self.entries.iter().map(|planned| &planned.gate);
-        let mut gates = gates.chain([&self.everywhere]).flatten();
-        gates.all(|gate| gate.concerns_alike(one, other))
+        gates.chain([&self.everywhere]).flatten()
     }
 
     /// The charges for the request of `subject`; none where it is spared. Rules that would refuse it, but only shadow,

@@ -67,6 +67,19 @@ impl Gate {
         lists.all(|named| named.has_path(one) == named.has_path(other))
     }
 
+    /// Whether one of its lists has `directory` or a path in it.
+    pub(super) fn names_path_in(&self, directory: &str) -> bool {
+        let mut paths = self
+            .only
+            .iter()
+            .chain([&self.exempt, &self.deny])
+            .flat_map(|named| &named.paths);
+        paths.any(|path| {
+            path.strip_prefix(directory)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        })
+    }
+
     fn look(&self, subject: &Subject<'_>) -> Passage {
         if !self.only.iter().all(|only| only.has(subject)) {
             Passage::Elsewhere

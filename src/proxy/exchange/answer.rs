@@ -18,7 +18,8 @@ use super::receive::Received;
 use crate::connection::{InFlight, Tunnel};
 use crate::fields::{ADDED_BYTES, Fields, has_date};
 use crate::headers::{
-    self, X_REQUEST_ID, X_WEIR_NODE, X_WEIR_PROXY_LATENCY, X_WEIR_UPSTREAM_LATENCY, X_WEIR_WINDOW,
+    self, X_REQUEST_ID, X_WEIR_NODE, X_WEIR_PROXY_LATENCY, X_WEIR_UPSTREAM_LATENCY,
+    X_WEIR_UPSTREAM_REQUEST_ID, X_WEIR_WINDOW,
 };
 use crate::respond::{Refusal, refuse};
 use crate::route::OwnAnswer;
@@ -137,6 +138,9 @@ impl Answered {
                 fields.set_number(&X_WEIR_WINDOW, state.window.start.0);
             }
         }
+        if matches!(self.said, Said::Weir(Refusal::Denied(_))) {
+            received.audience.add_retry_hint(&mut fields);
+        }
         self.response.body_mut().lines = lines;
         if is_http1 {
             self.finish_http1(received, report, is_last);
@@ -202,6 +206,13 @@ fn pass_back(passed: Passed, received: &Received<'_>, mut in_flight: InFlight) -
     *response.version_mut() = Version::HTTP_11;
     let mut fields = Fields::new(response.headers_mut(), lines.as_mut());
     fields.append(&header::VIA, &headers::via(version));
+    if let Some(id) = fields
+        .get(&X_REQUEST_ID)
+        .filter(|id| **id != received.request_id)
+        .cloned()
+    {
+        fields.set_unique(&X_WEIR_UPSTREAM_REQUEST_ID, &id);
+    }
     fields.set_number(&X_WEIR_PROXY_LATENCY, millis(times.asked - received.started));
     fields.set_number(&X_WEIR_UPSTREAM_LATENCY, millis(times.answered - times.asked));
     response.body_mut().lines = lines.unwrap_or_default();

@@ -1,5 +1,6 @@
 //! Routed: the route that takes a request, whose terms it meets.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 
 use http::{HeaderValue, Request};
@@ -12,7 +13,9 @@ use crate::body::Inbound;
 use crate::charge::Subject;
 use crate::forwarding::client_scheme;
 use crate::respond::Refusal;
-use crate::route::{Asked, Destination, RouteState, Step, Visitor, Wanted, make_no_difference};
+use crate::route::{
+    Asked, Destination, RouteState, Step, Visitor, Wanted, make_no_difference, may_keep_dots,
+};
 use weir_settings::config::{IdGenerator, PathMatch, UrlScheme};
 use weir_settings::path::{PathError, RequestPath};
 
@@ -27,6 +30,7 @@ pub(super) struct Routed<'r, 'c> {
     pub(super) host: &'r str,
     pub(super) path: RequestPath<'r>,
     pub(super) scheme: UrlScheme,
+    may_keep_dots: bool,
 }
 
 /// Finds the route of `request`, which is for `host`.
@@ -70,7 +74,9 @@ pub(super) fn route<'r, 'c>(
     if let Some(answer) = route.admit((request.method(), request.headers()), &visitor, marks)? {
         return Err(OwnReply::Route(Box::new(answer)));
     }
+    let is_normal = matches!(path.normal(), Cow::Borrowed(_));
     Ok(Routed {
+        may_keep_dots: !is_normal && may_keep_dots(request.uri().path(), &wanted, route, shared.router()),
         received,
         request,
         route,
@@ -116,6 +122,7 @@ impl<'c> Routed<'_, 'c> {
             path: self.path.normal(),
             sent: self.request.uri().path_and_query(),
             headers: self.request.headers(),
+            may_keep_dots: self.may_keep_dots,
         };
         let slashes = self.received.shared().config().routing.escaped_slashes;
         destination.step(self.matched, &asked, slashes).map_err(bad_path)

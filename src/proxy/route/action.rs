@@ -32,6 +32,8 @@ pub(crate) struct Asked<'r> {
     /// As it was sent.
     pub(crate) sent: Option<&'r PathAndQuery>,
     pub(crate) headers: &'r HeaderMap,
+    /// Its dot segments cannot bypass a route or a rule.
+    pub(crate) may_keep_dots: bool,
 }
 
 impl Asked<'_> {
@@ -251,14 +253,17 @@ impl Forwarding {
         Cow::Owned(worked_out.headers(changes, &said))
     }
 
-    /// What was sent, if it has no dot segments and the route does not change it.
+    /// What was sent, unless the route changes it or its dot segments must be resolved.
     fn path(
         &self,
         matched: &PathMatch,
         asked: &Asked<'_>,
         slashes: EscapedSlashes,
     ) -> Result<PathAndQuery, PathError> {
-        let written = asked.written();
+        let written = match asked.sent {
+            Some(sent) if asked.may_keep_dots && self.path.is_none() => Written::normally(sent.path()),
+            _ => asked.written(),
+        };
         let mut changed = match &self.path {
             Some(change) => changed_path(change, matched, (&**asked.path, &written), slashes)?,
             None if *asked.path == "/" && self.root.is_empty() => String::new(),

@@ -109,6 +109,17 @@ impl Router {
             path: &candidate.conditions.path,
         })
     }
+
+    /// Whether the paths in `directory` may have different routes, for the listener and host of `wanted`.
+    pub(super) fn divides(&self, wanted: &Wanted<'_>, directory: &str) -> bool {
+        let divides = |table: &Table| table.divides(directory).then_some(0);
+        let mut ranks = self
+            .indexes
+            .get(wanted.listener)
+            .into_iter()
+            .flat_map(|index| &index.0);
+        ranks.any(|(_, hosts)| hosts.in_tables_of(wanted.host, divides).is_some())
+    }
 }
 
 impl Index {

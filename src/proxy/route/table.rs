@@ -67,6 +67,20 @@ impl Table {
         search.at(&self.root, segments(wanted.path))
     }
 
+    /// Whether some match may accept only a part of the paths in `directory`, which has no trailing slash.
+    pub(super) fn divides(&self, directory: &str) -> bool {
+        let mut names = directory.split('/').skip(1);
+        let node = names.try_fold(&self.root, |node, name| {
+            node.children.get(name).map(|child| &**child)
+        });
+        let is_divided = |node: &Node| {
+            !(node.children.is_empty()
+                && node.exact.is_empty()
+                && node.starts.iter().all(|(part, _)| part.is_empty()))
+        };
+        !self.patterns.is_empty() || node.is_some_and(is_divided)
+    }
+
     /// The node of a path; without one, the root.
     fn node_of(&mut self, path: Option<&str>) -> &mut Node {
         let mut node = &mut self.root;

@@ -78,3 +78,35 @@ async fn a_grpc_client_is_refused_by_a_grpc_status_and_counted_by_what_that_stan
         .collect();
     assert_eq!(refused, [("malformed", 1), ("no_route", 1), ("rate_limit", 2)]);
 }
+
+#[tokio::test]
+async fn a_denial_tells_client_libraries_whether_and_when_to_retry() {
+    let upstream = Upstream::mirror().await;
+    let own = "denied: {headers: {grpc-retry-pushback-ms: '7', x-should-retry: 'true'}}";
+    for (rule, pushback, should_retry) in [
+        ("rate: 1/60s".to_owned(), Some(30_000..=60_000), None),
+        ("rate: 1/30d".to_owned(), Some(-1..=-1), Some("false")),
+        (format!("rate: 1/30d, {own}"), Some(7..=7), Some("true")),
+        ("rate: 1/30d, headers: none".to_owned(), None, None),
+    ] {
+        let gateway = Gateway::start(upstream.address, &format!("rules: [{{name: r, {rule}}}]"));
+        let ask = || within(gateway.ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n"));
+        assert_eq!(ask().await.field("x-should-retry"), None);
+        assert_eq!(
+            ask().await.field("x-should-retry").as_deref(),
+            should_retry,
+            "{rule}"
+        );
+        let (_, headers, _) = within(call(&gateway, "/", "application/grpc")).await;
+        let millis = headers
+            .get("grpc-retry-pushback-ms")
+            .map(|value| value.to_str().unwrap().parse::<i64>().unwrap());
+        assert_eq!(millis.is_some(), pushback.is_some(), "{rule}");
+        assert!(
+            millis
+                .zip(pushback)
+                .is_none_or(|(millis, range)| range.contains(&millis)),
+            "{rule}: {millis:?}"
+        );
+    }
+}

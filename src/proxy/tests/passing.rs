@@ -504,3 +504,24 @@ async fn the_last_response_of_a_connection_arrives_together_with_its_end() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn the_request_id_of_an_upstream_reaches_the_client_unless_it_is_an_echo() {
+    let upstream = Upstream::play(|mut peer, _| async move {
+        while let Some(request) = peer.head().await {
+            let echo = request
+                .field("x-request-id")
+                .filter(|_| request.head.contains("/echo"));
+            let id = echo.unwrap_or("req_1".to_owned());
+            peer.send(&format!("HTTP/1.1 204 No Content\r\nX-Request-Id: {id}\r\n\r\n"))
+                .await;
+        }
+    })
+    .await;
+    let gateway = Gateway::start(upstream.address, "");
+    for (path, expected) in [("/", Some("req_1")), ("/echo", None)] {
+        let response = within(gateway.ask(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))).await;
+        assert_eq!(response.field("x-weir-upstream-request-id").as_deref(), expected);
+        assert!(!response.field("x-request-id").unwrap().contains("req_1"));
+    }
+}

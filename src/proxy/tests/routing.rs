@@ -138,7 +138,7 @@ async fn routes_see_one_form_of_a_path_and_upstreams_what_was_written() {
     );
     within(async {
         for (target, forwarded) in [
-            ("/a/./b/../%7e?q=/../%2F", "/a/%7e?q=/../%2F"),
+            ("/a/./b/../%7e?q=/../%2F", "/a/./b/../%7e?q=/../%2F"),
             ("//x///y", "/x///y"),
             ("/caf%c3%a9", "/caf%c3%a9"),
             ("/../../etc", "/etc"),
@@ -182,6 +182,46 @@ async fn routes_see_one_form_of_a_path_and_upstreams_what_was_written() {
         assert_eq!(gateway.get("h", "/a%00", "").await.status(), 400);
     })
     .await;
+}
+
+#[tokio::test]
+async fn dot_segments_are_forwarded_unless_a_reading_could_bypass_a_route_or_a_rule() {
+    let app = named("app").await;
+    let all = "{name: all, upstream: up}";
+    let route = |conditions: &str| {
+        format!("routes: [{{name: other, {conditions}, respond: {{status: 403}}}}, {all}]")
+    };
+    let rule = |keys: &str| format!("rules: [{{name: r, windows: 99/year, {keys}}}]");
+    let (current, parent) = (("/b/./k", "/b/k"), ("/b/x/%2e./k", "/b/k"));
+    for (config, (sent, resolved), is_kept) in [
+        (String::new(), current, true),
+        (String::new(), parent, true),
+        (String::new(), ("/b/../../k", "/k"), false),
+        (String::new(), ("/b/;x/../k", "/b/k"), false),
+        (String::new(), ("/b/%2F/../k", "/b/k"), false),
+        (route("path_prefix: /c"), parent, true),
+        (route("path_prefix: /c"), ("/c/../b", "/b"), false),
+        (route("path_prefix: /b/x"), parent, false),
+        (route("path_prefix: /b/x, hosts: other.test"), parent, true),
+        (route("path_regex: '/b/\\./.*'"), current, false),
+        (rule("for: 'path:/b/x'"), parent, false),
+        (rule("for: 'path:/bx'"), parent, true),
+        (rule("by: ip+path"), current, true),
+        (rule("by: ip+path"), parent, false),
+        (
+            "routes: [{name: b, path_prefix: /b, rewrite: {prefix: /b}, upstream: up}]".to_owned(),
+            current,
+            false,
+        ),
+    ] {
+        let gateway = Gateway::start(app.address, &config);
+        let expected = format!("app GET {} HTTP/1.1", if is_kept { sent } else { resolved });
+        assert_eq!(
+            seen(&within(gateway.get("h", sent, "")).await),
+            expected,
+            "{config}"
+        );
+    }
 }
 
 #[tokio::test]

@@ -142,6 +142,7 @@ pub struct PublishedKeys {
     is_missed: AtomicBool,
     /// Never locked for a token with a cached key.
     misses: Mutex<KeyMisses>,
+    failure: ArcSwapOption<String>,
 }
 
 /// A document holds no keys.
@@ -163,6 +164,7 @@ impl PublishedKeys {
             keys: ArcSwapOption::empty(),
             is_missed: AtomicBool::new(false),
             misses: Mutex::default(),
+            failure: ArcSwapOption::empty(),
         })
     }
 
@@ -211,7 +213,28 @@ impl PublishedKeys {
         let mut misses = self.misses();
         self.keys.store(Some(Arc::new(keys)));
         misses.fetch_succeeded();
+        self.failure.store(None);
         Ok(count)
+    }
+
+    /// Records why a fetch failed.
+    #[doc(hidden)]
+    pub fn fetch_failed(&self, reason: String) {
+        self.failure.store(Some(reason.into()));
+    }
+
+    /// Why the last fetch failed, if it did.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn failure(&self) -> Option<String> {
+        self.failure.load().as_deref().cloned()
+    }
+
+    /// Whether any fetch has succeeded.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_keys(&self) -> bool {
+        self.keys.load().is_some()
     }
 
     /// Whether a token has needed a key that is not cached since the last call.

@@ -12,6 +12,7 @@ fn led_to(settings: &str, url: &str) -> String {
     let hit = router.find(&request.wanted(&path)).expect("a route");
     let states = states(&routes);
     let asked = Asked {
+        may_keep_dots: false,
         scheme: UrlScheme::Http,
         host: &request.host,
         path: &path,

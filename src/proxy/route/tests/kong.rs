@@ -214,6 +214,7 @@ proptest! {
             let found = hit.map(|hit| {
                 let route = &config.routes[hit.route];
                 let asked = Asked {
+may_keep_dots: false,
                     scheme: UrlScheme::Http,
                     host: &request.host,
                     path: &path,

@@ -1,0 +1,21 @@
+//! Translates the `Retry-After` of a denial for clients that ignore it or follow it without a bound. Pure.
+
+use http::{HeaderName, HeaderValue};
+
+/// gRPC proposal A6, "Pushback". A negative value forbids retries.
+const GRPC_PUSHBACK: HeaderName = HeaderName::from_static("grpc-retry-pushback-ms");
+/// Read by the SDKs of OpenAI and Anthropic.
+const SHOULD_RETRY: HeaderName = HeaderName::from_static("x-should-retry");
+
+/// A library that sleeps longer appears to hang, so it should report the denial instead. Limits per minute stay below this.
+const WAIT_SECONDS_MAX: u64 = 60;
+
+/// Returns the header for a client that must wait for `seconds`, if it needs one.
+pub fn retry_hint(seconds: u64, is_grpc: bool) -> Option<(HeaderName, HeaderValue)> {
+    match (is_grpc, seconds > WAIT_SECONDS_MAX) {
+        (true, true) => Some((GRPC_PUSHBACK, HeaderValue::from_static("-1"))),
+        (true, false) => Some((GRPC_PUSHBACK, (seconds * 1000).into())),
+        (false, true) => Some((SHOULD_RETRY, HeaderValue::from_static("false"))),
+        (false, false) => None,
+    }
+}
