@@ -17,6 +17,7 @@ mod occupancy;
 mod problems;
 mod reload;
 mod roster;
+mod signing_keys;
 mod snapshots;
 mod standalone;
 mod standing;
@@ -284,6 +285,7 @@ impl Gateway {
             closed: Arc::clone(&closed),
             objects: objects.as_ref().map(Followed::seen),
             occupancy: Arc::default(),
+            key_wait: signing_keys::KeyWait::default(),
             monitor: Arc::clone(node.monitor()),
         };
         let addresses = Addresses {

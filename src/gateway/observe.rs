@@ -15,6 +15,7 @@ use super::Shown;
 use super::objects::SeenObjects;
 use super::occupancy::Occupancy;
 use super::reload::ReloadCounts;
+use super::signing_keys::KeyWait;
 use super::standing::Standing;
 use weir_admin::metrics::{
     self, DecisionCount, DiscoveryReading, GossipReading, HistogramReading, Metrics, Scrape, WaitReading,
@@ -58,6 +59,7 @@ pub(super) struct Observed {
     pub(super) objects: Option<SeenObjects>,
     pub(super) occupancy: Arc<Occupancy>,
     pub(super) monitor: Arc<Monitor>,
+    pub(super) key_wait: KeyWait,
 }
 
 #[async_trait]
@@ -78,7 +80,7 @@ impl Node for Observed {
     }
 
     fn serves(&self) -> bool {
-        self.missing_to_serve() == [None; 3] && !self.closed.load(Ordering::Acquire)
+        self.missing_to_serve() == [None; 4] && !self.closed.load(Ordering::Acquire)
     }
 
     fn peers(&self) -> PeersView {
@@ -262,17 +264,23 @@ impl Node for Observed {
 
 impl Observed {
     /// Returns the reasons why this node is not ready, other than a shutdown.
-    fn missing_to_serve(&self) -> [Option<&'static str>; 3] {
+    fn missing_to_serve(&self) -> [Option<&'static str>; 4] {
         let joining = !self.cluster.ready();
         let superseded = self.cluster.superseded();
         let unheard = self
             .objects
             .as_ref()
             .is_some_and(|objects| !objects.are_in_force());
+        let lacks_keys = !joining
+            && !unheard
+            && self
+                .key_wait
+                .lasts(&self.proxy_metrics, &self.cluster, &self.monitor);
         [
             joining.then_some("waiting for the initial counter sync with peers"),
             superseded.then_some("a newer process is running with the same node ID"),
             unheard.then_some("waiting for Gateways and routes from the Kubernetes API server"),
+            lacks_keys.then_some("waiting for JWT signing keys that a peer has"),
         ]
     }
 

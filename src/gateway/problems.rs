@@ -54,6 +54,7 @@ impl Parts {
         problems.extend(self.objects.iter().flat_map(SeenObjects::problems));
         let upstreams = proxy.failing_upstreams().into_iter();
         problems.extend(upstreams.map(|(name, why)| Problem::UpstreamFails { name, why }));
+        problems.extend(super::signing_keys::problems(proxy));
         problems
     }
 }

@@ -28,6 +28,7 @@ mod rotation;
 mod scaling;
 mod secrets;
 mod shutdown;
+mod signing_keys;
 mod snapshot;
 mod status;
 mod time;

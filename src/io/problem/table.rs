@@ -88,6 +88,10 @@ pub enum Problem {
     CertificateRefused,
     /// The last requests to an upstream have all failed.
     UpstreamFails { name: String, why: String },
+    /// No fetch of a token issuer's keys has succeeded.
+    SigningKeysMissing { url: String, why: String },
+    /// The last fetch failed, so earlier keys are in use.
+    SigningKeysStale { url: String, why: String },
     /// Requests or connections were recently shed to stay within the memory budget.
     MemoryPressure,
 }
@@ -268,6 +272,20 @@ impl Problem {
                 format!("requests from {nodes} to upstream {name} are failing: {why}"),
                 "check that its endpoints are running, correctly configured and reachable; this finding clears when a request \
                  gets a response, or after a minute without requests",
+            ),
+            Self::SigningKeysMissing { url, why } => Finding::new(
+                Now,
+                "signing-keys-missing",
+                format!(
+                    "tokens get 503 on {nodes}, because the signing keys at {url} cannot be fetched: {why}"
+                ),
+                "check the URL, its CA and `HTTPS_PROXY`; do not restart nodes that still have the keys",
+            ),
+            Self::SigningKeysStale { url, why } => Finding::new(
+                Soon,
+                "signing-keys-stale",
+                format!("the signing keys at {url} cannot be refreshed on {nodes}: {why}"),
+                "check the issuer; cached keys remain in use until the node restarts",
             ),
             Self::MemoryPressure => Finding::new(
                 Now,

@@ -1,0 +1,79 @@
+//! Reports token issuers whose signing keys this node lacks, and keeps such a node from replacing one that has them.
+//!
+//! A node waits only before it is first ready, and only while a peer serves with those keys. An issuer's outage therefore
+//! stops a rollout, but never leaves the cluster without a ready node.
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use weir_cluster::ClusterHandle;
+use weir_io::problem::Problem;
+use weir_node::Monitor;
+use weir_proxy::ProxyMetrics;
+use weir_settings::consumers::PublishedKeys;
+
+/// Short enough that a URL is published to peers without further truncation.
+const URL_BYTES_MAX: usize = 200;
+
+/// Returns a problem for each key set whose last fetch failed.
+pub(super) fn problems(proxy: &ProxyMetrics) -> Vec<Problem> {
+    let problem = |keys: &PublishedKeys| {
+        let (url, why) = (url_of(keys), keys.failure()?);
+        Some(match keys.has_keys() {
+            true => Problem::SigningKeysStale { url, why },
+            false => Problem::SigningKeysMissing { url, why },
+        })
+    };
+    proxy
+        .issuer_keys()
+        .iter()
+        .filter_map(|keys| problem(keys))
+        .collect()
+}
+
+fn url_of(keys: &PublishedKeys) -> String {
+    let mut url = keys.url().to_string();
+    url.truncate(url.floor_char_boundary(URL_BYTES_MAX));
+    url
+}
+
+/// The last condition for a node's first readiness.
+#[derive(Default)]
+pub(super) struct KeyWait {
+    has_ended: AtomicBool,
+}
+
+impl KeyWait {
+    /// Whether the node must still wait. Call it only when all other conditions are met, because the first `false` is final.
+    pub(super) fn lasts(&self, proxy: &ProxyMetrics, cluster: &ClusterHandle, monitor: &Monitor) -> bool {
+        if !self.has_ended.load(Relaxed) && !peer_has_missing_keys(proxy, cluster, monitor) {
+            self.has_ended.store(true, Relaxed);
+        }
+        !self.has_ended.load(Relaxed)
+    }
+}
+
+/// A ready peer is assumed to have the keys that it does not report as missing.
+fn peer_has_missing_keys(proxy: &ProxyMetrics, cluster: &ClusterHandle, monitor: &Monitor) -> bool {
+    let keys = proxy.issuer_keys();
+    let missing: Vec<_> = keys
+        .iter()
+        .filter(|keys| !keys.has_keys())
+        .map(|keys| url_of(keys))
+        .collect();
+    let (members, unready, problems) = (cluster.members(), cluster.missing(), monitor.peer_problems());
+    let peers = members
+        .iter()
+        .filter(|member| member.is_staying_peer())
+        .map(|member| &member.replica);
+    peers
+        .filter(|peer| unready.get(peer).is_none_or(Vec::is_empty))
+        .any(|peer| {
+            let lacks = |wanted: &String| {
+                let mut reported = problems.get(peer).into_iter().flatten();
+                reported.any(
+                    |problem| matches!(problem, Problem::SigningKeysMissing { url, .. } if url == wanted),
+                )
+            };
+            !missing.iter().all(lacks)
+        })
+}
