@@ -1,9 +1,14 @@
 //! Every command that reads YAML rejects oversized expansions with a message, within a memory limit.
 
-use std::process::Command;
+use std::io::{BufRead as _, BufReader};
+use std::process::{Command, Stdio};
+use std::sync::mpsc::channel;
+use std::time::Duration;
 
 /// Far below the gigabytes that the inputs expand to.
 const MEMORY_KIB: usize = 1 << 20;
+
+const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Inputs, each with a part of its error message.
 fn inputs() -> [(String, &'static str); 3] {
@@ -34,17 +39,37 @@ fn all_readers_have_the_same_bounds() {
     for (input, message) in inputs() {
         std::fs::write(root.join("config/input.yaml"), input).unwrap();
         for command in &commands {
-            let output = Command::new("/bin/sh")
-                .args(["-c", &format!("ulimit -d {MEMORY_KIB} && exec \"$0\" {command}")])
+            let mut child = Command::new("/bin/sh")
+                .args([
+                    "-c",
+                    &format!("ulimit -d {MEMORY_KIB} && exec \"$0\" {command} 2>&1"),
+                ])
                 .arg(env!("CARGO_BIN_EXE_weir"))
                 .current_dir(root)
                 .env_clear()
                 .env("RUNTIME_ROOT", root)
+                .env("USE_STATSD", "false")
                 .envs(["HOST", "GRPC_HOST", "DEBUG_HOST"].map(|name| (name, "127.0.0.1")))
-                .output()
+                .envs(["PORT", "GRPC_PORT", "DEBUG_PORT"].map(|name| (name, "0")))
+                .stdout(Stdio::piped())
+                .spawn()
                 .unwrap();
-            let text = String::from_utf8_lossy(&output.stderr) + String::from_utf8_lossy(&output.stdout);
-            assert_eq!(output.status.code(), Some(1), "{command}: {text}");
+            let (output, (sender, lines)) = (BufReader::new(child.stdout.take().unwrap()), channel());
+            std::thread::spawn(move || {
+                output
+                    .lines()
+                    .map_while(Result::ok)
+                    .try_for_each(|line| sender.send(line))
+            });
+            let mut text = String::new();
+            while !text.contains(message)
+                && let Ok(line) = lines.recv_timeout(DEADLINE)
+            {
+                text += &line;
+            }
+            // `weir ratelimit` keeps running, and waits for a valid file.
+            child.kill().unwrap();
+            child.wait().unwrap();
             assert!(text.contains(message), "{command}: {text}");
         }
     }
