@@ -207,7 +207,7 @@ class Target:
     address: Address
     certificate: bytes | None = None
 
-    def channel(self, *more: tuple[str, int | str]) -> grpc.Channel:
+    def channel(self, *more: tuple[str, int]) -> grpc.Channel:
         address, options = "{}:{}".format(*self.address), [*OPTIONS, *more]
         if self.certificate is None:
             return grpc.insecure_channel(address, options)

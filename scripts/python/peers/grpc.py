@@ -75,10 +75,11 @@ def outcome(call: Any) -> str:
 def retries(report: Report, server: Address) -> None:
     """A client with a retry policy waits out a short denial, and reports a long one without retrying."""
     service_config = json.dumps({"methodConfig": [{"name": [{}], "retryPolicy": RETRY_POLICY}]})
+    options = [("grpc.service_config", service_config), ("grpc.enable_http_proxy", 0)]
     for rate, expected in (("1/3s", "OK"), ("1/30d", "RESOURCE_EXHAUSTED: API rate limit exceeded")):
         with (
             Weir(calls.config(server, rules=[{"name": "calls", "rate": rate}])) as weir,
-            calls.Target(weir.address).channel(("grpc.service_config", service_config)) as channel,
+            grpc.insecure_channel("{}:{}".format(*weir.address), options) as channel,
         ):
             call = calls.method(channel, "unary_unary", "Unary")
             found = [outcome(call), outcome(call), weir.metric("weir_requests_refused_total", "rate_limit")]

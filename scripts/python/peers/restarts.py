@@ -118,6 +118,6 @@ def run(report: Report, certificate: Certificate) -> None:
             haproxy = restart_in_turn(name, front, addresses)
         losses = (("Weir", weir), ("HAProxy", haproxy))
         detail = ", ".join(f"{who} lost {load.lost('GET', 'POST')} of {load.total()}" for who, load in losses)
-        # A server may drop a POST that it has received as it stops. No gateway can repeat that, and its number is chance.
+        # A server may drop a POST that it has received as it stops. No gateway can repeat that.
         unavoidable = METHODS.count("POST") * len(addresses)
         report.check(f"{name}: rolling restart", weir.lost("GET") == 0 and weir.lost("POST") <= unavoidable, detail)
