@@ -324,16 +324,17 @@ fn count(world: &mut World, clients: std::ops::Range<u64>) -> usize {
 
 #[test]
 fn a_joiner_that_has_no_room_for_all_of_a_peers_rows_does_not_ask_for_them_again_and_again() {
-    // More than half of a table is too much for one replica.
-    let sent = [400, 900].map(|keys| {
-        let mut config = WorldConfig::quiet(1, vec![rule(&["1000/hour"])], SyncMode::Gossip);
+    let sent = [400, 3_000].map(|keys| {
+        let mut config = WorldConfig::quiet(2, vec![rule(&["1000/hour"])], SyncMode::Gossip);
         config.max_keys = 1_024;
         config.significance.epsilon_permille = 0;
         config.replication.significance = config.significance;
         let mut world = World::new(config, 3);
         world.run_until(Duration::from_secs(1)).unwrap();
         for number in 0..keys {
-            world.request(0, 0, client(number), Hits::ONE).unwrap();
+            world
+                .request(number as usize % 2, 0, client(number), Hits::ONE)
+                .unwrap();
         }
         world.inject(&Fault::Join);
         let mut bytes_until = |seconds| {
@@ -347,7 +348,7 @@ fn a_joiner_that_has_no_room_for_all_of_a_peers_rows_does_not_ask_for_them_again
 }
 
 #[test]
-fn a_peer_that_floods_rows_is_capped_named_and_harms_no_other_row() {
+fn a_peer_that_floods_rows_fills_no_more_than_the_table_and_erases_no_count() {
     for flood in [
         Flood::Keys,
         Flood::Future,
@@ -356,13 +357,19 @@ fn a_peer_that_floods_rows_is_capped_named_and_harms_no_other_row() {
         Flood::Logs,
         Flood::Subjects,
     ] {
-        let (world, denied) = flooded(flood, 512);
+        let (mut world, denied) = flooded(flood, 512);
         assert!(world.faults().flooded >= 24_000, "{flood:?}");
-        let judged = [world.check_flood(), world.check_converged(), world.check_kept()];
+        let judged = [world.check_flood(), world.check_claimed(), world.check_kept()];
         for outcome in judged {
             outcome.unwrap_or_else(|violation| panic!("{flood:?}: {violation}"));
         }
-        assert_eq!(denied, 0, "{flood:?}");
+        // New clients inherit evicted counts in a table that is 47 times over, and these are beyond the limit.
+        assert_eq!(denied > 0, flood == Flood::Counts, "{flood:?}");
+        let whole_limit = Hits::try_new(1_000).unwrap();
+        for number in 0..60 {
+            let decision = world.request(number as usize % 3, 0, client(number), whole_limit);
+            assert_ne!(decision.unwrap().outcome, Outcome::Admitted, "{flood:?}");
+        }
     }
 }
 

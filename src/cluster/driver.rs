@@ -251,10 +251,12 @@ impl Driver {
         let envelope = self.transport.envelope();
         let discovery = Arc::clone(&self.discovery.borrow());
         let alone_since = discovery.alone_since;
+        let view = self.view.borrow();
+        let members = view.members.iter().map(|member| &member.replica);
         ClusterStatus {
             alone_for: alone_since.map_or(Duration::ZERO, |since| now.monotonic.saturating_sub(since)),
             discovery,
-            peers: self.replication.peers(now),
+            peers: self.replication.peers_among(members, now),
             replication: self.replication.stats(),
             transport: self.transport.counters().snapshot(),
             sealing_key: envelope.key_id(),
@@ -263,7 +265,7 @@ impl Driver {
             escrow: self.escrow.reading(),
             audit: Arc::clone(self.replication.audit()),
             transfers: self.replication.transfer_stats(),
-            malformed_records: self.view.borrow().malformed_records,
+            malformed_records: view.malformed_records,
         }
     }
 

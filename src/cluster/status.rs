@@ -14,7 +14,7 @@ use super::transport_totals::TransportStats;
 /// A snapshot of the gossip thread, at most a moment old.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterStatus {
-    /// The peers as replication sees them, live first.
+    /// The members as replication sees them, live first.
     pub peers: Vec<PeerStatus>,
     /// Totals of the replication core.
     pub replication: ReplicationStats,

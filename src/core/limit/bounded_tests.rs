@@ -211,6 +211,10 @@ fn a_key_without_room_is_denied_or_passes_uncounted_as_configured() {
         for n in 0..64 {
             assert!(is_admitted(&limiter.check(&[client(n)], NOW)));
         }
+        // The second rule uses up its part of the reserve.
+        for n in 0..8 {
+            let _ = limiter.check(&[Charge { rule: 1, ..client(n) }], NOW);
+        }
         let late = [
             client(64),
             Charge {

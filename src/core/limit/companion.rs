@@ -13,6 +13,8 @@ pub(crate) enum Companion {
     Refunds = b'f',
     /// The hits of all holds. Each is refunded when its response counts the actual cost in the limit's own row.
     Holds = b'h',
+    /// The number of times that the holds of a key have moved to new rows.
+    Generation = b'g',
     /// The limit that the last request stated. Never replicated.
     StatedLimit = b'l',
     /// The level of a token bucket.
@@ -30,9 +32,10 @@ const PREFIX: u64 = u16::from_be_bytes(*b"w:") as u64;
 const KIND_SHIFT: u32 = 40;
 
 impl Companion {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Refunds,
         Self::Holds,
+        Self::Generation,
         Self::StatedLimit,
         Self::Level,
         Self::Denials,
@@ -42,7 +45,7 @@ impl Companion {
 
     /// Returns whether the value of a row is the maximum of the replicas' counts instead of their sum.
     pub(crate) fn is_register(self) -> bool {
-        matches!(self, Self::Level | Self::Ban | Self::Lift)
+        matches!(self, Self::Level | Self::Ban | Self::Lift | Self::Generation)
     }
 }
 

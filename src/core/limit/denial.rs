@@ -223,6 +223,9 @@ impl<'a> Look<'a> {
 
     /// Returns why a window without room denies: by hits that count, or by holds that may yet be refunded.
     fn reason_of_full(&self, counters: &Counters) -> DenialReason {
+        if self.waits_for_earlier_holds(counters) {
+            return DenialReason::InFlight;
+        }
         let last_hit = |row| Duration::from_millis(counters.last_hit_by(row, self.window));
         let is_recent = |row| self.now < self.window.start.plus(last_hit(row) + HOLD_MAX);
         if !self.step.entry.holds || !self.row.is_some_and(is_recent) {
@@ -234,6 +237,21 @@ impl<'a> Look<'a> {
         } else {
             DenialReason::Limit
         }
+    }
+
+    /// Returns whether the request would fit without the holds of the previous generation and of this one.
+    fn waits_for_earlier_holds(&self, counters: &Counters) -> bool {
+        let row = self
+            .step
+            .entry
+            .holds
+            .then(|| self.step.row_key(counters, self.window));
+        row.is_some_and(|row| {
+            let earlier = counters.earlier_holds(&row);
+            let carried = self.step.carried(self.terms, counters, self.window, self.now);
+            let spent = counters.settled(&row).saturating_sub(earlier) + carried;
+            earlier > 0 && spent + u64::from(self.step.charge.hits.get()) <= self.terms.limit
+        })
     }
 
     fn reason_of_short(&self, counters: &Counters) -> DenialReason {

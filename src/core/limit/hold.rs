@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 use super::companion::Companion;
 use super::counters::Counters;
 use super::decision::{Charge, WindowState};
-use super::key::{RowKey, RuleId};
+use super::key::RowKey;
 use super::mode::SyncMode;
 use super::pool::PoolRef;
 use super::rule::Hits;
@@ -39,10 +39,10 @@ struct Hold {
 }
 
 enum Place {
-    /// `row` has the hold, and the row of `rule` gets the cost. `carried` is the weight of the previous window.
+    /// `row` has the hold, and `costs` gets the cost. `carried` is the weight of the previous window.
     Window {
         row: RowKey,
-        rule: RuleId,
+        costs: RowKey,
         carried: u64,
     },
     Bucket(PoolRef),
@@ -83,7 +83,11 @@ impl Reservation {
             mode: terms.mode,
             place: Place::Window {
                 row: step.row_key(&self.counters, state.window),
-                rule: step.entry.id,
+                costs: RowKey {
+                    rule: step.entry.id,
+                    window: state.window,
+                    key: step.client_key(&self.counters, state.window),
+                },
                 carried: step.carried(terms, &self.counters, state.window, self.since),
             },
         });
@@ -149,8 +153,7 @@ impl Hold {
                 let tokens = cost.cast_signed() - held.cast_signed();
                 settled.wakes_replication = bucket.charge(counters, tokens, since);
             }
-            Place::Window { row, rule, carried } => {
-                let costs = RowKey { rule, ..row };
+            Place::Window { row, costs, carried } => {
                 // Under a rule that does not count responses, the hold is already in the limit's own row.
                 let (cost, held) = if costs == row {
                     (cost.saturating_sub(held), held.saturating_sub(cost))
@@ -165,6 +168,16 @@ impl Hold {
                         settled.changed.push(changed);
                     }
                 }
+                // The holds may have moved to another row meanwhile.
+                let row = if costs == row {
+                    row
+                } else {
+                    let key = counters.toggle_generation(&RowKey {
+                        key: costs.key,
+                        ..row
+                    });
+                    RowKey { key, ..row }
+                };
                 settled.used = carried + counters.net(&row, counters.counts_of(&row).total_in(self.mode));
             }
         }

@@ -322,7 +322,7 @@ impl Limiter {
             || nodes == 0
             || counts.is_far_from_limit(counts.own, terms.room, nodes)
         {
-            return self.due(terms, counts);
+            return self.due(step, terms, counts);
         }
         if !step.entry.slides
             && self
@@ -332,7 +332,7 @@ impl Limiter {
             return Due::No;
         }
         let ceiling = counts.ceiling(terms.room, nodes);
-        match self.due(terms, counts) {
+        match self.due(step, terms, counts) {
             Due::No if lease::is_low(counts.own, ceiling, counts.total(), terms.room, nodes) => Due::Wake,
             due => due,
         }
@@ -340,7 +340,7 @@ impl Limiter {
 
     /// What replication has to do with a row that was counted in by `terms`, and stands at `counts` now.
     #[inline]
-    fn due(&self, terms: Terms, counts: Counts) -> Due {
+    fn due(&self, step: &Step<'_>, terms: Terms, counts: Counts) -> Due {
         if terms.mode == SyncMode::Local {
             return Due::No;
         }
@@ -354,7 +354,8 @@ impl Limiter {
         let is_due = self.significance.is_due(unsent, remaining, replicas)
             && !self
                 .significance
-                .is_held_back(counts.own, limit.saturating_sub(remaining), limit, replicas);
+                .is_held_back(counts.own, limit.saturating_sub(remaining), limit, replicas)
+            && (step.lead.is_free() || !self.counters.is_batched_at(remaining, limit));
         if is_due { Due::Await } else { Due::No }
     }
 
@@ -658,6 +659,23 @@ impl Limiter {
     #[must_use]
     pub fn denied_keys(&self) -> &DeniedKeys {
         &self.denied_keys
+    }
+
+    /// Returns the name of the rule with the most counters in its current windows, if they take a tenth of the table.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn largest_rule(&self, now: UnixMillis) -> Option<String> {
+        let table = self.table.load();
+        let rows = |entry: &WindowEntry| {
+            let group = self.counters.find_group(entry.id, entry.period.window_at(now));
+            group.map_or(0, |group| group.len())
+        };
+        let sizes = table
+            .rules
+            .iter()
+            .map(|(place, rule)| (table.windows(place).iter().map(rows).sum::<u32>(), &rule.name));
+        let (rows, name) = sizes.max()?;
+        (rows >= self.counters.capacity() / 10).then(|| name.clone())
     }
 
     /// The table of counters, shared with replication.

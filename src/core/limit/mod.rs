@@ -60,7 +60,7 @@ mod zone;
 
 pub use admission::{Admission, AdmissionEnd, WaitLimits};
 pub use amend::{Amendment, Windows};
-pub use counters::{CounterStats, Counters, RowRef, RowView, Short, TableFull};
+pub use counters::{CapacityLoss, CapacityLosses, CounterStats, Counters, RowRef, RowView, Short, TableFull};
 pub use decision::{Charge, Decision, DenialReason, Due, Outcome, WindowState};
 pub use denied_keys::{DeniedKey, DeniedKeys};
 pub use failing::FailPolicy;

@@ -141,6 +141,58 @@ fn who_is_in_flight_holds_room_until_it_is_known_whether_it_counts() {
 }
 
 #[test]
+fn refunded_holds_never_add_up_to_a_denial_and_holds_in_flight_always_count() {
+    for (limit, mode) in [(Limit::MAX, SyncMode::Gossip), (10_500_000_000, SyncMode::Local)] {
+        let limiter = limiter(vec![failures(&[&format!("{limit}/month")])], mode);
+        let largest = [Charge {
+            hits: Hits::try_new(Hits::MAX).unwrap(),
+            ..charge(0)
+        }];
+        // Nine requests stay in flight while the holds pass the largest count 18 times.
+        let mut in_flight = std::collections::VecDeque::new();
+        for request in 0..20_000 {
+            in_flight.push_back(limiter.hold(&largest, NOW));
+            assert!(is_admitted(&in_flight.back().unwrap().0), "request {request}");
+            if in_flight.len() < 10 {
+                continue;
+            }
+            if limit < Limit::MAX {
+                let denied = limiter.check(&largest, NOW);
+                assert_eq!(
+                    (is_admitted(&denied), denied.reason),
+                    (false, DenialReason::InFlight)
+                );
+            }
+            let (mut decision, reservation) = in_flight.pop_front().unwrap();
+            let _ = limiter.settle(reservation, &mut decision.windows, |_, _| 1_000);
+            assert_eq!(
+                remaining(&decision),
+                [limit - 9_000_000_000 - 1_000 * (request - 8)]
+            );
+        }
+        assert_eq!(limiter.counters().losses().total(CapacityLoss::CountSaturated), 0);
+    }
+}
+
+#[test]
+fn refunds_of_a_descriptor_that_reach_the_largest_count_are_reported() {
+    let mut rule = rule("a", &["2000000000/month"]);
+    rule.count_by = CountBy::Descriptor;
+    let limiter = limiter(vec![rule], SyncMode::Gossip);
+    let largest = Charge {
+        hits: Hits::try_new(Hits::MAX).unwrap(),
+        ..charge(0)
+    };
+    let saturated = || limiter.counters().losses().total(CapacityLoss::CountSaturated);
+    for _ in 0..1_099 {
+        assert!(is_admitted(&limiter.check(&[largest], NOW)));
+        let _ = limiter.adjust(0, largest.key, Adjustment::Refund(Hits::MAX.into()), NOW);
+    }
+    assert_eq!(saturated(), 0);
+    assert!(!is_admitted(&limiter.check(&[largest], NOW)) && saturated() > 0);
+}
+
+#[test]
 fn what_a_response_costs_counts_beyond_the_limit_once_and_not_beyond_a_window() {
     let mut rule = rule("a", &["100/minute", "1000/hour"]);
     rule.options.hits.response_header = Some(http::HeaderName::from_static("x-cost"));
@@ -256,11 +308,12 @@ fn a_rule_says_itself_what_becomes_of_requests_without_room() {
     let mut lenient = rule("b", &["5/minute"]);
     lenient.options.fails.overflow = Some(Overflow::Allow);
     let limiter = Limiter::new(vec![strict, lenient], SyncMode::Bounded, Default::default(), 64);
-    for key in 0..64 {
+    // The first rule fills the table, and the second its part of the reserve.
+    for key in 0..72 {
         let _ = limiter.check(
             &[Charge {
                 key: KeyHash(key << 64 | key << 32 | key),
-                ..charge(0)
+                ..charge(usize::from(key >= 64))
             }],
             NOW,
         );

@@ -2,11 +2,12 @@
 
 use smallvec::SmallVec;
 
-use super::counters::{Ask, Counters, Counts, Offer, Refusal, RowRef, Taking};
+use super::counters::{Ask, CapacityLoss, Counters, Counts, OWN_MAX, Offer, Refusal, RowRef, Taking};
 use super::decision::{Charge, WindowState};
 use super::key::{KeyHash, RowKey};
 use super::lead::Lead;
 use super::mode::{Overflow, SyncMode};
+use super::rule::Limit;
 use super::sliding::{self, Usage};
 use super::table::WindowEntry;
 use super::time::UnixMillis;
@@ -231,7 +232,31 @@ impl Step<'_> {
             .limit
             .saturating_sub(self.carried(terms, counters, window, now));
         terms.room = row.map_or(available, |row| counters.room(&row, available));
+        if let Some(row) = row.filter(|_| terms.room == OWN_MAX) {
+            terms.room = self.room_after_saturation(counters, &row, available, now);
+        }
         terms
+    }
+
+    /// Returns the room of a `row` whose refunds and limit add up to the largest count. Holds move to a new row.
+    #[cold]
+    fn room_after_saturation(
+        &self,
+        counters: &Counters,
+        row: &RowKey,
+        available: u64,
+        now: UnixMillis,
+    ) -> u64 {
+        if self.entry.holds
+            && available <= Limit::MAX
+            && counters.end_generation(row, self.client_key(counters, row.window), now)
+        {
+            return counters.room(&self.row_key(counters, row.window), available);
+        }
+        if counters.counts_of(row).total() + u64::from(self.charge.hits.get()) > OWN_MAX {
+            counters.losses().add(CapacityLoss::CountSaturated, 1);
+        }
+        OWN_MAX
     }
 
     /// Returns the hits of the previous window that still count at `now`.
@@ -273,7 +298,7 @@ impl Step<'_> {
         if counters.resets(entry.id, window, self.charge.key) > 0 {
             return Usage::default();
         }
-        let key = self.key(counters, entry.period.window_before(window));
+        let key = self.client_key(counters, entry.period.window_before(window));
         entry.previous(counters, window, key, mode)
     }
 
@@ -292,9 +317,20 @@ impl Step<'_> {
         counters.row_for(group, group.fingerprint(self.key(counters, group.window)), now)
     }
 
-    /// Whom it counts as in `window`.
+    /// Returns the key of the row that it counts in during `window`.
     #[inline]
     pub(super) fn key(&self, counters: &Counters, window: Window) -> KeyHash {
+        let key = self.client_key(counters, window);
+        if !self.entry.holds {
+            return key;
+        }
+        let rule = self.entry.counted_id();
+        counters.toggle_generation(&RowKey { rule, window, key })
+    }
+
+    /// Returns the key of the limit's own row in `window`.
+    #[inline]
+    pub(super) fn client_key(&self, counters: &Counters, window: Window) -> KeyHash {
         counters.present_key(self.entry.id, window, self.charge.key)
     }
 

@@ -2,6 +2,7 @@
 //! claim, as far as anybody can still give it.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::time::Duration;
 
 use crate::replica::ReplicaId;
@@ -23,39 +24,55 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// Peers gone by at most. Each heard most of what there is, and what it tells later comes by itself.
 const PEERS_MAX: usize = 8;
 
+/// Most pages of one peer that wait for those before them: more than a digest of 32,768 logs usually has.
+const EARLY_PAGES_MAX: usize = 4_096;
+
 /// What a peer claimed in its first whole digest.
 #[derive(Debug, Default)]
 struct Claims {
-    /// Up to where the pages have come; `None` before the first and behind the last.
+    /// The end of the contiguous range that pages have covered; `None` before the first.
     covered_to: Option<ReplicaId>,
+    /// The ranges of the pages that came before their turn, by their lower end.
+    early: BTreeMap<Option<ReplicaId>, Option<ReplicaId>>,
     is_whole: bool,
-    /// What it claims and this node does not hold.
+    /// Its claims, from the first one that this node does not hold.
     lacking: BTreeMap<ReplicaId, Version>,
 }
 
 impl Claims {
-    /// Takes in a page of the first digest. Pages that come in another order begin anew with the next digest.
-    fn extend(&mut self, page: &Digest) {
-        if page.above.is_none() {
-            self.lacking.clear();
-        } else if self.covered_to != page.above {
-            return;
+    /// Takes in a page of the first digest, in any order. After a lost page, a later digest supplies it. Returns whether
+    /// more logs are covered than before.
+    fn extend(&mut self, page: &Digest) -> bool {
+        let is_covered = page.up_to.is_some() && page.up_to <= self.covered_to;
+        if is_covered || page.above > self.covered_to && self.early.len() >= EARLY_PAGES_MAX {
+            return false;
         }
-        let claims = page.entries.iter();
-        self.lacking
-            .extend(claims.map(|entry| (entry.log.clone(), entry.confirmed)));
-        self.covered_to.clone_from(&page.up_to);
-        self.is_whole = page.up_to.is_none();
+        for entry in &page.entries {
+            let claimed = self.lacking.entry(entry.log.clone()).or_insert(entry.confirmed);
+            *claimed = entry.confirmed.min(*claimed);
+        }
+        self.early.insert(page.above.clone(), page.up_to.clone());
+        let mut has_advanced = false;
+        while let Some(next) = self.early.first_entry()
+            && *next.key() <= self.covered_to
+        {
+            let up_to = next.remove();
+            self.is_whole |= up_to.is_none();
+            self.covered_to = self.covered_to.take().max(up_to);
+            has_advanced = true;
+        }
+        has_advanced
     }
 
     /// Takes in a page of a later digest: what the peer claims no more, since its windows have ended, it cannot give.
     fn lower(&mut self, page: &Digest) {
-        self.lacking.retain(|log, claimed| {
-            if digest::speaks_of(page, log) {
-                *claimed = (*claimed).min(digest::claimed_of(page, log));
+        let above = page.above.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+        for (log, claimed) in self.lacking.range_mut((above, Bound::Unbounded)) {
+            if page.up_to.as_ref().is_some_and(|up_to| log > up_to) {
+                break;
             }
-            *claimed > 0
-        });
+            *claimed = (*claimed).min(digest::claimed_of(page, log));
+        }
     }
 }
 
@@ -101,8 +118,7 @@ impl CatchUp {
 
     /// A page of a digest came.
     pub(super) fn handle_digest(&mut self, sender: &ReplicaId, page: &Digest) {
-        let is_of_one = page.above.is_some() && page.above == page.up_to;
-        if self.is_done || is_of_one {
+        if self.is_done || digest::is_list(page) {
             return;
         }
         let has_room = self.peers.len() < PEERS_MAX;
@@ -114,8 +130,7 @@ impl CatchUp {
         if claims.is_whole {
             return claims.lower(page);
         }
-        claims.extend(page);
-        if claims.is_whole {
+        if claims.extend(page) {
             self.least_left = None;
         }
     }
@@ -127,8 +142,12 @@ impl CatchUp {
         }
         let (mut heard, mut lacks) = (false, false);
         for claims in self.peers.values_mut().filter(|claims| claims.is_whole) {
-            let held = |log: &ReplicaId, claimed| !digest::lacks(log, claimed, origins, logs);
-            claims.lacking.retain(|log, claimed| !held(log, *claimed));
+            // Only the first is looked at, because this runs for every frame.
+            while let Some(first) = claims.lacking.first_entry()
+                && !digest::lacks(first.key(), *first.get(), origins, logs)
+            {
+                first.remove();
+            }
             heard = true;
             lacks |= !claims.lacking.is_empty();
         }
@@ -221,7 +240,7 @@ mod tests {
 
     impl Joiner {
         fn new() -> Self {
-            let mut origins = Origins::new(replica("a"), &ReplicationConfig::default(), 64);
+            let mut origins = Origins::new(replica("a"), &ReplicationConfig::default());
             let at = SocketAddr::from(([127, 0, 0, 1], 1));
             origins.handle_membership(&[(replica("b"), at), (replica("c"), at)], Duration::ZERO);
             let mut catch_up = CatchUp::default();
@@ -263,6 +282,24 @@ mod tests {
         joiner.catch_up.handle_digest(&replica("c"), &page(&[("c", 5)]));
         assert!((0..6).all(|_| !joiner.tick()));
         joiner.receive("c", 0, 5);
+        assert!(joiner.tick() && !joiner.catch_up.gave_up());
+    }
+
+    #[test]
+    fn the_pages_of_a_digest_count_in_any_order() {
+        let mut joiner = Joiner::new();
+        let ranged = |above: Option<&str>, up_to: Option<&str>| Digest {
+            above: above.map(replica),
+            up_to: up_to.map(replica),
+            ..page(&[])
+        };
+        for page in [ranged(Some("m"), None), ranged(None, Some("f"))] {
+            joiner.catch_up.handle_digest(&replica("b"), &page);
+        }
+        assert!((0..6).all(|_| !joiner.tick()));
+        joiner
+            .catch_up
+            .handle_digest(&replica("b"), &ranged(Some("f"), Some("m")));
         assert!(joiner.tick() && !joiner.catch_up.gave_up());
     }
 

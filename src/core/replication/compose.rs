@@ -26,7 +26,6 @@ pub(super) struct Composer<'a> {
     owner: OriginIndex,
     owner_id: &'a ReplicaId,
     log: &'a HeldLog,
-    wall: UnixMillis,
     /// Bytes for the rows of a delta, and around them.
     room: usize,
     overhead: usize,
@@ -43,7 +42,7 @@ pub(super) struct Composer<'a> {
 
 impl<'a> Composer<'a> {
     /// For the log of `owner`; a frame has `room` bytes for deltas. `None` where that replica is not known.
-    pub(super) fn new(parts: Parts<'a>, owner: OriginIndex, room: usize, wall: UnixMillis) -> Option<Self> {
+    pub(super) fn new(parts: Parts<'a>, owner: OriginIndex, room: usize) -> Option<Self> {
         let owner_id = parts.origins.get(owner)?.id();
         let overhead = codec::delta_bytes(owner_id);
         Some(Self {
@@ -51,7 +50,6 @@ impl<'a> Composer<'a> {
             owner,
             owner_id,
             log: parts.logs.of(owner),
-            wall,
             room: room.saturating_sub(overhead),
             overhead,
             after: 0,
@@ -64,42 +62,27 @@ impl<'a> Composer<'a> {
         })
     }
 
-    /// The stretch `interval` as deltas that fit a frame each, at most `most` of them; and the place at which an
-    /// evicted row was found, if one was.
+    /// Returns `interval` as at most `most` deltas that fit a frame each.
     ///
-    /// A row that has left the stretch for a later place is still sent with it, at the place it left, as
-    /// long as the log remembers. Stops short of a row that was evicted here: nobody may claim what this
-    /// node cannot give.
-    pub(super) fn compose(mut self, interval: Interval, most: usize) -> (Vec<Composed>, Option<LogEntry>) {
+    /// A row that has moved to a later position is still sent at the position that it left, until the log is compacted.
+    /// The position of an evicted row is empty.
+    pub(super) fn compose(mut self, interval: Interval, most: usize) -> Vec<Composed> {
         (self.after, self.to) = (interval.after, interval.to);
-        let lost = self.run(most);
-        (self.composed, lost)
+        self.run(most);
+        self.composed
     }
 
-    fn run(&mut self, most: usize) -> Option<LogEntry> {
+    fn run(&mut self, most: usize) {
         let (log, parts) = (self.log, self.parts);
         let end = self.to;
         for entry in log.above(self.after).take_while(|entry| entry.version() <= end) {
-            let tenant = parts.rows.at(entry);
-            let Some((row, state)) = tenant else {
-                // Of our own log, what was evicted is empty: docs/internals/protocol.md, "Holes".
-                if self.owner == OWN || entry.ended_by() <= self.wall {
-                    continue;
-                }
-                self.close(entry.version() - 1);
-                return Some(entry);
+            let Some((row, state)) = parts.rows.at(entry) else {
+                continue;
+            };
+            let Some(view) = parts.counters.view(row) else {
+                continue;
             };
             let peer_count = state.peer(entry.subject()).map(|peer| peer.count());
-            if entry.subject() != OWN && peer_count.is_none() {
-                continue;
-            }
-            let Some(view) = parts.counters.view(row) else {
-                if log.passes_over_losses(self.wall) {
-                    continue;
-                }
-                self.close(entry.version() - 1);
-                return Some(entry);
-            };
             let count = if entry.subject() == OWN {
                 view.published
             } else {
@@ -112,13 +95,12 @@ impl<'a> Composer<'a> {
             if !self.fits(&entry, count, &grants, &view) {
                 self.close(entry.version() - 1);
                 if self.composed.len() >= most {
-                    return None;
+                    return;
                 }
             }
             self.push(&entry, count, grants, &view);
         }
         self.close(end);
-        None
     }
 
     /// The row already stands in this delta at a place it has left since: it moves to this one.

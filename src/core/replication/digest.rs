@@ -1,5 +1,8 @@
-//! What this node says that it holds, and what a peer lacks by its own word (Scuttlebutt, van Renesse et al. 2008;
-//! delta-CRDT intervals, Almeida et al. 2018).
+//! Digests: the log versions that this node holds, and the ranges that a peer lacks by its own digest (Scuttlebutt,
+//! van Renesse et al. 2008; delta-CRDT intervals, Almeida et al. 2018).
+//!
+//! A *range page* covers all logs between two IDs, and implies that unlisted logs are not held. A *list page* covers only
+//! the logs that it lists.
 
 use std::time::Duration;
 
@@ -18,6 +21,9 @@ const WORTH_SKIPPING: Version = 32;
 /// Nodes that hold the same tell each other so this often.
 const REST: Duration = Duration::from_secs(1);
 
+/// With more former replicas than this, ticks list the active logs and cover the others in turn.
+const SHORT_HISTORY_MAX: usize = 16;
+
 /// Writes digests, a page a frame.
 #[derive(Debug)]
 pub(super) struct Digests {
@@ -27,6 +33,10 @@ pub(super) struct Digests {
     pages_a_tick: usize,
     /// Where the next digest begins: above the log of this replica.
     cursor: Option<ReplicaId>,
+    /// As `cursor`, for [`Digests::next_history_page`].
+    history_cursor: Option<ReplicaId>,
+    /// When the last page of history was written.
+    history_sent: Duration,
     /// What the last tick had to send.
     last: Vec<Digest>,
     /// Since when ticks have had the same.
@@ -39,23 +49,91 @@ impl Digests {
             room: config.frame_bytes_max.saturating_sub(codec::digest_bytes(me)),
             pages_a_tick: config.digest_pages,
             cursor: None,
+            history_cursor: None,
+            history_sent: Duration::ZERO,
             last: Vec::new(),
             same_since: Duration::ZERO,
         }
     }
 
-    /// What we hold of every log, in as many pages as it takes.
-    pub(super) fn whole(&self, origins: &Origins, logs: &HeldLogs, wants_reply: bool) -> Vec<Digest> {
-        self.pages((origins, logs), None, wants_reply, usize::MAX)
+    /// Returns the range pages of all logs.
+    pub(super) fn whole(&self, origins: &Origins, logs: &HeldLogs) -> Vec<Digest> {
+        self.range_pages((origins, logs), (None, None), usize::MAX)
     }
 
-    /// The part that this tick sends; the next goes on behind it.
+    /// Returns the pages that cover the same logs as the `page` of a peer.
+    pub(super) fn reply_to(&self, page: &Digest, origins: &Origins, logs: &HeldLogs) -> Vec<Digest> {
+        if !is_list(page) {
+            let range = (page.above.as_ref(), page.up_to.as_ref());
+            return self.range_pages((origins, logs), range, usize::MAX);
+        }
+        let entries = page.entries.iter().map(|entry| {
+            let known = origins.index_of(&entry.log);
+            let known = known.and_then(|index| Some(logs.of(index).describe(origins.get(index)?)));
+            known.unwrap_or_else(|| DigestEntry {
+                log: entry.log.clone(),
+                confirmed: 0,
+                received: Vec::new(),
+            })
+        });
+        self.paginate(entries, usize::MAX)
+            .0
+            .into_iter()
+            .map(list_page)
+            .collect()
+    }
+
+    /// Returns one range page that begins with `log`.
+    pub(super) fn page_from(&self, log: &ReplicaId, origins: &Origins, logs: &HeldLogs) -> Vec<Digest> {
+        self.range_pages((origins, logs), (origins.before(log), None), 1)
+    }
+
+    /// Returns the pages of this tick. The next tick continues after them.
     pub(super) fn next_part(&mut self, origins: &Origins, logs: &HeldLogs, now: Duration) -> Vec<Digest> {
-        let pages = self.pages((origins, logs), self.cursor.as_ref(), false, self.pages_a_tick);
-        self.cursor = pages.last().and_then(|page| page.up_to.clone());
+        let pages = if origins.inactive() <= SHORT_HISTORY_MAX {
+            let pages = self.range_pages((origins, logs), (self.cursor.as_ref(), None), self.pages_a_tick);
+            self.cursor = pages.last().and_then(|page| page.up_to.clone());
+            pages
+        } else {
+            self.next_active_pages(origins, logs)
+        };
         if pages != self.last {
             (self.last, self.same_since) = (pages.clone(), now);
         }
+        pages
+    }
+
+    fn next_active_pages(&mut self, origins: &Origins, logs: &HeldLogs) -> Vec<Digest> {
+        let remaining = origins
+            .active()
+            .filter(|(_, origin)| Some(origin.id()) > self.cursor.as_ref());
+        let entries = remaining.filter_map(|(index, origin)| {
+            if index == OWN || origin.is_live() {
+                Some(logs.of(index).describe(origin))
+            } else {
+                logs.of(index).digest_entry(origin)
+            }
+        });
+        let (pages, is_truncated) = self.paginate(entries, self.pages_a_tick);
+        let last = pages.iter().flatten().last().filter(|_| is_truncated);
+        self.cursor = last.map(|entry| entry.log.clone());
+        pages.into_iter().map(list_page).collect()
+    }
+
+    /// Returns the next range page, if [`Digests::next_part`] omits the logs of former replicas: one per tick, or one per
+    /// [`REST`] while nothing changes.
+    pub(super) fn next_history_page(
+        &mut self,
+        origins: &Origins,
+        logs: &HeldLogs,
+        now: Duration,
+    ) -> Vec<Digest> {
+        if origins.inactive() <= SHORT_HISTORY_MAX || self.rests(now) && now < self.history_sent + REST {
+            return Vec::new();
+        }
+        let pages = self.range_pages((origins, logs), (self.history_cursor.as_ref(), None), 1);
+        self.history_cursor = pages.last().and_then(|page| page.up_to.clone());
+        self.history_sent = now;
         pages
     }
 
@@ -77,78 +155,118 @@ impl Digests {
         now >= self.same_since + REST
     }
 
-    /// What we hold from the log above `above` on, in at most `most` pages.
-    fn pages(
+    /// Returns at most `most` pages that cover the logs in `(above, up_to]` from the beginning.
+    fn range_pages(
         &self,
         (origins, logs): (&Origins, &HeldLogs),
-        above: Option<&ReplicaId>,
-        wants_reply: bool,
+        (above, up_to): (Option<&ReplicaId>, Option<&ReplicaId>),
         most: usize,
     ) -> Vec<Digest> {
-        let mut bytes = 0;
-        let entries = origins
-            .above(above)
-            .filter_map(|(index, origin)| logs.of(index).digest_entry(origin));
-        let page = |above| Digest {
-            wants_reply,
-            above,
-            ..Digest::default()
+        let entries =
+            in_range(origins, above, up_to).filter_map(|(index, origin)| logs.of(index).digest_entry(origin));
+        let (mut pages, is_truncated) = self.paginate(entries, most);
+        if pages.is_empty() {
+            pages.push(Vec::new());
+        }
+        let (mut above, count) = (above.cloned(), pages.len());
+        let page = |(number, entries): (usize, Vec<DigestEntry>)| {
+            let last = entries.last().map(|entry| &entry.log);
+            let up_to = if number < count || is_truncated {
+                last
+            } else {
+                up_to
+            }
+            .cloned();
+            Digest {
+                wants_reply: false,
+                above: std::mem::replace(&mut above, up_to.clone()),
+                up_to,
+                entries,
+            }
         };
-        let mut pages = vec![page(above.cloned())];
+        (1..).zip(pages).map(page).collect()
+    }
+
+    /// Splits `entries` into at most `most` nonempty pages, and returns whether entries were left over.
+    fn paginate(
+        &self,
+        entries: impl Iterator<Item = DigestEntry>,
+        most: usize,
+    ) -> (Vec<Vec<DigestEntry>>, bool) {
+        let mut pages: Vec<Vec<DigestEntry>> = Vec::new();
+        let mut bytes = 0;
         for entry in entries {
             let cost = codec::entry_bytes(&entry);
             let count = pages.len();
-            if let Some(full) = pages
-                .last_mut()
-                .filter(|page| bytes + cost > self.room && !page.entries.is_empty())
-            {
-                let last = full.entries.last().map(|entry| entry.log.clone());
-                full.up_to.clone_from(&last);
-                if count >= most {
-                    break;
+            match pages.last_mut() {
+                Some(page) if bytes + cost <= self.room => page.push(entry),
+                Some(_) if count >= most => return (pages, true),
+                _ => {
+                    pages.push(vec![entry]);
+                    bytes = 0;
                 }
-                pages.push(page(last));
-                bytes = 0;
             }
             bytes += cost;
-            if let Some(page) = pages.last_mut() {
-                page.entries.push(entry);
-            }
         }
-        pages
+        (pages, false)
     }
 }
 
-/// The digest of a single log, which asks its owner for what is missing.
-pub(super) fn of_one(entry: DigestEntry) -> Digest {
-    let only = Some(entry.log.clone());
+/// Returns the list page of `entries`, which must be sorted and not empty.
+pub(super) fn list_page(entries: Vec<DigestEntry>) -> Digest {
+    let first = entries.first().map(|entry| entry.log.clone());
     Digest {
         wants_reply: false,
-        above: only.clone(),
-        up_to: only,
-        entries: vec![entry],
+        above: first.clone(),
+        up_to: first,
+        entries,
     }
 }
 
-/// What `peer` lacks by its digest and this node can give.
-pub(super) fn stretches_for(
+/// Returns whether `page` covers only the logs that it lists.
+pub(super) fn is_list(page: &Digest) -> bool {
+    page.above.is_some() && page.above == page.up_to
+}
+
+/// Returns the ranges that `peer` lacks by its `page` and that this node can supply.
+pub(super) fn missing_ranges<'a>(
     peer: OriginIndex,
-    digest: &Digest,
-    origins: &Origins,
-    logs: &HeldLogs,
-) -> Vec<(OriginIndex, Interval)> {
-    let spoken_of = if digest.above.is_some() && digest.above == digest.up_to {
-        listed(digest, origins)
+    page: &'a Digest,
+    origins: &'a Origins,
+    logs: &'a HeldLogs,
+) -> impl Iterator<Item = (OriginIndex, Interval)> + 'a {
+    let (listed, ranged) = if is_list(page) {
+        let known = page
+            .entries
+            .iter()
+            .filter_map(|entry| origins.index_of(&entry.log));
+        (
+            Some(known.filter_map(|index| Some((index, origins.get(index)?)))),
+            None,
+        )
     } else {
-        on_page(digest, origins)
+        (
+            None,
+            Some(in_range(origins, page.above.as_ref(), page.up_to.as_ref())),
+        )
     };
-    let others = spoken_of.into_iter().filter(|(index, ..)| *index != peer);
-    let missing = others.flat_map(|(index, origin, entry)| {
-        let given = logs.of(index).relayable(origin.is_live());
-        let gaps = stretches_missing(given, entry);
-        gaps.into_iter().map(move |gap| (index, gap))
-    });
-    missing.collect()
+    let covered = listed.into_iter().flatten().chain(ranged.into_iter().flatten());
+    covered
+        .filter(move |(index, _)| *index != peer)
+        .flat_map(|(index, origin)| {
+            let given = logs.of(index).relayable(origin.is_live());
+            let gaps = stretches_missing(given, entry_of(page, origin.id()));
+            gaps.into_iter().map(move |gap| (index, gap))
+        })
+}
+
+fn in_range<'a>(
+    origins: &'a Origins,
+    above: Option<&'a ReplicaId>,
+    up_to: Option<&'a ReplicaId>,
+) -> impl Iterator<Item = (OriginIndex, &'a Origin)> {
+    let is_within = move |(_, origin): &(_, &Origin)| up_to.is_none_or(|up_to| origin.id() <= up_to);
+    origins.above(above).take_while(is_within)
 }
 
 /// Whether this node lacks something of a log that somebody holds up to `claimed`.
@@ -165,12 +283,6 @@ pub(super) fn claimed_of(digest: &Digest, owner: &ReplicaId) -> Version {
     entry_of(digest, owner).map_or(0, |entry| entry.confirmed)
 }
 
-/// Whether a page of a digest says how far the log of `owner` is held, if only by leaving it out.
-pub(super) fn speaks_of(page: &Digest, owner: &ReplicaId) -> bool {
-    let is_above = page.above.as_ref().is_none_or(|above| owner > above);
-    is_above && page.up_to.as_ref().is_none_or(|up_to| owner <= up_to)
-}
-
 /// Whether a digest says that something of the log of `owner` is held.
 pub(super) fn lists(digest: &Digest, owner: &ReplicaId) -> bool {
     entry_of(digest, owner).is_some()
@@ -183,32 +295,6 @@ fn entry_of<'a>(digest: &'a Digest, owner: &ReplicaId) -> Option<&'a DigestEntry
         .binary_search_by(|entry| entry.log.cmp(owner))
         .ok()?;
     digest.entries.get(at)
-}
-
-/// A log that a digest speaks of, and what it says.
-type SpokenOf<'a> = (OriginIndex, &'a Origin, Option<&'a DigestEntry>);
-
-/// The logs that a digest lists.
-fn listed<'a>(digest: &'a Digest, origins: &'a Origins) -> Vec<SpokenOf<'a>> {
-    let listed = digest.entries.iter().filter_map(|entry| {
-        let index = origins.index_of(&entry.log)?;
-        Some((index, origins.get(index)?, Some(entry)))
-    });
-    listed.collect()
-}
-
-/// Every log in the range of a page, listed or not: one pass over two sorted lists.
-fn on_page<'a>(digest: &'a Digest, origins: &'a Origins) -> Vec<SpokenOf<'a>> {
-    let mut entries = digest.entries.iter().peekable();
-    let up_to = digest.up_to.as_ref();
-    origins
-        .above(digest.above.as_ref())
-        .take_while(|(_, origin)| up_to.is_none_or(|up_to| origin.id() <= up_to))
-        .map(|(index, origin)| {
-            while entries.next_if(|entry| entry.log < *origin.id()).is_some() {}
-            (index, origin, entries.next_if(|entry| entry.log == *origin.id()))
-        })
-        .collect()
 }
 
 /// The stretches of a log up to `given` that a peer lacks by its digest. What it received beyond its claim

@@ -1,18 +1,17 @@
 //! How much of each replica's version log is held here, and what is missing in it.
 //!
-//! Rows may be refused, evicted, or come before what stands in front of them. What this node claims to hold of a log
+//! Rows may be refused, or come before what stands in front of them. What this node claims to hold of a log
 //! never reaches beyond such a hole, and what it took in without a claim is remembered, so that somebody passes it on
 //! when the log's owner dies.
 
 use std::time::Duration;
 
-use crate::limit::{Counters, Now, RowRef, UnixMillis};
+use crate::limit::{Now, RowRef, UnixMillis};
 
-use super::codec::{Delta, DigestEntry, Received, Version};
+use super::codec::{Delta, DigestEntry, Interval, Received, Version};
 use super::log::{COMPACT_MIN, LogEntry, OriginIndex, VersionLog};
 use super::origin::{OWN, Origin};
 use super::progress::Progress;
-use super::row::RowState;
 use super::row_store::RowStore;
 
 /// A stretch received out of order waits so long for what is in front of it before the owner is asked:
@@ -37,17 +36,11 @@ const RETREAT_GAP: Duration = Duration::from_secs(1);
 /// A row refused because its window starts too far ahead is asked for again after so long.
 const FUTURE_RETRY: Duration = Duration::from_secs(10);
 
-/// For so long our own log is not claimed across a row that was evicted here: peers that hold the row can
-/// pass it on meanwhile. After that it is claimed for as long, whatever is evicted: where rows are evicted all
-/// the time, peers must not wait for ever.
-const OWN_HOLE: Duration = Duration::from_secs(2);
-
 /// What waits for its place in a log: a row, and whose count it carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Waiting {
     pub(super) row: RowRef,
     pub(super) subject: OriginIndex,
-    pub(super) window_end: UnixMillis,
     /// Its count rose when it came. Otherwise it was held before, and whatever covers it since still does.
     pub(super) raised: bool,
 }
@@ -67,13 +60,11 @@ impl Waiting {
 pub(super) enum Refusal {
     /// Its window starts too far in the future.
     Early,
-    /// A replica has used up its share of the table. As long as one has, asking for the row again is in vain.
-    Share,
-    /// The table is full.
+    /// The table has no row to evict.
     Full,
 }
 
-/// Rows of a log that this node could not take in or had to let go.
+/// Rows of a log that this node could not take in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Hole {
     /// The lowest version lost.
@@ -82,17 +73,6 @@ struct Hole {
     until: UnixMillis,
     /// When asking for it again may help.
     retry_at: UnixMillis,
-    /// See [`Refusal::Share`].
-    for_share: bool,
-}
-
-/// Whether rows that found no place are asked for again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Room {
-    /// The table has some.
-    pub(super) in_table: bool,
-    /// So has the share of every replica: one row at a time would have all of the others sent in vain.
-    pub(super) in_shares: bool,
 }
 
 /// One replica's log, as far as it is held here.
@@ -110,8 +90,6 @@ pub(super) struct HeldLog {
     /// The first place at which a live row stands, as of the last tick or of what came since.
     first_row: Option<Version>,
     hole: Option<Hole>,
-    /// From when on an eviction may make a hole in our own log again.
-    own_holes_from: UnixMillis,
     /// Rows whose count rose without a place in the log to show for it.
     loose: Vec<Waiting>,
     /// When the last delta of it came, from whomever.
@@ -130,7 +108,6 @@ impl HeldLog {
             settled: 0,
             first_row: None,
             hole: None,
-            own_holes_from: UnixMillis(0),
             loose: Vec::new(),
             last_delta: Duration::ZERO,
             gap_at: None,
@@ -239,7 +216,8 @@ impl HeldLog {
         self.first_row = None;
     }
 
-    fn describe(&self, owner: &Origin) -> DigestEntry {
+    /// Returns its digest entry, whether or not a live row stands in it.
+    pub(super) fn describe(&self, owner: &Origin) -> DigestEntry {
         DigestEntry {
             log: owner.id().clone(),
             confirmed: self.held(),
@@ -262,16 +240,15 @@ impl HeldLog {
         self.places.complete_at(after, to, self.held_whole())
     }
 
-    /// Whether our own log is claimed across what is evicted now.
-    pub(super) fn passes_over_losses(&self, wall: UnixMillis) -> bool {
-        self.owner == OWN && self.hole.is_none() && self.own_holes_from > wall
+    /// Returns whether the last version of `interval` has not been received.
+    pub(super) fn lacks_end_of(&self, interval: Interval) -> bool {
+        self.received_of(interval.to) == self.received_of(interval.to.saturating_sub(1))
     }
 
     /// Gives `row`, with the count of `subject`, the next version of our own log.
-    pub(super) fn append(&mut self, row: RowRef, window_end: UnixMillis, subject: OriginIndex) -> Version {
+    pub(super) fn append(&mut self, row: RowRef, subject: OriginIndex) -> Version {
         self.top += 1;
-        self.places
-            .insert(LogEntry::new(self.top, row, window_end, subject));
+        self.places.insert(LogEntry::new(self.top, row, subject));
         self.top
     }
 
@@ -301,38 +278,27 @@ impl HeldLog {
             .progress
             .record(interval, delta.complete_at, waiting, Waiting::join);
         for (version, claimed) in claimed {
-            let Waiting {
-                row,
-                subject,
-                window_end,
-                ..
-            } = claimed;
-            let Some(state) = rows.get_mut(row) else {
-                // Evicted, or forgotten after its window, while it waited.
-                self.record_hole(version, window_end);
-                continue;
-            };
-            if let Some(peer) = state.peer_mut(subject) {
+            let Waiting { row, subject, .. } = claimed;
+            // The row may have been evicted or have expired while it waited.
+            if let Some(peer) = rows.get_mut(row).and_then(|state| state.peer_mut(subject)) {
                 if subject == self.owner {
                     peer.stands_at(version);
                 }
-                self.places
-                    .insert(LogEntry::new(version, row, window_end, subject));
+                self.places.insert(LogEntry::new(version, row, subject));
                 self.first_row = Some(self.first_row.map_or(version, |first| first.min(version)));
             }
         }
     }
 
     /// Drops the places that rows have left, when enough have gathered.
-    pub(super) fn compact(&mut self, rows: &RowStore, wall: UnixMillis) {
+    pub(super) fn compact(&mut self, rows: &RowStore) {
         if !self.places.wants_compaction() {
             return;
         }
         let (top, owner) = (self.held(), self.owner);
         self.places.compact(top, |entry| {
             let Some((_, state)) = rows.at(*entry) else {
-                // An adopted row that was evicted is known to be a hole by its place alone.
-                return entry.subject() != owner && entry.ended_by() > wall;
+                return false;
             };
             match (entry.subject() == owner, owner == OWN) {
                 (true, true) => state.own_version() == entry.version(),
@@ -360,11 +326,10 @@ impl HeldLog {
         // Claimed once, until the claim was taken back to a hole: nobody is told of these either.
         let unclaimed = self.places.take_above(self.progress.confirmed());
         untold.extend(unclaimed.filter_map(|entry| {
-            let (row, state) = rows.at(entry)?;
+            let (row, _) = rows.at(entry)?;
             Some(Waiting {
                 row,
                 subject: entry.subject(),
-                window_end: state.window_end(),
                 raised: true,
             })
         }));
@@ -380,54 +345,18 @@ impl HeldLog {
 
     /// The row at `version` is refused, and would matter until `until`.
     pub(super) fn refuse(&mut self, version: Version, until: UnixMillis, why: Refusal, wall: UnixMillis) {
-        self.widen_hole(Hole {
+        let retry_at = match why {
+            Refusal::Early => wall.plus(FUTURE_RETRY),
+            Refusal::Full => wall,
+        };
+        let hole = self.hole.get_or_insert(Hole {
             at: version,
             until,
-            retry_at: if why == Refusal::Early {
-                wall.plus(FUTURE_RETRY)
-            } else {
-                wall
-            },
-            for_share: why == Refusal::Share,
+            retry_at,
         });
-    }
-
-    /// A row of another replica's log was found evicted at its place: the place is a hole from now on.
-    pub(super) fn note_evicted(&mut self, lost: LogEntry) {
-        if self.owner != OWN {
-            self.places.remove(lost);
-            self.record_hole(lost.version(), lost.ended_by());
-        }
-    }
-
-    fn record_own_hole(&mut self, version: Version, wall: UnixMillis) {
-        match &mut self.hole {
-            Some(hole) => hole.at = hole.at.min(version),
-            None if self.own_holes_from <= wall => {
-                self.record_hole(version, wall.plus(OWN_HOLE));
-                self.own_holes_from = wall.plus(OWN_HOLE * 2);
-            }
-            None => {}
-        }
-    }
-
-    /// The row at `version` is not held here until `until`.
-    fn record_hole(&mut self, version: Version, until: UnixMillis) {
-        self.widen_hole(Hole {
-            at: version,
-            until,
-            retry_at: UnixMillis(0),
-            for_share: false,
-        });
-    }
-
-    /// Records another hole: together with the one that there is, they are one.
-    fn widen_hole(&mut self, other: Hole) {
-        let hole = self.hole.get_or_insert(other);
-        hole.at = hole.at.min(other.at);
-        hole.until = hole.until.max(other.until);
-        hole.retry_at = hole.retry_at.max(other.retry_at);
-        hole.for_share |= other.for_share;
+        hole.at = hole.at.min(version);
+        hole.until = hole.until.max(until);
+        hole.retry_at = hole.retry_at.max(retry_at);
     }
 }
 
@@ -486,20 +415,6 @@ impl HeldLogs {
         *self.of_mut(owner) = HeldLog::new(owner);
     }
 
-    /// The table gave a row away before its window ended: holes are where it stood.
-    pub(super) fn note_loss(&mut self, former: &RowState, wall: UnixMillis) {
-        if former.window_end() <= wall {
-            return;
-        }
-        for peer in former.peers().iter().filter(|peer| peer.version() > 0) {
-            self.of_mut(peer.origin())
-                .record_hole(peer.version(), former.window_end());
-        }
-        if former.own_version() > 0 {
-            self.of_mut(OWN).record_own_hole(former.own_version(), wall);
-        }
-    }
-
     /// A delta of the log of `owner` came. If the owner can be asked, it is soon asked for what is missing.
     pub(super) fn watch_gap(&mut self, owner: OriginIndex, can_ask: bool, now: Duration) {
         let log = self.of_mut(owner);
@@ -538,44 +453,33 @@ impl HeldLogs {
     }
 
     /// Relays may repair from now on what is claimed; and logs in which no live row stands any more are nobody's concern.
-    pub(super) fn settle_claims(&mut self, rows: &RowStore) {
+    pub(super) fn settle_claims(&mut self, owners: &[OriginIndex], rows: &RowStore) {
         let mut left = PASSED_MAX;
-        for log in &mut self.logs {
+        for owner in owners {
+            let log = self.of_mut(*owner);
             log.settled = log.progress.confirmed();
             log.find_first_row(rows, &mut left);
         }
     }
 
-    /// Rows that were let go or refused are asked for again once there is `room`, and given up once nothing
-    /// in the hole can matter any more. Looks at the logs of `owners`, and returns what was received beyond the
-    /// holes and nobody is told of any more.
+    /// Has refused rows of the logs of `owners` sent again if the table `has_room`, and forgets holes whose windows have
+    /// ended. Returns the rows that were received beyond the holes and that no claim covers any more.
     pub(super) fn mend_holes(
         &mut self,
         owners: &[OriginIndex],
-        room: Room,
-        rows: &RowStore,
-        counters: &Counters,
+        has_room: bool,
         now: Now,
     ) -> Vec<(OriginIndex, Waiting)> {
-        let is_lost = |entry: &LogEntry| {
-            let stands = rows
-                .at(*entry)
-                .is_some_and(|(row, _)| counters.view(row).is_some());
-            !stands && entry.ended_by() > now.wall
-        };
-        let may_retreat = room.in_table && now.monotonic >= self.retreated + RETREAT_GAP;
+        let may_retreat = has_room && now.monotonic >= self.retreated + RETREAT_GAP;
         let mut given_up = Vec::new();
         for owner in owners {
             let log = self.of_mut(*owner);
             let Some(hole) = log.hole else { continue };
-            let may_help = hole.retry_at <= now.wall && (room.in_shares || !hole.for_share);
             if hole.until <= now.wall {
                 log.hole = None;
-            } else if may_retreat && may_help && *owner != OWN {
+            } else if may_retreat && hole.retry_at <= now.wall {
                 log.hole = None;
-                // A row that was evicted may have left other places in front, where its count is lacking too.
-                let lowest = log.places.drop_lost(is_lost).unwrap_or(hole.at).min(hole.at);
-                let waited = log.progress.retreat(lowest.saturating_sub(1));
+                let waited = log.progress.retreat(hole.at.saturating_sub(1));
                 let untold = waited.into_iter().filter(|waiting| waiting.raised);
                 given_up.extend(untold.map(|waiting| (*owner, waiting)));
                 self.retreated = now.monotonic;

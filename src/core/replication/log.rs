@@ -2,7 +2,7 @@
 
 mod entries;
 
-use crate::limit::{RowRef, UnixMillis};
+use crate::limit::RowRef;
 
 use self::entries::Entries;
 use super::codec::Version;
@@ -22,20 +22,16 @@ pub(super) struct LogEntry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Rest {
     slot: u32,
-    /// The second in which the row's window has ended at the latest.
-    ended_by: u32,
     /// The low bits of the row's epoch.
     tenancy: u16,
     subject: OriginIndex,
 }
 
 impl LogEntry {
-    /// `row`, whose window ends at `window_end`, with the count of `subject`: the log's owner, or a dead
-    /// replica whose row the owner adopted.
-    pub(super) fn new(version: Version, row: RowRef, window_end: UnixMillis, subject: OriginIndex) -> Self {
+    /// `row` with the count of `subject`: the log's owner, or a dead replica whose row the owner adopted.
+    pub(super) fn new(version: Version, row: RowRef, subject: OriginIndex) -> Self {
         let rest = Rest {
             slot: row.slot,
-            ended_by: u32::try_from(window_end.0.div_ceil(1_000)).unwrap_or(u32::MAX),
             tenancy: tenancy(row),
             subject,
         };
@@ -58,11 +54,6 @@ impl LogEntry {
     /// Whether `row` is the one that stands here, and not a later tenant of its slot.
     pub(super) fn is_of(self, row: RowRef) -> bool {
         self.rest.slot == row.slot && self.rest.tenancy == tenancy(row)
-    }
-
-    /// When the row's window has ended, up to a second late.
-    pub(super) fn ended_by(self) -> UnixMillis {
-        UnixMillis(u64::from(self.rest.ended_by) * 1_000)
     }
 
     fn place(self) -> (Version, u32, OriginIndex) {
@@ -99,24 +90,6 @@ impl VersionLog {
         } else {
             self.entries.insert(entry);
         }
-    }
-
-    /// Drops `entry`.
-    pub(super) fn remove(&mut self, entry: LogEntry) {
-        self.entries.remove(entry);
-    }
-
-    /// Drops the entries whose row `is_lost`, and says where the first stood.
-    pub(super) fn drop_lost(&mut self, is_lost: impl Fn(&LogEntry) -> bool) -> Option<Version> {
-        let mut first = None;
-        self.entries.retain(|entry| {
-            let lost = is_lost(entry);
-            if lost {
-                first.get_or_insert(entry.version());
-            }
-            !lost
-        });
-        first
     }
 
     /// Takes out the entries above `after`, where the log ends from then on: whoever takes them passes them on

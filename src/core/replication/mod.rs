@@ -6,12 +6,13 @@
 //!
 //! `machine` is the machine: it reads in the order of events, and says who is told of what. Its parts own their state:
 //!
-//! - `origin`: who counts, who of them lives, and on whose account rows are here
+//! - `origin`: who counts, and who of them lives
 //! - `row_store`, `row`: who counted how much of each row
 //! - `held_log`, `progress`, `log`: where rows stand in each replica's log, how far it is held, and what is missing
-//! - `unsent`: which rows leave when
+//! - `unsent`, `push_load`: which rows leave when
 //! - `compose`, `outbox`: logs cut into deltas, and the frames that leave
 //! - `digest`, `catch_up`: what this node holds, what a peer lacks, and what there is to catch up with
+//! - `repair_flow`: the pace of long repairs
 //! - `transfer`: how rights to bounded rows move
 //! - `lease`: burst protection in gossip mode; `confirmations`: answers to nodes of version 0.2
 //! - `restore`: what outlives the process
@@ -38,6 +39,8 @@ mod outbox;
 
 mod pacing;
 mod progress;
+mod push_load;
+mod repair_flow;
 mod restore;
 mod row;
 mod row_store;

@@ -1,4 +1,4 @@
-//! The replicas that rows come from, this node among them: who lives, and on whose account rows are here.
+//! The replicas that rows come from, this node among them: which are alive, and which still have counts.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -21,12 +21,20 @@ use super::row::{Merge, RowState};
 /// This node's own place among the origins.
 pub(super) const OWN: OriginIndex = OriginIndex(0);
 
-/// Most replicas known at once, dead ones whose rows still count included.
-pub(super) const ORIGINS_MAX: usize = 4096;
+/// Stands for the count that a row inherited after an eviction. No replica has this index.
+pub(super) const INHERITED: OriginIndex = OriginIndex(u16::MAX);
 
-/// Most of them that membership never showed here: replicas that died before this node came, or that a
-/// broken peer made up.
-const STRANGERS_MAX: usize = 1024;
+/// Most replicas known at once, including dead ones whose rows still count: 89 new pods a day under a yearly quota.
+pub(super) const ORIGINS_MAX: usize = 1 << 15;
+
+/// So many of them are reserved for replicas that membership shows: twice the largest cluster.
+const RESERVED_FOR_MEMBERS: usize = 2_048;
+
+/// A dead replica is part of every round of repair for this long. Its log rarely changes afterwards.
+const RECENTLY_ACTIVE: Duration = Duration::from_secs(60);
+
+/// Most other dead replicas that one tick looks after.
+const MAINTAINED_PER_TICK: usize = 128;
 
 /// How long a dead replica without rows is remembered, so that a late frame finds it.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
@@ -47,8 +55,6 @@ pub(super) struct Origin {
     id: ReplicaId,
     /// What grants name it by.
     hash: u64,
-    /// Membership has shown it.
-    met: bool,
     /// Where it is reached while it lives.
     address: Option<SocketAddr>,
     live_until: Option<Duration>,
@@ -56,8 +62,6 @@ pub(super) struct Origin {
     clock_offset: ClockOffset,
     /// Rows that carry a count of it.
     rows: usize,
-    /// Rows that exist here only because of a count of it.
-    created: usize,
     /// Rows that it sent and that were refused.
     refused: u64,
     /// Up to where it holds our own log, by its last digest.
@@ -72,13 +76,11 @@ impl Origin {
         Self {
             hash: replica_hash(&id),
             id,
-            met: false,
             address: None,
             live_until: None,
             last_heard: None,
             clock_offset: ClockOffset::default(),
             rows: 0,
-            created: 0,
             refused: 0,
             acknowledged: 0,
             digest_sent: None,
@@ -207,12 +209,14 @@ pub(super) struct Turnover {
 pub(super) struct Origins {
     slots: Vec<Option<Origin>>,
     by_id: BTreeMap<ReplicaId, OriginIndex>,
-    /// Replicas that membership never showed.
-    strangers: usize,
-    /// Rows that exist here only because of a count of one of them.
-    created_by_strangers: usize,
-    /// Most rows that may be here on the account of one replica.
-    share: usize,
+    vacant: Vec<OriginIndex>,
+    /// This node, the live replicas and those that died within [`RECENTLY_ACTIVE`], in the order of IDs. The work of a
+    /// tick is in proportion to these, however many replicas have died before.
+    active: Vec<OriginIndex>,
+    /// The slot at which [`Origins::next_maintained`] continues.
+    maintenance_cursor: usize,
+    /// How often a replica was ignored at the bound, since [`Origins::take_ignored`].
+    ignored: u64,
     /// Live peers' addresses, and those of them that bulk goes to.
     everybody: Arc<[SocketAddr]>,
     nearest: Arc<[SocketAddr]>,
@@ -223,15 +227,15 @@ pub(super) struct Origins {
 }
 
 impl Origins {
-    /// This node alone, with a table of `capacity` rows. Half of the table is one replica's share, so that one broken
-    /// peer cannot crowd out everybody else.
-    pub(super) fn new(me: ReplicaId, config: &ReplicationConfig, capacity: usize) -> Self {
+    /// This node alone.
+    pub(super) fn new(me: ReplicaId, config: &ReplicationConfig) -> Self {
         Self {
             by_id: BTreeMap::from([(me.clone(), OWN)]),
             slots: vec![Some(Origin::new(me))],
-            strangers: 0,
-            created_by_strangers: 0,
-            share: capacity / 2,
+            vacant: Vec::new(),
+            active: vec![OWN],
+            maintenance_cursor: 0,
+            ignored: 0,
             everybody: Arc::from([]),
             nearest: Arc::from([]),
             push_fanout: config.push_fanout,
@@ -244,7 +248,8 @@ impl Origins {
     pub(super) fn handle_membership(&mut self, live: &[(ReplicaId, SocketAddr)], now: Duration) -> Turnover {
         let living: BTreeMap<&ReplicaId, SocketAddr> = live.iter().map(|(id, at)| (id, *at)).collect();
         let mut turnover = Turnover::default();
-        for index in self.indices() {
+        let mut active = std::mem::take(&mut self.active);
+        for &index in &active {
             let Some(origin) = self.get_mut(index) else {
                 continue;
             };
@@ -254,7 +259,10 @@ impl Origins {
             }
         }
         for (id, address) in living {
-            let Some(index) = self.meet(id).filter(|index| *index != OWN) else {
+            let Some(index) = self
+                .index_or_insert(id, ORIGINS_MAX)
+                .filter(|index| *index != OWN)
+            else {
                 continue;
             };
             let Some(origin) = self.get_mut(index) else {
@@ -264,6 +272,10 @@ impl Origins {
                 turnover.fresh.push(index);
             }
         }
+        active.extend(&turnover.fresh);
+        active.sort_unstable_by_key(|index| self.get(*index).map(Origin::id));
+        active.dedup();
+        self.active = active;
         self.everybody = self.live().filter_map(|(_, origin)| origin.address).collect();
         self.nearest = self.nearest_peers();
         turnover
@@ -314,10 +326,19 @@ impl Origins {
 
     /// Counts anew how many replicas share the limits: this one, the live and the recently live.
     pub(super) fn count_sharing(&mut self, now: Duration) {
-        let recently = |origin: &Origin| origin.live_until.is_some_and(|at| at + RECENTLY_LIVE > now);
+        let lived_within =
+            |origin: &Origin, time| origin.is_live() || origin.live_until.is_some_and(|at| at + time > now);
+        let mut active = std::mem::take(&mut self.active);
+        active.retain(|index| {
+            *index == OWN
+                || self
+                    .get(*index)
+                    .is_some_and(|origin| lived_within(origin, RECENTLY_ACTIVE))
+        });
+        self.active = active;
         let others = self
-            .sorted()
-            .filter(|(index, o)| *index != OWN && (o.is_live() || recently(o)));
+            .active()
+            .filter(|(_, origin)| lived_within(origin, RECENTLY_LIVE));
         self.sharing = u32::try_from(1 + others.count()).unwrap_or(u32::MAX);
     }
 
@@ -340,91 +361,35 @@ impl Origins {
         Some(sender)
     }
 
-    /// The index of a replica that membership shows, made if need be; `None` at the bound.
-    fn meet(&mut self, id: &ReplicaId) -> Option<OriginIndex> {
-        let index = self.index_or_insert(id)?;
-        let origin = self.get_mut(index)?;
-        let created = origin.created;
-        if !std::mem::replace(&mut origin.met, true) && index != OWN {
-            self.strangers = self.strangers.saturating_sub(1);
-            // Or it would have one share as a stranger and another as a peer.
-            self.created_by_strangers = self.created_by_strangers.saturating_sub(created);
-        }
-        Some(index)
-    }
-
     /// The index of a replica that a frame names, made if need be; `None` at the bound.
     pub(super) fn hear_of(&mut self, id: &ReplicaId) -> Option<OriginIndex> {
-        let known = self.index_of(id);
-        if known.is_none() && self.strangers >= STRANGERS_MAX {
-            return None;
-        }
-        known.or_else(|| self.index_or_insert(id))
+        self.index_or_insert(id, ORIGINS_MAX - RESERVED_FOR_MEMBERS)
     }
 
-    /// Charges the making of a row to the replica whose count it carries. False if its share of the table is
-    /// used up: those whom membership never showed have one together.
-    pub(super) fn charge(&mut self, subject: OriginIndex) -> bool {
-        if self.has_used_up(subject) {
-            return false;
-        }
-        let Some(origin) = self.get_mut(subject) else {
-            return false;
-        };
-        origin.created += 1;
-        let of_stranger = usize::from(!origin.met);
-        self.created_by_strangers += of_stranger;
-        true
-    }
-
-    /// Whether nothing is left of the share that [`Origins::charge`] takes from.
-    pub(super) fn has_used_up(&self, subject: OriginIndex) -> bool {
-        let Some(origin) = self.get(subject) else {
-            return false;
-        };
-        let used = if origin.met {
-            origin.created
-        } else {
-            self.created_by_strangers
-        };
-        used >= self.share
-    }
-
-    /// Whether anybody has used up seven eighths of a share.
-    pub(super) fn is_crowded(&self) -> bool {
-        let most = self.share / 8 * 7;
-        let mut all = self.slots.iter().flatten();
-        self.created_by_strangers >= most || all.any(|origin| origin.met && origin.created >= most)
-    }
-
-    /// Takes a charge back: its row is gone, or was not made.
-    pub(super) fn uncharge(&mut self, subject: OriginIndex) {
-        let Some(origin) = self.get_mut(subject).filter(|origin| origin.created > 0) else {
-            return;
-        };
-        origin.created -= 1;
-        let of_stranger = usize::from(!origin.met);
-        self.created_by_strangers = self.created_by_strangers.saturating_sub(of_stranger);
-    }
-
-    fn index_or_insert(&mut self, id: &ReplicaId) -> Option<OriginIndex> {
+    fn index_or_insert(&mut self, id: &ReplicaId, most: usize) -> Option<OriginIndex> {
         if let Some(index) = self.index_of(id) {
             return Some(index);
         }
-        let free = self.slots.iter().position(Option::is_none);
-        let at = free.unwrap_or(self.slots.len());
-        if at >= ORIGINS_MAX {
+        if self.by_id.len() >= most {
+            self.ignored += 1;
             return None;
         }
-        let index = OriginIndex(u16::try_from(at).ok()?);
+        let index = match self.vacant.pop() {
+            Some(index) => index,
+            None => OriginIndex(u16::try_from(self.slots.len()).ok()?),
+        };
         let origin = Some(Origin::new(id.clone()));
-        match self.slots.get_mut(at) {
+        match self.slots.get_mut(usize::from(index.0)) {
             Some(slot) => *slot = origin,
             None => self.slots.push(origin),
         }
         self.by_id.insert(id.clone(), index);
-        self.strangers += 1;
         Some(index)
+    }
+
+    /// Returns how often a replica was ignored at the bound since the last call.
+    pub(super) fn take_ignored(&mut self) -> u64 {
+        std::mem::take(&mut self.ignored)
     }
 
     pub(super) fn get(&self, index: OriginIndex) -> Option<&Origin> {
@@ -446,9 +411,36 @@ impl Origins {
         &self.own().id
     }
 
-    /// Every replica's index, in the order of ids.
-    pub(super) fn indices(&self) -> Vec<OriginIndex> {
-        self.by_id.values().copied().collect()
+    /// This node, the live replicas and the recently dead, in the order of IDs.
+    pub(super) fn active(&self) -> impl Iterator<Item = (OriginIndex, &Origin)> {
+        self.active
+            .iter()
+            .filter_map(|index| Some((*index, self.get(*index)?)))
+    }
+
+    /// Returns the number of replicas that are known but not [`Origins::active`].
+    pub(super) fn inactive(&self) -> usize {
+        self.by_id.len() - self.active.len()
+    }
+
+    /// Returns the replicas that this tick looks after: the active ones, and some of the others in turn.
+    pub(super) fn next_maintained(&mut self) -> Vec<OriginIndex> {
+        let from = self.maintenance_cursor;
+        let to = self.slots.len().min(from + MAINTAINED_PER_TICK);
+        self.maintenance_cursor = to % self.slots.len();
+        let in_turn = (from..to)
+            .filter_map(|at| u16::try_from(at).ok())
+            .map(OriginIndex);
+        let mut maintained: Vec<_> = in_turn.filter(|index| self.get(*index).is_some()).collect();
+        maintained.extend(&self.active);
+        maintained.sort_unstable();
+        maintained.dedup();
+        maintained
+    }
+
+    /// Returns the known replica that precedes `id`.
+    pub(super) fn before(&self, id: &ReplicaId) -> Option<&ReplicaId> {
+        self.by_id.range(..id).next_back().map(|(id, _)| id)
     }
 
     /// Every replica in the order of ids.
@@ -468,12 +460,12 @@ impl Origins {
 
     /// The others that are alive.
     pub(super) fn live(&self) -> impl Iterator<Item = (OriginIndex, &Origin)> {
-        self.sorted().filter(|(_, origin)| origin.is_live())
+        self.active().filter(|(_, origin)| origin.is_live())
     }
 
     /// A row carries a count of `subject`, by what became of it in a merge.
     pub(super) fn note_merge(&mut self, subject: OriginIndex, merge: Merge) {
-        if merge == Merge::New
+        if matches!(merge, Merge::New(_))
             && let Some(origin) = self.get_mut(subject)
         {
             origin.rows += 1;
@@ -487,13 +479,13 @@ impl Origins {
                 origin.rows = origin.rows.saturating_sub(1);
             }
         }
-        self.uncharge(former.created_by());
     }
 
-    /// Drops the dead that nothing is left of, and returns the indices that are free now. `told_at` says when something
+    /// Drops the dead `among` these replicas that nothing is left of, and returns the indices that are free now. `told_at` says when something
     /// of a replica's log last came; `None` as long as rows stand in it.
     pub(super) fn take_forgotten(
         &mut self,
+        among: &[OriginIndex],
         now: Duration,
         told_at: impl Fn(OriginIndex) -> Option<Duration>,
     ) -> Vec<OriginIndex> {
@@ -503,13 +495,15 @@ impl Origins {
             !origin.is_live() && origin.rows == 0 && told_at(index).is_some_and(is_over)
         };
         let mut forgotten = Vec::new();
-        for (index, slot) in (0..).map(OriginIndex).zip(&mut self.slots).skip(1) {
-            if let Some(origin) = slot.take_if(|origin| is_forgotten(index, origin)) {
+        for &index in among.iter().filter(|index| **index != OWN) {
+            let slot = self.slots.get_mut(usize::from(index.0));
+            if let Some(origin) = slot.and_then(|slot| slot.take_if(|origin| is_forgotten(index, origin))) {
                 self.by_id.remove(&origin.id);
-                self.strangers = self.strangers.saturating_sub(usize::from(!origin.met));
                 forgotten.push(index);
             }
         }
+        self.active.retain(|index| !forgotten.contains(index));
+        self.vacant.extend(&forgotten);
         forgotten
     }
 }
@@ -527,24 +521,32 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_that_membership_shows_takes_its_charges_with_it() {
-        // A table of four rows: two are one replica's share.
-        let mut origins = Origins::new(replica(1), &ReplicationConfig::default(), 4);
-        let flooder = origins.hear_of(&replica(2)).expect("there is room");
-        let other = origins.hear_of(&replica(3)).expect("there is room");
-        assert!(origins.charge(flooder) && origins.charge(flooder));
-        // Strangers share: the other finds it used up.
-        assert!(!origins.charge(other));
-        assert_eq!(origins.meet(&replica(2)), Some(flooder));
-        assert!(!origins.charge(flooder), "one share, not two");
-        assert!(origins.charge(other) && origins.charge(other) && !origins.charge(other));
-        origins.uncharge(flooder);
-        assert!(origins.charge(flooder) && !origins.charge(flooder));
-        assert!(
-            !origins.charge(other),
-            "a peer's row gives strangers nothing back"
-        );
-        origins.uncharge(other);
-        assert!(origins.charge(other));
+    fn former_replicas_leave_room_for_members_and_each_bound_is_counted() {
+        let mut origins = Origins::new(replica(0), &ReplicationConfig::default());
+        let former = (ORIGINS_MAX - RESERVED_FOR_MEMBERS) as u64;
+        assert!((1..former).all(|generation| origins.hear_of(&replica(generation)).is_some()));
+        assert_eq!(origins.take_ignored(), 0);
+        assert_eq!(origins.hear_of(&replica(former)), None);
+        assert_eq!(origins.take_ignored(), 1);
+
+        let address = SocketAddr::from(([127, 0, 0, 1], 1));
+        let members: Vec<_> = (former..=ORIGINS_MAX as u64)
+            .map(|at| (replica(at), address))
+            .collect();
+        let fresh = origins.handle_membership(&members, Duration::ZERO).fresh;
+        assert_eq!((fresh.len(), origins.take_ignored()), (RESERVED_FOR_MEMBERS, 1));
+    }
+
+    #[test]
+    fn dead_replicas_are_maintained_in_turn_and_their_places_serve_again() {
+        let mut origins = Origins::new(replica(0), &ReplicationConfig::default());
+        (1..1_000).for_each(|generation| _ = origins.hear_of(&replica(generation)));
+        for _ in 0..1_000_usize.div_ceil(MAINTAINED_PER_TICK) {
+            let maintained = origins.next_maintained();
+            assert!(maintained.len() <= MAINTAINED_PER_TICK + 1);
+            origins.take_forgotten(&maintained, 2 * FORGET_AFTER, |_| Some(Duration::ZERO));
+        }
+        assert_eq!(origins.inactive(), 0);
+        assert!(origins.hear_of(&replica(1_000)).unwrap().0 < 1_000);
     }
 }

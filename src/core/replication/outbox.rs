@@ -16,6 +16,11 @@ use super::codec::{
 use super::config::ReplicationConfig;
 use super::pacing::Pacer;
 
+/// Most frames that wait: the push of 1.6 million rows. Further frames are dropped, and repair makes up for them.
+const FRAMES_MAX: usize = 1 << 15;
+/// Above this many, no digest or repair is added. Both are repeated anyway, and would delay lease messages.
+const FRAMES_FOR_REPAIR_MAX: usize = 1 << 12;
+
 /// One datagram to send: the same frame to every address in `to`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transmit {
@@ -44,6 +49,8 @@ pub(super) struct Outbox {
     repair_pacer: Pacer,
     repairs: u64,
     digests: u64,
+    /// Frames dropped since [`Outbox::take_dropped`].
+    dropped: u64,
 }
 
 impl Outbox {
@@ -57,6 +64,7 @@ impl Outbox {
             repair_pacer: Pacer::new(frame_time, repairs_a_second / 10),
             repairs: 0,
             digests: 0,
+            dropped: 0,
             me,
         }
     }
@@ -91,6 +99,21 @@ impl Outbox {
         self.frames.len()
     }
 
+    /// Returns how many more frames can wait.
+    pub(super) fn vacancies(&self) -> usize {
+        FRAMES_MAX - self.frames.len()
+    }
+
+    /// Returns how many frames were dropped since the last call.
+    pub(super) fn take_dropped(&mut self) -> u64 {
+        std::mem::take(&mut self.dropped)
+    }
+
+    /// Returns when the rate limit of repairs allows the next reply.
+    pub(super) fn repairs_ready_at(&self) -> Duration {
+        self.repair_pacer.ready_at()
+    }
+
     /// Repairs and digests sent since start.
     pub(super) fn repairs_and_digests(&self) -> (u64, u64) {
         (self.repairs, self.digests)
@@ -101,15 +124,12 @@ impl Outbox {
         self.send(Body::Deltas(vec![delta]), Arc::clone(to), now);
     }
 
-    /// Sends what a peer lacks, until repairs have had their share of the network: it asks for the rest again.
+    /// Sends a whole reply to a digest. The caller waits for [`Outbox::repairs_ready_at`].
     pub(super) fn send_repairs(&mut self, frames: Vec<Vec<Delta>>, to: SocketAddr, now: Now) {
         let to: Arc<[_]> = Arc::from([to]);
         for deltas in frames {
-            if !self.repair_pacer.take(now.monotonic) {
-                return;
-            }
-            self.repairs += 1;
-            self.send(Body::Deltas(deltas), Arc::clone(&to), now);
+            self.repair_pacer.charge(now.monotonic);
+            self.repairs += u64::from(self.send_for_repair(Body::Deltas(deltas), &to, now));
         }
     }
 
@@ -117,9 +137,16 @@ impl Outbox {
     pub(super) fn send_digest(&mut self, pages: &[Digest], to: SocketAddr, now: Now) {
         let to: Arc<[_]> = Arc::from([to]);
         for page in pages {
-            self.digests += 1;
-            self.send(Body::Digest(page.clone()), Arc::clone(&to), now);
+            self.digests += u64::from(self.send_for_repair(Body::Digest(page.clone()), &to, now));
         }
+    }
+
+    fn send_for_repair(&mut self, body: Body, to: &Arc<[SocketAddr]>, now: Now) -> bool {
+        let has_room = self.frames.len() < FRAMES_FOR_REPAIR_MAX;
+        if has_room {
+            self.send(body, Arc::clone(to), now);
+        }
+        has_room
     }
 
     /// Sends asks for rights and answers, as many a frame as fit.
@@ -149,8 +176,7 @@ impl Outbox {
                 sent_at: now.wall,
                 confirmations: part.to_vec(),
             });
-            let to = Arc::clone(&to);
-            self.frames.push_back(Transmit { to, payload });
+            self.enqueue(Arc::clone(&to), payload);
         }
     }
 
@@ -170,10 +196,7 @@ impl Outbox {
         let mut send = |frame: &mut LeaseFrame| {
             if frame.probe.or(frame.echo).is_some() || !frame.messages.is_empty() {
                 let payload = codec::encode_leases(frame);
-                self.frames.push_back(Transmit {
-                    to: Arc::clone(&to),
-                    payload,
-                });
+                self.enqueue(Arc::clone(&to), payload);
             }
             (frame.probe, frame.echo, frame.padding) = (None, None, 0);
             frame.messages.clear();
@@ -206,7 +229,50 @@ impl Outbox {
         };
         // Whoever fills frames puts one delta into a frame of version 1.
         if let Some(payload) = codec::encode_as(&frame, self.frame_version) {
-            self.frames.push_back(Transmit { to, payload });
+            self.enqueue(to, payload);
         }
+    }
+
+    fn enqueue(&mut self, to: Arc<[SocketAddr]>, payload: Vec<u8>) {
+        if self.frames.len() < FRAMES_MAX {
+            self.frames.push_back(Transmit { to, payload });
+        } else {
+            self.dropped += 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limit::UnixMillis;
+    use crate::replica::Generation;
+    use crate::replication::codec::Interval;
+
+    #[test]
+    fn repair_yields_to_a_long_queue_and_frames_beyond_the_bound_are_counted() {
+        let me = ReplicaId {
+            node: "a".parse().unwrap(),
+            generation: Generation(1),
+        };
+        let mut outbox = Outbox::new(me.clone(), &ReplicationConfig::default());
+        let to = SocketAddr::from(([127, 0, 0, 1], 1));
+        let now = Now {
+            monotonic: Duration::ZERO,
+            wall: UnixMillis(0),
+        };
+        outbox.send_digest(&vec![Digest::default(); FRAMES_FOR_REPAIR_MAX + 1], to, now);
+        assert_eq!(outbox.len(), FRAMES_FOR_REPAIR_MAX);
+        let delta = Delta {
+            log: me,
+            interval: Interval { after: 0, to: 1 },
+            complete_at: 1,
+            paused: false,
+            rows: Vec::new(),
+        };
+        for _ in 0..=outbox.vacancies() {
+            outbox.push_delta(delta.clone(), &Arc::from([to]), now);
+        }
+        assert_eq!((outbox.len(), outbox.take_dropped()), (FRAMES_MAX, 1));
     }
 }

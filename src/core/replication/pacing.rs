@@ -34,9 +34,14 @@ impl Pacer {
     pub(super) fn take(&mut self, now: Duration) -> bool {
         let ready = now >= self.ready_at();
         if ready {
-            self.theoretical = self.theoretical.max(now) + self.interval;
+            self.charge(now);
         }
         ready
+    }
+
+    /// Counts one, even if it is early.
+    pub(super) fn charge(&mut self, now: Duration) {
+        self.theoretical = self.theoretical.max(now) + self.interval;
     }
 }
 

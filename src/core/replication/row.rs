@@ -67,13 +67,11 @@ pub(super) struct RowState {
     dirty: bool,
     /// Stands in the list of rows that are due.
     due: bool,
-    /// Whose frame made the row, or this node itself.
-    created_by: OriginIndex,
     /// When its window ends; where windows slide, the next one: until then it counts.
     window_end: UnixMillis,
     /// Its newest place in our own log; 0 while it was never released.
     own_version: Version,
-    /// The peers' counts.
+    /// The peers' counts, sorted by origin: a long window can have those of thousands of former replicas.
     peers: SmallVec<[PeerRow; 2]>,
 }
 
@@ -103,16 +101,6 @@ impl RowState {
     /// When its window ends; where windows slide, the next one.
     pub(super) fn window_end(&self) -> UnixMillis {
         self.window_end
-    }
-
-    /// On whose account it is here.
-    pub(super) fn created_by(&self) -> OriginIndex {
-        self.created_by
-    }
-
-    /// Notes that a frame of `origin` made it.
-    pub(super) fn set_created_by(&mut self, origin: OriginIndex) {
-        self.created_by = origin;
     }
 
     /// Its newest place in our own log; 0 while it was never released.
@@ -147,31 +135,34 @@ impl RowState {
 
     /// What `origin` says of this row.
     pub(super) fn peer(&self, origin: OriginIndex) -> Option<&PeerRow> {
-        self.peers.iter().find(|peer| peer.origin() == origin)
+        self.peers.get(self.position(origin).ok()?)
     }
 
     /// See [`RowState::peer`].
     pub(super) fn peer_mut(&mut self, origin: OriginIndex) -> Option<&mut PeerRow> {
-        self.peers.iter_mut().find(|peer| peer.origin() == origin)
+        let at = self.position(origin).ok()?;
+        self.peers.get_mut(at)
+    }
+
+    fn position(&self, origin: OriginIndex) -> Result<usize, usize> {
+        self.peers.binary_search_by_key(&origin, |peer| peer.origin())
     }
 
     /// Takes in a peer's count: the pointwise maximum, as `crdts::GCounter` merges. Says what changed.
     pub(super) fn merge(&mut self, origin: OriginIndex, count: u64) -> Merge {
-        match self.peer_mut(origin) {
-            None => {
-                self.peers.push(PeerRow::new(origin, count));
-                Merge::New
+        let peer = match self.position(origin) {
+            Ok(at) => &mut self.peers[at],
+            Err(at) => {
+                self.peers.insert(at, PeerRow::new(origin, count));
+                return Merge::New(count);
             }
-            Some(peer) if peer.count() < count => {
-                let version = peer.version;
-                *peer = PeerRow {
-                    version,
-                    ..PeerRow::new(origin, count)
-                };
-                Merge::Raised
-            }
-            Some(_) => Merge::Known,
+        };
+        if count <= peer.count() {
+            return Merge::Known;
         }
+        let increase = count - peer.count();
+        peer.tagged = PeerRow::new(origin, count).tagged;
+        Merge::Raised(increase)
     }
 
     /// The sum of the peers' counts.
@@ -185,12 +176,22 @@ impl RowState {
 /// What a merge did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Merge {
-    /// The peer had no count here before.
-    New,
-    /// The peer's count rose.
-    Raised,
+    /// The peer had no count here before, and now has this one.
+    New(u64),
+    /// The peer's count rose by this much.
+    Raised(u64),
     /// Nothing new.
     Known,
+}
+
+impl Merge {
+    /// Returns the hits that the row has gained.
+    pub(super) fn increase(self) -> u64 {
+        match self {
+            Self::New(hits) | Self::Raised(hits) => hits,
+            Self::Known => 0,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -212,7 +213,9 @@ mod tests {
                 let mut heard = GCounter::new();
                 heard.apply(Dot::new(peer, count));
                 textbook.merge(heard);
+                let sum = row.peers_sum();
                 let merge = row.merge(OriginIndex(peer), count);
+                prop_assert_eq!(sum + merge.increase(), row.peers_sum());
                 prop_assert_eq!(merge == Merge::Known, textbook == before);
                 prop_assert_eq!(row.peers_sum().to_string(), textbook.read().to_string());
             }

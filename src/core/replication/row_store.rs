@@ -18,12 +18,6 @@ pub(super) struct RowStore {
     windows: BTreeMap<UnixMillis, WindowRows>,
     /// Slots below this one wait for another look.
     review_below: usize,
-    /// Evictions as they were last told.
-    evicted: u64,
-    /// Slots below this one may have lost their row.
-    patrol_below: usize,
-    /// All slots are to be patrolled once more after that.
-    patrol_again: bool,
 }
 
 /// The rows of all windows that end together.
@@ -147,30 +141,6 @@ impl RowStore {
         self.tenants(self.review_below..to).collect()
     }
 
-    /// So many rows were evicted from the table since start: if that is news, starts a patrol of every row. One that
-    /// is under way is finished first, so that each ends.
-    pub(super) fn note_evictions(&mut self, evicted: u64) {
-        if std::mem::replace(&mut self.evicted, evicted) == evicted {
-            return;
-        }
-        if self.patrol_below > 0 {
-            self.patrol_again = true;
-        } else {
-            self.patrol_below = self.places.len();
-        }
-    }
-
-    /// The next rows to patrol, from up to `most` slots.
-    pub(super) fn take_patrol(&mut self, most: usize) -> Vec<RowRef> {
-        let to = self.patrol_below;
-        self.patrol_below = to.saturating_sub(most);
-        let rows = self.tenants(self.patrol_below..to).collect();
-        if self.patrol_below == 0 && std::mem::take(&mut self.patrol_again) {
-            self.patrol_below = self.places.len();
-        }
-        rows
-    }
-
     /// Up to `most` rows of windows that ended by `now` and were not handed out since.
     pub(super) fn take_ended(&mut self, now: UnixMillis, most: usize) -> Vec<RowRef> {
         let mut ended = Vec::new();
@@ -235,7 +205,6 @@ impl RowStore {
         is_kept: impl Fn(UnixMillis) -> bool,
     ) -> bool {
         self.review_below > 0
-            || self.patrol_below > 0
             || self
                 .windows
                 .range(..=ended)

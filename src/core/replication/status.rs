@@ -28,7 +28,7 @@ pub struct PeerStatus {
     pub clock_offset_ms: Option<i64>,
     /// Rows that carry a count of it.
     pub rows: usize,
-    /// Rows of it that were refused: table full, its share used up, or a window outside the tolerated skew.
+    /// Rows of it that were refused: table full, or a window outside the tolerated skew.
     pub refused: u64,
     /// Up to where its log is held.
     pub held: Version,
@@ -122,8 +122,8 @@ pub(super) struct Parts<'a> {
 }
 
 impl Parts<'_> {
-    /// The peers as seen from here, live first, in the order of their ids.
-    pub(super) fn peers(self, now: Now) -> Vec<PeerStatus> {
+    /// The peers among `replicas` as seen from here, live first.
+    pub(super) fn peers(self, replicas: impl Iterator<Item = OriginIndex>, now: Now) -> Vec<PeerStatus> {
         let top = self.logs.of(OWN).held();
         let peer = |(index, origin): (OriginIndex, &Origin)| PeerStatus {
             replica: origin.id().clone(),
@@ -137,7 +137,8 @@ impl Parts<'_> {
             acknowledged: origin.acknowledged(),
             unacknowledged: top.saturating_sub(origin.acknowledged()),
         };
-        let others = self.origins.sorted().filter(|(index, _)| *index != OWN);
+        let others = replicas.filter(|index| *index != OWN);
+        let others = others.filter_map(|index| Some((index, self.origins.get(index)?)));
         let mut peers: Vec<_> = others.map(peer).collect();
         peers.sort_by_key(|peer| !peer.live);
         peers

@@ -76,6 +76,15 @@ pub(super) struct Known<'a> {
     pub(super) origins: &'a Origins,
 }
 
+impl Known<'_> {
+    /// Returns the hits of `key` that belong to no replica's count, because its row was evicted.
+    pub(super) fn inherited(self, key: &RowKey) -> u64 {
+        let state = self.counters.find(key).and_then(|row| self.rows.get(row));
+        let replicated = state.map_or(0, |state| state.peers_sum());
+        self.counters.peers_of(key).saturating_sub(replicated)
+    }
+}
+
 /// Why a row is looked at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Purpose {
@@ -622,6 +631,16 @@ impl Transfers {
                 self.raise(known, row, &view);
             }
             self.show_peers(known, row);
+        }
+    }
+
+    /// Lets decisions see that a peer's count of `row` has risen by `hits`. Outside of bounded mode that is an addition,
+    /// which keeps an inherited count and takes the same time for any number of replicas.
+    pub(super) fn show_increase(&self, known: Known<'_>, row: RowRef, hits: u64) {
+        if self.rows.contains_key(&row) || !known.counters.is_plain_sum(row) {
+            self.show_peers(known, row);
+        } else {
+            known.counters.add_peers(row, hits);
         }
     }
 

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use weir_core::limit::RowKey;
+use weir_core::limit::{CapacityLoss, RowKey};
 use weir_core::replica::ReplicaId;
 use weir_core::replication::Claim;
 
+use super::flood;
 use super::judge::{Released, check_kept};
 use super::oracle::Violation;
 use super::world::World;
@@ -14,9 +15,6 @@ use super::world::World;
 /// A replica that is gone is remembered for so long even if nothing is left of it: 60 s, and the time that
 /// its death takes to be noticed.
 const REMEMBERED: Duration = Duration::from_secs(65);
-
-/// A node looks for rows that it has evicted at every tick.
-const NOTICED_WITHIN: Duration = Duration::from_millis(300);
 
 impl World {
     /// After the network has healed and everything has settled: every live node holds, of every replica,
@@ -42,11 +40,8 @@ impl World {
                     .filter(|(node, _)| self.relays_all(**node, replica));
                 let relayed = relayed.map(|(_, count)| *count).max().unwrap_or(0);
                 let expected = released.map_or(relayed..=most, |released| released..=released);
-                let differs = |(node, count): (&usize, &u64)| {
-                    !expected.contains(count)
-                        && Some(node) != owner
-                        && !self.may_be_crowded_out(*node, replica)
-                };
+                let differs =
+                    |(node, count): (&usize, &u64)| !expected.contains(count) && Some(node) != owner;
                 if most > *truth || alive.iter().zip(&held).any(differs) {
                     let nodes: Vec<_> = alive.iter().zip(&held).collect();
                     return Err(self.violation(format!(
@@ -56,12 +51,6 @@ impl World {
             }
         }
         Ok(())
-    }
-
-    /// Replicas that a node has not yet seen alive share half of its table with the rows of a flood. Rows that it
-    /// rejected meanwhile are requested again only when no share is full.
-    fn may_be_crowded_out(&self, node: usize, replica: &ReplicaId) -> bool {
-        self.faults().floods > 0 && !self.nodes[node].met.contains(replica)
     }
 
     /// A node relays a log only up to its first hole, and a hole that a flood caused stays while the flood's rows do.
@@ -153,7 +142,7 @@ impl World {
     }
 
     /// No claim is false: each row that a log's owner released up to the claim is held with at least the
-    /// count released there, or stands behind a hole, or its window has ended, or its owner evicted it
+    /// count released there, or stands behind a hole, or its window has ended, or a node evicted it
     /// (which leaves an empty place).
     ///
     /// # Errors
@@ -192,11 +181,11 @@ impl World {
             let Released { subject, row, count } = released;
             let behind_hole = claim.hole.is_some_and(|hole| hole <= version);
             let over = wall.is_some_and(|wall| row.window.end <= wall);
-            if behind_hole || over || *subject == at.replica || life.lost.contains_key(row) {
+            if behind_hole || over || *subject == at.replica || self.judge.was_evicted(row) {
                 continue;
             }
             let held = self.counts(node, row).get(subject).copied().unwrap_or(0);
-            if held < *count && !self.may_lack(node, row, *subject == claim.log) {
+            if held < *count {
                 return Err(self.violation(format!(
                     "n{node} claims {claim:?} and holds {held} of {subject} on {row:?}, released there at {version}: {count}"
                 )));
@@ -205,32 +194,24 @@ impl World {
         Ok(())
     }
 
-    /// Whether a node may claim a row that it evicted: until it looks for what it has evicted, or for good if the
-    /// row was adopted, since rows know only their places in the logs of their owners. Such a place is found when
-    /// it is relayed.
-    fn may_lack(&self, node: usize, row: &RowKey, is_owners: bool) -> bool {
-        let life = self.judge.life(&self.nodes[node].replica);
-        let lost = life.and_then(|life| life.lost.get(row));
-        lost.is_some_and(|at| !is_owners || *at + NOTICED_WITHIN > self.now)
-    }
-
     /// Nothing that a node keeps is out of proportion to its table and the nodes around it.
     ///
     /// # Errors
     /// The first thing that is.
     pub fn check_kept(&self) -> Result<(), Violation> {
         let recent = self.recently_alive(REMEMBERED);
+        let made_up = usize::try_from(self.faults().flooded / flood::ROWS).unwrap_or(0);
         for node in self.alive() {
             let kept = self.nodes[node].replication.kept();
             let capacity = self.nodes[node].limiter.counters().capacity() as usize;
-            check_kept(&kept, capacity, recent, self.faults().floods > 0)
+            check_kept(&kept, capacity, recent, made_up)
                 .map_err(|what| self.violation(format!("n{node} {what}: {kept:?}")))?;
         }
         Ok(())
     }
 
-    /// A flood has made no more rows than its share on any node, and each node says how many it refused.
-    /// Only a node that saw the whole of it must have refused some.
+    /// A flood has made no table grow beyond its capacity, and each node that saw all of it has counted rows as refused
+    /// or evicted.
     ///
     /// # Errors
     /// The first node on which it has, or that does not.
@@ -239,13 +220,14 @@ impl World {
         let moved = faults.partitions + faults.crashes + faults.joins + faults.leaves;
         for node in self.alive() {
             let at = &self.nodes[node];
-            let share = at.limiter.counters().capacity() as usize / 2;
+            let counters = at.limiter.counters();
+            let evicted = counters.losses().total(CapacityLoss::CounterEvicted);
             let peers = at.replication.peers(at.now(self.now));
             let hostile = peers.into_iter().filter(|peer| self.is_hostile(&peer.replica));
             for peer in hostile {
-                if peer.rows > share || peer.refused == 0 && moved == 0 {
+                if counters.live_rows() > counters.capacity() || peer.refused + evicted == 0 && moved == 0 {
                     let what =
-                        format!("n{node} gives a flood more than {share} rows or refuses none: {peer:?}");
+                        format!("n{node} exceeds its capacity or counts no loss from a flood: {peer:?}");
                     return Err(self.violation(what));
                 }
             }

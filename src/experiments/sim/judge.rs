@@ -1,23 +1,21 @@
 //! What must hold of a node at every step, with eviction.
 //!
-//! Without eviction a node counts for each replica no more than that replica admitted. At the bound of the
-//! table a new row takes the place of another and starts at the counts of the highest row of its group (rule
-//! and window) that this node evicted (Space-Saving). So, where `floor(r, g)` is the highest own count of a
-//! row of group g that replica r evicted, 0 if none:
+//! In a full table a new row replaces another, and inherits at most the highest total of its group (rule and window)
+//! that this node has evicted.
 //!
-//! 1. own(r, row) ≤ admitted(r, row) + floor(r, g), and what anybody holds of r as well;
+//! 1. No node counts more for a replica than that replica admitted. Only in local mode is the inherited count part of
+//!    the own one.
 //!
-//! and as long as the window lasts on the node's clock:
+//! As long as the window lasts on the node's clock:
 //!
-//! 2. the cached sum of the peers is the sum of what is held of them, or what the row began with, which is at
-//!    most the highest total of its group on this node before it began;
-//! 3. neither own nor total ever falls, not even where the row was evicted and is reborn;
-//! 4. a live row of r counts at least what r ever released of it.
+//! 2. The cached sum of the peers is at most their counts plus the inherited one.
+//! 3. The total never falls, even if the row is evicted and created again.
+//! 4. A row that its owner has never evicted counts at least what was released of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use weir_core::limit::{RowKey, RowRef, RuleId, Window};
+use weir_core::limit::{RowKey, RowRef, RuleId, SyncMode, Window};
 use weir_core::replica::ReplicaId;
 use weir_core::replication::Kept;
 use weir_core::replication::codec::{Body, Version, decode};
@@ -25,7 +23,7 @@ use weir_core::replication::codec::{Body, Version, decode};
 use super::node::Node;
 use super::oracle::Oracle;
 
-/// Rows that share a floor.
+/// Rows that can inherit from each other.
 type GroupKey = (RuleId, Window);
 
 /// A row that an event named, with the count that a frame claimed for it, if it was one.
@@ -41,7 +39,6 @@ struct Tenancy {
     row: RowRef,
     /// What the peers' sum may have begun with.
     allowance: u64,
-    own: u64,
 }
 
 /// A row as its owner released it.
@@ -56,12 +53,11 @@ pub(super) struct Released {
 #[derive(Debug, Default)]
 pub(super) struct Life {
     tenancies: BTreeMap<RowKey, Tenancy>,
-    seen: BTreeMap<RowKey, (u64, u64)>,
-    floors: BTreeMap<GroupKey, u64>,
+    totals: BTreeMap<RowKey, u64>,
     highest: BTreeMap<GroupKey, u64>,
     evictions: u64,
-    /// Rows that it has evicted, or refused while it evicted others, and when it last did.
-    pub(super) lost: BTreeMap<RowKey, Duration>,
+    /// Rows that it has evicted, or refused while it evicted others.
+    lost: BTreeSet<RowKey>,
     /// Its log, as it sent it.
     pub(super) log: BTreeMap<Version, Vec<Released>>,
     own_released: BTreeMap<RowKey, u64>,
@@ -138,17 +134,15 @@ impl Judge {
         let life = self.lives.entry(node.replica.clone()).or_default();
         if evictions > life.evictions {
             life.evictions = evictions;
-            life.note_evictions(node, now);
+            life.note_evictions(node);
             // What was made and evicted within the event was never seen: what it stood at, at most.
             for touched in touched {
-                let Some(claimed) = touched.claimed else { continue };
-                let most = self.admissible(oracle, &touched.row).max(claimed);
-                if let Some(life) = self.lives.get_mut(&node.replica) {
-                    if node.limiter.counters().find(&touched.row).is_none() {
-                        life.lost.insert(touched.row, now);
-                    }
+                if let Some(claimed) = touched.claimed
+                    && node.limiter.counters().find(&touched.row).is_none()
+                {
+                    life.lost.insert(touched.row);
                     let highest = life.highest.entry(group_of(&touched.row)).or_default();
-                    *highest = (*highest).max(most);
+                    *highest = highest.saturating_add(claimed);
                 }
             }
         }
@@ -158,12 +152,9 @@ impl Judge {
         Ok(())
     }
 
-    /// The most that all replicas together may count of a row.
-    fn admissible(&self, oracle: &Oracle, row: &RowKey) -> u64 {
-        let group = group_of(row);
-        let floors = self.lives.values().filter_map(|life| life.floors.get(&group));
-        let floors = floors.fold(0_u64, |sum, floor| sum.saturating_add(*floor));
-        oracle.admitted(row).saturating_add(floors)
+    /// Returns whether any node has evicted `row`. It then passes its positions in logs on as empty.
+    pub(super) fn was_evicted(&self, row: &RowKey) -> bool {
+        self.lives.values().any(|life| life.lost.contains(row))
     }
 
     fn check_row(&mut self, node: &Node, oracle: &Oracle, row: &RowKey, now: Duration) -> Result<(), String> {
@@ -179,10 +170,10 @@ impl Judge {
         for (replica, count) in node.replication.counts(found) {
             let truth = oracle.admitted_by(row, &replica);
             let life = self.lives.get(&replica);
-            let floor = life.and_then(|life| life.floors.get(&group_of(row)));
-            if life.is_some_and(|life| !life.is_hostile) && count > truth + floor.copied().unwrap_or(0) {
+            let inherits = view.mode == Some(SyncMode::Local) && life.is_some_and(|life| life.evictions > 0);
+            if life.is_some_and(|life| !life.is_hostile) && !inherits && count > truth {
                 return Err(format!(
-                    "{me} holds {count} of {replica} on {row:?}, which admitted {truth} above a floor of {floor:?}"
+                    "{me} holds {count} of {replica} on {row:?}, which admitted {truth}"
                 ));
             }
             if replica != *me {
@@ -191,15 +182,14 @@ impl Judge {
         }
         if row.window.end <= node.now(now).wall {
             // Rows of ended windows are the first to be displaced, those of one frame by each other, and leave no
-            // floor that can be followed. Nothing is decided by them any more.
+            // count behind. Nothing is decided by them any more.
             return Ok(());
         }
         let Some(life) = self.lives.get_mut(me) else {
             return Ok(());
         };
         let tenancy = life.settle(row, found);
-        tenancy.own = view.own;
-        if view.peers > held.max(tenancy.allowance) {
+        if view.peers > held.saturating_add(tenancy.allowance) {
             let allowance = tenancy.allowance;
             return Err(format!(
                 "{me} counts {} for its peers on {row:?}, holds {held} and began with at most {allowance}",
@@ -207,19 +197,16 @@ impl Judge {
             ));
         }
         let released = life.own_released.get(row).copied().unwrap_or(0);
-        if view.own < released {
+        if view.own < released && !life.lost.contains(row) {
             return Err(format!(
                 "{me} released {released} of {row:?} and counts {}",
                 view.own
             ));
         }
         let total = view.own.saturating_add(view.peers);
-        let before = life.seen.insert(*row, (view.own, total)).unwrap_or_default();
-        if view.own < before.0 || total < before.1 {
-            return Err(format!(
-                "{me} counted (own, all) {before:?} of {row:?} and now {:?}",
-                (view.own, total)
-            ));
+        let before = life.totals.insert(*row, total).unwrap_or_default();
+        if total < before {
+            return Err(format!("{me} counted {before} of {row:?} and now {total}"));
         }
         let highest = life.highest.entry(group_of(row)).or_default();
         *highest = (*highest).max(total);
@@ -228,34 +215,27 @@ impl Judge {
 }
 
 impl Life {
-    /// Rows of this life that are gone from the table: what they stood at is the floor of their group.
-    fn note_evictions(&mut self, node: &Node, now: Duration) {
+    /// Records the rows of this life that are gone from the table.
+    fn note_evictions(&mut self, node: &Node) {
         let counters = node.limiter.counters();
-        let gone: Vec<_> = self
+        let gone = self
             .tenancies
-            .iter()
-            .filter(|(_, tenancy)| counters.view(tenancy.row).is_none())
-            .map(|(row, tenancy)| (*row, tenancy.own))
-            .collect();
-        for (row, own) in gone {
-            self.tenancies.remove(&row);
-            self.lost.insert(row, now);
-            let floor = self.floors.entry(group_of(&row)).or_default();
-            *floor = (*floor).max(own);
-        }
+            .extract_if(.., |_, tenancy| counters.view(tenancy.row).is_none());
+        self.lost.extend(gone.map(|(row, _)| row));
     }
 
     /// The present tenancy of a row, begun now if it is not the one known.
     fn settle(&mut self, row: &RowKey, found: RowRef) -> &mut Tenancy {
         let allowance = if self.evictions > 0 {
-            self.highest.get(&group_of(row)).copied().unwrap_or(0)
+            // Large counts are rounded up.
+            let highest = self.highest.get(&group_of(row)).copied().unwrap_or(0);
+            highest.saturating_add(highest / 1_024)
         } else {
             0
         };
         let fresh = Tenancy {
             row: found,
             allowance,
-            own: 0,
         };
         let tenancy = self.tenancies.entry(*row).or_insert(fresh);
         if tenancy.row != found {
@@ -272,13 +252,14 @@ fn group_of(row: &RowKey) -> GroupKey {
 /// Slots of the longest log that are kept however few rows there are: see `VersionLog`.
 const LOG_MIN: usize = 1_024;
 
-/// Replicas remembered that only frames spoke of: see `Origins`.
-const STRANGERS_MAX: usize = 1_024;
-
 /// Says what of `kept` is out of proportion to a table of `capacity` rows and `replicas` nodes up or only
-/// just gone, where peers may have `made_up` replicas.
-pub(super) fn check_kept(kept: &Kept, capacity: usize, replicas: usize, made_up: bool) -> Result<(), String> {
-    let strangers = if made_up { STRANGERS_MAX } else { 0 };
+/// just gone, where peers have `made_up` so many more.
+pub(super) fn check_kept(
+    kept: &Kept,
+    capacity: usize,
+    replicas: usize,
+    made_up: usize,
+) -> Result<(), String> {
     // A table has up to three slots a row, and an evicted row is known until its slot has a new one.
     let slots = (capacity + capacity / 2).next_power_of_two();
     let bounds = [
@@ -290,7 +271,7 @@ pub(super) fn check_kept(kept: &Kept, capacity: usize, replicas: usize, made_up:
         (
             "origins",
             kept.origins,
-            1 + replicas + kept.origins_with_rows + strangers,
+            1 + replicas + kept.origins_with_rows + made_up,
         ),
         ("log entries", kept.log_entries, 2 * (LOG_MIN + 2 * slots)),
         ("pending rows", kept.pending, 2 * (capacity + LOG_MIN)),

@@ -8,6 +8,8 @@ mod algorithm_tests;
 mod bounded;
 #[cfg(test)]
 mod burst_tests;
+#[cfg(test)]
+mod capacity_tests;
 mod converge;
 mod fault;
 mod flood;

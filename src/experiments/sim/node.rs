@@ -1,6 +1,5 @@
 //! One simulated node: a real limiter and a real replication core, and clocks that may be wrong.
 
-use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,8 +54,6 @@ pub(super) struct Node {
     pub(super) limiter: Limiter,
     pub(super) replication: Replication,
     pub(super) alive: bool,
-    /// Replicas that it saw alive before it first rejected a row.
-    pub(super) met: BTreeSet<ReplicaId>,
     /// It stands still until then.
     pub(super) paused_until: Duration,
     /// Datagrams that lie in its socket.
@@ -136,7 +133,6 @@ impl Node {
             limiter,
             replication,
             alive: true,
-            met: BTreeSet::new(),
             paused_until: Duration::ZERO,
             unread: 0,
             is_hostile: false,

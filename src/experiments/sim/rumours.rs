@@ -185,9 +185,7 @@ impl World {
             return;
         };
         steward.view_planned = false;
-        let (view, has_news) = steward.look_around(&at.limiter, &mut at.replication, now);
-        at.met
-            .extend(view.peers.iter().map(|(replica, _)| replica.clone()));
+        let (_, has_news) = steward.look_around(&at.limiter, &mut at.replication, now);
         if has_news {
             at.replication.handle_local_change(now);
             self.tell_everybody(node);

@@ -149,7 +149,7 @@ impl Schedule {
         self.faults.sort_by_key(|(at, _)| *at);
     }
 
-    /// A peer that makes up more rows than its share, beside tables with room for everybody else's.
+    /// A peer that makes up more rows than a table holds.
     fn flood(&mut self, rng: &mut SmallRng) {
         self.world.max_keys = 512;
         let floods = [
@@ -160,6 +160,7 @@ impl Schedule {
             Flood::Subjects,
         ];
         let flood = floods[rng.random_range(0..floods.len())];
+        self.overflows = flood != Flood::Future;
         let at = self.heals_at.mul_f64(rng.random_range(0.05..0.5));
         let frames = rng.random_range(60..=120);
         self.faults.push((at, Fault::Flood { flood, frames }));

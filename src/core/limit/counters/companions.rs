@@ -15,6 +15,7 @@ use crate::limit::time::UnixMillis;
 #[derive(Default)]
 pub(super) struct CompanionUse {
     pub(super) has_refunds: AtomicBool,
+    pub(super) has_generations: AtomicBool,
     has_stated_limits: AtomicBool,
     pub(super) ban_classes: BanClasses,
 }
@@ -37,6 +38,11 @@ impl Counters {
             .map_or_else(Counts::default, |group| {
                 self.peek(&group, group.fingerprint(key.key)).1
             })
+    }
+
+    /// Returns the sum of the peers' counts of a row, including the count that it has inherited or would inherit.
+    pub(crate) fn peers_of(&self, key: &RowKey) -> u64 {
+        self.counts_of(key).peers.max(0).cast_unsigned()
     }
 
     /// Returns the part of the hits of a row that was refunded.
@@ -74,14 +80,23 @@ impl Counters {
         has_refunds.then(|| self.policies.role(rule)).flatten()
     }
 
-    /// Returns the costs that responses have reported, if `key` is a row of holds.
+    /// Returns the costs that responses have reported and the holds of the previous generation, if `key` is a row of holds.
     pub(in crate::limit) fn settled(&self, key: &RowKey) -> u64 {
         let Some(Role::Holds(rule)) = self.special_role(key.rule) else {
             return 0;
         };
         let policy = self.policies.of(rule, key.window);
-        let counts = self.counts_of(&RowKey { rule, ..*key });
-        counts.total_in(policy.map_or(SyncMode::Local, |policy| policy.mode))
+        let counts = self.counts_of(&self.costs_of(key, rule));
+        counts.total_in(policy.map_or(SyncMode::Local, |policy| policy.mode)) + self.earlier_holds(key)
+    }
+
+    /// Returns the row of the limit `rule` that belongs to the current `holds`.
+    fn costs_of(&self, holds: &RowKey, rule: RuleId) -> RowKey {
+        RowKey {
+            rule,
+            window: holds.window,
+            key: self.toggle_generation(holds),
+        }
     }
 
     /// Returns the most that the row of `key` may count, if `available` hits of the limit belong to its window.
@@ -101,7 +116,8 @@ impl Counters {
     /// Returns the row that a companion row belongs to.
     pub(crate) fn parent(&self, companion: &RowKey) -> Option<RowKey> {
         match self.policies.role(companion.rule)? {
-            Role::Companion(rule) | Role::Holds(rule) => Some(RowKey { rule, ..*companion }),
+            Role::Companion(rule) => Some(RowKey { rule, ..*companion }),
+            Role::Holds(rule) => Some(self.costs_of(companion, rule)),
             Role::Plain | Role::Refundable | Role::Settled => None,
         }
     }
@@ -150,6 +166,13 @@ impl Counters {
             .group_of(row)
             .and_then(|group| group.rule.companion_kind());
         kind.is_some_and(Companion::is_register)
+    }
+
+    /// Returns whether `row` is neither a register nor bounded.
+    pub(crate) fn is_plain_sum(&self, row: RowRef) -> bool {
+        self.rows.group_of(row).is_some_and(|group| {
+            !group.is_bounded() && !group.rule.companion_kind().is_some_and(Companion::is_register)
+        })
     }
 
     /// Returns the value of a register; zero if it has none.

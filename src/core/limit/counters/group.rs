@@ -2,14 +2,15 @@
 
 use std::collections::HashMap;
 use std::ops::Deref;
-use std::sync::atomic::Ordering::{AcqRel, Acquire, SeqCst};
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
+use std::sync::atomic::Ordering::{AcqRel, Acquire, Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use crossbeam_queue::SegQueue;
 
-use super::slot::Counts;
+use super::evicted::EvictedCounts;
+use super::slot::{Counts, OWN_MAX};
 use crate::limit::companion::Companion;
 use crate::limit::key::{KeyHash, RuleId};
 use crate::limit::register::level_worth;
@@ -27,8 +28,10 @@ pub(in crate::limit) struct Group {
     salt: u128,
     /// Rows that are live or being made, or [`CLOSED`].
     rows: AtomicU32,
-    floor_own: AtomicU64,
-    floor_total: AtomicU64,
+    /// Allocated by the first eviction.
+    evicted: OnceLock<EvictedCounts>,
+    /// Its newest row was created in local mode.
+    is_local: AtomicBool,
     bounded: AtomicBool,
 }
 
@@ -43,8 +46,8 @@ impl Group {
             index,
             salt: rule.salt(window),
             rows: AtomicU32::new(0),
-            floor_own: AtomicU64::new(0),
-            floor_total: AtomicU64::new(0),
+            evicted: OnceLock::new(),
+            is_local: AtomicBool::new(false),
             // A reset is for as long as what it is about.
             bounded: AtomicBool::new(rule == RuleId::RESETS),
         }
@@ -70,27 +73,43 @@ impl Group {
         self.index
     }
 
-    /// The counts a new row starts with. No evicted row of this group stood higher, so one that
-    /// reappears starts no lower than what it had published (Space-Saving, Metwally et al. 2005).
-    pub(in crate::limit) fn floor(&self) -> Counts {
-        let own = self.floor_own.load(SeqCst);
-        let total = self.floor_total.load(SeqCst);
-        Counts {
-            own,
-            peers: i64::try_from(total.saturating_sub(own)).unwrap_or(i64::MAX),
-            published: 0,
-            allowance: 0,
-            lease: 0,
+    /// Returns the counts that a new row starts with: at least the total at which it was evicted.
+    ///
+    /// Outside of local mode they count as hits of peers, which are never replicated. Every node inherits them, so as
+    /// own hits they would count once per node.
+    pub(super) fn inherited(&self, fingerprint: u128) -> Counts {
+        let hits = self.evicted.get().map_or(0, |evicted| {
+            // Holds and refunds only make sense as a pair, so they are never taken from other keys.
+            if self.rule.is_companion() {
+                evicted.recorded(fingerprint)
+            } else {
+                evicted.upper_bound(fingerprint)
+            }
+        });
+        let mut counts = Counts::default();
+        if self.is_local.load(Relaxed) {
+            counts.own = hits.min(OWN_MAX);
+        } else {
+            counts.peers = hits.cast_signed();
         }
+        counts
     }
 
-    pub(super) fn raise_floor(&self, evicted: Counts) {
-        // A new key must not inherit the refunds or the ban of another.
-        if self.rule.is_companion() {
-            return;
+    /// Records the `counts` of an evicted row. Returns false if other keys may inherit them.
+    pub(super) fn record_evicted(&self, fingerprint: u128, counts: Counts) -> bool {
+        let hits = match self.rule.companion_kind() {
+            None | Some(Companion::Holds | Companion::Refunds) if self.is_local.load(Relaxed) => counts.own,
+            None | Some(Companion::Holds | Companion::Refunds) => counts.total(),
+            Some(_) => 0,
+        };
+        let evicted = || self.evicted.get_or_init(|| EvictedCounts::new(self.len()));
+        hits == 0 || evicted().record(fingerprint, hits)
+    }
+
+    pub(super) fn set_local(&self, is_local: bool) {
+        if self.is_local.load(Relaxed) != is_local {
+            self.is_local.store(is_local, Relaxed);
         }
-        self.floor_own.fetch_max(evicted.own, SeqCst);
-        self.floor_total.fetch_max(evicted.total(), SeqCst);
     }
 
     /// Keeps the rows until the window ends, since some may have rights. Called before any has them.
@@ -122,7 +141,7 @@ impl Group {
     }
 
     /// Returns the number of its rows.
-    pub(super) fn len(&self) -> u32 {
+    pub(in crate::limit) fn len(&self) -> u32 {
         Some(self.rows.load(Acquire))
             .filter(|rows| *rows != CLOSED)
             .unwrap_or(0)
@@ -131,7 +150,7 @@ impl Group {
     /// Returns the value of a row for eviction: the lowest goes first.
     pub(super) fn worth(&self, counts: Counts, now: UnixMillis) -> u64 {
         match self.rule.companion_kind() {
-            Some(Companion::Ban | Companion::Lift) => u64::MAX,
+            Some(Companion::Ban | Companion::Lift | Companion::Generation) => u64::MAX,
             Some(Companion::Level) => {
                 level_worth(self.window, counts.own.max(counts.peers.unsigned_abs()), now)
             }
@@ -160,7 +179,7 @@ impl Deref for GroupGuard {
     }
 }
 
-/// For whom a row or a group is made. What peers name may not crowd out what this node decides by.
+/// For whom a group is made. The last eighth of the groups is reserved for the decisions of this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::limit) enum Claim {
     /// For a decision of this node.
@@ -308,7 +327,7 @@ impl Groups {
 
     fn take_index(&self, claim: Claim) -> Option<u32> {
         let most = if claim == Claim::Peer {
-            GROUPS_MAX / 2
+            GROUPS_MAX / 8 * 7
         } else {
             GROUPS_MAX
         };

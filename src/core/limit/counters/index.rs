@@ -70,10 +70,10 @@ pub(super) struct Index {
 }
 
 impl Index {
-    /// An index for `rows` rows, a third to two thirds full. Simulated at two thirds, one row in 66,000
-    /// finds both of its buckets full; a larger index would miss the cache more often.
+    /// An index for `rows` rows, a quarter to half full. At two thirds, one row in 66,000 would find both of its
+    /// buckets full, and cause an eviction below the capacity.
     pub(super) fn new(rows: u32) -> Self {
-        let buckets = (rows as usize * 3 / 2).div_ceil(WAYS).next_power_of_two();
+        let buckets = (rows as usize * 2).div_ceil(WAYS).next_power_of_two();
         Self {
             buckets: Slab::new(buckets),
         }

@@ -1,7 +1,7 @@
 //! The lease state that request threads share with the gossip thread, which alone writes it.
 
-use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use super::{Counters, RowRef};
@@ -18,6 +18,8 @@ pub(super) struct LeaseTerms {
     round_trip_micros: AtomicU64,
     /// Leased hits under a limit below this one are replicated with the next tick.
     batched_below: AtomicU64,
+    /// So are leased hits in the first half of any limit.
+    batches_first_half: AtomicBool,
     /// When a wait for a lease last ran out, in Unix milliseconds.
     timed_out_at: AtomicU64,
 }
@@ -67,6 +69,23 @@ impl Counters {
     pub(crate) fn is_batched(&self, count: u64, limit: u64, lease: impl FnOnce() -> Option<Lease>) -> bool {
         limit < self.lease_terms.batched_below.load(Relaxed)
             && lease().is_some_and(|lease| count <= lease.ceiling)
+    }
+
+    /// Sets whether leased hits in the first half of a limit wait for the next tick.
+    pub(crate) fn batch_first_half(&self, batches: bool) {
+        self.lease_terms.batches_first_half.store(batches, Relaxed);
+    }
+
+    /// Returns whether a leased hit that leaves `remaining` of its `limit` can wait for the next tick.
+    #[inline]
+    pub(crate) fn is_batched_at(&self, remaining: u64, limit: u64) -> bool {
+        remaining > limit / 2 && self.is_batching()
+    }
+
+    /// Returns the last value of [`Counters::batch_first_half`].
+    #[inline]
+    pub(crate) fn is_batching(&self) -> bool {
+        self.lease_terms.batches_first_half.load(Relaxed)
     }
 
     /// Returns the explicit lease of `row`.

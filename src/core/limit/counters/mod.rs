@@ -6,14 +6,17 @@
 //! [`Counters`] is what others talk to. Its parts, from the inside out: a row is one `slot`, which holds the admission
 //! rule; `slots` says where a row is looked for first, and `index` where else; rows of one (rule, window) form a `group`;
 //! `changed` lists those that replication has to look at, `resets` tells which clients were reset; `rows` finds, makes and
-//! evicts rows by all of these. `policies` are what the rules say of windows, `rights` where those of bounded rows come
+//! evicts rows by all of these, and `evicted` keeps their counts. `policies` are what the rules say of windows, `rights` where those of bounded rows come
 //! from, `leases` what rows may spend in gossip mode.
 
 mod changed;
 mod companions;
+mod evicted;
+mod generations;
 mod group;
 mod index;
 mod leases;
+mod losses;
 mod policies;
 mod resets;
 mod rights;
@@ -36,13 +39,13 @@ use std::time::Duration;
 use self::companions::CompanionUse;
 pub(super) use self::group::{Claim, Group};
 use self::leases::LeaseTerms;
+pub use self::losses::{CapacityLoss, CapacityLosses};
 use self::policies::Policies;
 pub use self::rights::Short;
 use self::rights::{FirstShare, Rights};
 pub(super) use self::rows::{Backoff, Located, Refusal};
 use self::rows::{Made, Newborn, Reading, Rows};
-use self::slot::OWN_MAX;
-pub(super) use self::slot::{Ask, Counts, LAST_HIT_MAX, Offer, Taking};
+pub(super) use self::slot::{Ask, Counts, LAST_HIT_MAX, OWN_MAX, Offer, Taking};
 pub use self::view::{CounterStats, RowRef, RowView, TableFull};
 use super::companion::Companion;
 use super::key::{KeyHash, RowKey, RuleId};
@@ -151,7 +154,7 @@ impl Counters {
         now: UnixMillis,
     ) -> Result<(Located, Offer), Refusal> {
         for _ in 0..ATTEMPTS_MAX {
-            let located = self.locate_or_insert(group, ask.fingerprint, Claim::Request, now)?;
+            let located = self.locate_or_insert(group, ask.fingerprint, now)?;
             let offer = self.rows.slot(located.slot).offer(ask, taking);
             if offer != Offer::Gone {
                 return Ok((located, offer));
@@ -162,9 +165,7 @@ impl Counters {
 
     /// Returns the row of `fingerprint` in `group`, creating it if necessary.
     pub(super) fn row_for(&self, group: &Group, fingerprint: u128, now: UnixMillis) -> Option<RowRef> {
-        let located = self
-            .locate_or_insert(group, fingerprint, Claim::Request, now)
-            .ok()?;
+        let located = self.locate_or_insert(group, fingerprint, now).ok()?;
         self.rows.reference_at(located.slot, fingerprint)
     }
 
@@ -190,7 +191,7 @@ impl Counters {
     pub(super) fn peek(&self, group: &Group, fingerprint: u128) -> (Option<RowRef>, Counts) {
         match self.rows.find_with_counts(fingerprint) {
             Some((row, counts)) => (Some(row), counts),
-            None => (None, group.floor()),
+            None => (None, group.inherited(fingerprint)),
         }
     }
 
@@ -237,21 +238,28 @@ impl Counters {
         }
         // A change that follows at once still finds that this window had begun.
         self.note_time(now);
-        if rule.companion_kind() == Some(Companion::Ban) {
-            self.ban_classes().note(window);
+        match rule.companion_kind() {
+            Some(Companion::Ban) => self.ban_classes().note(window),
+            Some(Companion::Generation) => self.companions.has_generations.store(true, Relaxed),
+            _ => {}
         }
         let window = (window, self.until(rule, window));
-        if claim == Claim::Peer {
-            return groups.find_or_insert(rule, window, claim, now);
-        }
-        self.sweep_ended(now.minus(SWEEP_GRACE), SWEEP_SLOTS);
-        groups.find_or_insert(rule, window, claim, now).or_else(|| {
-            // Room for what is counted now goes before what may be counted in again.
-            self.rows.keep_ended(None);
-            self.sweep_ended(now, u32::MAX);
-            groups.purge_all(now);
+        let group = if claim == Claim::Peer {
             groups.find_or_insert(rule, window, claim, now)
-        })
+        } else {
+            self.sweep_ended(now.minus(SWEEP_GRACE), SWEEP_SLOTS);
+            groups.find_or_insert(rule, window, claim, now).or_else(|| {
+                // Room for what is counted now goes before what may be counted in again.
+                self.rows.keep_ended(None);
+                self.sweep_ended(now, u32::MAX);
+                groups.purge_all(now);
+                groups.find_or_insert(rule, window, claim, now)
+            })
+        };
+        if group.is_none() {
+            self.losses().add(CapacityLoss::WindowRefused, 1);
+        }
+        group
     }
 
     /// The live row of `fingerprint` in `group`, made if need be. `now` says which windows have ended.
@@ -260,24 +268,17 @@ impl Counters {
         &self,
         group: &Group,
         fingerprint: u128,
-        claim: Claim,
         now: UnixMillis,
     ) -> Result<Located, Refusal> {
         match self.rows.locate(fingerprint) {
             Some((slot, _)) => Ok(Located { slot, created: false }),
-            None => self.insert(group, fingerprint, claim, now),
+            None => self.insert(group, fingerprint, now),
         }
     }
 
     #[cold]
-    fn insert(
-        &self,
-        group: &Group,
-        fingerprint: u128,
-        claim: Claim,
-        now: UnixMillis,
-    ) -> Result<Located, Refusal> {
-        Ok(match self.rows.make(group, fingerprint, claim, now)? {
+    fn insert(&self, group: &Group, fingerprint: u128, now: UnixMillis) -> Result<Located, Refusal> {
+        Ok(match self.rows.make(group, fingerprint, now)? {
             Made::Found(slot) => Located { slot, created: false },
             Made::New(newborn) => Located {
                 slot: self.bring_to_life(newborn).slot,
@@ -308,6 +309,7 @@ impl Counters {
     /// The share of a row that no entry of the index stands for; `None` when its window is not bounded.
     fn first_share(&self, group: &Group, key: KeyHash) -> Option<FirstShare> {
         let policy = self.policies.of(group.rule, group.window)?;
+        group.set_local(policy.mode == SyncMode::Local);
         if policy.mode != SyncMode::Bounded {
             return None;
         }
@@ -390,8 +392,7 @@ impl Counters {
         }
     }
 
-    /// The live row of `key`, made if need be. A row that peers know of may evict none that this node
-    /// has admitted hits for in a window that runs at `now`, by its own clock: it is refused instead.
+    /// Returns the live row of `key`, creating it if necessary. In a full table that evicts another row.
     ///
     /// # Errors
     /// [`TableFull`] when there is no room; nothing changed.
@@ -401,7 +402,7 @@ impl Counters {
                 .group(key.rule, key.window, Claim::Peer, now)
                 .ok_or(TableFull)?;
             let fingerprint = group.fingerprint(key.key);
-            match self.locate_or_insert(&group, fingerprint, Claim::Peer, now) {
+            match self.locate_or_insert(&group, fingerprint, now) {
                 Ok(located) => {
                     // Evicted and let again in between: look once more.
                     if let Some(row) = self.rows.reference_at(located.slot, fingerprint) {
@@ -419,6 +420,13 @@ impl Counters {
     pub fn store_peers(&self, row: RowRef, sum: u64) {
         if let Some(slot) = self.rows.slot_of(row) {
             slot.raise_peers(row.epoch, sum);
+        }
+    }
+
+    /// Adds `hits` to the sum of the peers' rows, on top of the count that `row` inherited.
+    pub(crate) fn add_peers(&self, row: RowRef, hits: u64) {
+        if let Some(slot) = self.rows.slot_of(row) {
+            slot.add_peers(row.epoch, hits);
         }
     }
 
@@ -794,6 +802,13 @@ impl Counters {
         self.rows.levels_evicted() + self.pools().levels_dropped()
     }
 
+    /// Returns how often a bound of this node has cost accuracy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn losses(&self) -> &CapacityLosses {
+        self.rows.losses()
+    }
+
     /// Totals for metrics.
     #[must_use]
     pub fn stats(&self) -> CounterStats {
@@ -801,7 +816,7 @@ impl Counters {
             live: self.live_rows(),
             groups: self.rows.groups().len(),
             evicted: self.rows.evicted(),
-            refused: self.rows.refused(),
+            refused: self.losses().total(CapacityLoss::CounterRefused),
             overflowed: self.overflowed.load(Relaxed),
         }
     }

@@ -380,11 +380,11 @@ fn bounded_rows_are_kept_until_their_window_ends_and_then_never_get_rights_again
     for n in 0..64 {
         assert!(admits(&table, n, 1));
     }
-    // Nobody makes room: not a request, and not a peer, be its clock ahead and in the next window.
+    // Neither a request nor a peer makes room. The next window gets its part of the reserve.
     assert_eq!(offer(&table, 64, 1), Offer::Gone);
-    for key in [row_key(64), later(64)] {
-        assert_eq!(table.counters.find_or_insert(&key, NOW), Err(TableFull));
-    }
+    assert_eq!(table.counters.find_or_insert(&row_key(64), NOW), Err(TableFull));
+    let inserted = (64..80).filter(|n| table.counters.find_or_insert(&later(*n), NOW).is_ok());
+    assert_eq!(inserted.count(), 4);
     assert!((0..64).all(|n| table.view(n).unwrap().own == 1));
     assert_eq!(table.counters.stats().evicted, 0);
     // Their window over, they do.

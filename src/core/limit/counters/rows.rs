@@ -17,28 +17,31 @@
 //! Neither can be held up by the gossip thread for longer than it takes to make or evict one row.
 //!
 //! # Why a row that reappears starts no lower than it ended
-//! An evicted row is sealed, then its group's floor is raised, then its entry is cleared. A newcomer
-//! reads the floor after a scan that found no entry of its key; that scan read the clearing store or a
-//! later one, so the floor it reads has been raised.
+//! An evicted row is sealed, then its group records its count, then its entry is cleared. A newcomer
+//! reads the record after a scan that found no entry of its key; that scan read the clearing store or a
+//! later one, so the count has been recorded.
 //!
 //! # Why a row never gets its share twice
 //! A row that had rights is removed only once its window has ended: a group is marked bounded before any of
 //! its rows has rights, and whoever removes a row of it looks at the mark after it read the state that it
 //! then seals. Before the seal, the end of its window is noted (`rights_end`), and no row of a window that
-//! ended by then is given rights: as with the floor, a newcomer whose scan found no entry reads the note
+//! ended by then is given rights: as with an evicted count, a newcomer whose scan found no entry reads the note
 //! after it was made. All that gives rights asks [`Rows::may_have_rights`] first.
+
+mod eviction;
 
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicU32, AtomicU64};
 
+use self::eviction::Inspected;
 use super::changed::Changed;
-use super::group::{Claim, Group, GroupGuard, Groups};
-use super::index::{Entry, Index, Place, Position};
+use super::group::{Group, GroupGuard, Groups};
+use super::index::{Index, Place, Position};
+use super::losses::{CapacityLoss, CapacityLosses};
 use super::resets::Resets;
 use super::slot::{Ask, Counts, Offer, Slot, State, Taking};
 use super::slots::Slots;
 use super::view::RowRef;
-use crate::limit::companion::Companion;
 use crate::limit::key::KeyHash;
 use crate::limit::time::UnixMillis;
 use crate::limit::window::Window;
@@ -60,7 +63,7 @@ pub(super) struct Rows {
     kept_to: AtomicU64,
     evicted: AtomicU64,
     levels_evicted: AtomicU64,
-    refused: AtomicU64,
+    losses: CapacityLosses,
     sample_cursor: AtomicU32,
     sweep_cursor: AtomicU32,
 }
@@ -81,19 +84,8 @@ pub(in crate::limit) enum Refusal {
     Full,
 }
 
-/// Something that could make room.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Victim {
-    /// Rows that ceased to matter go first, then the smallest count.
-    rank: (bool, u64),
-    slot: u32,
-}
-
 /// Rounds of a race that others win before a newcomer is refused.
 const ROUNDS_MAX: u32 = 64;
-/// Slots looked at for a victim beside those of the key's own buckets. At the bound four fifths of them have
-/// a row, and the smallest of 25 is among the smallest 3 % at the median.
-const SAMPLE: u32 = 32;
 /// Most rows of a table: what an index entry can name, with a bit to spare.
 const ROWS_MAX: u32 = 1 << 29;
 
@@ -114,7 +106,7 @@ impl Rows {
             kept_to: AtomicU64::new(0),
             evicted: AtomicU64::new(0),
             levels_evicted: AtomicU64::new(0),
-            refused: AtomicU64::new(0),
+            losses: CapacityLosses::default(),
             sample_cursor: AtomicU32::new(0),
             sweep_cursor: AtomicU32::new(0),
         }
@@ -302,9 +294,8 @@ impl Rows {
         self.levels_evicted.load(Relaxed)
     }
 
-    /// New rows refused since start.
-    pub(super) fn refused(&self) -> u64 {
-        self.refused.load(Relaxed)
+    pub(super) fn losses(&self) -> &CapacityLosses {
+        &self.losses
     }
 
     // The list of those that changed.
@@ -365,10 +356,10 @@ impl Rows {
         &'a self,
         group: &'a Group,
         fingerprint: u128,
-        claim: Claim,
         now: UnixMillis,
     ) -> Result<Made<'a>, Refusal> {
         if group.counts_resets() && !self.resets.has_room_for_peers() {
+            self.losses.add(CapacityLoss::CounterRefused, 1);
             return Err(Refusal::Full);
         }
         let place = self.index.place(fingerprint);
@@ -379,12 +370,12 @@ impl Rows {
             if !group.admit_row() {
                 return Err(Refusal::GroupClosed);
             }
-            let Some(slot) = self.obtain(fingerprint, place, claim, now) else {
+            let Some(slot) = self.obtain(group, fingerprint, place, now) else {
                 group.drop_row();
                 break;
             };
             self.slots[slot].furnish(fingerprint, group.index());
-            let position = self.enter(place, slot, claim, now);
+            let position = self.enter(group, place, slot, now);
             if let Some(position) = position
                 && self.outlives_twins(place, fingerprint, position)
             {
@@ -406,7 +397,7 @@ impl Rows {
                 break;
             }
         }
-        self.refused.fetch_add(1, Relaxed);
+        self.losses.add(CapacityLoss::CounterRefused, 1);
         Err(Refusal::Full)
     }
 
@@ -434,29 +425,22 @@ impl Rows {
     }
 
     /// A slot for a new row, as near its home as can be. At the bound of rows one is evicted for it.
-    fn obtain(&self, fingerprint: u128, place: Place, claim: Claim, now: UnixMillis) -> Option<u32> {
-        for _ in 0..ROUNDS_MAX {
-            let one_more = |live: u32| (live < self.rows_max).then(|| live + 1);
-            if let Ok(live) = self.live.fetch_update(Relaxed, Relaxed, one_more) {
-                self.slots.widen(live);
-                return self.slots.take_near(fingerprint).or_else(|| {
-                    self.live.fetch_sub(1, Relaxed);
-                    None
-                });
-            }
-            let victim = match self.victim_of(self.in_buckets(place), claim, now) {
-                Some(victim) if !victim.rank.0 => Some(victim),
-                near => near
-                    .into_iter()
-                    .chain(self.victim_of(self.sample(), claim, now))
-                    .min(),
-            };
-            let victim = victim?.slot;
-            if self.evict(victim, claim, now) {
-                self.give_up(victim);
-            }
+    fn obtain(&self, group: &Group, fingerprint: u128, place: Place, now: UnixMillis) -> Option<u32> {
+        let one_more = |live: u32| (live < self.rows_max).then(|| live + 1);
+        let counted = self.live.fetch_update(Relaxed, Relaxed, one_more);
+        match counted {
+            Ok(live) => self.slots.widen(live),
+            Err(_) if self.make_room(group, place, now) => {}
+            Err(_) => return None,
         }
-        None
+        let Some(slot) = self.slots.take_near(fingerprint) else {
+            self.live.fetch_sub(1, Relaxed);
+            return None;
+        };
+        if counted.is_err() {
+            self.slots[slot].note_birth(self.evicted());
+        }
+        Some(slot)
     }
 
     /// Makes the slot of no row vacant.
@@ -466,80 +450,19 @@ impl Rows {
     }
 
     /// Enters `slot`, evicting a row of its buckets where both are full.
-    fn enter(&self, place: Place, slot: u32, claim: Claim, now: UnixMillis) -> Option<Position> {
+    fn enter(&self, group: &Group, place: Place, slot: u32, now: UnixMillis) -> Option<Position> {
         for _ in 0..ROUNDS_MAX {
             let position = self.index.enter(place, slot);
-            if position.is_some() {
+            if position.is_some() || !self.make_room_in_index(group, place, now) {
                 return position;
-            }
-            let victim = self.victim_of(self.in_buckets(place), claim, now)?;
-            if self.evict(victim.slot, claim, now) {
-                self.give_up(victim.slot);
             }
         }
         None
     }
 
-    fn in_buckets(&self, place: Place) -> impl Iterator<Item = u32> + '_ {
-        let entries = self.index.entries(place).map(|(_, entry)| entry);
-        entries
-            .filter(|entry| !entry.is_vacant() && !entry.is_pending())
-            .map(Entry::slot)
-    }
-
-    fn sample(&self) -> impl Iterator<Item = u32> + use<> {
-        let used = self.slots.in_use();
-        let start = self.sample_cursor.fetch_add(SAMPLE, Relaxed);
-        (0..SAMPLE.min(used)).map(move |step| start.wrapping_add(step) % used)
-    }
-
-    fn victim_of(&self, slots: impl Iterator<Item = u32>, claim: Claim, now: UnixMillis) -> Option<Victim> {
-        slots
-            .filter_map(|slot| self.assess(slot, claim, now).map(|row| row.victim))
-            .min()
-    }
-
-    /// The row in `slot` as a victim, if there is a live one that `claim` may evict.
-    fn assess(&self, slot: u32, claim: Claim, now: UnixMillis) -> Option<Assessed> {
-        let row = &self.slots[slot];
-        let state = row.state();
-        if !state.is_live() || state.pending() > 0 {
-            return None;
-        }
-        let counts = row.counts(state);
-        let group = self.groups.at(row.group());
-        if !row.still(state) {
-            return None;
-        }
-        let group = group?;
-        let running = group.until > now;
-        // What this node admitted must not be forgotten for what a peer says, and rights not at all.
-        let spared = running && (claim == Claim::Peer && counts.own > 0 || group.is_bounded());
-        let victim = Victim {
-            rank: (running, group.worth(counts, now)),
-            slot,
-        };
-        (!spared).then_some(Assessed { victim, state, group })
-    }
-
-    /// Evicts the row in `slot`; false when it changed meanwhile. Its slot is the caller's then.
-    fn evict(&self, slot: u32, claim: Claim, now: UnixMillis) -> bool {
-        let Some(Assessed { victim, state, group }) = self.assess(slot, claim, now) else {
-            return false;
-        };
-        let evicted = self.remove(slot, state, &group, true);
-        if evicted {
-            self.evicted.fetch_add(1, Relaxed);
-            if group.rule.companion_kind() == Some(Companion::Level) && matches!(victim.rank, (true, 1..)) {
-                self.levels_evicted.fetch_add(1, Relaxed);
-            }
-        }
-        evicted
-    }
-
     /// Ends the tenancy of `slot` known by `state`, of a row of `group`; false when it changed meanwhile.
     /// The slot is the caller's then, to [`Rows::give_up`].
-    fn remove(&self, slot: u32, state: State, group: &Group, raise_floor: bool) -> bool {
+    fn remove(&self, slot: u32, state: State, group: &Group, keeps_count: bool) -> bool {
         let row = &self.slots[slot];
         let fingerprint = row.fingerprint();
         let place = self.index.place(fingerprint);
@@ -556,8 +479,8 @@ impl Rows {
         if !row.seal(state) {
             return false;
         }
-        if raise_floor {
-            group.raise_floor(counts);
+        if keeps_count && !group.record_evicted(fingerprint, counts) {
+            self.losses.add(CapacityLoss::CountMerged, 1);
         }
         if group.counts_resets() {
             self.resets.remove(group.key_of(fingerprint));
@@ -602,8 +525,8 @@ impl Rows {
         let start = self.sweep_cursor.fetch_add(steps, Relaxed);
         let mut swept = 0;
         for index in (0..steps).map(|step| start.wrapping_add(step) % used) {
-            if let Some(Assessed { victim, state, group }) = self.assess(index, Claim::Request, ended_before)
-                && !victim.rank.0
+            if let Some(Inspected { state, group, .. }) = self.inspect(index)
+                && group.until <= ended_before
                 && !self.keeps_ended(group.until)
                 && self.remove(index, state, &group, false)
             {
@@ -644,10 +567,10 @@ impl Newborn<'_> {
         if self.group.counts_resets() {
             self.rows.resets.add(self.key);
         }
-        let floor = self.group.floor();
+        let inherited = self.group.inherited(slot.fingerprint());
         slot.publish(Counts {
             allowance: allowance.unwrap_or(0),
-            ..floor
+            ..inherited
         });
         self.rows.index.confirm(self.position, self.place, self.slot);
         row
@@ -659,13 +582,6 @@ pub(super) struct Reading {
     pub(super) group: GroupGuard,
     pub(super) key: KeyHash,
     pub(super) counts: Counts,
-}
-
-/// A row that may be evicted.
-struct Assessed {
-    victim: Victim,
-    state: State,
-    group: GroupGuard,
 }
 
 enum Probe {

@@ -50,7 +50,7 @@ const EPOCH_MASK: u32 = 0x1ff;
 const LIVE: u64 = 1;
 /// Most that a row can consume. Rights that go back and forth between replicas add to `own` each time, so
 /// that it may pass the limit; beyond this they are of no use any more.
-pub(super) const OWN_MAX: u64 = (1 << (64 - OWN_SHIFT)) - 1;
+pub(in crate::limit) const OWN_MAX: u64 = (1 << (64 - OWN_SHIFT)) - 1;
 
 const _: () = assert!(
     Limit::MAX <= OWN_MAX,
@@ -200,7 +200,7 @@ pub(super) struct Slot {
     allowance: AtomicU64,
     group: AtomicU32,
     epoch: AtomicU32,
-    /// One while the slot has a tenant or a thread that prepares it for one.
+    /// Zero while the slot has neither a tenant nor a thread that prepares it for one. See [`Slot::note_birth`].
     taken: AtomicU32,
     /// The link of the list of changed rows; see `changed.rs`.
     next_changed: AtomicU32,
@@ -215,6 +215,9 @@ unsafe impl Zeroable for Slot {}
 /// `published` holds the time of the last hit of a sliding window above its count.
 const LAST_HIT_SHIFT: u32 = 64 - OWN_SHIFT;
 pub(in crate::limit) const LAST_HIT_MAX: u64 = TAGGED_MAX >> LAST_HIT_SHIFT;
+
+/// Marks a number of evictions in `taken`.
+const BORN: u32 = 1 << 31;
 
 const TAG_SHIFT: u32 = 55;
 const TAGGED_MAX: u64 = (1 << TAG_SHIFT) - 1;
@@ -292,6 +295,25 @@ impl Slot {
     /// Takes the slot if nobody has it.
     pub(super) fn take(&self) -> bool {
         self.taken.load(Relaxed) == 0 && self.taken.compare_exchange(0, 1, Acquire, Relaxed).is_ok()
+    }
+
+    /// Records that this thread took the slot in a full table, after so many `evictions`.
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "ages are differences of the low bits"
+    )]
+    pub(super) fn note_birth(&self, evictions: u64) {
+        self.taken.store(evictions as u32 | BORN, Relaxed);
+    }
+
+    /// Returns the evictions since [`Slot::note_birth`]; `None` if the table had room for the tenant.
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "ages are differences of the low bits"
+    )]
+    pub(super) fn evictions_since_birth(&self, evictions: u64) -> Option<u32> {
+        let birth = self.taken.load(Relaxed);
+        (birth & BORN != 0).then(|| (evictions as u32).wrapping_sub(birth) & !BORN)
     }
 
     /// Lets others have the slot that this thread took or whose tenancy it ended.
@@ -504,6 +526,14 @@ impl Slot {
     /// Raises the peers' sum of the tenant known by `state` to `sum`.
     pub(super) fn raise_peers(&self, epoch: u32, sum: u64) {
         raise(&self.peers, epoch, biased(i64::try_from(sum).unwrap_or(i64::MAX)));
+    }
+
+    /// Adds `hits` to the peers' sum of the tenant of `epoch`.
+    pub(super) fn add_peers(&self, epoch: u32, hits: u64) {
+        let hits = i64::try_from(hits).unwrap_or(i64::MAX);
+        update(&self.peers, epoch, |word| {
+            biased(unbiased(word).saturating_add(hits))
+        });
     }
 
     /// Raises what was published of the tenant.

@@ -164,19 +164,20 @@ proptest! {
     /// Whatever is evicted and comes back, no key is ever admitted beyond its limit.
     #[test]
     fn a_table_far_too_small_denies_early_and_never_late(
-        offers in proptest::collection::vec((0u64..400, 1u32..4), 1..2_000),
+        offers in proptest::collection::vec((0u64..2_000, 1u32..4), 1..4_000),
     ) {
         const LIMIT: u64 = 6;
         let table = Table::new(64);
         let mut admitted: HashMap<u64, u64> = HashMap::new();
-        let mut published: HashMap<u64, u64> = HashMap::new();
+        let mut highest: HashMap<u64, u64> = HashMap::new();
         for (n, hits) in offers {
             if taken(table.offer(n, hits, LIMIT)).is_some() {
                 *admitted.entry(n).or_default() += u64::from(hits);
             }
             if let Some(view) = table.view(n) {
-                let before = published.insert(n, view.own).unwrap_or(0);
-                prop_assert!(view.own >= before, "own count of {n} fell from {before} to {}", view.own);
+                let before = highest.insert(n, view.total()).unwrap_or(0);
+                prop_assert!(view.total() >= before, "the count of {n} fell from {before} to {}", view.total());
+                prop_assert!(view.own <= admitted.get(&n).copied().unwrap_or(0), "an inherited count would be replicated");
             }
         }
         prop_assert!(admitted.values().all(|hits| *hits <= LIMIT));
@@ -328,25 +329,114 @@ fn no_change_is_lost_between_request_threads_and_the_taker() {
 }
 
 #[test]
-fn a_row_that_peers_told_of_evicts_none_that_counted_here() {
+fn a_row_of_a_peer_evicts_a_small_count_and_its_key_continues_from_there() {
+    let table = Table::new(64);
+    for n in 0..64 {
+        assert!(taken(table.offer(n, if n < 32 { 9 } else { 2 }, 10)).is_some());
+    }
+    table.counters.find_or_insert(&row_key(64), NOW).unwrap();
+    let evicted = (0..64).find(|n| table.view(*n).is_none()).unwrap();
+    assert!(evicted >= 32);
+    assert_eq!(table.view(64).unwrap().total(), 0);
+    let counts = taken(table.offer(evicted, 1, 10)).unwrap();
+    assert_eq!((counts.own, counts.total()), (1, 3));
+    assert_eq!(table.counters.losses().total(CapacityLoss::CounterEvicted), 2);
+}
+
+#[test]
+fn in_local_mode_an_evicted_key_continues_from_its_own_count() {
+    let table = Table::new(64);
+    table.counters.set_schedules(schedules(10, SyncMode::Local));
+    for n in 0..200 {
+        assert!(taken(table.offer(n, 2, 10)).is_some());
+        // As under `audit_local`.
+        table
+            .counters
+            .store_peers(table.counters.find(&row_key(n)).unwrap(), 7);
+    }
+    for n in 0..200 {
+        let row = table.counters.find_or_insert(&row_key(n), NOW).unwrap();
+        assert_eq!(table.counters.view(row).unwrap().own, 2);
+    }
+}
+
+#[test]
+fn rows_of_ended_windows_make_room_without_a_loss() {
     let table = Table::new(64);
     for n in 0..64 {
         assert!(taken(table.offer(n, 1, 10)).is_some());
     }
-    assert_eq!(table.counters.find_or_insert(&row_key(64), NOW), Err(TableFull));
-    assert!((0..64).all(|n| table.view(n).unwrap().own == 1));
-    // Nor does one of the next window, which a peer speaks of whose clock is ahead.
     let next = RowKey {
         window: window(61_000),
         ..row_key(64)
     };
-    assert_eq!(table.counters.find_or_insert(&next, NOW), Err(TableFull));
-    assert_eq!(table.counters.stats().evicted, 0);
-    // Once the window is over here, its rows may go.
-    let over = table.group.window.end;
-    let row = table.counters.find_or_insert(&next, over).unwrap();
-    assert_eq!(table.counters.view(row).unwrap().key, next);
+    table
+        .counters
+        .find_or_insert(&next, table.group.window.end)
+        .unwrap();
     assert_eq!(table.counters.stats().evicted, 1);
+    assert_eq!(table.counters.losses().total(CapacityLoss::CounterEvicted), 0);
+}
+
+#[test]
+fn the_keys_of_one_rule_displace_no_row_of_a_smaller_rule() {
+    let other = |n| RowKey {
+        rule: RuleId(8),
+        ..row_key(n)
+    };
+    for (mode, rows_before) in [SyncMode::Gossip, SyncMode::Bounded]
+        .into_iter()
+        .flat_map(|mode| [(mode, 0), (mode, 100)])
+    {
+        let table = Table::new(1_024);
+        table.counters.set_schedules(schedules(1_000, mode));
+        let insert = |clients: std::ops::Range<u64>| {
+            for n in clients {
+                table.counters.find_or_insert(&other(n), NOW).unwrap();
+            }
+        };
+        let flood = |clients: std::ops::Range<u64>| clients.for_each(|n| _ = table.offer(n, 500, 1_000));
+        insert(0..rows_before);
+        flood(0..10_000);
+        insert(rows_before..rows_before + 10);
+        flood(10_000..20_000);
+        let kept = (0..rows_before + 10).filter(|n| table.counters.find(&other(*n)).is_some());
+        assert_eq!(kept.count() as u64, rows_before + 10, "{mode}");
+        // It still gets rows when it outgrows the reserve.
+        insert(1_000..3_000);
+        assert!(table.counters.live_rows() <= 1_024 + 128);
+    }
+}
+
+#[test]
+fn the_table_holds_its_capacity_and_evicts_for_one_more() {
+    for rows in [1_024, 2_730, 21_845] {
+        let table = Table::new(rows);
+        for n in 0..=u64::from(rows) {
+            assert_eq!(table.counters.stats().evicted, 0);
+            table.counters.find_or_insert(&row_key(n), NOW).unwrap();
+        }
+        assert_eq!(
+            (table.counters.live_rows(), table.counters.stats().evicted),
+            (rows, 1)
+        );
+    }
+}
+
+#[test]
+fn a_window_beyond_the_bound_of_groups_is_refused_and_counted() {
+    let counters = Counters::new(64);
+    let group = |rule: u32, claim| {
+        counters
+            .group(RuleId(rule.into()), window(60_000), claim, NOW)
+            .is_some()
+    };
+    let for_peers = group::GROUPS_MAX / 8 * 7;
+    assert!((0..for_peers).all(|rule| group(rule, Claim::Peer)));
+    assert!(!group(for_peers, Claim::Peer));
+    assert!((for_peers..group::GROUPS_MAX).all(|rule| group(rule, Claim::Request)));
+    assert!(!group(group::GROUPS_MAX, Claim::Request));
+    assert_eq!(counters.losses().total(CapacityLoss::WindowRefused), 2);
 }
 
 #[test]
@@ -357,9 +447,7 @@ fn ended_windows_are_swept_and_their_groups_serve_again() {
             let now = UnixMillis(second * 1000);
             let group = counters.group(RULE, window(now.0), Claim::Request, now).unwrap();
             let fingerprint = group.fingerprint(key(second));
-            counters
-                .locate_or_insert(&group, fingerprint, Claim::Request, now)
-                .unwrap();
+            counters.locate_or_insert(&group, fingerprint, now).unwrap();
             group.index()
         })
         .collect();

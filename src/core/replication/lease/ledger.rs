@@ -348,7 +348,7 @@ impl Ledger {
         let balances = unreachable
             .chain(cluster.reachable.iter().copied())
             .map(|node| self.balance(node, cluster, now));
-        // At most 4,096 replicas with 42 bits each.
+        // At most 32,768 replicas with 42 bits each.
         balances.fold(Balance::default(), |total, one| Balance {
             leased: total.leased + one.leased,
             spent: total.spent + one.spent,

@@ -35,7 +35,7 @@ use self::pools::PoolLeases;
 use self::table::Table;
 use super::codec::{LeaseFrame, LeaseMessage};
 use super::log::OriginIndex;
-use super::origin::OWN;
+use super::origin::{INHERITED, OWN};
 use super::outbox::Outbox;
 use super::pacing::Pacer;
 use super::row::RowState;
@@ -209,6 +209,7 @@ impl Leases {
                 ledger.merge_count(peer.origin(), peer.count());
             }
         }
+        ledger.merge_count(INHERITED, known.inherited(&key));
         let cluster = Cluster {
             reachable: self.peers.reachable(),
             nodes: self.peers.nodes(),
@@ -264,6 +265,11 @@ impl Leases {
         {}
     }
 
+    /// Returns whether every live node takes part in leases and is reachable.
+    pub(super) fn bind_all_nodes(&self) -> bool {
+        !self.has_legacy_peers && self.peers.reachable().len() as u64 == self.peers.nodes()
+    }
+
     pub(super) fn poll_timeout(&self) -> Option<Duration> {
         let timers = [
             (self.needs_review || !self.local.is_empty()).then_some(Duration::ZERO),
@@ -300,7 +306,7 @@ impl Leases {
         known.counters.set_round_trip(self.peers.slowest());
         // Under a limit below the node count no node admits a hit without asking, so none needs the count at once.
         let nodes = self.peers.nodes();
-        let all_ask = !self.has_legacy_peers && self.peers.reachable().len() as u64 == nodes;
+        let all_ask = self.bind_all_nodes();
         known
             .counters
             .batch_below(if all_ask && now.monotonic < self.is_busy_until {

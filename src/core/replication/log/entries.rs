@@ -1,9 +1,9 @@
-//! Entries in ascending order of version, in chunks: 16 bytes an entry, and no more than a chunk unused.
+//! Entries in ascending order of version, in chunks: 12 bytes an entry, and no more than a chunk unused.
 
 use super::super::codec::Version;
 use super::{LogEntry, Rest};
 
-/// Entries of a full chunk: 4 KiB, so that a million entries need one list of 4,000.
+/// Entries of a full chunk: 3 KiB, so that a million entries need one list of 4,000.
 const CHUNK: usize = 256;
 
 /// Some entries that stand next to each other; never none.
@@ -21,7 +21,7 @@ struct Packed {
 }
 
 const _: () = assert!(
-    size_of::<Packed>() == 16,
+    size_of::<Packed>() == 12,
     "a node holds one for every row of every replica"
 );
 
@@ -148,20 +148,6 @@ impl Entries {
         }
     }
 
-    /// Drops an entry.
-    pub(super) fn remove(&mut self, entry: LogEntry) {
-        let Some(place) = self.find(entry) else {
-            return;
-        };
-        if let Some(chunk) = self.chunks.get_mut(place.chunk) {
-            chunk.entries.remove(place.at);
-            self.len -= 1;
-            if chunk.entries.is_empty() {
-                self.chunks.remove(place.chunk);
-            }
-        }
-    }
-
     /// The entries above `after`, ascending.
     pub(super) fn above(&self, after: Version) -> impl Iterator<Item = LogEntry> {
         let first = after.checked_add(1).map(|version| self.lower(version));
@@ -246,7 +232,7 @@ mod tests {
 
     use super::super::{LogEntry, OriginIndex};
     use super::Entries;
-    use crate::limit::{RowRef, UnixMillis};
+    use crate::limit::RowRef;
 
     #[derive(Clone, Debug)]
     enum Change {
@@ -254,18 +240,12 @@ mod tests {
         Append(u64, usize),
         /// An entry so far below the last, of one of a few slots.
         Insert(u64, u32),
-        Remove(u64, u32),
         SplitOff(u64),
         KeepSlots(u32),
     }
 
-    fn entry(version: u64, slot: u32, end: u64) -> LogEntry {
-        LogEntry::new(
-            version,
-            RowRef { slot, epoch: 1 },
-            UnixMillis(end),
-            OriginIndex(3),
-        )
+    fn entry(version: u64, slot: u32, epoch: u32) -> LogEntry {
+        LogEntry::new(version, RowRef { slot, epoch }, OriginIndex(3))
     }
 
     fn changes() -> impl Strategy<Value = Vec<Change>> {
@@ -274,7 +254,6 @@ mod tests {
         let change = prop_oneof![
             4 => (ahead, 1..600_usize).prop_map(|(by, count)| Change::Append(by, count)),
             8 => (back.clone(), 0..3_u32).prop_map(|(by, slot)| Change::Insert(by, slot)),
-            4 => (back.clone(), 0..3_u32).prop_map(|(by, slot)| Change::Remove(by, slot)),
             1 => back.prop_map(Change::SplitOff),
             1 => (0..3_u32).prop_map(Change::KeepSlots),
         ];
@@ -301,11 +280,6 @@ mod tests {
                             Some(known) => *known = new,
                             None => list.insert(list.partition_point(|e| e.version() <= new.version()), new),
                         }
-                    }
-                    Change::Remove(by, slot) => {
-                        let gone = entry(last.saturating_sub(by), slot, 0);
-                        entries.remove(gone);
-                        list.retain(|known| known.place() != gone.place());
                     }
                     Change::SplitOff(by) => {
                         let after = last.saturating_sub(by);

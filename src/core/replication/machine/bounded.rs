@@ -41,7 +41,7 @@ impl Replication {
         if key.window.end <= now.wall {
             return transfer::nothing(true);
         }
-        let Some(row) = self.find_or_make(asker, key, now) else {
+        let Some(row) = self.find_or_make(key, now) else {
             // No row, no rights: there is none to be had where the table is full.
             return transfer::nothing(true);
         };

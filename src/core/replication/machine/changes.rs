@@ -1,8 +1,9 @@
 //! Takes in the rows that request threads changed or wait for.
 
 use crate::limit::companion::Companion;
-use crate::limit::{Now, RowRef, RowView, SyncMode, UnixMillis};
+use crate::limit::{Now, RowRef, RowView, SyncMode, UnixMillis, lease};
 
+use crate::replication::push_load::UNBATCHED_NODES_MAX;
 use crate::replication::row::RowState;
 use crate::replication::unsent::{Stakes, Urgency};
 
@@ -23,7 +24,7 @@ impl Replication {
                 return;
             };
             if let Some(view) = self.counters.view(row) {
-                self.settle_row(row, view.until, now.wall);
+                self.settle_row(row, view.until);
                 self.note_unsent(row, &view, now);
                 self.release_previous(&view, now);
                 if view.bounded {
@@ -45,7 +46,7 @@ impl Replication {
                 break;
             };
             if let Some(view) = self.counters.view(row) {
-                self.settle_row(row, view.until, now.wall);
+                self.settle_row(row, view.until);
             }
             self.leases.handle_demand(&self.counters, row, now);
         }
@@ -58,7 +59,7 @@ impl Replication {
             let Some(view) = self.counters.view(short.row) else {
                 continue;
             };
-            self.settle_row(short.row, view.until, now.wall);
+            self.settle_row(short.row, view.until);
             if !view.bounded {
                 self.leases.handle_demand(&self.counters, short.row, now);
             } else if self.transfers.are_possible() {
@@ -108,9 +109,37 @@ impl Replication {
         };
         let urgency = match self.unsent.urgency(view, stakes, now.wall) {
             Urgency::Due if !self.leaving && view.limit.is_some_and(can_wait) => Urgency::Dirty,
+            Urgency::Due if !self.leaving && self.is_batched_under_load(row, view, stakes.total, now) => {
+                Urgency::Dirty
+            }
             urgency => urgency,
         };
         self.unsent.list(row, urgency, &mut self.rows);
+    }
+
+    /// Counts a due `row` toward the load, and returns whether it waits for the tick: its lease covers it, and `total`
+    /// is in the first half of its limit.
+    fn is_batched_under_load(&mut self, row: RowRef, view: &RowView, total: u64, now: Now) -> bool {
+        let nodes = self.counters.lead().of();
+        let Some(limit) = view.limit.filter(|_| nodes > UNBATCHED_NODES_MAX) else {
+            return false;
+        };
+        self.push_load.note_due(view.key.key, now.monotonic);
+        self.update_batching(now);
+        let ceiling = || {
+            let room = self.counters.room(&view.key, limit);
+            lease::ceiling(self.counters.lease(row), view.peers, room, nodes)
+        };
+        self.counters.is_batched_at(limit.saturating_sub(total), limit)
+            && self.counters.is_leased(view.key.rule)
+            && view.own <= ceiling()
+    }
+
+    /// Tells request threads whether pushes are batched.
+    pub(super) fn update_batching(&self, now: Now) {
+        let is_loaded = self.push_load.is_loaded(now.monotonic);
+        self.counters
+            .batch_first_half(is_loaded && self.leases.bind_all_nodes());
     }
 
     /// Returns when a companion row is sent. It is never held back.
@@ -129,7 +158,8 @@ impl Replication {
         };
         let is_due = match kind {
             Companion::Refunds => is_significant().unwrap_or(false),
-            Companion::Holds | Companion::Denials | Companion::Ban | Companion::Lift => true,
+            Companion::Holds | Companion::Generation => true,
+            Companion::Denials | Companion::Ban | Companion::Lift => true,
             Companion::Level | Companion::StatedLimit => false,
         };
         if self.leaving || is_due && self.origins.has_peers() && view.mode != Some(SyncMode::Local) {
@@ -157,24 +187,23 @@ impl Replication {
         }
     }
 
-    /// Makes `row` the tenant of its slot here, and accounts for the one it displaced.
-    pub(super) fn settle_row(&mut self, row: RowRef, window_end: UnixMillis, wall: UnixMillis) {
+    /// Makes `row` the tenant of its slot here, and drops the state of an evicted predecessor.
+    pub(super) fn settle_row(&mut self, row: RowRef, window_end: UnixMillis) {
         if let Some(former) = self.rows.settle(row, window_end) {
-            self.account_loss(former.row_in(row.slot), &former, wall);
+            self.note_removal(former.row_in(row.slot), &former);
         }
     }
 
-    /// The table gave `row` away before its window ended.
-    pub(super) fn lose_row(&mut self, row: RowRef, wall: UnixMillis) {
+    /// Drops the state of `row`, which has expired or was evicted. Its positions in logs are empty from now on.
+    pub(super) fn drop_row(&mut self, row: RowRef) {
         if let Some(former) = self.rows.remove(row) {
-            self.account_loss(row, &former, wall);
+            self.note_removal(row, &former);
         }
     }
 
-    fn account_loss(&mut self, row: RowRef, former: &RowState, wall: UnixMillis) {
+    fn note_removal(&mut self, row: RowRef, former: &RowState) {
         self.transfers.drop_row(row);
         self.confirmations.drop_row(row);
         self.origins.note_removal(former);
-        self.logs.note_loss(former, wall);
     }
 }

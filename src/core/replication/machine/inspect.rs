@@ -134,7 +134,20 @@ impl Replication {
     /// The peers as seen from here, live first, in the order of their ids.
     #[must_use]
     pub fn peers(&self, now: Now) -> Vec<PeerStatus> {
-        self.parts().peers(now)
+        let all = self.origins.sorted().map(|(index, _)| index);
+        self.parts().peers(all, now)
+    }
+
+    /// As [`Replication::peers`], but only those among `replicas`: former replicas can be thousands.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn peers_among<'a>(
+        &self,
+        replicas: impl Iterator<Item = &'a ReplicaId>,
+        now: Now,
+    ) -> Vec<PeerStatus> {
+        let known = replicas.filter_map(|replica| self.origins.index_of(replica));
+        self.parts().peers(known, now)
     }
 
     /// Returns the state of burst protection.

@@ -19,7 +19,7 @@ impl Replication {
         // A node gives up its implicit lease by storing an explicit one, which needs a row.
         for (key, message) in &frame.messages {
             if message.is_recall() && self.is_current(key, now) {
-                self.find_or_make(sender, key, now);
+                self.find_or_make(key, now);
             }
         }
         let (leases, known) = self.leases_and_known();
@@ -52,7 +52,7 @@ impl Replication {
             return None;
         }
         let row = if count > 0 && self.is_current(&key, now) {
-            self.find_or_make(sender, &key, now)
+            self.find_or_make(&key, now)
         } else {
             self.counters.find(&key)
         };

@@ -11,16 +11,35 @@ use crate::replication::row::Merge;
 use super::Replication;
 
 impl Replication {
-    /// Merges the rows of a delta, and claims its interval once all in front of it is held.
-    pub(super) fn handle_delta(&mut self, sender: Option<OriginIndex>, delta: &Delta, now: Now) {
+    /// Merges the deltas of one frame, and asks for more if they end a truncated reply.
+    pub(super) fn handle_deltas(&mut self, sender: Option<OriginIndex>, deltas: &[Delta], now: Now) {
+        let mut is_useful = false;
+        for delta in deltas {
+            is_useful |= self.handle_delta(sender, delta, now);
+        }
+        if is_useful {
+            self.continuations.note_useful_frame();
+            if let Some((peer, last)) = sender.zip(deltas.iter().rfind(|delta| delta.paused)) {
+                self.continuations
+                    .note_truncation(peer, last.log.clone(), now.monotonic);
+            }
+            self.continue_repair(now);
+        }
+        self.catch_up.review(&self.origins, &self.logs, now.monotonic);
+    }
+
+    /// Merges the rows of a delta, and claims its interval once all in front of it is held. Returns whether the delta
+    /// was new and could be recorded.
+    fn handle_delta(&mut self, sender: Option<OriginIndex>, delta: &Delta, now: Now) -> bool {
         if delta.rows.is_empty() && self.origins.index_of(&delta.log).is_none() {
             // Nothing to hold, and no claim worth remembering about a replica that nothing is left of.
-            return;
+            return false;
         }
         let Some(log) = self.origins.hear_of(&delta.log).filter(|log| *log != OWN) else {
-            return;
+            return false;
         };
         let confirmed = self.logs.of(log).held();
+        let is_new = self.logs.of(log).lacks_end_of(delta.interval);
         let (has_room, given_up) = self.logs.of_mut(log).make_room(delta, self.counters.capacity());
         for waiting in given_up {
             self.hold_loose(log, waiting);
@@ -40,15 +59,12 @@ impl Replication {
         if has_room {
             let held = self.logs.of_mut(log);
             held.claim(delta, waiting, &mut self.rows);
-            held.compact(&self.rows, now.wall);
+            held.compact(&self.rows);
         }
         let owner_lives = self.origins.get(log).is_some_and(Origin::is_live);
         let can_ask = self.origins.are_few() && owner_lives && sender == Some(log);
         self.logs.watch_gap(log, can_ask, now.monotonic);
-        // What found no room would only be sent again, at the speed of the network.
-        if let Some(peer) = sender.filter(|_| delta.paused && has_room) {
-            self.send_digest(peer, false, now);
-        }
+        is_new && has_room
     }
 
     /// Merges one row into the table. `None` when nothing is held of it: refused, or its window is over.
@@ -78,13 +94,10 @@ impl Replication {
         if subject == OWN {
             return None;
         }
-        let Some(found) = self.find_or_make(subject, &row.key, now) else {
-            let is_used_up = self.origins.has_used_up(subject);
-            let why = if is_used_up { Refusal::Share } else { Refusal::Full };
-            self.refuse_row(sender, log, row, why, now);
+        let Some(found) = self.find_or_make(&row.key, now) else {
+            self.refuse_row(sender, log, row, Refusal::Full, now);
             return None;
         };
-        let window_end = self.rows.get(found)?.window_end();
         let merge = self.merge_count(found, subject, row.count, now);
         let was_told = self.confirmations.note_logged(subject, found);
         let (transfers, known) = self.transfers_and_known();
@@ -98,7 +111,6 @@ impl Replication {
         Some(Waiting {
             row: found,
             subject,
-            window_end,
             raised: merge != Merge::Known || was_told,
         })
     }
@@ -114,7 +126,7 @@ impl Replication {
         if merge != Merge::Known {
             self.stats.rows_merged += 1;
             let (transfers, known) = self.transfers_and_known();
-            transfers.show_peers(known, row);
+            transfers.show_increase(known, row, merge.increase());
             if let Some(view) = self.counters.view(row) {
                 // Frames carry no times. The time of arrival is close enough, unless this node is catching up.
                 if (view.slides() || self.counters.is_refundable(view.key.rule)) && self.is_caught_up() {
@@ -130,27 +142,13 @@ impl Replication {
         merge
     }
 
-    /// The row in the table, made if the replica on whose account it is made has not used up its share.
-    pub(super) fn find_or_make(&mut self, subject: OriginIndex, key: &RowKey, now: Now) -> Option<RowRef> {
-        if let Some(found) = self.counters.find(key) {
-            if self.rows.get(found).is_none() {
-                self.settle_row(found, self.counters.until(key.rule, key.window), now.wall);
-            }
-            return Some(found);
+    /// Returns the row of `key`, creating it if necessary. `None` if the table has no row to evict.
+    pub(super) fn find_or_make(&mut self, key: &RowKey, now: Now) -> Option<RowRef> {
+        let row = self.counters.find_or_insert(key, now.wall).ok()?;
+        if self.rows.get(row).is_none() {
+            self.settle_row(row, self.counters.until(key.rule, key.window));
         }
-        if !self.origins.charge(subject) {
-            return None;
-        }
-        let Ok(made) = self.counters.find_or_insert(key, now.wall) else {
-            self.origins.uncharge(subject);
-            return None;
-        };
-        self.settle_row(made, self.counters.until(key.rule, key.window), now.wall);
-        match self.rows.get_mut(made) {
-            Some(state) => state.set_created_by(subject),
-            None => self.origins.uncharge(subject),
-        }
-        Some(made)
+        Some(row)
     }
 
     /// A row that found no place is counted against whoever sent it, and is a hole in the log it stands in.
@@ -188,10 +186,9 @@ impl Replication {
 
     /// Takes over the count that `subject`, which is dead, has in `row`, if that is still here.
     pub(super) fn adopt_row(&mut self, row: RowRef, subject: OriginIndex) {
-        let adopted = self.rows.get(row).map(|state| Waiting {
+        let adopted = self.rows.get(row).map(|_| Waiting {
             row,
             subject,
-            window_end: state.window_end(),
             raised: true,
         });
         self.unsent.adopt(adopted);

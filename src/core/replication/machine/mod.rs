@@ -35,6 +35,8 @@ use crate::replication::lease::{Leases, Support};
 use crate::replication::log::OriginIndex;
 use crate::replication::origin::Origins;
 use crate::replication::outbox::{Outbox, Transmit};
+use crate::replication::push_load::PushLoad;
+use crate::replication::repair_flow::{Continuations, DeferredDigests};
 use crate::replication::restore::Restored;
 use crate::replication::row_store::RowStore;
 use crate::replication::status::{Parts, ReplicationStats};
@@ -55,9 +57,12 @@ pub struct Replication {
     logs: HeldLogs,
     /// Which rows leave when.
     unsent: Unsent,
+    push_load: PushLoad,
     /// Frames that leave.
     outbox: Outbox,
     digests: Digests,
+    continuations: Continuations,
+    deferred: DeferredDigests,
     catch_up: CatchUp,
     /// How rights to bounded rows move.
     transfers: Transfers,
@@ -91,6 +96,9 @@ impl Replication {
             unsent: Unsent::new(&config),
             outbox: Outbox::new(me.clone(), &config),
             digests: Digests::new(&me, &config),
+            continuations: Continuations::default(),
+            deferred: DeferredDigests::default(),
+            push_load: PushLoad::new(),
             catch_up: CatchUp::default(),
             transfers: Transfers::new(),
             leases: Leases::new(),
@@ -104,7 +112,7 @@ impl Replication {
             changes_left: false,
             leaving: false,
             stats: ReplicationStats::default(),
-            origins: Origins::new(me, &config, counters.capacity() as usize),
+            origins: Origins::new(me, &config),
             counters,
             config,
         }
@@ -177,12 +185,7 @@ impl Replication {
         let frame = codec::decode(frame)?;
         let sender = self.hear_from(&frame.sender, frame.sent_at, now)?;
         match frame.body {
-            Body::Deltas(deltas) => {
-                for delta in &deltas {
-                    self.handle_delta(sender, delta, now);
-                }
-                self.catch_up.review(&self.origins, &self.logs, now.monotonic);
-            }
+            Body::Deltas(deltas) => self.handle_deltas(sender, &deltas, now),
             Body::Digest(digest) => self.handle_digest(&frame.sender, sender, &digest, now),
             Body::Transfers(transfers) => self.handle_transfers(sender, &transfers, now),
         }
@@ -230,6 +233,8 @@ impl Replication {
         self.flush_due(now);
         self.flush_transfers(now);
         self.ask_for_gaps(now);
+        self.continue_repair(now);
+        self.answer_deferred(now);
         self.sweep(now);
         if now.monotonic >= self.next_tick {
             self.tick(now);
@@ -267,6 +272,8 @@ impl Replication {
         let sooner = [
             self.unsent.poll_timeout(),
             self.logs.poll_timeout(),
+            self.continuations.poll_timeout(),
+            (!self.deferred.is_empty()).then(|| self.outbox.repairs_ready_at()),
             (self.backlog || self.counters.waiting().has_announced() || self.counters.pools().has_urgent())
                 .then_some(Duration::ZERO),
             self.transfers.poll_timeout(),

@@ -3,12 +3,12 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::limit::{Now, RowRef, UnixMillis};
+use crate::limit::{Now, RowRef};
 
 use crate::replication::codec::Interval;
 use crate::replication::compose::{Composed, Composer};
 use crate::replication::held_log::Waiting;
-use crate::replication::log::{LogEntry, OriginIndex};
+use crate::replication::log::OriginIndex;
 use crate::replication::origin::{OWN, Origin};
 
 use crate::replication::transfer::Known;
@@ -40,7 +40,7 @@ impl Replication {
     pub(super) fn release(&mut self, rows: Vec<RowRef>, to: &Arc<[SocketAddr]>, now: Now) {
         let after = self.logs.of(OWN).held();
         for row in rows {
-            self.release_row(row, now.wall);
+            self.release_row(row);
         }
         for waiting in self.unsent.take_adopted() {
             self.release_adopted(waiting);
@@ -48,25 +48,27 @@ impl Replication {
         let top = self.logs.of(OWN).held();
         if top > after {
             let interval = Interval { after, to: top };
-            for Composed { delta, .. } in self.compose(OWN, interval, usize::MAX, now) {
+            // The outbox drops and counts the one frame too many. Peers get the rest by repair.
+            let most = self.outbox.vacancies() + 1;
+            for Composed { delta, .. } in self.compose(OWN, interval, most) {
                 self.outbox.push_delta(delta, to, now);
             }
-            self.logs.of_mut(OWN).compact(&self.rows, now.wall);
+            self.logs.of_mut(OWN).compact(&self.rows);
         }
     }
 
-    fn release_row(&mut self, row: RowRef, wall: UnixMillis) {
+    fn release_row(&mut self, row: RowRef) {
         let view = self.counters.view(row);
         let Some(state) = self.rows.get_mut(row) else {
             return;
         };
         state.note_unlisted();
         let Some(view) = view else {
-            return self.lose_row(row, wall);
+            return self.drop_row(row);
         };
         if view.replicated && view.own > view.published {
             self.counters.store_published(row, view.own);
-            state.set_own_version(self.logs.of_mut(OWN).append(row, view.until, OWN));
+            state.set_own_version(self.logs.of_mut(OWN).append(row, OWN));
             self.stats.rows_released += 1;
         }
     }
@@ -77,37 +79,15 @@ impl Replication {
         // Adopted before, with this count: whoever is told of our log is told of it.
         if let Some(peer) = peer.filter(|peer| !peer.is_adopted()) {
             peer.set_adopted();
-            self.logs
-                .of_mut(OWN)
-                .append(waiting.row, waiting.window_end, waiting.subject);
+            self.logs.of_mut(OWN).append(waiting.row, waiting.subject);
             self.stats.rows_adopted += 1;
         }
     }
 
-    /// A stretch of a log as deltas that fit a frame each, at most `most` of them. Where a row of it was found
-    /// evicted, that place is a hole from now on.
-    pub(super) fn compose(
-        &mut self,
-        log: OriginIndex,
-        interval: Interval,
-        most: usize,
-        now: Now,
-    ) -> Vec<Composed> {
-        let Some(composer) = Composer::new(self.parts(), log, self.outbox.room(), now.wall) else {
-            return Vec::new();
-        };
-        let (deltas, lost) = composer.compose(interval, most);
-        if let Some(lost) = lost {
-            self.note_evicted(log, lost, now.wall);
-        }
-        deltas
-    }
-
-    fn note_evicted(&mut self, log: OriginIndex, lost: LogEntry, wall: UnixMillis) {
-        if let Some((row, _)) = self.rows.at(lost) {
-            self.lose_row(row, wall);
-        }
-        self.logs.of_mut(log).note_evicted(lost);
+    /// Returns a range of a log as at most `most` deltas that fit a frame each.
+    pub(super) fn compose(&self, log: OriginIndex, interval: Interval, most: usize) -> Vec<Composed> {
+        let composer = Composer::new(self.parts(), log, self.outbox.room());
+        composer.map_or_else(Vec::new, |composer| composer.compose(interval, most))
     }
 
     /// Sends all that was asked and answered since the last call.

@@ -1,7 +1,7 @@
 //! Anti-entropy: exchanges digests and sends the rows that a peer lacks.
 
 use rand::Rng;
-use rand::seq::IteratorRandom;
+use rand::seq::{IndexedRandom, IteratorRandom};
 
 use crate::limit::Now;
 use crate::replica::ReplicaId;
@@ -9,17 +9,14 @@ use crate::replica::ReplicaId;
 use crate::replication::codec::{Delta, Digest};
 use crate::replication::compose::Frames;
 use crate::replication::digest;
-use crate::replication::held_log::Room;
 use crate::replication::log::OriginIndex;
 use crate::replication::origin::{OWN, Origin};
+use crate::replication::repair_flow::REPLY_FRAMES_MAX;
 
 use super::Replication;
 
-/// Frames that answer one digest at most; the last says that there is more.
-const ANSWER_MAX: usize = 32;
-
 impl Replication {
-    /// Sends the peer what it lacks, and asks for what it holds and we do not.
+    /// Sends the peer the rows that it lacks by one page of its digest, and asks for those that this node lacks.
     pub(super) fn handle_digest(
         &mut self,
         sender: &ReplicaId,
@@ -46,41 +43,64 @@ impl Replication {
             .origins
             .get(peer)
             .is_some_and(|origin| origin.has_fresh_digest(now.monotonic));
-        if digest.wants_reply || lacks && !is_told {
-            self.send_digest(peer, false, now);
+        // A node that is catching up asks at its own pace.
+        if digest.wants_reply || lacks && !is_told && self.is_caught_up() {
+            let pages = self.digests.reply_to(digest, &self.origins, &self.logs);
+            self.send_pages(peer, &pages, now);
         }
     }
 
     fn answer_digest(&mut self, peer: OriginIndex, digest: &Digest, now: Now) {
+        if now.monotonic >= self.outbox.repairs_ready_at() && self.deferred.is_empty() {
+            self.send_missing(peer, digest, now);
+        } else if digest::missing_ranges(peer, digest, &self.origins, &self.logs)
+            .next()
+            .is_some()
+        {
+            self.deferred.push(peer, digest.clone());
+        }
+    }
+
+    /// Answers the digests that have waited for the repair rate limit.
+    pub(super) fn answer_deferred(&mut self, now: Now) {
+        while now.monotonic >= self.outbox.repairs_ready_at()
+            && let Some((peer, digest)) = self.deferred.pop()
+        {
+            self.send_missing(peer, &digest, now);
+        }
+    }
+
+    fn send_missing(&mut self, peer: OriginIndex, digest: &Digest, now: Now) {
         let mut frames = Frames::new(self.outbox.room(), self.outbox.frame_version());
-        let mut is_cut = false;
-        for (log, gap) in digest::stretches_for(peer, digest, &self.origins, &self.logs) {
-            let composed = self.compose(log, gap, ANSWER_MAX - frames.len(), now);
-            // Of a dead replica's log that the peer holds nothing of, an empty beginning tells it nothing. Where it holds
-            // something beyond, its claim waits for just that.
-            let is_told = log == OWN
+        let mut is_truncated = false;
+        for (log, gap) in digest::missing_ranges(peer, digest, &self.origins, &self.logs) {
+            let composed = self.compose(log, gap, REPLY_FRAMES_MAX - frames.len());
+            // An empty prefix of a dead replica's log is of use only to a peer that holds something beyond it.
+            let is_awaited = log == OWN
                 || self
                     .origins
                     .get(log)
                     .is_some_and(|origin| origin.is_live() || digest::lists(digest, origin.id()));
-            let is_news = |delta: &Delta| is_told || delta.interval.after > 0 || !delta.rows.is_empty();
-            for composed in composed.into_iter().filter(|one| is_news(&one.delta)) {
+            let is_useful = |delta: &Delta| is_awaited || delta.interval.after > 0 || !delta.rows.is_empty();
+            for composed in composed.into_iter().filter(|one| is_useful(&one.delta)) {
                 frames.push(composed);
             }
-            if frames.len() >= ANSWER_MAX {
-                is_cut = true;
+            if frames.len() >= REPLY_FRAMES_MAX {
+                is_truncated = true;
                 break;
             }
         }
         if let Some(address) = self.origins.get(peer).and_then(Origin::address) {
-            self.outbox.send_repairs(frames.done(is_cut), address, now);
+            self.outbox.send_repairs(frames.done(is_truncated), address, now);
         }
     }
 
-    /// Sends `peer` what we hold of every log, in as many pages as it takes.
-    pub(super) fn send_digest(&mut self, peer: OriginIndex, wants_reply: bool, now: Now) {
-        let pages = self.digests.whole(&self.origins, &self.logs, wants_reply);
-        self.send_pages(peer, &pages, now);
+    /// Asks for the rest of a truncated reply, once that has arrived.
+    pub(super) fn continue_repair(&mut self, now: Now) {
+        if let Some((peer, log)) = self.continuations.take_due(now.monotonic) {
+            let page = self.digests.page_from(&log, &self.origins, &self.logs);
+            self.send_pages(peer, &page, now);
+        }
     }
 
     fn send_pages(&mut self, peer: OriginIndex, pages: &[Digest], now: Now) {
@@ -92,38 +112,72 @@ impl Replication {
         }
     }
 
-    /// Sends digests to a few peers: a part of what we hold at a time, and all of it while there is something to
-    /// catch up with or to be acknowledged.
+    /// Sends the digests of one tick.
     pub(super) fn exchange_digests(&mut self, now: Now) {
-        let most = if self.leaving {
-            usize::MAX
-        } else {
-            self.config.digest_fanout
-        };
-        let live = self.origins.live().map(|(index, _)| index);
-        let mut peers: Vec<_> = if most == usize::MAX {
-            live.collect()
-        } else {
-            live.choose_multiple(&mut self.rng, most)
-        };
-        // Who claimed what is lacking here is the first to ask, until it has given it or claims it no more.
-        let teachers = self.catch_up.teachers();
-        let teachers = teachers.filter_map(|peer| self.origins.index_of(peer));
-        for (at, teacher) in teachers.take(peers.len()).enumerate() {
-            if !peers.contains(&teacher) {
-                peers[at] = teacher;
-            }
+        let is_receiving = self.continuations.take_has_continued();
+        if self.leaving {
+            return self.request_acknowledgments(now);
         }
-        if self.leaving || !self.is_caught_up() {
-            for peer in peers {
-                self.send_digest(peer, true, now);
+        let live = self.origins.live().map(|(index, _)| index);
+        // A node that batches pushes to every peer on every tick, and each push reveals the loss of the one before.
+        let is_batching = self.counters.is_batching() && self.origins.are_few() && self.is_caught_up();
+        let fanout = self.config.digest_fanout;
+        let mut peers = live.choose_multiple(&mut self.rng, if is_batching { fanout.min(1) } else { fanout });
+        if !self.is_caught_up() {
+            if !is_receiving {
+                self.request_catch_up(peers, now);
             }
             return;
         }
         let pages = self.digests.next_part(&self.origins, &self.logs, now.monotonic);
         let is_needless = |peer| self.digests.is_needless(peer, now.monotonic);
         peers.retain(|peer| !self.origins.get(*peer).is_some_and(is_needless));
+        if let Some(peer) = peers.as_slice().choose(&mut self.rng).copied() {
+            let history = self
+                .digests
+                .next_history_page(&self.origins, &self.logs, now.monotonic);
+            self.send_pages(peer, &history, now);
+        }
         for peer in peers {
+            self.send_pages(peer, &pages, now);
+        }
+    }
+
+    /// Exchanges whole digests with the peers whose claims this node lacks, and then with `others`. A long digest goes
+    /// to one peer only.
+    fn request_catch_up(&mut self, others: Vec<OriginIndex>, now: Now) {
+        let pages = wanting_reply(self.digests.whole(&self.origins, &self.logs));
+        let most = if pages.len() > self.config.digest_pages {
+            1
+        } else {
+            others.len()
+        };
+        let teachers = self
+            .catch_up
+            .teachers()
+            .filter_map(|peer| self.origins.index_of(peer));
+        let teachers = teachers.filter(|peer| self.origins.get(*peer).is_some_and(Origin::is_live));
+        let mut peers = teachers.choose_multiple(&mut self.rng, most);
+        for other in others {
+            if peers.len() < most && !peers.contains(&other) {
+                peers.push(other);
+            }
+        }
+        for peer in peers {
+            self.send_pages(peer, &pages, now);
+        }
+    }
+
+    /// Asks every peer how much it holds of this node's log, in one page.
+    fn request_acknowledgments(&mut self, now: Now) {
+        let own = self.logs.of(OWN).describe(self.origins.own());
+        let mut pages = self.digests.next_part(&self.origins, &self.logs, now.monotonic);
+        if pages.len() > 1 || !pages.iter().any(|page| digest::lists(page, &own.log)) {
+            pages = vec![digest::list_page(vec![own])];
+        }
+        let pages = wanting_reply(pages);
+        let live: Vec<_> = self.origins.live().map(|(index, _)| index).collect();
+        for peer in live {
             self.send_pages(peer, &pages, now);
         }
     }
@@ -136,7 +190,12 @@ impl Replication {
         let greets = others < few || self.rng.random_ratio(few as u32, others as u32);
         let chosen = fresh.into_iter().filter(|_| greets);
         for index in chosen.choose_multiple(&mut self.rng, few) {
-            self.send_digest(index, true, now);
+            let mut pages = self.digests.whole(&self.origins, &self.logs);
+            // A newcomer that replied to every page would request all logs at once.
+            if let Some(first) = pages.first_mut() {
+                first.wants_reply = true;
+            }
+            self.send_pages(index, &pages, now);
         }
     }
 
@@ -151,23 +210,24 @@ impl Replication {
                 && let Some(entry) = self.logs.of(owner).describe_gap(origin)
                 && let Some(address) = origin.address()
             {
-                self.outbox.send_digest(&[digest::of_one(entry)], address, now);
+                self.outbox
+                    .send_digest(&[digest::list_page(vec![entry])], address, now);
             }
         }
     }
 
-    /// Has rows that were let go or refused sent again once there is room for them.
-    pub(super) fn mend_holes(&mut self, now: Now) {
-        let room = Room {
-            in_table: self.rows.known() < self.counters.capacity() as usize / 8 * 7,
-            in_shares: !self.origins.is_crowded(),
-        };
-        let owners = self.origins.indices();
-        let given_up = self
-            .logs
-            .mend_holes(&owners, room, &self.rows, &self.counters, now);
-        for (log, waiting) in given_up {
+    /// Has refused rows of the logs of `owners` sent again once there is room for them.
+    pub(super) fn mend_holes(&mut self, owners: &[OriginIndex], now: Now) {
+        let has_room = self.counters.live_rows() < self.counters.capacity() / 8 * 7;
+        for (log, waiting) in self.logs.mend_holes(owners, has_room, now) {
             self.hold_loose(log, waiting);
         }
     }
+}
+
+fn wanting_reply(mut pages: Vec<Digest>) -> Vec<Digest> {
+    for page in &mut pages {
+        page.wants_reply = true;
+    }
+    pages
 }

@@ -38,11 +38,9 @@ impl Replication {
         if until <= now.wall || window.start > now.wall.plus(self.config.max_clock_skew) {
             return false;
         }
-        // At nobody's account: it is this node's own word.
-        let Ok(found) = self.counters.find_or_insert(&row.key, now.wall) else {
+        let Some(found) = self.find_or_make(&row.key, now) else {
             return false;
         };
-        self.settle_row(found, until, now.wall);
         let Some(subject) = &row.subject else {
             self.counters.restore_own(found, row.count);
             return true;
@@ -57,7 +55,7 @@ impl Replication {
         }
         self.origins.note_merge(subject, merge);
         let (transfers, known) = self.transfers_and_known();
-        transfers.show_peers(known, found);
+        transfers.show_increase(known, found, merge.increase());
         transfers.note_grants(known, found, subject, &row.grants);
         self.restored.note(found, subject, row.count);
         true

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use rand::Rng;
 
-use crate::limit::{Now, RowRef, UnixMillis};
+use crate::limit::{CapacityLoss, Now};
 
+use crate::replication::log::OriginIndex;
 use crate::replication::origin::{OWN, Origin};
 
 use super::Replication;
@@ -21,21 +22,26 @@ impl Replication {
     /// Everything that happens once a tick.
     pub(super) fn tick(&mut self, now: Now) {
         self.origins.count_sharing(now.monotonic);
-        self.adopt_orphans(now);
+        let maintained = self.origins.next_maintained();
+        self.adopt_orphans(&maintained, now);
         self.tell_restored(now);
         self.flush_dirty(now);
+        self.update_batching(now);
         self.catch_up
             .handle_tick(&self.origins, &self.logs, now.monotonic);
         self.exchange_digests(now);
-        self.mend_holes(now);
-        self.logs.settle_claims(&self.rows);
+        self.mend_holes(&maintained, now);
+        self.logs.settle_claims(&maintained, &self.rows);
         let told_at = |owner| {
             let log = self.logs.of(owner);
             (!log.carries_rows()).then(|| log.last_delta())
         };
-        for forgotten in self.origins.take_forgotten(now.monotonic, told_at) {
+        for forgotten in self.origins.take_forgotten(&maintained, now.monotonic, told_at) {
             self.logs.forget(forgotten);
         }
+        let losses = self.counters.losses();
+        losses.add(CapacityLoss::ReplicaIgnored, self.origins.take_ignored());
+        losses.add(CapacityLoss::FrameDropped, self.outbox.take_dropped());
         self.transfers.forget_spent(&self.origins);
         let (leases, known) = self.leases_and_known();
         leases.handle_tick(known, now);
@@ -55,17 +61,12 @@ impl Replication {
 
     /// Adopts what dead replicas left behind and no relay has gone on with for a while: late frames of
     /// theirs, or the beginning of a repair whose relay died as well.
-    fn adopt_orphans(&mut self, now: Now) {
-        let dead = self
-            .origins
-            .sorted()
-            .filter(|(index, origin)| *index != OWN && !origin.is_live());
-        let orphaned: Vec<_> = dead
-            .map(|(index, _)| index)
-            .filter(|index| self.logs.of(*index).is_orphaned(now.monotonic))
-            .collect();
-        for log in orphaned {
-            self.adopt(log);
+    fn adopt_orphans(&mut self, logs: &[OriginIndex], now: Now) {
+        for &log in logs.iter().filter(|log| **log != OWN) {
+            let is_live = self.origins.get(log).is_some_and(Origin::is_live);
+            if !is_live && self.logs.of(log).is_orphaned(now.monotonic) {
+                self.adopt(log);
+            }
         }
     }
 
@@ -89,7 +90,6 @@ impl Replication {
     pub(super) fn sweep(&mut self, now: Now) {
         let expired = now.wall.minus(self.config.grace);
         self.counters.note_time(now.wall);
-        self.patrol(now.wall);
         let ended = self.rows.take_ended(now.wall, SWEEP_MAX);
         for row in ended.into_iter().chain(self.rows.take_review(SWEEP_MAX)) {
             if let Some(view) = self.counters.view(row) {
@@ -114,15 +114,6 @@ impl Replication {
         }
     }
 
-    /// `row` is of a window that concerns nobody: what is known of it goes without a word to the logs.
-    fn drop_row(&mut self, row: RowRef) {
-        if let Some(former) = self.rows.remove(row) {
-            self.transfers.drop_row(row);
-            self.confirmations.drop_row(row);
-            self.origins.note_removal(&former);
-        }
-    }
-
     /// After the wall clock was set back: forgets rows of windows that have not begun, a part of the table at a time.
     fn let_go_early(&mut self, now: Now) {
         let Some(from) = self.watch.lets_go_from(now.monotonic) else {
@@ -141,16 +132,5 @@ impl Replication {
             }
         }
         self.watch.let_go_to(next);
-    }
-
-    /// Looks whether rows were evicted, a part of them at a time: their holes must be known before somebody
-    /// claims across them, and their slots may stay vacant for long.
-    fn patrol(&mut self, wall: UnixMillis) {
-        self.rows.note_evictions(self.counters.stats().evicted);
-        for row in self.rows.take_patrol(SWEEP_MAX) {
-            if self.counters.view(row).is_none() {
-                self.lose_row(row, wall);
-            }
-        }
     }
 }

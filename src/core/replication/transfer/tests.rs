@@ -478,12 +478,12 @@ fn asks_for_windows_that_are_not_open_make_no_rows_and_those_of_others_only_so_m
         assert_eq!(core.transfer_stats().rows, 0);
     }
     let capacity = cluster.limiter(0).counters().capacity();
-    for key in 0..u128::from(capacity) {
+    for key in 0..2 * u128::from(capacity) {
         let spread = key.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
         let frame = ask_of(&cluster, &asker, spread, WINDOW);
         cluster.nodes[0].core.handle_datagram(&frame, now).unwrap();
     }
-    assert!(cluster.limiter(0).counters().live_rows() <= capacity / 2);
+    assert_eq!(cluster.limiter(0).counters().live_rows(), capacity);
 }
 
 #[test]

@@ -1,0 +1,72 @@
+//! Counts the events in which a bound of the node costs accuracy.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// An event in which a bound of the node costs accuracy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CapacityLoss {
+    /// A counter of a current window was evicted.
+    CounterEvicted,
+    /// An evicted count was merged with those of other keys, so new clients can start above zero.
+    CountMerged,
+    /// A counter was not created, because the table had no row to evict.
+    CounterRefused,
+    /// A counter was not created, because too many windows are in use.
+    WindowRefused,
+    /// Hits and their refunds have added up to the largest count, so a key is denied below its limit.
+    CountSaturated,
+    /// A replica and its counts were ignored, because too many are known.
+    ReplicaIgnored,
+    /// A member was ignored, because the member list would not fit a message.
+    MemberIgnored,
+    /// A frame was dropped, because the send queue was full.
+    FrameDropped,
+}
+
+impl CapacityLoss {
+    /// Every kind.
+    pub const ALL: &[Self] = &[
+        Self::CounterEvicted,
+        Self::CountMerged,
+        Self::CounterRefused,
+        Self::WindowRefused,
+        Self::CountSaturated,
+        Self::ReplicaIgnored,
+        Self::MemberIgnored,
+        Self::FrameDropped,
+    ];
+
+    /// Returns its name in metrics.
+    #[must_use]
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::CounterEvicted => "counter_evicted",
+            Self::CountMerged => "count_merged",
+            Self::CounterRefused => "counter_refused",
+            Self::WindowRefused => "window_refused",
+            Self::CountSaturated => "count_saturated",
+            Self::ReplicaIgnored => "replica_ignored",
+            Self::MemberIgnored => "member_ignored",
+            Self::FrameDropped => "frame_dropped",
+        }
+    }
+}
+
+/// The number of each [`CapacityLoss`] since the node started.
+#[derive(Debug, Default)]
+pub struct CapacityLosses([AtomicU64; CapacityLoss::ALL.len()]);
+
+impl CapacityLosses {
+    /// Counts `events` of `loss`.
+    pub fn add(&self, loss: CapacityLoss, events: u64) {
+        self.0[loss as usize].fetch_add(events, Relaxed);
+    }
+
+    /// Returns the total of `loss`.
+    #[must_use]
+    pub fn total(&self, loss: CapacityLoss) -> u64 {
+        self.0[loss as usize].load(Relaxed)
+    }
+}

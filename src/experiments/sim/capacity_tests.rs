@@ -1,0 +1,328 @@
+//! A full table, a long history and many clients, with default settings.
+
+use std::time::Duration;
+
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+
+use weir_core::limit::{CapacityLoss, Charge, Hits, KeyHash, RowKey, Rule, SyncMode, WaitLimits};
+use weir_core::replica::{Generation, ReplicaId};
+use weir_core::replication::codec::{Body, Delta, DeltaRow, Frame, Interval, encode};
+
+use super::fault::Fault;
+use super::waits::Request;
+use super::world::{World, WorldConfig};
+
+const MS: Duration = Duration::from_millis(1);
+const SECOND: Duration = Duration::from_secs(1);
+
+struct Cluster {
+    world: World,
+    rng: SmallRng,
+}
+
+fn client(number: u64) -> KeyHash {
+    KeyHash(SmallRng::seed_from_u64(number).random())
+}
+
+impl Cluster {
+    /// Starts `nodes` nodes with one rule for each of `limits`.
+    fn new(nodes: usize, max_keys: u32, limits: &[&str]) -> Self {
+        let rule = |(at, limit): (usize, &&str)| Rule::new(format!("r{at}"), [limit.parse().unwrap()]);
+        let rules = limits.iter().enumerate().map(rule).collect();
+        let config = WorldConfig {
+            max_keys,
+            judge: false,
+            ..WorldConfig::quiet(nodes, rules, SyncMode::Gossip)
+        };
+        let mut world = World::new(config, 1);
+        world.set_confirmation_patience(WaitLimits::CAP);
+        let rng = SmallRng::seed_from_u64(1);
+        let mut cluster = Self { world, rng };
+        cluster.run(2 * SECOND);
+        cluster
+    }
+
+    fn run(&mut self, time: Duration) {
+        self.world.run_until(self.world.now() + time).unwrap();
+    }
+
+    /// Sends one request to `node`, or to a random one.
+    fn send(&mut self, node: Option<usize>, rule: usize, number: u64) {
+        let alive = self.world.alive();
+        let node = node.unwrap_or_else(|| alive[self.rng.random_range(0..alive.len())]);
+        let charge = Charge {
+            rule,
+            key: client(number),
+            hits: Hits::ONE,
+        };
+        self.world
+            .arrive(node, Request::of(charge, Duration::ZERO))
+            .unwrap();
+    }
+
+    /// Sends one request for each of `clients`, `pause` apart. Returns how many were admitted.
+    fn visit(
+        &mut self,
+        node: Option<usize>,
+        rule: usize,
+        clients: impl Iterator<Item = u64>,
+        pause: Duration,
+    ) -> u64 {
+        let before = self.world.oracle.total;
+        for number in clients {
+            self.send(node, rule, number);
+            self.run(pause);
+        }
+        self.run(300 * MS);
+        assert_eq!(self.world.waiting(), 0);
+        self.world.oracle.total - before
+    }
+
+    fn row(&self, rule: usize, number: u64) -> RowKey {
+        let rule = self.world.rule(rule);
+        let period = rule.windows[0].period;
+        RowKey {
+            rule: rule.id(period),
+            window: period.window_at(self.world.node(0).now(self.world.now()).wall),
+            key: client(number),
+        }
+    }
+
+    fn admitted(&self, rule: usize, number: u64) -> u64 {
+        self.world.oracle.admitted(&self.row(rule, number))
+    }
+
+    fn losses(&self, node: usize, loss: CapacityLoss) -> u64 {
+        self.world.node(node).limiter.counters().losses().total(loss)
+    }
+
+    /// Adds a node, and returns it once it has caught up. `meanwhile` runs the cluster for a while.
+    fn join(&mut self, meanwhile: impl Fn(&mut Self, usize)) -> usize {
+        self.world.inject(&Fault::Join);
+        let (node, deadline) = (self.world.nodes.len() - 1, self.world.now() + 60 * SECOND);
+        while self.world.replication(node).replicas() < 2 || !self.world.replication(node).is_caught_up() {
+            assert!(self.world.now() < deadline, "the join does not end");
+            meanwhile(self, node);
+        }
+        assert!(!self.world.replication(node).misses_counts());
+        node
+    }
+
+    /// Gives every node the logs of so many former `pods`, each with one hit of each of the first `clients`.
+    fn add_history(&mut self, pods: u64, clients: u64) {
+        let rows: Vec<_> = (0..clients).map(|number| self.row(0, number)).collect();
+        for pod in 0..pods {
+            let sender = ReplicaId {
+                node: format!("weir-5d8f7c9b6d-{pod:05}").parse().unwrap(),
+                generation: Generation(1_767_000_000_000_000),
+            };
+            let row = |(version, key): (u64, &RowKey)| DeltaRow {
+                version,
+                subject: None,
+                key: *key,
+                count: 1,
+                grants: Vec::new(),
+            };
+            let delta = Delta {
+                log: sender.clone(),
+                interval: Interval {
+                    after: 0,
+                    to: clients,
+                },
+                complete_at: clients,
+                paused: false,
+                rows: (1..).zip(&rows).map(row).collect(),
+            };
+            self.world.replay(&encode(&Frame {
+                sender,
+                sent_at: self.world.node(0).now(self.world.now()).wall,
+                body: Body::Deltas(vec![delta]),
+            }));
+        }
+        self.run(3 * SECOND);
+    }
+
+    /// Returns the datagrams that all nodes send during `act`.
+    fn datagrams(&mut self, act: impl FnOnce(&mut Self)) -> u64 {
+        let before = self.world.datagrams_sent();
+        act(self);
+        self.world.datagrams_sent() - before
+    }
+}
+
+#[test]
+fn a_table_three_times_over_admits_new_clients_and_limits_heavy_ones() {
+    const HEAVY: std::ops::Range<u64> = 1_000_000..1_000_020;
+    for (nodes, entry) in [(1, None), (2, None), (3, Some(0)), (5, None), (10, None)] {
+        let mut cluster = Cluster::new(nodes, 1_024, &["100/hour"]);
+        for visitor in 0..3_072 {
+            for _ in 0..=visitor % 3 {
+                cluster.send(entry, 0, visitor);
+            }
+            // Heavy clients start slowly enough to be evicted, at different rates.
+            for heavy in HEAVY.filter(|heavy| visitor % (20 + 60 * (heavy % 20)) == 0) {
+                cluster.send(None, 0, heavy);
+            }
+            cluster.run(MS);
+        }
+        cluster.run(300 * MS);
+        assert!((0..nodes).all(|node| cluster.losses(node, CapacityLoss::CounterEvicted) >= 2_048));
+        assert!(
+            (0..3_072).all(|visitor| cluster.admitted(0, visitor) == 1 + visitor % 3),
+            "{nodes} nodes"
+        );
+        for heavy in HEAVY {
+            let pause = if heavy % 2 == 0 { MS } else { Duration::ZERO };
+            cluster.visit(None, 0, std::iter::repeat_n(heavy, 300), pause);
+            let admitted = cluster.admitted(0, heavy);
+            assert!(
+                (95..=105).contains(&admitted),
+                "{nodes} nodes admitted {admitted} of {heavy}"
+            );
+        }
+    }
+}
+
+#[test]
+fn new_clients_get_a_small_limit_in_full_from_a_full_table() {
+    for nodes in [1, 5, 10] {
+        let mut cluster = Cluster::new(nodes, 1_024, &["5/hour"]);
+        assert_eq!(cluster.visit(None, 0, 0..3_072, MS), 3_072, "{nodes} nodes");
+        let newcomers = (5_000..5_020).flat_map(|number| [number; 8]);
+        assert_eq!(cluster.visit(None, 0, newcomers, 5 * MS), 100, "{nodes} nodes");
+        // The first visitors have been evicted, and still have four requests left.
+        let returning = (0..20).flat_map(|number| [number; 8]);
+        assert_eq!(cluster.visit(None, 0, returning, 5 * MS), 80, "{nodes} nodes");
+    }
+}
+
+#[test]
+fn a_crowd_under_one_rule_changes_nothing_under_another() {
+    let mut cluster = Cluster::new(3, 1_024, &["5/day", "1000/hour"]);
+    let twice = |clients: std::ops::Range<u64>| clients.flat_map(|number| [number; 2]);
+    assert_eq!(cluster.visit(None, 0, twice(0..100), MS), 200);
+    cluster.visit(None, 1, twice(0..20_000), MS / 10);
+    assert!(cluster.losses(0, CapacityLoss::CountMerged) > 0);
+    let users = (0..200).flat_map(|number| [number; 6]);
+    assert_eq!(cluster.visit(None, 0, users, MS), 100 * 3 + 100 * 5);
+}
+
+#[test]
+fn the_whole_table_serves_the_clients_of_one_node_and_of_its_successors() {
+    let mut cluster = Cluster::new(2, 1_024, &["1/hour"]);
+    assert_eq!(cluster.visit(Some(0), 0, 0..1_024, MS), 1_024);
+    cluster.world.inject(&Fault::Crash { node: 0 });
+    cluster.run(3 * SECOND);
+    let joined = cluster.join(|cluster, _| cluster.run(20 * MS));
+    for node in [1, joined] {
+        assert!((0..1_024).all(|number| cluster.world.known(node, &cluster.row(0, number)) == 1));
+        assert!(
+            CapacityLoss::ALL
+                .iter()
+                .all(|loss| cluster.losses(node, *loss) == 0)
+        );
+    }
+}
+
+#[test]
+fn a_full_table_keeps_its_heavy_clients_through_a_rolling_restart() {
+    let mut cluster = Cluster::new(3, 1_024, &["100/hour"]);
+    cluster.visit(None, 0, 1..1_500, MS);
+    assert_eq!(cluster.visit(None, 0, std::iter::repeat_n(0, 60), MS), 60);
+    cluster.visit(None, 0, 1_500..3_072, MS);
+    for node in 0..3 {
+        cluster.join(|cluster, _| cluster.run(20 * MS));
+        cluster.world.inject(&Fault::Leave { node });
+        cluster.run(3 * SECOND);
+    }
+    assert_eq!(cluster.visit(None, 0, std::iter::repeat_n(0, 100), MS), 40);
+}
+
+#[test]
+fn a_join_costs_in_proportion_to_the_history_and_an_idle_node_does_not() {
+    let [(short, short_idle), (long, long_idle)] = [1_250, 5_000].map(|pods| {
+        let mut cluster = Cluster::new(3, 1_024, &["6000/month"]);
+        cluster.add_history(pods, 20);
+        let join = cluster.datagrams(|cluster| _ = cluster.join(|cluster, _| cluster.run(20 * MS)));
+        assert!((0..20).all(|number| cluster.world.known(3, &cluster.row(0, number)) == pods));
+        cluster.run(3 * SECOND);
+        let idle = cluster.datagrams(|cluster| cluster.run(10 * SECOND));
+        let leave = cluster.datagrams(|cluster| {
+            cluster.world.inject(&Fault::Leave { node: 0 });
+            cluster.run(2 * SECOND);
+        });
+        println!("{pods} former pods: {join} datagrams for a join, {leave} for a departure, {idle} in 10 idle seconds");
+        assert!(leave < 1_000);
+        let requests = std::iter::repeat_n(0, 5_000);
+        assert_eq!(cluster.visit(Some(3), 0, requests, MS / 10), 6_000 - pods);
+        (join, idle)
+    });
+    assert!(long < 5 * short && long_idle < short_idle * 3 / 2 && long_idle < 600);
+}
+
+#[test]
+fn a_join_after_a_long_history_completes_on_a_lossy_network() {
+    let mut cluster = Cluster::new(2, 1_024, &["6000/month"]);
+    cluster.add_history(2_000, 20);
+    let link = super::network::Link {
+        loss: 0.1,
+        ..cluster.world.config.link
+    };
+    cluster.world.set_link(link);
+    let node = cluster.join(|cluster, _| cluster.run(20 * MS));
+    assert!((0..20).all(|number| cluster.world.known(node, &cluster.row(0, number)) == 2_000));
+}
+
+#[test]
+fn a_throttled_node_receives_no_more_frames_for_a_join_than_a_fast_one() {
+    let [fast, throttled] = [Duration::ZERO, 95 * MS].map(|lasts| {
+        let mut cluster = Cluster::new(3, 65_536, &["10/hour"]);
+        cluster.visit(None, 0, 0..60_000, MS / 100);
+        let repairs = |cluster: &Cluster| {
+            (0..3)
+                .map(|node| cluster.world.replication(node).stats().repairs)
+                .sum::<u64>()
+        };
+        let before = repairs(&cluster);
+        let node = cluster.join(|cluster, node| {
+            cluster.world.inject(&Fault::Pause { node, lasts });
+            cluster.run(100 * MS);
+        });
+        assert_eq!(cluster.world.replication(node).stats().rows, 60_000);
+        repairs(&cluster) - before
+    });
+    println!("{fast} frames for a fast join, {throttled} for a throttled one");
+    assert!(fast < 60_000 / 40 && throttled < fast * 5 / 4);
+}
+
+#[test]
+fn small_clients_share_datagrams_and_a_heavy_one_still_gets_its_limit() {
+    let mut cluster = Cluster::new(10, 16_384, &["100/hour"]);
+    let small = (0..12_000).map(|request| request % 4_000);
+    let sent = cluster.datagrams(|cluster| assert_eq!(cluster.visit(None, 0, small, MS / 2), 12_000));
+    println!("{sent} datagrams for 12,000 requests");
+    assert!(sent < 12_000 * 8 / 10);
+    for (heavy, pause) in [(10_000, Duration::ZERO), (10_001, MS / 10), (10_002, 5 * MS)] {
+        let mixed = (0..600).map(|request| if request % 2 == 0 { heavy } else { request });
+        cluster.visit(None, 0, mixed, pause);
+        assert_eq!(cluster.admitted(0, heavy), 100);
+    }
+}
+
+#[test]
+fn a_small_cluster_and_a_single_client_keep_an_exact_countdown() {
+    for (nodes, limit, clients) in [(5, "10/hour", 500), (10, "50/hour", 1)] {
+        let mut cluster = Cluster::new(nodes, 4_096, &[limit]);
+        for request in 0..10 * clients.max(5) {
+            let number = request / 10 % clients;
+            cluster.send(Some(request as usize % nodes), 0, number);
+            cluster.run(6 * MS);
+            let (row, admitted) = (cluster.row(0, number), cluster.admitted(0, number));
+            assert!(
+                (0..nodes).all(|node| cluster.world.known(node, &row) == admitted),
+                "request {request}"
+            );
+        }
+    }
+}
