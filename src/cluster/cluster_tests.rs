@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use weir_core::limit::{Charge, Hits, KeyHash, Outcome, SyncMode};
+use weir_core::limit::{CapacityLoss, Charge, Hits, KeyHash, Outcome, SyncMode};
 use weir_core::replica::Generation;
 use weir_io::clock::wall_clock;
 
@@ -451,6 +451,37 @@ async fn keys_rotate_on_a_running_cluster_without_a_lost_datagram() {
     // At rest a frame comes each second, as often as the file is read.
     until("it is read again", || nodes[0].frames_received() > before + 3).await;
     assert_eq!(nodes[0].cluster.status().key_count, 1);
+}
+
+#[tokio::test]
+async fn members_that_do_not_fit_a_message_are_counted_and_stop_nothing() {
+    let open = |name| Setup {
+        key: None,
+        cluster_id: "weir",
+        ..setup(name)
+    };
+    let a = open("a").start();
+    let b = open("b").joining(&a).start();
+    until("two nodes see each other", || {
+        a.peers() == ["b"] && b.peers() == ["a"]
+    })
+    .await;
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    for first in [0, 400, 800] {
+        let message = member_bound::tests::syn(socket.local_addr().unwrap(), first..first + 400);
+        for (header, payload) in fragment::split(&message, first.into(), 60_000).unwrap() {
+            let (mut rng, mut datagram) = (StdRng::seed_from_u64(1), Vec::new());
+            Envelope::open_to_all("weir").seal(&mut rng, &[header.as_slice(), payload], &mut datagram);
+            socket.send_to(&datagram, a.cluster.gossip_address()).unwrap();
+        }
+    }
+    let losses = a.limiter.counters().losses();
+    until("members are ignored", || {
+        losses.total(CapacityLoss::MemberIgnored) > 0
+    })
+    .await;
+    let set = a.cluster.set_mode(SyncMode::Local).await.unwrap();
+    until("membership still works", || b.limiter.mode() == set.mode).await;
 }
 
 #[tokio::test]

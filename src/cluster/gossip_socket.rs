@@ -6,16 +6,18 @@
 
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use async_trait::async_trait;
 use chitchat::transport::{Socket, Transport as ChitchatTransport};
-use chitchat::{ChitchatMessage, Deserializable, Serializable};
+use chitchat::{Chitchat, ChitchatMessage, Deserializable, Serializable};
 use tokio::sync::mpsc;
+use weir_core::limit::{CapacityLoss, Counters};
 use weir_io::log::debug;
 
 use super::clock::Clock;
 use super::handshakes::Handshakes;
+use super::member_bound;
 use super::transport::Sender;
 
 /// Messages that wait for chitchat; each peer has a handshake or two under way. More are dropped, and
@@ -28,9 +30,13 @@ const EMPTY_ACK: [u8; 5] = [0x53, 0xb0, 0, 2, 0];
 /// One membership message as it arrived, and where to answer it.
 pub(super) type InboxMessage = (SocketAddr, Vec<u8>);
 
+/// The state of chitchat, which exists only after its socket.
+type Members = Arc<OnceLock<Arc<tokio::sync::Mutex<Chitchat>>>>;
+
 /// Hands chitchat its only socket.
 pub(super) struct GossipTransport {
     socket: Mutex<Option<GossipSocket>>,
+    members: Members,
 }
 
 impl GossipTransport {
@@ -39,17 +45,27 @@ impl GossipTransport {
         inbox: mpsc::Receiver<InboxMessage>,
         handshakes: Handshakes,
         clock: Clock,
+        counters: Arc<Counters>,
     ) -> Self {
+        let members = Members::default();
         let socket = GossipSocket {
             sender,
             inbox,
             handshakes,
             clock,
+            members: Arc::clone(&members),
+            counters,
             outgoing: Vec::new(),
         };
         Self {
             socket: Mutex::new(Some(socket)),
+            members,
         }
+    }
+
+    /// Bounds the member list of `chitchat`. Until this is called, incoming messages are dropped.
+    pub(super) fn bound_members(&self, chitchat: Arc<tokio::sync::Mutex<Chitchat>>) {
+        self.members.get_or_init(|| chitchat);
     }
 }
 
@@ -69,7 +85,24 @@ struct GossipSocket {
     inbox: mpsc::Receiver<InboxMessage>,
     handshakes: Handshakes,
     clock: Clock,
+    members: Members,
+    counters: Arc<Counters>,
     outgoing: Vec<u8>,
+}
+
+impl GossipSocket {
+    /// Returns the message in `bytes`, without the members that there is no room for.
+    fn accept(&self, bytes: &mut Vec<u8>) -> Option<ChitchatMessage> {
+        // Its other users run on this thread, and do not hold the lock across an await.
+        let chitchat = self.members.get()?.try_lock().ok()?;
+        let members = chitchat.node_states();
+        let used_bytes = member_bound::digest_bytes(members.keys());
+        let removed = member_bound::remove_excess(bytes, used_bytes, |id| members.contains_key(id))?;
+        self.counters
+            .losses()
+            .add(CapacityLoss::MemberIgnored, removed.into());
+        deserialize(bytes)
+    }
 }
 
 #[async_trait]
@@ -92,14 +125,14 @@ impl Socket for GossipSocket {
 
     async fn recv(&mut self) -> anyhow::Result<(SocketAddr, ChitchatMessage)> {
         loop {
-            let Some((from, bytes)) = self.inbox.recv().await else {
+            let Some((from, mut bytes)) = self.inbox.recv().await else {
                 anyhow::bail!("the gossip thread has stopped receiving");
             };
             if bytes == EMPTY_ACK {
                 // Of a node that still sends them.
                 continue;
             }
-            if let Some(message) = deserialize(&bytes) {
+            if let Some(message) = self.accept(&mut bytes) {
                 let now = self.clock.monotonic();
                 match message {
                     ChitchatMessage::Syn { .. } => self.handshakes.begun_by(from, now),

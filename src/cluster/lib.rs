@@ -17,6 +17,7 @@ mod handle;
 mod handshakes;
 pub mod keyring;
 mod keys;
+mod member_bound;
 mod membership;
 mod records;
 mod replay;

@@ -131,6 +131,7 @@ impl Membership {
         let handle = spawn_chitchat(chitchat_config(&config), published, &transport)
             .await
             .map_err(MembershipStopped)?;
+        transport.bound_members(handle.chitchat());
         let heard = Arc::new(Notify::new());
         let wake = Arc::clone(&heard);
         let _listeners = handle

@@ -221,7 +221,8 @@ impl GossipThread {
         let calls = Calls::default();
         let handshakes = Handshakes::new(self.membership.gossip_interval, calls.clone());
         let sender = Sender::new(Arc::clone(&transport));
-        let gossip_transport = GossipTransport::new(sender, inbox, handshakes, clock);
+        let counters = Arc::clone(limiter.counters());
+        let gossip_transport = GossipTransport::new(sender, inbox, handshakes, clock, counters);
         let membership = Membership::start(
             self.membership,
             gossip_transport,
