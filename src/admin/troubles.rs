@@ -107,7 +107,7 @@ mod tests {
             Trouble::MemoryPressure,
             Trouble::ConcurrencyNotEnforced { rules: rules() },
         ] {
-            let published = problem::encode(&[trouble.to_problem().unwrap(), Problem::TableFull]);
+            let published = problem::encode(&[trouble.to_problem().unwrap(), Problem::TooManyMembers]);
             assert_eq!(Trouble::from_text(&published), [trouble]);
         }
     }

@@ -67,6 +67,7 @@ released_struct! {
     added {
         tenancy: current::TenancyConfig::default(),
         counter_names: current::CounterNames::default(),
+        is_max_keys_default: false,
     }
 }
 
@@ -185,7 +186,9 @@ impl Config {
     /// Converts `config`, which was read from `layer`. Fails if that would drop a setting, so no list of newer keys is needed.
     pub(super) fn without_loss(config: &current::Config, layer: &Layer) -> Result<Self, ConfigErrors> {
         let released: Self = config.clone().convert();
-        let kept = released.current();
+        let mut kept = released.current();
+        // Programs can assign `limits.max_keys`, so it is always taken as it is.
+        kept.is_max_keys_default = config.is_max_keys_default;
         if kept == *config {
             return Ok(released);
         }

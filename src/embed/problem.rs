@@ -59,7 +59,8 @@ impl Problem {
                 Detected::DuplicateNodeId => Self::DuplicateNodeId,
                 Detected::ConfigurationDiffers { peers } => Self::ConfigurationDiffers(peers),
                 Detected::ConcurrencyNotEnforced { .. } => Self::ConcurrencyNotEnforced(unenforced()),
-                Detected::TableFull
+                Detected::TableFull { .. }
+                | Detected::CountsMerged { .. }
                 | Detected::BansDropped
                 | Detected::BucketsDropped
                 | Detected::KeysOverflow { .. } => Self::TableFull,

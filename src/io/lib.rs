@@ -5,6 +5,7 @@
 //! - [`grpc`]: error responses for gRPC clients.
 //! - [`heavy`]: values that take long to free.
 //! - [`log`]: log lines, by targets that outlive a move of the code.
+//! - [`memory`]: the memory usage and limit of the process.
 //! - [`metrics`]: what a metric is, said once by the part that counts it.
 //! - [`pages`]: whether a web page had a browser make a request.
 //! - [`problem`]: conditions that need an operator's attention.
@@ -18,6 +19,7 @@ pub mod connector;
 pub mod grpc;
 pub mod heavy;
 pub mod log;
+pub mod memory;
 pub mod metrics;
 pub mod pages;
 pub mod problem;

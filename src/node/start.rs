@@ -9,7 +9,9 @@ use weir_cluster::{Cluster, ClusterError, ClusterHandle, DynamicSeeds, LeaveOutc
 use weir_core::limit::{Limiter, Rule};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_io::clock::since_epoch;
+use weir_io::memory::default_budget_bytes;
 use weir_io::metrics::micros;
+use weir_io::problem::Problem;
 use weir_settings::config::Config;
 
 use crate::decision::announce::{Announced, OnDue};
@@ -44,7 +46,12 @@ impl Startup {
     #[must_use]
     pub fn new(config: &Config, rules: Vec<Rule>) -> Self {
         let (limits, sync) = (&config.limits, &config.sync);
-        let limiter = Limiter::new(rules, sync.mode, sync.significance, limits.max_keys);
+        let limiter = Limiter::new(
+            rules,
+            sync.mode,
+            sync.significance,
+            config.table_size(memory_budget(config)),
+        );
         limiter.set_overflow(limits.overflow);
         limiter.set_without_share(config.bounded.when_without_share);
         if sync.audit {
@@ -110,6 +117,12 @@ impl Startup {
             Arc::clone(&cluster),
             sources,
         );
+        if let Some(fitting) = config.smaller_table_size(memory_budget(config)) {
+            let max_keys = config.limits.max_keys;
+            monitor
+                .raised()
+                .set(Problem::TableExceedsMemory { max_keys, fitting }, true);
+        }
         let monitor = Arc::new(monitor);
         let mut monitoring = JoinSet::new();
         monitoring.spawn(Arc::clone(&monitor).run());
@@ -162,4 +175,8 @@ impl Node {
     pub async fn leave(&self) -> Result<LeaveOutcome, ClusterError> {
         self.cluster.leave(LEAVE_TIMEOUT).await
     }
+}
+
+fn memory_budget(config: &Config) -> u64 {
+    config.proxy.memory_bytes_max.unwrap_or_else(default_budget_bytes)
 }

@@ -211,6 +211,31 @@ fn bans_that_find_no_room_are_reported() {
 }
 
 #[test]
+fn a_full_table_is_reported_with_its_largest_rule_and_still_admits_new_clients() {
+    let rules = "{name: pages, by: path, windows: 2/year}, {name: total, by: all, windows: 9999/year}";
+    let node = start_with(rules, "limits: {max_keys: 1024}", upstream(|stream| stream), None);
+    for number in 0..1100 {
+        assert_has(&Node::get(node.listen, &format!("/{number}")), &["HTTP/1.1 200"]);
+    }
+    let evicted = "weir_capacity_losses_total{cause=\"counter_evicted\"} 77\n";
+    assert_has(&metrics(&node), &[evicted, "weir_keys_max 1024\n"]);
+    let finding = ["\"table-full\"", "rule pages has the most counters"];
+    assert_has(&Node::get(node.admin, "/v1/status"), &finding);
+}
+
+#[test]
+fn the_table_fits_the_memory_budget_unless_its_size_is_set() {
+    for (limits, size, is_reported) in [("{}", 262_144, false), ("{max_keys: 1000000}", 1_000_000, true)] {
+        let sections = format!("limits: {limits}\nproxy: {{memory_bytes_max: {}}}", 256 << 20);
+        let rules = "{name: r, by: all, windows: 1/year}";
+        let node = start_with(rules, &sections, upstream(|stream| stream), None);
+        assert_has(&metrics(&node), &[&format!("weir_keys_max {size}\n")]);
+        let findings = Node::get(node.admin, "/v1/status");
+        assert_eq!(findings.contains("table-exceeds-memory"), is_reported);
+    }
+}
+
+#[test]
 fn bucket_levels_that_find_no_room_are_reported() {
     let rules = "{name: r, by: path, rate: 1/hour, burst: 2}";
     let node = start_with(rules, "limits: {max_keys: 1024}", upstream(|stream| stream), None);

@@ -59,8 +59,22 @@ pub enum Problem {
     ConcurrencyNotEnforced { rules: String },
 
     // Capacity.
-    /// Counters were recently evicted or not created.
-    TableFull,
+    /// Counters were recently evicted or not created. `largest_rule` has the most.
+    TableFull { largest_rule: Option<String> },
+    /// Evicted counts were recently merged, so new clients can inherit them.
+    CountsMerged { largest_rule: Option<String> },
+    /// A full table of `max_keys` does not fit the memory budget, but one of `fitting` does.
+    TableExceedsMemory { max_keys: u32, fitting: u32 },
+    /// Counters were recently not created because too many windows are in use.
+    TooManyWindows,
+    /// Hits and refunds of a key have reached the largest count.
+    CountSaturated,
+    /// Counts were recently ignored because too many replicas are known.
+    TooManyReplicas,
+    /// Members were recently ignored because the member list is full.
+    TooManyMembers,
+    /// Replication frames were recently dropped.
+    SendQueueFull,
     /// Bans recently found no room in the counter table.
     BansDropped,
     /// Requests were recently denied because there was no room for their bucket, slots or queue.
@@ -195,11 +209,69 @@ impl Problem {
                 "remove the concurrency limit with `weir limits set` or `weir limits unset`, or give the application or calling proxy its own rule",
             ),
 
-            Self::TableFull => Finding::new(
+            Self::TableFull { largest_rule } => Finding::new(
                 Now,
                 "table-full",
-                format!("the counter table on {nodes} is full, so some clients are not limited as written"),
-                "increase `limits.max_keys`; this finding clears 5 minutes after the last counter was evicted or rejected",
+                format!(
+                    "the counter table on {nodes} is full, so limits are less exact{}",
+                    most_counters(largest_rule.as_deref())
+                ),
+                "increase `limits.max_keys` and the memory limit; this finding clears 5 minutes after the last counter was evicted or rejected",
+            ),
+            Self::CountsMerged { largest_rule } => Finding::new(
+                Now,
+                "counts-merged",
+                format!(
+                    "the counter table on {nodes} is several times too small, so new clients can be denied early{}",
+                    most_counters(largest_rule.as_deref())
+                ),
+                "increase `limits.max_keys` and the memory limit, or count by a value that clients cannot invent; the effect ends with the window",
+            ),
+            Self::TableExceedsMemory { max_keys, fitting } => Finding::new(
+                Soon,
+                "table-exceeds-memory",
+                format!(
+                    "{max_keys} counters (`limits.max_keys`) do not fit the memory budget of {nodes}, so a crowd of clients can exhaust its memory"
+                ),
+                format!("raise the memory limit or set `limits.max_keys` to {fitting}, and restart"),
+            ),
+            Self::TooManyWindows => Finding::new(
+                Now,
+                "too-many-windows",
+                format!(
+                    "too many windows are in use on {nodes}, so requests were denied or counts of peers ignored"
+                ),
+                "use fewer rules with windows below ten seconds, or move rules to another cluster",
+            ),
+            Self::CountSaturated => Finding::new(
+                Now,
+                "count-saturated",
+                format!(
+                    "a client is denied below its limit on {nodes}: its hits, including refunded ones, have reached 2^40"
+                ),
+                "reset the client with `weir limits reset`; count in larger units, or use a shorter window",
+            ),
+            Self::TooManyReplicas => Finding::new(
+                Now,
+                "too-many-replicas",
+                format!(
+                    "more than 30,720 former processes have counts in current windows, so {nodes} ignores some and clients can exceed their limits"
+                ),
+                "restart nodes less often, or use shorter windows; the effect ends with the longest window",
+            ),
+            Self::TooManyMembers => Finding::new(
+                Now,
+                "too-many-members",
+                format!(
+                    "the member list of {nodes} is full, so some nodes are ignored and enforce limits separately"
+                ),
+                "use fewer nodes or shorter node IDs, replace fewer nodes at once, or split the cluster",
+            ),
+            Self::SendQueueFull => Finding::new(
+                Now,
+                "send-queue-full",
+                format!("{nodes} cannot send counts as fast as they change, so peers learn of them late"),
+                "give the node more CPU or network bandwidth, or split the cluster",
             ),
             Self::BansDropped => Finding::new(
                 Now,
@@ -297,6 +369,11 @@ impl Problem {
             ),
         }
     }
+}
+
+fn most_counters(rule: Option<&str>) -> String {
+    rule.map(|rule| format!("; rule {rule} has the most counters"))
+        .unwrap_or_default()
 }
 
 fn node_silent(node: &str, address: Option<&str>, silence_ms: Option<u64>, has_share: bool) -> Finding {

@@ -1,16 +1,18 @@
-//! Counters, bans and bucket levels for which a node had no room, as metrics and as problems.
+//! Counters, bans, bucket levels and peers for which a node had no room, as metrics and as problems.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use weir_core::limit::{DenialReason, Limiter, UnixMillis};
-use weir_io::metrics::{Metric, counter};
+use weir_core::limit::{CapacityLoss, DenialReason, Limiter, UnixMillis};
+use weir_io::metrics::{Metric, counter, gauge};
 use weir_io::problem::{Problem, Problems, listed};
 
 use crate::counts::DecisionCounts;
 
 /// Totals since the start of the node.
 pub struct CapacityReading {
+    max_keys: u64,
+    losses: Vec<(&'static str, u64)>,
     bans_issued: u64,
     bans_dropped: u64,
     levels_dropped: u64,
@@ -21,6 +23,20 @@ pub struct CapacityReading {
 impl CapacityReading {
     /// The metrics of a reading.
     pub const METRICS: &'static [Metric<Self>] = &[
+        gauge(
+            "keys_max",
+            &[],
+            "Counters that the counter table can hold",
+            |it, to| {
+                to.one(it.max_keys);
+            },
+        ),
+        counter(
+            "capacity_losses",
+            &["cause"],
+            "Events in which a [bound of the node](scaling.md#when-a-bound-is-reached) cost accuracy",
+            |it, to| to.each(&it.losses),
+        ),
         counter("bans_issued", &[], "Bans issued by this node", |it, to| {
             to.one(it.bans_issued);
         }),
@@ -56,7 +72,10 @@ impl CapacityReading {
             .filter(|(_, rule)| !rule.has_only_windows())
             .map(|(_, rule)| (rule.name.clone(), overflows.get(&rule.name).copied().unwrap_or(0)));
         let bans = limiter.ban_stats();
+        let loss = |loss: &CapacityLoss| (loss.label(), limiter.counters().losses().total(*loss));
         Self {
+            max_keys: limiter.counters().capacity().into(),
+            losses: CapacityLoss::ALL.iter().map(loss).collect(),
             bans_issued: bans.issued,
             bans_dropped: bans.dropped,
             levels_dropped: limiter.counters().bucket_levels_dropped(),
@@ -72,11 +91,24 @@ pub(super) fn detect(
     events: &Problems,
     now: UnixMillis,
 ) -> Option<Problem> {
-    let (counters, table) = (limiter.counters(), limiter.counters().stats());
-    events.track(
-        Problem::TableFull,
-        table.evicted + table.refused + table.overflowed,
-    );
+    let counters = limiter.counters();
+    let total = |loss| counters.losses().total(loss);
+    let without_room = total(CapacityLoss::CounterEvicted) + total(CapacityLoss::CounterRefused);
+    let largest_rule = (without_room > 0).then(|| limiter.largest_rule(now)).flatten();
+    let table_full = Problem::TableFull {
+        largest_rule: largest_rule.clone(),
+    };
+    events.track(table_full, without_room);
+    for (problem, loss) in [
+        (Problem::CountsMerged { largest_rule }, CapacityLoss::CountMerged),
+        (Problem::TooManyWindows, CapacityLoss::WindowRefused),
+        (Problem::CountSaturated, CapacityLoss::CountSaturated),
+        (Problem::TooManyReplicas, CapacityLoss::ReplicaIgnored),
+        (Problem::TooManyMembers, CapacityLoss::MemberIgnored),
+        (Problem::SendQueueFull, CapacityLoss::FrameDropped),
+    ] {
+        events.track(problem, total(loss));
+    }
     events.track(Problem::BansDropped, limiter.ban_stats().dropped);
     events.track(Problem::BucketsDropped, counters.bucket_levels_dropped());
     let rules: BTreeSet<_> = decisions

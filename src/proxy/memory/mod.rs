@@ -2,13 +2,10 @@
 //!
 //! The request path only loads the level. `connection::overload` samples it and closes connections.
 
-mod system;
-
-use std::path::Path;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering::Relaxed};
 
-/// The default budget in percent of the memory limit. The rest is for socket buffers, code and growth between two samples.
-const LIMIT_PERCENT: u64 = 85;
+use weir_io::memory::{Usage, default_budget_bytes};
+
 /// Percentages of the budget at which each level above `Normal` starts.
 const THRESHOLD_PERCENTS: [u64; 3] = [70, 85, 100];
 /// A level ends this far below its start, so that it does not change with every sample.
@@ -33,7 +30,7 @@ pub(crate) enum Pressure {
 
 /// Shared by all workers.
 pub(crate) struct MemoryBudget {
-    usage: system::Usage,
+    usage: Usage,
     /// The budget without `proxy.memory_bytes_max`.
     default_bytes: u64,
     bytes_max: AtomicU64,
@@ -66,10 +63,9 @@ impl Pressure {
 
 impl MemoryBudget {
     pub(crate) fn new() -> Self {
-        let default_bytes =
-            system::limit(Path::new("/")).map_or(u64::MAX, |limit| limit / 100 * LIMIT_PERCENT);
+        let default_bytes = default_budget_bytes();
         Self {
-            usage: system::Usage::open(),
+            usage: Usage::open(),
             default_bytes,
             bytes_max: AtomicU64::new(default_bytes),
             pressure: AtomicU8::new(Pressure::Normal as u8),

@@ -26,6 +26,17 @@ impl Config {
         connections::check(self, &mut warnings);
         rules::check(self, &mut warnings);
         authentication::check(self, &mut warnings);
+        if let Some(size) = self
+            .proxy
+            .memory_bytes_max
+            .and_then(|budget| self.smaller_table_size(budget))
+        {
+            warnings.add(
+                "limits.max_keys",
+                "a full counter table does not fit `proxy.memory_bytes_max`",
+                &format!("set it to {size}, or raise the budget"),
+            );
+        }
         let kubernetes = &self.kubernetes;
         if kubernetes.take_over.iter().any(|name| name == "nginx") && kubernetes.nginx_config_map.is_none() {
             let problem = "the controller's global access rules are lost unless its ConfigMap is `ingress-nginx/ingress-nginx-controller`";

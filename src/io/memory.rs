@@ -4,24 +4,36 @@ use std::fs::{File, read_to_string};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
+/// The default budget in percent of the memory limit. The rest is for socket buffers, code and growth between two samples.
+const LIMIT_PERCENT: u64 = 85;
+
 /// The process's `status` file (proc(5)), kept open so that it is readable when file descriptors run out.
-pub(super) struct Usage(Option<File>);
+pub struct Usage(Option<File>);
 
 impl Usage {
-    pub(super) fn open() -> Self {
+    /// Opens the file.
+    #[must_use]
+    pub fn open() -> Self {
         Self(File::open("/proc/self/status").ok())
     }
 
     /// Resident anonymous memory in bytes. Pages of mapped files are excluded, because the kernel can reclaim them.
-    pub(super) fn bytes(&self) -> Option<u64> {
+    #[must_use]
+    pub fn bytes(&self) -> Option<u64> {
         let mut text = [0; 4096];
         let length = self.0.as_ref()?.read_at(&mut text, 0).ok()?;
         field_bytes(&String::from_utf8_lossy(text.get(..length)?), "RssAnon:")
     }
 }
 
+/// Returns the memory budget without `proxy.memory_bytes_max`; `u64::MAX` if the system reports no limit.
+#[must_use]
+pub fn default_budget_bytes() -> u64 {
+    limit(Path::new("/")).map_or(u64::MAX, |limit| limit / 100 * LIMIT_PERCENT)
+}
+
 /// The lowest of the machine's memory and the limits of the process's cgroup and its ancestors. `root` is `/`.
-pub(super) fn limit(root: &Path) -> Option<u64> {
+fn limit(root: &Path) -> Option<u64> {
     let cgroups = read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let limits = cgroups.lines().filter_map(|line| cgroup_limit(root, line));
     limits.chain(physical(root)).min()
