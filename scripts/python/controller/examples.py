@@ -117,7 +117,7 @@ def api_refusal(plane: ControlPlane, one: Object) -> str | None:
 
 
 def rejected_by_check(policies: list[Object]) -> set[str]:
-    command = [weir_binary(), "check", "--manifests", "-", "--json"]
+    command = [str(weir_binary()), "check", "--manifests", "-", "--json"]
     output = subprocess.run(command, input=json.dumps(policies), capture_output=True, text=True, check=True).stdout
     results = json.loads(output)["objects"]
     return {one["name"].split("/")[1] for one in results if "the API server rejects" in " ".join(one["reasons"])}
