@@ -36,3 +36,13 @@ pub async fn metric(admin: SocketAddr, name: &str, label: &str) -> Result<f64, S
     });
     Ok(samples.sum())
 }
+
+/// Returns the number of requests that the proxy and the rate limit service decided without a lease, because their wait timed out.
+///
+/// # Errors
+/// `/metrics` does not answer.
+pub async fn lease_timeouts(admin: SocketAddr) -> Result<u64, String> {
+    let proxy = metric(admin, "weir_confirmation_waits_overdue_total", "").await?;
+    let service = metric(admin, "weir_ratelimit_confirmation_waits_overdue_total", "").await?;
+    Ok((proxy + service) as u64)
+}

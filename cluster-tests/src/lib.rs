@@ -65,6 +65,7 @@ pub mod process;
 pub mod service;
 pub mod tally;
 pub mod traffic;
+mod trials;
 pub mod udp;
 pub mod upstream;
 pub mod wait;

@@ -36,19 +36,6 @@ async fn burst(nodes: &[SocketAddr], identity: &str, headers: &str, requests: us
     statuses.iter().filter(|got| **got == status).count()
 }
 
-/// Waits until `trial` succeeds for three new clients in a row. Nodes decide alone while an overloaded machine stalls a
-/// peer, so a single trial can fail.
-async fn holds(what: &str, trial: impl AsyncFn(&str) -> Result<(), String>) {
-    let mut clients = (0..).map(|number| format!("client-{number}"));
-    wait_until(what, DEADLINE, async || {
-        for identity in clients.by_ref().take(3) {
-            trial(&identity).await?;
-        }
-        Ok(())
-    })
-    .await;
-}
-
 fn check(is_right: bool, seen: String) -> Result<(), String> {
     if is_right { Ok(()) } else { Err(seen) }
 }
@@ -56,36 +43,48 @@ fn check(is_right: bool, seen: String) -> Result<(), String> {
 #[tokio::test]
 async fn a_bucket_admits_its_burst_once_in_the_cluster() {
     let cluster = start("rate: 1/hour, burst: 10", "").await;
-    holds("10 of 45 requests are admitted", async |identity| {
-        let admitted = burst(&cluster.addresses(), identity, "", 45, 200).await;
-        check(admitted == 10, format!("{admitted} were"))
-    })
-    .await;
+    cluster
+        .passes("bucket", 3, async |identity| {
+            let admitted = burst(&cluster.addresses(), identity, "", 45, 200).await;
+            check(
+                admitted == 10,
+                format!("{admitted} of 45 requests were admitted instead of 10"),
+            )
+        })
+        .await;
 }
 
 #[tokio::test]
 async fn a_queue_paces_the_requests_of_all_nodes_to_one_rate() {
     let cluster = start("rate: 20/second, burst: 1, queue: {wait: 25s}", "").await;
-    holds("12 requests take 11 intervals", async |identity| {
-        let began = Instant::now();
-        assert_eq!(burst(&cluster.addresses(), identity, "", 12, 200).await, 12);
-        let took = began.elapsed();
-        // Nodes read their clocks in whole milliseconds.
-        check(took >= Duration::from_millis(545), format!("they took {took:?}"))
-    })
-    .await;
+    cluster
+        .passes("queue", 3, async |identity| {
+            let began = Instant::now();
+            assert_eq!(burst(&cluster.addresses(), identity, "", 12, 200).await, 12);
+            let took = began.elapsed();
+            // Nodes read their clocks in whole milliseconds.
+            check(
+                took >= Duration::from_millis(545),
+                format!("12 requests took {took:?}, less than 11 intervals"),
+            )
+        })
+        .await;
 }
 
 #[tokio::test]
 async fn queued_requests_of_all_nodes_share_the_slots() {
     let cluster = start("concurrent: 2, queue: {wait: 25s}", "").await;
     let slow = format!("{DELAY_HEADER}: 50\r\n");
-    holds("the upstream has two requests at a time", async |identity| {
-        assert_eq!(burst(&cluster.addresses(), identity, &slow, 12, 200).await, 12);
-        let peak = cluster.upstream.peak(identity);
-        check(peak == 2, format!("it had {peak}"))
-    })
-    .await;
+    cluster
+        .passes("slots", 3, async |identity| {
+            assert_eq!(burst(&cluster.addresses(), identity, &slow, 12, 200).await, 12);
+            let peak = cluster.upstream.peak(identity);
+            check(
+                peak == 2,
+                format!("the upstream had {peak} requests at a time instead of 2"),
+            )
+        })
+        .await;
 }
 
 #[tokio::test]
@@ -133,11 +132,15 @@ async fn concurrent_wrong_passwords_are_checked_exactly_up_to_the_limit() {
                  all_routes: {auth: {from: [basic]}}\n";
     let wrong = "authorization: Basic YW5uOndyb25n\r\n";
     let cluster = start("windows: 5/year, hits: {statuses: [401]}", users).await;
-    holds("5 of 45 passwords are checked", async |identity| {
-        let checked = burst(&cluster.addresses(), identity, wrong, 45, 401).await;
-        check(checked == 5, format!("{checked} were"))
-    })
-    .await;
+    cluster
+        .passes("login", 3, async |identity| {
+            let checked = burst(&cluster.addresses(), identity, wrong, 45, 401).await;
+            check(
+                checked == 5,
+                format!("{checked} of 45 passwords were checked instead of 5"),
+            )
+        })
+        .await;
 }
 
 #[tokio::test]

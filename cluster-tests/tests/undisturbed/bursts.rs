@@ -1,5 +1,6 @@
 //! Bursts on real nodes with default settings, counted by the upstream.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use cluster_tests::wire::Weather;
@@ -8,18 +9,17 @@ use serde_json::Value;
 
 use crate::ALONE;
 
-/// Sends five bursts of new clients and returns the median admitted. A node that the machine stalls for longer than the
-/// timeout is suspected, and one burst may then exceed the limit.
-async fn admitted(cluster: &Cluster, nodes: &[std::net::SocketAddr], requests: usize, name: &str) -> u64 {
+/// Sends five bursts of `requests`, each from a new client, and asserts that each admits `expected`.
+async fn admits(cluster: &Cluster, nodes: &[SocketAddr], requests: usize, expected: u64) {
     let mut burst = Burst::connect(nodes, requests).await;
-    let mut admitted = Vec::new();
-    for run in 0..5 {
-        let identity = format!("{name} {run}");
-        burst.send(&identity).await;
-        admitted.push(cluster.upstream.count(&identity));
-    }
-    admitted.sort_unstable();
-    admitted[2]
+    let trial = async |identity: &str| {
+        burst.send(identity).await;
+        match cluster.upstream.count(identity) {
+            admitted if admitted == expected => Ok(()),
+            admitted => Err(format!("{admitted} requests were admitted instead of {expected}")),
+        }
+    };
+    cluster.passes("burst", 5, trial).await;
 }
 
 async fn set_round_trip(cluster: &Cluster, round_trip: Duration) {
@@ -38,11 +38,11 @@ async fn set_round_trip(cluster: &Cluster, round_trip: Duration) {
 async fn a_burst_on_twelve_nodes_admits_the_limit_as_the_simulator_predicts() {
     let _alone = ALONE.lock().await;
     let cluster = Cluster::with_limit(100).nodes(12).workers(1).start().await;
-    let real = admitted(&cluster, &cluster.addresses(), 400, "burst").await;
+    admits(&cluster, &cluster.addresses(), 400, 100).await;
     let flags = "sim --nodes 12 --limit 100/year --pattern burst --clients 1 --rate 400 --duration 1s --json";
     let simulated: Value =
         serde_json::from_slice(&binary::run(&flags.split(' ').collect::<Vec<_>>()).stdout).unwrap();
-    assert_eq!((real, simulated["admitted"].as_u64()), (100, Some(100)));
+    assert_eq!(simulated["admitted"], 100);
 }
 
 #[tokio::test]
@@ -84,7 +84,7 @@ async fn expensive_requests_between_regions_fill_the_limit_once() {
         .start()
         .await;
     set_round_trip(&cluster, Duration::from_millis(160)).await;
-    assert_eq!(admitted(&cluster, &cluster.addresses(), 5, "costly").await, 2);
+    admits(&cluster, &cluster.addresses(), 5, 2).await;
 }
 
 #[tokio::test]
@@ -97,10 +97,7 @@ async fn requests_are_served_exactly_while_the_arbiter_is_dead_and_not_yet_decla
     cluster.formed().await;
     // The oldest node.
     cluster.nodes[0].kill();
-    assert_eq!(
-        admitted(&cluster, &cluster.addresses()[1..], 90, "after the crash").await,
-        20
-    );
+    admits(&cluster, &cluster.addresses()[1..], 90, 20).await;
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import signal
+import statistics
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -92,7 +93,7 @@ def with_files(report: Report) -> None:
         limit_in_request(report, replicas)
         bursts(report, replicas, "few", cost=1, fitting=2)
         bursts(report, replicas, "tokens", cost=7, fitting=14)
-        frozen_peer(report, replicas[0], replicas[1])
+        frozen_arbiter(report, replicas)
 
 
 def admitted(front: Address, user: str, count: int) -> int:
@@ -154,25 +155,28 @@ def lease_timeouts(replicas: list[Replica]) -> int:
     return int(sum(metric(replica.admin, "weir_ratelimit_confirmation_waits_overdue_total") for replica in replicas))
 
 
-def frozen_peer(report: Report, asked: Replica, frozen: Replica) -> None:
-    """A limit below the replica count needs a lease for every hit; the frozen replica grants a third of them.
+def frozen_arbiter(report: Report, replicas: list[Replica]) -> None:
+    """A limit below the replica count needs a lease for every hit, and the oldest replica grants all of them.
 
-    The replica is frozen anew for each call, so that it stays a peer. A busy machine only adds time, so five fast calls
-    show the bound of the wait.
+    It is frozen for one call at a time, so that it remains the arbiter.
     """
-    times: list[float] = []
+    arbiter, asked, *_ = sorted(replicas, key=Replica.generation)
+    calls, waits = 20, list[float]()
     with grpc.insecure_channel("{}:{}".format(*asked.grpc)) as channel:
         call = partial(channel.unary_unary(protobuf.SHOULD_RATE_LIMIT), timeout=10)
         call(protobuf.request("edge", [("few", "warm")]))
-        for index in range(100):
-            request = protobuf.request("edge", *([("few", f"{index}-{key}")] for key in range(12)))
-            frozen.signal(signal.SIGSTOP)
+        for index in range(calls):
+            request = protobuf.request("edge", *([("few", f"{index}-{key}")] for key in range(3)))
+            before = lease_timeouts([asked])
+            arbiter.signal(signal.SIGSTOP)
             try:
                 started = time.monotonic()
                 call(request)
-                times.append(round(1000 * (time.monotonic() - started), 1))
+                milliseconds = round(1000 * (time.monotonic() - started), 1)
             finally:
-                frozen.signal(signal.SIGCONT)
-            if (fast := sum(each < 20 for each in times)) == 5:
-                break
-    report.check("calls take under 20 ms while a peer is frozen", fast == 5, f"{times} ms")
+                arbiter.signal(signal.SIGCONT)
+            if lease_timeouts([asked]) > before:
+                waits.append(milliseconds)
+    # The arbiter can still answer while the signal is being delivered.
+    report.check("waits for a frozen arbiter time out, and are counted", len(waits) > calls / 2, f"{len(waits)} calls")
+    report.check("the median of these calls is under 20 ms", bool(waits) and statistics.median(waits) < 20, f"{waits} ms")

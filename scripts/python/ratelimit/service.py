@@ -84,6 +84,10 @@ class Replica(Service):
     def findings(self) -> set[str]:
         return finding_codes(json.loads(get(self.admin, "/v1/status")))
 
+    def generation(self) -> int:
+        """The start time in microseconds."""
+        return int(json.loads(get(self.admin, "/v1/peers"))["self"]["generation"])
+
     def live_peers(self) -> int:
         return sum(peer["state"] == "live" for peer in json.loads(get(self.admin, "/v1/peers"))["peers"])
 

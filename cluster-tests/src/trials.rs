@@ -1,0 +1,49 @@
+//! Trials of a limit, in which a wrong result needs a cause that the cluster itself has reported.
+
+use std::time::Instant;
+
+use crate::{Cluster, DEADLINE, admin};
+
+impl Cluster {
+    /// Runs `trial` for new clients, whose names start with `name`, until it has passed `count` times.
+    ///
+    /// A busy machine can stall a node. A failed trial is therefore replaced by another if a wait for a lease timed out during it.
+    ///
+    /// # Panics
+    /// A trial fails without such a timeout, or trials still fail after [`DEADLINE`].
+    pub async fn passes(
+        &self,
+        name: &str,
+        count: usize,
+        mut trial: impl AsyncFnMut(&str) -> Result<(), String>,
+    ) {
+        let (end, mut passed) = (Instant::now() + DEADLINE, 0);
+        for number in 0.. {
+            let before = self.lease_timeouts().await;
+            match trial(&format!("{name} {number}")).await {
+                Ok(()) if passed + 1 >= count => return,
+                Ok(()) => passed += 1,
+                Err(result) => {
+                    assert!(
+                        self.lease_timeouts().await > before,
+                        "{name}, trial {number}: {result}, and no node reported a cause"
+                    );
+                    assert!(
+                        Instant::now() < end,
+                        "{name}: only {passed} of {number} trials passed, and then {result}"
+                    );
+                }
+            }
+        }
+    }
+
+    async fn lease_timeouts(&self) -> u64 {
+        let mut sum = 0;
+        for node in self.nodes.iter().filter(|node| node.is_started()) {
+            sum += admin::lease_timeouts(node.admin())
+                .await
+                .expect("/metrics answers");
+        }
+        sum
+    }
+}
