@@ -156,7 +156,7 @@ impl Wire {
     ///
     /// # Panics
     /// No port is free.
-    pub(crate) fn connect(&mut self, node: SocketAddr) -> SocketAddr {
+    pub fn connect(&mut self, node: SocketAddr) -> SocketAddr {
         let _inside = self.runtime.enter();
         let socket = std::net::UdpSocket::bind((self.address, 0)).expect("a port is free");
         socket

@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod cluster;
+mod faults;
 mod layer;
 mod problems;
 mod single;

@@ -1,0 +1,430 @@
+//! Starts a node for each entry point, sends it requests, and reads its problems.
+
+use std::fs::{self, File};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use cluster_tests::{DEADLINE, Upstream, Wire, admin, binary, ports, wait_until};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::process::{Child, Command};
+use weir_embed::RateLimiter;
+
+/// A way in which requests reach the limiter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Entry {
+    Proxy,
+    FailedLogin,
+    /// `/v1/check` of `weir run`.
+    Service,
+    /// `/json` of `weir ratelimit`, which decides as `ShouldRateLimit` does.
+    Standalone,
+    Embedded,
+}
+
+/// The settings of a node with one rule.
+pub(super) struct Spec {
+    pub(super) entry: Entry,
+    pub(super) id: &'static str,
+    pub(super) limit: u64,
+    pub(super) seed: Option<SocketAddr>,
+    pub(super) key: Option<String>,
+    pub(super) lease_wait: Duration,
+    pub(super) frame_version: Option<u8>,
+}
+
+/// A running node.
+pub(super) struct Member {
+    entry: Entry,
+    pub(super) gossip: SocketAddr,
+    pub(super) advertised: SocketAddr,
+    host: Host,
+}
+
+enum Host {
+    Embedded(RateLimiter),
+    Process(Box<Process>),
+}
+
+struct Process {
+    child: Child,
+    listen: SocketAddr,
+    admin: SocketAddr,
+    directory: TempDir,
+    _upstream: Upstream,
+}
+
+impl Entry {
+    pub(super) const ALL: [Self; 5] = [
+        Self::Proxy,
+        Self::FailedLogin,
+        Self::Service,
+        Self::Standalone,
+        Self::Embedded,
+    ];
+
+    pub(super) fn node(self, id: &'static str) -> Spec {
+        Spec {
+            entry: self,
+            id,
+            limit: 5,
+            seed: None,
+            key: None,
+            lease_wait: Duration::from_secs(2),
+            frame_version: None,
+        }
+    }
+
+    fn request(self, host: SocketAddr, client: &str, is_last: bool) -> String {
+        let call =
+            json!({"domain": "edge", "descriptors": [{"entries": [{"key": "client", "value": client}]}]});
+        let (target, body) = match self {
+            Self::Service => (format!("GET /v1/check?rule=r&key={client}"), String::new()),
+            Self::Standalone => ("POST /json".to_owned(), call.to_string()),
+            Self::Proxy | Self::FailedLogin | Self::Embedded => ("GET /".to_owned(), String::new()),
+        };
+        let mut headers = format!(
+            "host: {host}\r\nx-client: {client}\r\ncontent-length: {}\r\n",
+            body.len()
+        );
+        if self == Self::FailedLogin {
+            // `ann:wrong`
+            headers += "authorization: Basic YW5uOndyb25n\r\n";
+        }
+        if is_last {
+            headers += "connection: close\r\n";
+        }
+        format!("{target} HTTP/1.1\r\n{headers}\r\n{body}")
+    }
+
+    /// Returns an entry point with the same rule that runs in its own process.
+    pub(super) fn as_process(self) -> Self {
+        if self == Self::Embedded { Self::Proxy } else { self }
+    }
+}
+
+impl Spec {
+    pub(super) const MAX_KEYS: u32 = 1024;
+    const JOIN_GRACE: &str = "500ms";
+
+    fn lease_wait(&self) -> String {
+        format!("{}ms", self.lease_wait.as_millis())
+    }
+
+    fn windows(&self) -> [String; 1] {
+        [format!("{}/year", self.limit)]
+    }
+
+    async fn embed(&self, gossip: SocketAddr, advertised: SocketAddr) -> RateLimiter {
+        let mut settings = json!({
+            "cluster": {"join_grace": Self::JOIN_GRACE},
+            "sync": {"confirmation_wait": self.lease_wait()},
+            "limits": {"max_keys": Self::MAX_KEYS},
+        });
+        if let Some(version) = self.frame_version {
+            settings["sync"]["frame_version"] = version.into();
+        }
+        let mut builder = RateLimiter::builder(self.id).config(settings.to_string());
+        if let Some(key) = &self.key {
+            builder = builder.key(key);
+        }
+        let builder = builder.gossip(gossip).advertise(advertised).seeds(self.seed);
+        builder
+            .rule("r", "header:x-client", self.windows())
+            .start()
+            .await
+            .unwrap()
+    }
+
+    async fn spawn(&self, gossip: SocketAddr, advertised: SocketAddr) -> Process {
+        let [listen, admin] = [(); 2].map(|()| ports::reserve());
+        let (directory, upstream) = (tempfile::tempdir().unwrap(), Upstream::start().await);
+        let mut command = Command::new(binary::weir());
+        command.env_clear();
+        match self.entry {
+            Entry::Standalone => self.as_standalone(&mut command, directory.path(), listen),
+            _ => self.as_gateway(&mut command, directory.path(), listen, upstream.address()),
+        }
+        command.args([
+            "--node-id",
+            self.id,
+            "--workers",
+            "1",
+            "--drain-delay",
+            "0s",
+            "--join-grace",
+            Self::JOIN_GRACE,
+        ]);
+        command.args([
+            "--confirmation-wait",
+            &self.lease_wait(),
+            "--max-keys",
+            &Self::MAX_KEYS.to_string(),
+        ]);
+        for (flag, address) in [
+            ("--admin", admin),
+            ("--gossip", gossip),
+            ("--advertise", advertised),
+        ] {
+            command.args([flag, &address.to_string()]);
+        }
+        command.args(self.seed.map(|seed| format!("--seed={seed}")));
+        command.args(
+            self.frame_version
+                .map(|version| format!("--frame-version={version}")),
+        );
+        command.envs(self.key.iter().map(|key| ("WEIR_GOSSIP_KEY", key.trim())));
+        let log = File::create(directory.path().join("log")).unwrap();
+        command
+            .stdin(Stdio::null())
+            .stdout(log.try_clone().unwrap())
+            .stderr(log);
+        let child = command.kill_on_drop(true).spawn().unwrap();
+        Process {
+            child,
+            listen,
+            admin,
+            directory,
+            _upstream: upstream,
+        }
+    }
+
+    fn as_gateway(&self, command: &mut Command, directory: &Path, listen: SocketAddr, upstream: SocketAddr) {
+        let mut config = json!({
+            "listen": [listen],
+            "upstreams": [{"name": "app", "targets": [format!("http://{upstream}")]}],
+            "rules": [{"name": "r", "by": "header:x-client", "windows": self.windows()}],
+        });
+        if self.entry == Entry::Service {
+            config["listen"] = json!([ports::reserve()]);
+            config["ratelimit"] = json!({"listen": listen});
+        }
+        if self.entry == Entry::FailedLogin {
+            config["consumers"] =
+                json!([{"name": "ann", "basic": {"ann": format!("sha256:{}", "0".repeat(64))}}]);
+            config["all_routes"] = json!({"auth": {"from": ["basic"]}});
+            config["rules"][0]["hits"] = json!({"statuses": [401]});
+        }
+        let file = directory.join("weir.yaml");
+        fs::write(&file, config.to_string()).unwrap();
+        command.args(["run", "--config"]).arg(file);
+    }
+
+    fn as_standalone(&self, command: &mut Command, directory: &Path, listen: SocketAddr) {
+        let limit = json!({"unit": "year", "requests_per_unit": self.limit});
+        let config = json!({"domain": "edge", "descriptors": [{"key": "client", "rate_limit": limit}]});
+        fs::create_dir_all(directory.join("app/config")).unwrap();
+        fs::write(directory.join("app/config/edge.yaml"), config.to_string()).unwrap();
+        command.args([
+            "ratelimit",
+            "--peer-service",
+            "off",
+            "--insecure-gossip",
+            "--cluster-id",
+            "weir",
+        ]);
+        command.env("RUNTIME_ROOT", directory);
+        command.envs([
+            ("RUNTIME_SUBDIRECTORY", "app"),
+            ("USE_STATSD", "false"),
+            ("LOG_LEVEL", "info"),
+        ]);
+        for (prefix, address) in [
+            ("", listen),
+            ("GRPC_", ports::reserve()),
+            ("DEBUG_", ports::reserve()),
+        ] {
+            command.env(format!("{prefix}HOST"), address.ip().to_string());
+            command.env(format!("{prefix}PORT"), address.port().to_string());
+        }
+    }
+}
+
+impl Member {
+    /// Starts a node whose gossip passes through `wire`, and waits until it is ready.
+    pub(super) async fn start(spec: Spec, wire: &mut Wire) -> Self {
+        let gossip = ports::reserve();
+        let advertised = wire.connect(gossip);
+        let host = match spec.entry {
+            Entry::Embedded => Host::Embedded(spec.embed(gossip, advertised).await),
+            _ => {
+                let process = spec.spawn(gossip, advertised).await;
+                wait_until("the node is ready", DEADLINE, async || {
+                    admin::json(process.admin, "/readyz")
+                        .await
+                        .map_err(|error| format!("{error}\n{}", process.log()))
+                })
+                .await;
+                Host::Process(Box::new(process))
+            }
+        };
+        Self {
+            entry: spec.entry,
+            gossip,
+            advertised,
+            host,
+        }
+    }
+
+    /// Sends one request for each of `clients` in turn, and returns how many the limit admitted.
+    pub(super) async fn admitted(&self, clients: &[String]) -> usize {
+        let listen = match &self.host {
+            Host::Embedded(limiter) => {
+                let mut admitted = 0;
+                for client in clients {
+                    admitted += usize::from(crate::admits(limiter, "r", client).await);
+                }
+                return admitted;
+            }
+            Host::Process(process) => process.listen,
+        };
+        // The requests are pipelined on one connection, which the last one closes.
+        let last = clients.len() - 1;
+        let requests = clients
+            .iter()
+            .enumerate()
+            .map(|(index, client)| self.entry.request(listen, client, index == last));
+        let (requests, mut responses) = (requests.collect::<String>(), String::new());
+        let (mut reader, mut writer) = TcpStream::connect(listen).await.unwrap().into_split();
+        tokio::try_join!(
+            writer.write_all(requests.as_bytes()),
+            reader.read_to_string(&mut responses)
+        )
+        .unwrap();
+        let count = |status: u16| responses.matches(&format!("HTTP/1.1 {status}")).count();
+        let admitted = count(if self.entry == Entry::FailedLogin {
+            401
+        } else {
+            200
+        });
+        assert_eq!(
+            admitted + count(429),
+            clients.len(),
+            "{:?}: {responses}",
+            self.entry
+        );
+        admitted
+    }
+
+    /// Returns the codes in `problems()` or in `weir status`.
+    pub(super) async fn problems(&self) -> Result<Vec<String>, String> {
+        Ok(match &self.host {
+            Host::Embedded(limiter) => limiter
+                .problems()
+                .iter()
+                .map(|problem| problem.code().to_owned())
+                .collect(),
+            Host::Process(process) => {
+                let status = admin::json(process.admin, "/v1/status").await?;
+                let findings = status["findings"].as_array().unwrap().iter();
+                findings
+                    .map(|finding| finding["code"].as_str().unwrap().to_owned())
+                    .collect()
+            }
+        })
+    }
+
+    /// Waits until the node reports a problem whose code starts with `code`. A process must also log it and export it.
+    pub(super) async fn reports(&self, code: &str) {
+        wait_until(
+            &format!("{:?} reports {code}", self.entry),
+            DEADLINE,
+            async || {
+                if let Host::Process(process) = &self.host {
+                    let (log, label) = (process.log(), format!("code=\"{code}"));
+                    if !log
+                        .lines()
+                        .any(|line| line.contains("problem detected") && line.contains(&label))
+                    {
+                        return Err(format!("it is not in the log:\n{log}"));
+                    }
+                    if admin::metric(process.admin, "weir_problems", &label).await? == 0.0 {
+                        return Err("it is not in the metrics".to_owned());
+                    }
+                }
+                let codes = self.problems().await?;
+                codes
+                    .iter()
+                    .any(|found| found.starts_with(code))
+                    .then_some(())
+                    .ok_or(format!("it reports {codes:?}"))
+            },
+        )
+        .await;
+    }
+
+    /// Waits until the node has `count` live peers.
+    pub(super) async fn sees(&self, count: usize) {
+        wait_until(
+            &format!("{:?} has {count} peers", self.entry),
+            DEADLINE,
+            async || {
+                let live = match &self.host {
+                    Host::Embedded(limiter) => limiter.live_peers(),
+                    Host::Process(process) => {
+                        let view = admin::json(process.admin, "/v1/peers").await?;
+                        view["peers"]
+                            .as_array()
+                            .unwrap()
+                            .iter()
+                            .filter(|peer| peer["state"] == "live")
+                            .count()
+                    }
+                };
+                (live == count).then_some(()).ok_or(format!("it has {live}"))
+            },
+        )
+        .await;
+    }
+
+    pub(super) async fn lease_timeouts(&self) -> Result<u64, String> {
+        match &self.host {
+            Host::Embedded(limiter) => Ok(limiter.lease_timeouts()),
+            Host::Process(process) => admin::lease_timeouts(process.admin).await,
+        }
+    }
+
+    pub(super) async fn metric(&self, name: &str, label: &str) -> f64 {
+        admin::metric(self.process().admin, name, label).await.unwrap()
+    }
+
+    /// Runs `work` while the process is stopped.
+    pub(super) async fn while_stopped(&self, work: impl Future) {
+        self.process().signal(Signal::STOP);
+        work.await;
+        self.process().signal(Signal::CONT);
+    }
+
+    pub(super) async fn shut_down(self) {
+        match self.host {
+            Host::Embedded(limiter) => limiter.shutdown().await.unwrap(),
+            Host::Process(mut process) => {
+                process.signal(Signal::TERM);
+                assert!(process.child.wait().await.unwrap().success(), "{}", process.log());
+            }
+        }
+    }
+
+    fn process(&self) -> &Process {
+        match &self.host {
+            Host::Process(process) => process,
+            Host::Embedded(_) => panic!("an embedded node has no process"),
+        }
+    }
+}
+
+impl Process {
+    fn log(&self) -> String {
+        fs::read_to_string(self.directory.path().join("log")).unwrap()
+    }
+
+    fn signal(&self, signal: Signal) {
+        let pid = Pid::from_raw(self.child.id().unwrap().try_into().unwrap()).unwrap();
+        kill_process(pid, signal).unwrap();
+    }
+}
