@@ -19,8 +19,15 @@ pub struct Builder {
     file: Option<String>,
 }
 
+impl RateLimiter {
+    /// Returns a builder for the node `node_id`, which must be unique in the cluster and should be stable across restarts.
+    pub fn builder(node_id: &str) -> Builder {
+        Builder::new(node_id)
+    }
+}
+
 impl Builder {
-    pub(crate) fn new(node_id: &str) -> Self {
+    fn new(node_id: &str) -> Self {
         let builder = Self {
             settings: Layer::default(),
             rules: Vec::new(),

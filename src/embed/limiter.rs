@@ -11,7 +11,7 @@ use weir_settings::config::Config;
 
 use crate::node::{Attempt, Node};
 use crate::rule::KeyedRule;
-use crate::{Builder, Decision, Error, Problem, RateLimitLayer};
+use crate::{Decision, Error, Problem, RateLimitLayer};
 
 /// A running node of a rate limiting cluster. Clones share the node.
 ///
@@ -25,11 +25,6 @@ pub struct RateLimiter {
 }
 
 impl RateLimiter {
-    /// Returns a builder for the node `node_id`, which must be unique in the cluster and should be stable across restarts.
-    pub fn builder(node_id: &str) -> Builder {
-        Builder::new(node_id)
-    }
-
     pub(crate) async fn start(config: Config) -> Result<Self, Error> {
         let node = Node::start(config).await?;
         let hasher = IdentityHasher::new(node.config.identity_key());

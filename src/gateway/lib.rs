@@ -8,6 +8,7 @@ mod files;
 mod greeting;
 mod inspect;
 mod limits;
+mod loading;
 #[cfg(feature = "kubernetes")]
 mod manifests;
 #[cfg_attr(not(feature = "kubernetes"), path = "objects_disabled.rs")]
@@ -38,7 +39,7 @@ use tokio::task::JoinSet;
 
 use weir_admin::{Admin, AdminListener};
 use weir_cluster::snapshot::Place;
-use weir_cluster::{ClusterHandle, LeaveOutcome};
+use weir_cluster::{ClusterHandle, DynamicSeeds, LeaveOutcome};
 use weir_core::limit::IdentityHasher;
 use weir_io::clock::since_epoch;
 use weir_io::heavy::Heavy;
@@ -46,20 +47,21 @@ use weir_io::sockets::raise_descriptor_limit;
 use weir_node::{Node, Startup};
 use weir_proxy::{AccessLog, Proxy, ProxyMetrics, ProxyShared, RequestTracer};
 use weir_ratelimit::RatelimitService;
+use weir_ratelimit::standalone::Standalone;
 use weir_settings::config::Config;
 
+use self::loading::ReloadCounts;
 use self::objects::Followed;
 use self::observe::Observed;
-use self::reload::ReloadCounts;
 use self::snapshots::Snapshots;
-use self::standalone::Attachment;
 
 pub use self::files::Look;
 pub use self::inspect::inspect;
+pub use self::loading::Load;
 #[cfg(feature = "kubernetes")]
 #[doc(hidden)]
 pub use self::manifests::check_manifests;
-pub use self::reload::{Hangups, Load, Source};
+pub use self::reload::{Hangups, Source};
 #[doc(hidden)]
 pub use self::standalone::{Placement, run_ratelimit};
 #[cfg(feature = "kubernetes")]
@@ -99,6 +101,13 @@ pub struct Gateway {
     /// Kubernetes' objects, if it goes by them.
     objects: Option<Followed>,
     observed: Arc<Observed>,
+}
+
+/// The parts of `weir ratelimit` that a starting node needs.
+struct Attachment {
+    service: Arc<Standalone>,
+    address: SocketAddr,
+    seeds: DynamicSeeds,
 }
 
 /// The configuration in force, with the addresses where the node really listens.

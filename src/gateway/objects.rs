@@ -28,7 +28,7 @@ use weir_settings::path::EscapedSlashes;
 
 use self::addresses::Addresses;
 use self::obstacles::Obstacles;
-use super::reload::Load;
+use super::loading::Load;
 
 /// What is known of the objects.
 pub(super) struct ClusterObjects {

@@ -11,10 +11,9 @@ use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use tokio::time::MissedTickBehavior;
 
-use super::Shown;
+use super::loading::ReloadCounts;
 use super::objects::SeenObjects;
 use super::occupancy::Occupancy;
-use super::reload::ReloadCounts;
 use super::signing_keys::KeyWait;
 use super::standing::Standing;
 use weir_admin::metrics::{
@@ -32,6 +31,7 @@ use weir_core::limit::{KeyHash, Limiter, RowRef, SyncMode, UnixMillis, WindowLim
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::replication::AuditReading;
 use weir_io::clock::wall_clock;
+use weir_io::heavy::Heavy;
 use weir_io::problem::Problem;
 use weir_node::peers::{self, incarnation};
 use weir_node::{CapacityReading, LeaseReading, Monitor, RuleReading};
@@ -40,13 +40,14 @@ use weir_proxy::{
     UpstreamFailure, UpstreamReading, WaitEnd,
 };
 use weir_ratelimit::{Api, Outcome, RatelimitMetrics, RatelimitSnapshot};
+use weir_settings::config::Config;
 
 /// A change of readiness is published within this time.
 const READINESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The observable parts of a running node.
 pub(super) struct Observed {
-    pub(super) config: Arc<ArcSwap<Shown>>,
+    pub(super) config: Arc<ArcSwap<Heavy<Config>>>,
     pub(super) reloads: Arc<ReloadCounts>,
     pub(super) replica: ReplicaId,
     pub(super) limiter: Arc<Limiter>,

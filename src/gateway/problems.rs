@@ -8,8 +8,8 @@ use weir_proxy::ProxyMetrics;
 use weir_ratelimit::standalone::Standalone;
 use weir_ratelimit::{LEASE_WAIT_MAX, RatelimitMetrics};
 
+use super::loading::ReloadCounts;
 use super::objects::SeenObjects;
-use super::reload::ReloadCounts;
 
 /// The parts that are polled for problems.
 pub(super) struct Parts {

@@ -9,26 +9,22 @@ use std::io;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use arc_swap::{ArcSwap, ArcSwapOption};
+use arc_swap::ArcSwap;
 use thiserror::Error;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::MissedTickBehavior;
 
 use super::Gateway;
 use super::files::{FollowedFiles, Look};
+use super::loading::Load;
 use super::objects::{ClusterObjects, Followed};
 use super::{Addresses, Shown};
-use weir_core::limit::UnixMillis;
-use weir_io::clock::wall_clock;
 use weir_proxy::{Preparation, ReloadError, Successor};
 use weir_ratelimit::RatelimitService;
-use weir_settings::config::{Config, ConfigErrors};
-
-/// Reads the configuration anew. May block.
-pub type Load = Arc<dyn Fn() -> Result<Config, ConfigErrors> + Send + Sync>;
+use weir_settings::config::ConfigErrors;
 
 /// Where the configuration of a node comes from.
 #[derive(Clone)]
@@ -62,46 +58,6 @@ pub(super) const PAUSE: Duration = Duration::from_millis(10);
 
 /// How often Kubernetes resources that could not be applied as written are tried again, for example because a port was in use.
 const RETRY: Duration = Duration::from_secs(10);
-
-/// How reloads ended.
-#[derive(Default)]
-pub(super) struct ReloadCounts {
-    applied: AtomicU64,
-    refused: AtomicU64,
-    /// Why what was read last was refused, if it was.
-    refusal: ArcSwapOption<String>,
-    /// When the configuration in force was read, in milliseconds since 1970.
-    since: AtomicU64,
-}
-
-impl ReloadCounts {
-    /// The configuration in force was read now.
-    pub(super) fn note_read(&self) {
-        self.since.store(wall_clock().0, Relaxed);
-    }
-
-    /// When the configuration in force was read.
-    pub(super) fn since(&self) -> UnixMillis {
-        UnixMillis(self.since.load(Relaxed))
-    }
-
-    /// Whether what was read last was refused, so that a node that starts now would not start, or as another one.
-    pub(super) fn is_refused(&self) -> bool {
-        self.refusal.load().is_some()
-    }
-
-    /// The first reason for that.
-    pub(super) fn refusal(&self) -> Option<String> {
-        self.refusal.load().as_deref().cloned()
-    }
-
-    /// By their names in metrics.
-    pub(super) fn readings(&self) -> Vec<(&'static str, u64)> {
-        let counts = [("applied", &self.applied), ("refused", &self.refused)];
-        let readings = counts.map(|(outcome, count)| (outcome, count.load(Relaxed)));
-        readings.to_vec()
-    }
-}
 
 /// Why nothing changed.
 #[derive(Debug, Error)]

@@ -10,7 +10,6 @@ mod placement;
 
 use std::convert::Infallible;
 use std::io::Write as _;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,26 +17,18 @@ use anyhow::Context as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use weir_admin::Node as _;
-use weir_cluster::DynamicSeeds;
 use weir_cluster::keyring::GossipKey;
 use weir_io::problem::Urgency;
 use weir_ratelimit::standalone::{Problem, Sockets, Standalone, Update};
 use weir_settings::config::Config;
 
-use super::{Ending, Gateway, Hangups, Load, StopSignals};
+use super::{Attachment, Ending, Gateway, Hangups, Load, StopSignals};
 
 pub use self::placement::Placement;
 
 /// How long `FORCE_START_WITHOUT_INITIAL_CONFIG` still waits for the configuration. Calls fail without one, so a
 /// replica that started at once would let requests through during every rollout.
 const FORCED_START_WAIT: Duration = Duration::from_secs(2);
-
-/// The parts of `weir ratelimit` that a starting node needs.
-pub(super) struct Attachment {
-    pub(super) service: Arc<Standalone>,
-    pub(super) address: SocketAddr,
-    pub(super) seeds: DynamicSeeds,
-}
 
 /// Runs `service` in this process until SIGTERM or SIGINT.
 ///

@@ -11,7 +11,7 @@ use super::access_log::LostLines;
 use super::memory::MemoryBudget;
 use super::upstream::{UpstreamReading, Upstreams};
 
-use super::tallies::{Responses, RouteName, Tallies, Tally};
+use super::tallies::{Count, Responses, RouteName, Tallies, Tally, add_all};
 use weir_io::metrics::{Metric, counter, gauge, histogram};
 use weir_io::problem::Problems;
 use weir_node::{DecisionCounts, DenialReading};
@@ -662,32 +662,6 @@ impl Shard {
 
     pub(super) fn transport_failed(&self, failure: TransportFailure) {
         self.transport_failures[failure as usize].add(1);
-    }
-}
-
-/// A number that one thread writes and others read, so it needs no read-modify-write instruction.
-#[derive(Default)]
-pub(super) struct Count(AtomicU64);
-
-impl Count {
-    pub(super) fn add(&self, more: u64) {
-        self.0.store(self.0.load(Relaxed).wrapping_add(more), Relaxed);
-    }
-
-    /// What it is now.
-    pub(super) fn get(&self) -> u64 {
-        self.0.load(Relaxed)
-    }
-
-    pub(super) fn sub(&self, less: u64) {
-        self.0.store(self.0.load(Relaxed).wrapping_sub(less), Relaxed);
-    }
-}
-
-/// Adds what one worker has counted to `sums`.
-pub(super) fn add_all<const N: usize>(sums: &mut [u64; N], counts: &[Count; N]) {
-    for (sum, count) in sums.iter_mut().zip(counts) {
-        *sum += count.0.load(Relaxed);
     }
 }
 

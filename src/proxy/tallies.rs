@@ -1,10 +1,10 @@
-//! The response counters of each route.
+//! Counters that one worker writes, and the response counters of each route.
 
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use http::StatusCode;
 
-use super::metrics::Count;
 use weir_io::metrics::{LATENCY_BUCKETS, bucket_of, micros};
 
 pub(super) use weir_node::{Tallies, Tally};
@@ -29,5 +29,30 @@ impl Responses {
         self.by_class[class].add(1);
         self.by_latency[bucket_of(latency)].add(1);
         self.micros.add(micros(latency));
+    }
+}
+
+/// A number that one thread writes and others read, so it needs no read-modify-write instruction.
+#[derive(Default)]
+pub(super) struct Count(AtomicU64);
+
+impl Count {
+    pub(super) fn add(&self, more: u64) {
+        self.0.store(self.0.load(Relaxed).wrapping_add(more), Relaxed);
+    }
+
+    pub(super) fn get(&self) -> u64 {
+        self.0.load(Relaxed)
+    }
+
+    pub(super) fn sub(&self, less: u64) {
+        self.0.store(self.0.load(Relaxed).wrapping_sub(less), Relaxed);
+    }
+}
+
+/// Adds the counts of one worker to `sums`.
+pub(super) fn add_all<const N: usize>(sums: &mut [u64; N], counts: &[Count; N]) {
+    for (sum, count) in sums.iter_mut().zip(counts) {
+        *sum += count.0.load(Relaxed);
     }
 }

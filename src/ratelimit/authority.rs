@@ -13,7 +13,7 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf as _, BufMut as _, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::server::Stream;
+use super::stream::Stream;
 
 // RFC 9113, sections 3.4, 4.1 and 6.2.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";

@@ -6,47 +6,22 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use serde_json::{Map, Value};
 use weir_core::limit::{Decision, Identity, Limiter, Outcome as Verdict};
 use weir_io::clock::wall_clock;
 
 use super::answer::{ServiceAnswer, Status};
+use super::call::{Call, CallDescriptor, Reply};
 use super::counting::{Action, Counted, Demand};
 use super::descriptors::{Descriptors, KnownDescriptor, KnownLimit, Match, drop_replaced};
 use super::events::RequestLog;
 use super::judge::{Edition, Judge, SHARD};
-use super::messages::{RateLimitOverride, RateLimitResponse};
 use super::metrics::Api;
 use super::question::{Unanswerable, check_call};
 use super::response;
-use super::standalone::Behavior;
+use super::standalone::environment::Behavior;
 use super::standalone::stats::{Hit, LimitStat, ServiceStat, Stats};
 use super::tree::{Entry, NodeId};
 use super::unit::Unit;
-
-/// A `RateLimitRequest`.
-pub(super) struct Call {
-    pub(super) domain: String,
-    pub(super) descriptors: Vec<CallDescriptor>,
-    /// The hits of descriptors without their own; 0 means 1.
-    pub(super) hits_addend: u32,
-}
-
-pub(super) struct CallDescriptor {
-    pub(super) entries: Vec<Entry>,
-    /// Replaces the configured limit.
-    pub(super) limit: Option<RateLimitOverride>,
-    /// 0 only checks the limit.
-    pub(super) hits_addend: Option<u64>,
-    /// The hits are a refund.
-    pub(super) is_negative_hits: bool,
-}
-
-/// A `RateLimitResponse`.
-pub(super) struct Reply {
-    pub(super) response: RateLimitResponse,
-    pub(super) metadata: Option<Map<String, Value>>,
-}
 
 /// A descriptor of a call that has a limit.
 struct Limited<'a> {

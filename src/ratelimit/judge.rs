@@ -17,7 +17,7 @@ use super::answer::{ServiceAnswer, Status};
 use super::descriptors::{Descriptors, KnownDescriptor, KnownLimit, drop_replaced};
 use super::metrics::RatelimitMetrics;
 use super::question::{AskedDescriptor, Unanswerable, check_form, identity};
-use super::standalone::Standalone;
+use super::standalone::state::Standalone;
 use super::tree::Tree;
 use super::unit::Unit;
 use weir_core::limit::{

@@ -6,6 +6,7 @@
 
 mod answer;
 mod authority;
+mod call;
 mod check;
 mod clients;
 mod counting;
@@ -23,6 +24,7 @@ mod router;
 mod server;
 #[doc(hidden)]
 pub mod standalone;
+mod stream;
 #[cfg(test)]
 mod tests;
 mod tree;

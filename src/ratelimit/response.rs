@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::answer::{ServiceAnswer, Status};
-use super::envoy::{Call, CallDescriptor};
+use super::call::{Call, CallDescriptor};
 use super::messages::{Code, DescriptorStatus, Duration, HeaderValue, RateLimit, RateLimitResponse};
 use super::unit::Unit;
 

@@ -19,7 +19,6 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use serde::Serialize;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
@@ -27,7 +26,8 @@ use tonic::body::Body;
 
 use super::authority::AnyAuthority;
 use super::metrics::RatelimitMetrics;
-use super::standalone::ServerTls;
+use super::standalone::tls::ServerTls;
+use super::stream::Stream;
 use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
 
 /// Most connections at once; more wait in the kernel's backlog. Envoy has one for each of its threads, nginx one for
@@ -48,11 +48,6 @@ pub(super) const CUT_OFF: Duration = Duration::from_secs(2);
 /// Most headers of a request, and most bytes of its head.
 const HEADERS_MAX: usize = 100;
 const HEAD_BYTES_MAX: usize = 32 << 10;
-
-/// A connection of any transport.
-pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 type Handler =
     dyn Fn(Request<Incoming>) -> Pin<Box<dyn Future<Output = Response<Body>> + Send>> + Send + Sync;

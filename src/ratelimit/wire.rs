@@ -11,7 +11,7 @@ use serde_json::{Map, Value as Json};
 use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
-use super::envoy::{Call, CallDescriptor, Reply};
+use super::call::{Call, CallDescriptor, Reply};
 use super::messages::{RateLimitOverride, UInt64Value};
 use super::question::{DESCRIPTORS_MAX, Unanswerable};
 

@@ -1,35 +1,13 @@
 //! The admission step: charges a request to its limits.
 
-use http::HeaderValue;
-use http::uri::PathAndQuery;
-
 use super::answer::OwnReply;
 use super::bill::{Bill, check};
 use super::identify::Identified;
+use super::target::Target;
 use crate::charge::Subject;
 use crate::respond::Refusal;
-use crate::route::{Destination, Forwarding, RouteState, Step, host_name};
+use crate::route::{Destination, Step, host_name};
 use weir_io::clock::wall_clock;
-use weir_settings::consumers::Caller;
-
-/// A request that may go to its upstream.
-pub(super) struct Admitted<'c> {
-    pub(super) target: Target<'c>,
-    /// The requested host.
-    pub(super) host: Option<HeaderValue>,
-}
-
-/// The destination of a request.
-pub(super) struct Target<'c> {
-    pub(super) route: &'c RouteState,
-    pub(super) forwarding: &'c Forwarding,
-    /// The path and query for the upstream.
-    pub(super) path: PathAndQuery,
-    /// The value for `X-Forwarded-Prefix`.
-    pub(super) prefix: Option<Box<HeaderValue>>,
-    /// The caller, if the route authenticates.
-    pub(super) caller: Option<Caller<'c>>,
-}
 
 /// Charges a request for `destination` to its limits, which may involve a wait.
 ///

@@ -5,10 +5,9 @@
 
 use std::sync::Arc;
 
-use http::Request;
+use http::{HeaderMap, Request, StatusCode};
 use smallvec::SmallVec;
 
-use super::answer::Answered;
 use super::receive::Received;
 use crate::ProxyShared;
 use crate::access_log::{Counted, Denial, Verdict};
@@ -226,19 +225,25 @@ impl<'c> Bill<'c> {
         })))
     }
 
-    /// Counts the costs that depend on the response, and waits until a due count is sent. Normally it was sent while the upstream
-    /// answered.
-    pub(super) async fn settle(&mut self, received: &Received<'c>, answered: &Answered) {
+    /// Counts the costs that depend on the status and headers of the `response`.
+    pub(super) fn settle<'r>(
+        &mut self,
+        received: &Received<'c>,
+        response: impl FnOnce() -> (StatusCode, &'r HeaderMap),
+    ) {
         if !self.held.is_empty() {
-            self.settle_held(received.shared(), answered);
+            self.settle_held(received.shared(), response());
         }
+    }
+
+    /// Waits until a due count is sent. Normally it was sent while the upstream answered.
+    pub(super) async fn count_sent(&mut self) {
         if let Some(announcement) = self.announcement.take() {
             announcement.sent().await;
         }
     }
 
-    fn settle_held(&mut self, shared: &ProxyShared, answered: &Answered) {
-        let (status, headers) = (answered.status(), answered.headers());
+    fn settle_held(&mut self, shared: &ProxyShared, (status, headers): (StatusCode, &HeaderMap)) {
         let mut due = Due::No;
         for held in self.held.drain(..) {
             let windows = self.decision.as_mut().filter(|_| held.is_enforced);

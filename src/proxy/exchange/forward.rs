@@ -15,11 +15,11 @@ use http::uri::PathAndQuery;
 use http::{Method, Request, StatusCode, Version};
 use hyper::body::Body as _;
 
-use super::admit::{Admitted, Target};
 use super::answer::OwnReply;
 use super::log::Report;
 use super::mirror::mirror;
 use super::receive::Received;
+use super::target::{Admitted, Target};
 use crate::body::{Inbound, Motion, RequestBody};
 use crate::fields::{ADDED_BYTES, Lines};
 use crate::forwarding::X_FORWARDED_PREFIX;

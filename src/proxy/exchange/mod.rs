@@ -45,6 +45,7 @@ mod login;
 mod mirror;
 mod receive;
 mod route;
+mod target;
 mod validate;
 
 use std::pin::pin;
@@ -55,7 +56,7 @@ use http::{Request, Response};
 use super::body::{Inbound, discard};
 use super::connection::{Connection, InFlight};
 
-use admit::{Admitted, admit};
+use admit::admit;
 use answer::{Answered, OwnReply};
 pub(super) use body::{ResponseBody, ResponseError};
 use forward::Outbound;
@@ -63,6 +64,7 @@ use identify::{Identified, identify};
 use log::Report;
 use receive::Received;
 use route::route;
+use target::Admitted;
 
 /// What comes of a request: every failure has become a response, but for HTTP/2 requests so malformed that their stream is
 /// reset.
@@ -105,7 +107,10 @@ pub(super) fn serve(
         let is_last = received.has_body && reply.is_err() && !is_read;
         in_flight.slots = std::mem::take(&mut report.bill.slots);
         let mut answered = Answered::new(reply, &received, in_flight);
-        report.bill.settle(&received, &answered).await;
+        report
+            .bill
+            .settle(&received, || (answered.status(), answered.headers()));
+        report.bill.count_sent().await;
         answered.finish(&received, &report, is_last);
         report.log(&mut answered);
         Ok(answered.response)

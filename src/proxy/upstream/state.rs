@@ -10,7 +10,8 @@ use std::time::Instant;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::watch;
 
-use super::super::metrics::{Count, UpstreamFailure, add_all};
+use super::super::metrics::UpstreamFailure;
+use super::super::tallies::{Count, add_all};
 use super::super::tls::{ClientIdentity, ClientTls, ClientTlsOptions, ServerCheck, TlsError};
 use super::budget::RetryBudget;
 use super::endpoint::Endpoint;

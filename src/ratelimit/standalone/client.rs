@@ -20,7 +20,7 @@ use tonic::client::Grpc;
 use tonic::codegen::{BoxFuture, Service};
 
 use super::environment::Endpoint;
-use crate::server::Stream;
+use crate::stream::Stream;
 
 /// Detects a vanished server. HTTP/2 pings cannot: gRPC servers disconnect clients that send them this often.
 const KEEPALIVE: Duration = Duration::from_secs(15);

@@ -17,8 +17,10 @@ use hyper::body::Incoming;
 use prost::Message as _;
 use tonic::body::Body;
 
+use super::peers::Replica;
 use super::prometheus::Mapper;
-use super::{Replica, Standalone, json, peers, stats};
+use super::state::Standalone;
+use super::{json, peers, stats};
 use crate::events::RequestLog;
 use crate::grpc;
 use crate::judge::Judge;

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use crate::envoy::{Call, CallDescriptor, Reply};
+use crate::call::{Call, CallDescriptor, Reply};
 use crate::messages::{Code, DescriptorStatus, RateLimitOverride};
 use crate::unit::Unit;
 

@@ -5,7 +5,7 @@
 
 mod client;
 mod endpoints;
-mod environment;
+pub(crate) mod environment;
 mod files;
 mod json;
 mod loader;
@@ -13,11 +13,12 @@ mod peers;
 mod problems;
 mod prometheus;
 mod sockets;
+pub(crate) mod state;
 pub(crate) mod stats;
 mod statsd;
 #[cfg(test)]
 mod tests;
-mod tls;
+pub(crate) mod tls;
 mod verifiers;
 mod xds;
 mod yaml;
@@ -36,52 +37,22 @@ use self::endpoints::Endpoints;
 use self::environment::{Prometheus, Source};
 use self::prometheus::Mapper;
 use self::stats::{ServiceStat, Stats};
+use self::tls::ServerTls;
+use crate::RatelimitService;
 use crate::judge::Judge;
 use crate::server::Server;
-use crate::{RatelimitMetrics, RatelimitService};
 
-pub(crate) use self::environment::Behavior;
 pub use self::environment::Environment;
-pub use self::peers::PeerList;
+pub use self::peers::{PeerList, Replica};
 pub use self::problems::{Problem, Problems};
 pub use self::sockets::Sockets;
-pub(crate) use self::tls::ServerTls;
+pub use self::state::Standalone;
 pub use crate::tree::Tree;
 
 const CERTIFICATE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A new configuration, or the reason why it was rejected.
 pub type Update = Result<Tree, ConfigError>;
-
-/// The state of the cluster node behind the service.
-pub trait Replica: Send + Sync {
-    /// Returns whether the node has its peers' counts and is not shutting down.
-    fn is_ready(&self) -> bool;
-    /// Returns the number of live peers.
-    fn live_peers(&self) -> usize;
-    /// Returns the reply to a discovery call.
-    fn peers(&self) -> PeerList;
-    /// Returns the codes of the node's problems.
-    fn problem_codes(&self) -> Vec<&'static str> {
-        Vec::new()
-    }
-}
-
-/// The state that outlives configurations.
-#[non_exhaustive]
-pub struct Standalone {
-    /// The settings.
-    pub environment: Environment,
-    /// Conditions that need attention.
-    pub problems: Problems,
-    /// Weir's own metrics of the service.
-    pub metrics: Arc<RatelimitMetrics>,
-    pub(crate) stats: Stats,
-    /// The latest valid configuration. Calls use it from the next reload of the node.
-    pub(crate) tree: ArcSwapOption<Tree>,
-    tls: Option<Arc<ServerTls>>,
-    mapper: Option<Mapper>,
-}
 
 impl Standalone {
     /// Reads the certificates and the metrics mapping that `environment` names; blocks.

@@ -15,8 +15,9 @@ use tokio::task::JoinSet;
 use tokio_rustls::rustls::ClientConfig;
 use weir_io::log::debug;
 
+use super::client;
 use super::environment::Endpoint;
-use super::{Standalone, client};
+use super::state::Standalone;
 use crate::grpc::SMALL_MESSAGE_BYTES_MAX;
 use crate::wire::BytesCodec;
 
@@ -37,6 +38,20 @@ pub struct PeerList {
     /// Equal on replicas that encrypt gossip with the same key. Reveals nothing about the key.
     #[prost(string, tag = "2")]
     pub fingerprint: String,
+}
+
+/// The state of the cluster node behind the service.
+pub trait Replica: Send + Sync {
+    /// Returns whether the node has its peers' counts and is not shutting down.
+    fn is_ready(&self) -> bool;
+    /// Returns the number of live peers.
+    fn live_peers(&self) -> usize;
+    /// Returns the reply to a discovery call.
+    fn peers(&self) -> PeerList;
+    /// Returns the codes of the node's problems.
+    fn problem_codes(&self) -> Vec<&'static str> {
+        Vec::new()
+    }
 }
 
 impl PeerList {

@@ -16,7 +16,7 @@ use weir_tls::{ClientVerifier, ServerVerifier, certified_key, explain, provider}
 
 use super::environment::{ClientTlsFiles, KeyPair, ServerTlsFiles};
 use super::verifiers::ClientOrReplica;
-use crate::server::Stream;
+use crate::stream::Stream;
 
 const ALPN_HTTP2: &[u8] = b"h2";
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);

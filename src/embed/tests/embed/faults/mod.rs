@@ -21,7 +21,7 @@ macro_rules! faults {
                 #[tokio::test]
                 async fn $fault() {
                     let reports = async |entry| super::$fault(entry).await.members[0].reports($code).await;
-                    join_all(Entry::ALL.map(|entry| reports(entry))).await;
+                    join_all(Entry::ALL.map(reports)).await;
                 }
             )*
         }
@@ -188,7 +188,7 @@ async fn a_healthy_cluster_reports_nothing_and_an_orderly_shutdown_is_no_fault()
         })
         .await;
     };
-    join_all(Entry::ALL.map(|entry| run(entry))).await;
+    join_all(Entry::ALL.map(run)).await;
 }
 
 #[tokio::test]

@@ -1,0 +1,26 @@
+//! The destination of an admitted request.
+
+use http::HeaderValue;
+use http::uri::PathAndQuery;
+
+use crate::route::{Forwarding, RouteState};
+use weir_settings::consumers::Caller;
+
+/// A request that may go to its upstream.
+pub(super) struct Admitted<'c> {
+    pub(super) target: Target<'c>,
+    /// The requested host.
+    pub(super) host: Option<HeaderValue>,
+}
+
+/// The destination of a request.
+pub(super) struct Target<'c> {
+    pub(super) route: &'c RouteState,
+    pub(super) forwarding: &'c Forwarding,
+    /// The path and query for the upstream.
+    pub(super) path: PathAndQuery,
+    /// The value for `X-Forwarded-Prefix`.
+    pub(super) prefix: Option<Box<HeaderValue>>,
+    /// The caller, if the route authenticates.
+    pub(super) caller: Option<Caller<'c>>,
+}
