@@ -233,3 +233,21 @@ fn lease_timeouts_add_at_most_one_call_each_and_never_reduce_the_limit() {
     }
     assert!(all_timeouts > 150, "{all_timeouts}");
 }
+
+#[test]
+fn a_call_waits_ten_milliseconds_for_a_frozen_arbiter_and_counts_the_timeout() {
+    // The first replica is the arbiter, and no gossip reaches it from here on.
+    let mut replicas = Replicas::new(3, 2);
+    let asked = &mut replicas.all[1];
+    asked.call(1);
+    let state = |replica: &Replica| {
+        (
+            replica.is_done(),
+            replica.judge.metrics().confirmations().overdue(),
+        )
+    };
+    asked.run_calls(Duration::from_millis(9));
+    assert_eq!(state(asked), (false, 0));
+    asked.run_calls(Duration::from_millis(2));
+    assert_eq!(state(asked), (true, 1));
+}
