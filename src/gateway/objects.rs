@@ -128,7 +128,7 @@ impl ClusterObjects {
         }
     }
 
-    fn translate(&self, objects: &Objects, mut options: weir_kubernetes::Options) -> Answer {
+    fn translate(&self, objects: &Objects, mut options: weir_kubernetes::ControllerOptions) -> Answer {
         self.obstacles.put_into(&mut options);
         options.last_nginx_settings = self.nginx_settings.load().as_deref().cloned();
         let first = answer(objects, &options);
@@ -144,7 +144,7 @@ impl ClusterObjects {
         answer(objects, &options)
     }
 
-    fn take(&self, objects: &Objects, options: weir_kubernetes::Options) -> Answer {
+    fn take(&self, objects: &Objects, options: weir_kubernetes::ControllerOptions) -> Answer {
         self.addresses.publish(objects);
         let mut answer = self.translate(objects, options);
         for note in &answer.notes {
@@ -257,7 +257,7 @@ impl Followed {
 }
 
 /// What the objects are read with. Gateways listen on the same addresses of the pod as the file's first listener.
-pub(super) fn options(whole: &Config, namespace: &str) -> weir_kubernetes::Options {
+pub(super) fn options(whole: &Config, namespace: &str) -> weir_kubernetes::ControllerOptions {
     let config = &whole.kubernetes;
     let address = whole.listen.first().map(|listener| listener.address.ip());
     let service = &config.service;
@@ -280,12 +280,12 @@ pub(super) fn options(whole: &Config, namespace: &str) -> weir_kubernetes::Optio
             spec.insert("loadBalancerSourceRanges".to_owned(), ranges.into());
         }
     }
-    let default = weir_kubernetes::Options::default();
+    let default = weir_kubernetes::ControllerOptions::default();
     let named = |text: &Option<String>| {
         let (namespace, name) = text.as_deref()?.split_once('/')?;
         Some(Name::new(namespace, name))
     };
-    weir_kubernetes::Options {
+    weir_kubernetes::ControllerOptions {
         controller: config.controller.clone(),
         take_over: config.take_over.iter().cloned().collect(),
         mode: whole.sync.mode.to_string(),

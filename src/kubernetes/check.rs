@@ -134,7 +134,14 @@ impl Manifests {
 
     /// Judges the objects as a controller with `options` would serve them.
     #[must_use]
-    pub fn check(mut self, options: &Options) -> ManifestReport {
+    pub fn check(self, options: &crate::released::Options) -> ManifestReport {
+        self.check_with(&options.clone().into())
+    }
+
+    /// The same with the current options.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn check_with(mut self, options: &Options) -> ManifestReport {
         self.objects.mark_partial();
         let used = options.nginx_config_map.name();
         for (kind, name) in self.sources.keys() {

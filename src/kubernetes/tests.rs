@@ -38,7 +38,7 @@ use serde_json::{Value, json};
 use weir_settings::config::Pattern;
 
 use crate::answer::worked_out;
-use crate::{Kind, Name, Objects, Options};
+use crate::{ControllerOptions as Options, Kind, Name, Objects};
 
 /// What all tests share, in the shape of what the conformance suite of Gateway API begins with.
 const BASE: &str = r#"

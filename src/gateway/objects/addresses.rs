@@ -91,7 +91,7 @@ fn targets(config: &Config) -> Targets {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use weir_kubernetes::{Kind, Name, Options, answer};
+    use weir_kubernetes::{ControllerOptions as Options, Kind, Name, answer};
 
     use super::*;
 

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use weir_core::limit::{Limiter, Windows};
 use weir_io::sockets;
-use weir_kubernetes::Options;
+use weir_kubernetes::ControllerOptions as Options;
 use weir_proxy::{ReloadError, TlsError};
 use weir_settings::config::Config;
 

@@ -8,7 +8,7 @@ use rand::{Rng as _, SeedableRng as _};
 use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
 
-use weir_kubernetes::{Answer, Kind, Name, Objects, Options, answer};
+use weir_kubernetes::{Answer, ControllerOptions as Options, Kind, Name, Objects, answer};
 use weir_settings::config::{Config, RouteConfig};
 
 /// Panics if a node refuses the configuration that `objects` come to.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{ManifestReport, Manifests, Options, Verdict};
+use crate::{ControllerOptions as Options, ManifestReport, Manifests, Verdict};
 
 fn ingress(name: &str, class: Option<&str>, annotations: &Value) -> Value {
     let prefixed =
@@ -21,7 +21,7 @@ fn ingress(name: &str, class: Option<&str>, annotations: &Value) -> Value {
 fn check(text: &str) -> ManifestReport {
     let mut manifests = Manifests::default();
     manifests.add("a.yaml", text).unwrap();
-    manifests.check(&options())
+    manifests.check_with(&options())
 }
 
 fn options() -> Options {
@@ -264,7 +264,7 @@ fn a_broken_document_is_reported_with_its_line_and_the_others_are_checked() {
         errors[1].starts_with("a.yaml: document at line 10: ") && errors.len() == 2,
         "{errors:?}"
     );
-    let report = manifests.check(&options());
+    let report = manifests.check_with(&options());
     assert_eq!(
         ["first", "twice", "last"].map(|name| result(&report, name).0),
         [Verdict::Working; 3]
@@ -408,7 +408,7 @@ fn the_classes_of_the_helm_chart_are_checked_unless_the_configuration_names_a_co
     let controller = "weir-gateway.github.io/weir/second".to_owned();
     assert_eq!(
         result(
-            &manifests.check(&Options {
+            &manifests.check_with(&Options {
                 controller,
                 ..options()
             }),

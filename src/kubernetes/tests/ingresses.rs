@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{Cluster, assert_resolves, elements, text};
-use crate::{Kind, Name, Options};
+use crate::{ControllerOptions as Options, Kind, Name};
 
 /// What the Gateway of all Ingresses is called.
 const LISTENER: &str = "weir_ingress__80";

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{Cluster, elements, text};
 use crate::services::service_name;
-use crate::{Kind, Name, Options};
+use crate::{ControllerOptions as Options, Kind, Name};
 
 fn service(cluster: &Cluster, gateway: &str) -> Value {
     let name = service_name(&Name::new("infra", gateway), &cluster.options);

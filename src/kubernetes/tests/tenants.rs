@@ -172,6 +172,10 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
             let Some(before) = before.filter(|one| one["route"]["respond"]["status"] != 404) else {
                 continue;
             };
+            // Any named host precedes a default backend for all hosts.
+            if text(&before["route"]["name"]).contains("_default") {
+                continue;
+            }
             let is_guarded = before["route"]["ip_restriction"].is_object() || before["rules"] != json!([]);
             let is_taken = after
                 .as_ref()
