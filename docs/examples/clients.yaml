@@ -20,7 +20,7 @@ limits:
 rules:
   - name: per-client
     by: ip
-    windows: [2/year]
+    windows: [2/minute]
 
 upstreams:
   - name: app

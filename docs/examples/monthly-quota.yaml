@@ -2,6 +2,10 @@
 # write `10000/month`. The key is not validated; see consumers.yaml for authentication.
 node_id: a
 
+# Keeps the counts across a restart of all nodes. Use a persistent directory, such as /var/lib/weir.
+limits:
+  snapshot: {path: weir.snapshot}
+
 rules:
   - name: monthly-quota
     by: header:x-api-key

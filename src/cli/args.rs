@@ -9,6 +9,7 @@ mod limits;
 mod load;
 mod ratelimit;
 mod run;
+mod secrets;
 mod text;
 mod tips;
 
@@ -101,8 +102,8 @@ pub struct CheckArgs {
     /// Print the result as one JSON object.
     #[arg(long)]
     pub json: bool,
-    /// Skip checks of the files (such as certificates) and addresses that the configuration references. Use
-    /// this to validate a configuration for another host.
+    /// Skip checks of the files (such as certificates), secrets and addresses that the configuration references.
+    /// Use this to validate a configuration for another host.
     #[arg(long)]
     pub skip_files: bool,
     /// Fail if a Kong route or a Kubernetes object would be closed because it uses an unsupported feature.
@@ -166,7 +167,7 @@ pub struct AdminNode {
         default_value = "127.0.0.1:8001"
     )]
     pub admin: String,
-    /// Bearer token for the admin API.
+    /// Bearer token for the admin API. Alternatively, name a file in `WEIR_ADMIN_TOKEN_FILE`.
     #[arg(
         long,
         alias = "admin-token",
@@ -193,7 +194,15 @@ impl AdminNode {
     /// # Errors
     /// The address or the token is none.
     pub(super) fn client(&self) -> anyhow::Result<AdminClient> {
-        AdminClient::new(&self.admin, self.token.as_deref())
+        AdminClient::new(&self.admin, self.bearer_token()?.as_deref())
+    }
+
+    /// Returns the token from the flag, its variable or `WEIR_ADMIN_TOKEN_FILE`.
+    pub(super) fn bearer_token(&self) -> anyhow::Result<Option<String>> {
+        match self.token.clone().filter(|token| !token.is_empty()) {
+            Some(token) => Ok(Some(token)),
+            None => secrets::from_file_variable("WEIR_ADMIN_TOKEN"),
+        }
     }
 }
 

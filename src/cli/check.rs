@@ -95,11 +95,25 @@ fn check(args: &CheckArgs) -> Checked {
             remedy: String::new(),
         })
         .collect();
+    if args.strict && args.run.kong.is_none() && args.manifests.is_empty() {
+        warnings.push(ConfigError {
+            origin: Origin::Variable("--strict".into()),
+            key: String::new(),
+            problem: "has no effect without --kong or --manifests".to_owned(),
+            remedy: "to fail on warnings, test the `warnings` list of --json".to_owned(),
+        });
+    }
     let mut run = args.run.clone();
     if !args.manifests.is_empty() {
         run.kubernetes = Some(true.to_string());
     }
-    match run.load() {
+    let is_local = !args.skip_files && args.manifests.is_empty();
+    let loaded = if is_local {
+        run.load()
+    } else {
+        run.load_for_another_host()
+    };
+    match loaded {
         Err(errors) => Checked {
             config: None,
             errors: errors.as_slice().to_vec(),
@@ -111,7 +125,7 @@ fn check(args: &CheckArgs) -> Checked {
             warnings.extend(loaded.findings.iter().cloned());
             warnings.extend(loaded.config.warnings(&loaded.layer));
             let mut errors = Vec::new();
-            if !args.skip_files && args.manifests.is_empty() {
+            if is_local {
                 let Inspection { faults, notes } = Inspection::of(&loaded);
                 warnings.extend(notes);
                 errors = faults;

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use anyhow::Context as _;
 use tracing_subscriber::{EnvFilter, reload};
@@ -31,7 +32,8 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         .iter()
         .flat_map(|path| kong_files(path).unwrap_or_default());
     let file = Look::at(args.config.iter().cloned().chain(of_kong));
-    let loaded = match args.load() {
+    let had_settings = AtomicBool::new(false);
+    let loaded = match args.load_again(&had_settings) {
         Ok(loaded) => loaded,
         Err(errors) => {
             // Every error names its own origin.
@@ -52,7 +54,7 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     }
     let args = args.clone();
     let load: Load = Arc::new(move || {
-        let loaded = args.load()?;
+        let loaded = args.load_again(&had_settings)?;
         warn(&loaded);
         Ok(loaded.config)
     });

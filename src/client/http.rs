@@ -240,6 +240,10 @@ async fn connect(authority: &str) -> anyhow::Result<SendRequest<Full<Bytes>>> {
 fn authority(address: &str) -> anyhow::Result<String> {
     let bare = address.strip_prefix("http://").unwrap_or(address);
     let bare = bare.strip_suffix('/').unwrap_or(bare);
+    // A node that listens on `:PORT` is reachable on loopback.
+    if bare.starts_with(':') && !bare.starts_with("::") {
+        return authority(&format!("127.0.0.1{bare}"));
+    }
     let parsed: http::uri::Authority = bare
         .parse()
         .map_err(|_| anyhow!("invalid address `{address}`: expected HOST:PORT or http://HOST:PORT"))?;

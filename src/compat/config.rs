@@ -68,6 +68,7 @@ released_struct! {
         tenancy: current::TenancyConfig::default(),
         counter_names: current::CounterNames::default(),
         is_max_keys_default: false,
+        secret_files: Vec::new(),
     }
 }
 
@@ -189,6 +190,8 @@ impl Config {
         let mut kept = released.current();
         // Programs can assign `limits.max_keys`, so it is always taken as it is.
         kept.is_max_keys_default = config.is_max_keys_default;
+        // Not a setting: the secrets themselves are kept.
+        kept.secret_files.clone_from(&config.secret_files);
         if kept == *config {
             return Ok(released);
         }

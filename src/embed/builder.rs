@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
-use weir_settings::config::{Config, ConfigErrors, Layer, Origin, Surroundings};
+use weir_settings::config::{Config, ConfigErrors, Layer, Origin, SecretSources, Surroundings};
 
 use crate::{Error, RateLimiter};
 
@@ -50,6 +50,7 @@ impl Builder {
     /// must come either from here or from [`Builder::rule`].
     ///
     /// Uses `rules`, `cluster`, `dns`, `sync`, `bounded` and `limits`, except `limits.snapshot`. Other sections are only validated.
+    /// Secrets can be written as `${NAME}` or `${file:PATH}`; those of unused sections need not be available.
     pub fn config(mut self, yaml: impl Into<String>) -> Self {
         self.file = Some(yaml.into());
         self
@@ -123,7 +124,19 @@ impl Builder {
             pod_ip: std::env::var("POD_IP").ok().and_then(|text| text.parse().ok()),
             ..Surroundings::default()
         };
-        Config::resolve(self.settings.over(layer), &surroundings)
+        let mut layer = self.settings.over(layer);
+        let sources = SecretSources {
+            variable: &weir_io::secrets::variable,
+            file: &weir_io::secrets::file,
+        };
+        // An application that shares the gateway's file does not need the gateway's other secrets.
+        let is_unused = |key: &str| {
+            !["cluster", "limits", "rules"]
+                .iter()
+                .any(|used| key.starts_with(used))
+        };
+        layer.expand_secrets(&["Builder::config"], sources, is_unused);
+        Config::resolve(layer, &surroundings)
     }
 
     fn set(mut self, method: &'static str, path: &[&str], value: &str) -> Self {

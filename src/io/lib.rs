@@ -11,6 +11,7 @@
 //! - [`problem`]: conditions that need an operator's attention.
 //! - [`resolver`]: how names of upstreams and peers become addresses.
 //! - [`retry_hint`]: headers that tell client libraries whether to retry a denial.
+//! - [`secrets`]: environment variables and files that hold secrets.
 //! - [`sockets`]: listening sockets of several threads.
 
 pub mod clock;
@@ -25,4 +26,5 @@ pub mod pages;
 pub mod problem;
 pub mod resolver;
 pub mod retry_hint;
+pub mod secrets;
 pub mod sockets;

@@ -68,6 +68,7 @@ fn known() -> BTreeSet<String> {
         .map(|argument| argument.variable.clone())
         .collect();
     add(&Cli::command(), &mut names);
+    names.extend(super::secrets::file_variables().map(|(_, name)| name));
     let words = names.iter().filter_map(|name| name.strip_prefix(PREFIX));
     words.map(str::to_owned).collect()
 }

@@ -1,7 +1,10 @@
 //! `weir run`'s flags and file, and what is read of the surroundings, to a checked configuration.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
 use super::kong::read_kong;
-use super::text::read_text;
+use super::secrets;
+use super::text::{error, read_text, whole_file};
 use super::{RunArgs, UnknownVariables};
 use weir_settings::config::{
     ArgumentValues, CONSUMERS_FILE_BYTES_MAX, Config, ConfigError, ConfigErrors, FILE_BYTES_MAX, Layer,
@@ -29,7 +32,26 @@ impl RunArgs {
     /// # Errors
     /// When a file cannot be read, or everything that is wrong with what was read.
     pub fn load(&self) -> Result<Loaded, ConfigErrors> {
-        let (layer, findings, summary) = self.merged()?;
+        self.load_again(&AtomicBool::new(false))
+    }
+
+    /// Like [`Self::load`], for a process that loads repeatedly. Once the `--config` file has had settings, which
+    /// `had_settings` records, an empty file is an error: a failed write would otherwise remove all access rules.
+    pub(crate) fn load_again(&self, had_settings: &AtomicBool) -> Result<Loaded, ConfigErrors> {
+        self.load_with(had_settings, |_| false)
+    }
+
+    /// Like [`Self::load`], but unavailable secrets are warnings. The result must not serve requests.
+    pub(crate) fn load_for_another_host(&self) -> Result<Loaded, ConfigErrors> {
+        self.load_with(&AtomicBool::new(false), |_| true)
+    }
+
+    fn load_with(
+        &self,
+        had_settings: &AtomicBool,
+        is_unused: fn(&str) -> bool,
+    ) -> Result<Loaded, ConfigErrors> {
+        let (layer, findings, summary) = self.merged(had_settings, is_unused)?;
         Ok(Loaded {
             config: Config::resolve(layer.clone(), &surroundings())?,
             layer,
@@ -38,13 +60,36 @@ impl RunArgs {
         })
     }
 
-    /// What files, environment and flags say, unchecked, what of Kong's file has no equivalent, and what became of its routes.
-    fn merged(&self) -> Result<(Layer, Vec<ConfigError>, Option<Summary>), ConfigErrors> {
+    /// Returns the unvalidated settings of all sources, the differences from Kong, and the summary of Kong's routes.
+    fn merged(
+        &self,
+        had_settings: &AtomicBool,
+        is_unused: fn(&str) -> bool,
+    ) -> Result<(Layer, Vec<ConfigError>, Option<Summary>), ConfigErrors> {
         let mut upper = self.checked_layer();
         let (mut findings, mut summary) = (Vec::new(), None);
+        // Only these files can refer to secrets. Kong files have their own syntax.
+        let mut own_files = Vec::new();
         if let Some(path) = &self.config {
             let (name, text) = read_text(path, FILE_BYTES_MAX)?;
-            upper = upper.over(Layer::from_yaml(&name, &text)?);
+            let file = Layer::from_yaml(&name, &text)?;
+            if !file.is_empty() {
+                had_settings.store(true, Relaxed);
+            } else if had_settings.load(Relaxed) {
+                let remedy = "restore it, or restart Weir to run without its settings";
+                return Err(error(&name, "the file is empty".to_owned(), remedy));
+            } else {
+                upper.warn(
+                    whole_file(&name),
+                    "the file is empty",
+                    "add settings, or remove --config",
+                );
+            }
+            upper = upper.over(file);
+            own_files.push(name);
+        } else if self.kong.is_none() && self.given("--reload-interval").iter().any(|text| text != "never") {
+            let origin = upper.origin_of("reload.interval");
+            upper.warn(origin, "has no effect without a file", "set --config or --kong");
         }
         if let Some(path) = &self.kong {
             let policies = match self.given("--sync-mode").as_slice() {
@@ -59,13 +104,20 @@ impl RunArgs {
         if let Some(path) = upper.consumers_file() {
             let (name, text) = read_text(&path, CONSUMERS_FILE_BYTES_MAX)?;
             upper.add_consumers(&name, &text)?;
+            own_files.push(name);
         }
+        upper.expand_secrets(
+            &Vec::from_iter(own_files.iter().map(String::as_str)),
+            secrets::SOURCES,
+            is_unused,
+        );
         Ok((upper, findings, summary))
     }
 
     /// The layer of the flags and their variables, in which misspelled variables are errors.
     pub(super) fn checked_layer(&self) -> Layer {
         let mut layer = self.layer();
+        self.add_secret_files(&mut layer);
         for (name, meant) in UnknownVariables::of_process().misspelt {
             let remedy = format!("did you mean `{meant}`?");
             layer.refuse(
@@ -108,6 +160,15 @@ impl RunArgs {
             ("--concurrent", "WEIR_CONCURRENT"),
         ]
         .map(|(flag, variable)| (Origin::Flag { flag, variable }, self.given(flag)));
+        for (origin, values) in [&windows, &rate, &concurrent] {
+            if matches!(origin, Origin::Flag { flag, .. } if values.len() < self.given_or_empty(flag).len()) {
+                layer.warn(
+                    origin.clone(),
+                    "has an empty value, which sets no limit",
+                    "set a limit, or unset it",
+                );
+            }
+        }
         if self.kong.is_some() {
             let remedy = "edit the Kong file, or convert it with `weir convert kong` and edit the result";
             for (origin, values) in [windows, count_by, rate, burst, concurrent, targets] {
@@ -170,7 +231,7 @@ pub(super) fn surroundings() -> Surroundings {
     }
 }
 
-fn variable_value(name: &str) -> Option<String> {
+pub(super) fn variable_value(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 

@@ -78,13 +78,17 @@ fn refused(name: &str, source: &io::Error) -> ConfigErrors {
     error(name, problem, "")
 }
 
+pub(super) fn whole_file(name: &str) -> Origin {
+    Origin::File {
+        file: name.into(),
+        line: 0,
+        column: 0,
+    }
+}
+
 pub(super) fn error(name: &str, problem: String, remedy: &str) -> ConfigErrors {
     ConfigErrors::from(ConfigError {
-        origin: Origin::File {
-            file: name.into(),
-            line: 0,
-            column: 0,
-        },
+        origin: whole_file(name),
         key: String::new(),
         problem,
         remedy: remedy.to_owned(),

@@ -35,10 +35,11 @@ where
     let peers: PeersView = node.ask(Method::GET, "/v1/peers", None::<()>).await?;
     let live = peers.peers.iter().filter(|peer| peer.state == NodeState::Live);
     let mut answers = JoinSet::new();
+    let token = asked.bearer_token()?;
     // Whoever can write gossip could have the token sent to himself.
-    if asked.token.is_none() || peers.this.gossip_key.is_some() {
+    if token.is_none() || peers.this.gossip_key.is_some() {
         for address in live.clone().filter_map(reachable_admin).take(PEERS_MAX) {
-            let peer = AdminClient::new(&address, asked.token.as_deref())?;
+            let peer = AdminClient::new(&address, token.as_deref())?;
             answers.spawn(tokio::time::timeout(PEER_TIMEOUT, question(peer)));
         }
     }

@@ -124,7 +124,7 @@ async fn the_tls_example_serves_each_site_its_certificate_and_clients_with_their
 async fn the_example_of_clients_limits_them_by_what_proxies_say() {
     let authority = Authority::new();
     let upstream = Upstream::mirror().await;
-    let gateway = run(CLIENTS, &authority, &upstream);
+    let gateway = run(&CLIENTS.replace("/minute", "/year"), &authority, &upstream);
     let [cdn, balancer] = *gateway.proxy.addresses() else {
         panic!("{:?}", gateway.proxy.addresses())
     };

@@ -31,9 +31,6 @@ pub struct Surroundings {
 /// Reads and checks a whole configuration.
 pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Config, ConfigErrors> {
     let report = Report::default();
-    for conflict in layer.conflicts {
-        report.push(conflict);
-    }
     let mut root = Section::open(&layer.root, String::new(), &report);
     let node_id = node::read(&mut root, surroundings, &report);
     let mut names = Names::default();
@@ -78,6 +75,7 @@ pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Confi
     let log = log::read(&mut root);
     let reload = reload::read(&mut root);
     root.finish();
+    report.add_causes(layer.conflicts, layer.warnings);
     if let Some(errors) = report.into_errors() {
         return Err(errors);
     }
@@ -106,5 +104,6 @@ pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Confi
         kubernetes,
         tenancy,
         counter_names: super::CounterNames::default(),
+        secret_files: layer.secret_files,
     })
 }

@@ -1,6 +1,7 @@
 //! What is wrong with a configuration, where it was written, and what to do about it.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -144,6 +145,24 @@ impl Report {
             problem: problem.into(),
             remedy: remedy.into(),
         });
+    }
+
+    /// Adds the errors that arose before parsing. One that has a key explains why that value is invalid, and replaces the
+    /// parser's errors about it. Each of the `warnings` about an invalid value is added as a hint.
+    pub(super) fn add_causes(&self, mut causes: Vec<ConfigError>, warnings: Vec<ConfigError>) {
+        let mut errors = self.errors.borrow_mut();
+        let with_key = |error: &&ConfigError| !error.key.is_empty();
+        let explained: BTreeSet<_> = causes
+            .iter()
+            .filter(with_key)
+            .map(|cause| &cause.origin)
+            .collect();
+        errors.retain(|error| !explained.contains(&error.origin));
+        let invalid: BTreeSet<_> = errors.iter().map(|error| error.origin.clone()).collect();
+        let hints = warnings.into_iter().filter(|warning| !warning.key.is_empty());
+        errors.extend(hints.filter(|warning| invalid.contains(&warning.origin)));
+        causes.append(&mut errors);
+        *errors = causes;
     }
 
     /// The errors noted, sorted by where they were written, or `None`.

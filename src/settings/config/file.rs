@@ -61,7 +61,7 @@ pub(crate) fn parse_documents(name: &str, text: &str, bounds: Bounds) -> Result<
         return Err(builder.error(builder.origin(1, 1), &exceeded.to_string(), ""));
     }
     for next in Parser::new_from_str(text) {
-        let (event, span) = next.map_err(|error| builder.syntax_error(&error))?;
+        let (event, span) = next.map_err(|error| builder.syntax_error(&error, text))?;
         let origin = builder.origin_of(span.start);
         if let Err(exceeded) = budget.count(&event) {
             return Err(builder.error(origin, &exceeded.to_string(), ""));
@@ -235,9 +235,9 @@ impl Builder {
         Ok(())
     }
 
-    fn syntax_error(&self, error: &ScanError) -> ConfigError {
-        let origin = self.origin_of(*error.marker());
-        self.error(origin, &format!("invalid YAML: {}", error.kind()), "")
+    fn syntax_error(&self, error: &ScanError, text: &str) -> ConfigError {
+        let (problem, remedy) = super::yaml_errors::explain(error, text);
+        self.error(self.origin_of(*error.marker()), &problem, remedy)
     }
 
     fn error(&self, origin: Origin, problem: &str, remedy: &str) -> ConfigError {

@@ -2,10 +2,12 @@
 //! is laid over another.
 
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::error::{At, ConfigError, ConfigErrors, Origin};
-use super::file;
+use super::settings::{Absent, ROOT, Values};
+use super::{file, suggestions};
 
 /// What one source says: some of the settings, unchecked. Layers are laid over one another and then
 /// read and checked by [`super::Config::resolve`].
@@ -14,6 +16,10 @@ pub struct Layer {
     pub(super) root: Node,
     /// What could not be laid over another layer.
     pub(super) conflicts: Vec<ConfigError>,
+    /// Warnings that arise while layers are merged and secrets are expanded.
+    pub(super) warnings: Vec<ConfigError>,
+    /// The files that secrets were read from.
+    pub(super) secret_files: Vec<PathBuf>,
 }
 
 /// One value and where it was written.
@@ -54,10 +60,7 @@ impl fmt::Debug for Value {
 
 impl Default for Layer {
     fn default() -> Self {
-        Self {
-            root: Node::map(Origin::Nowhere),
-            conflicts: Vec::new(),
-        }
+        Self::of(Node::map(Origin::Nowhere))
     }
 }
 
@@ -69,6 +72,9 @@ impl Layer {
     /// such a file would count as an empty one. Keys and values are not checked here.
     pub fn from_yaml(name: &str, text: &str) -> Result<Self, ConfigErrors> {
         let root = file::parse(name, text, file::BOUNDS)?;
+        if let Some(error) = suggestions::foreign_format(&root) {
+            return Err(error.into());
+        }
         match root.value {
             Value::Map(_) => Ok(Self::of(root)),
             _ => Err(root.no_section(String::new()).into()),
@@ -80,6 +86,8 @@ impl Layer {
         Self {
             root,
             conflicts: Vec::new(),
+            warnings: Vec::new(),
+            secret_files: Vec::new(),
         }
     }
 
@@ -132,6 +140,40 @@ impl Layer {
         });
     }
 
+    /// Adds a warning about what `origin` sets.
+    #[doc(hidden)]
+    pub fn warn(&mut self, origin: Origin, problem: &str, remedy: &str) {
+        self.warnings.push(ConfigError {
+            origin,
+            key: String::new(),
+            problem: problem.to_owned(),
+            remedy: remedy.to_owned(),
+        });
+    }
+
+    /// Whether it has no keys.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.root.is_empty()
+    }
+
+    /// Whether the setting `key`, such as `upstreams[0].retries.on`, has a value other than its default.
+    pub(super) fn customizes(&self, key: &str) -> bool {
+        let root = (&self.root, Values::Keys(&ROOT), Absent::Wrong);
+        let found = key.split('.').try_fold(root, |(node, values, _), step| {
+            let (name, index) = step.split_once('[').unwrap_or((step, ""));
+            let (values, setting) = values.child(name).expect("the key is a setting");
+            let node = &node.get(name)?.node;
+            let node = match (&node.value, index.trim_end_matches(']').parse::<usize>()) {
+                (Value::List(nodes), Ok(index)) => nodes.get(index)?,
+                _ => node,
+            };
+            Some((node, values, setting?.absent))
+        });
+        found.is_some_and(|(node, values, absent)| node.differs_from_default(values, absent))
+    }
+
     /// Where the setting `key`, such as `listen[0].tls.client_ca`, was written; else the flag that would set it, or the section
     /// in which it would be.
     #[must_use]
@@ -180,10 +222,22 @@ impl Layer {
                 });
             }
         }
+        if let (Some(upper), Some(under)) = (self.root.get("listen"), lower.root.get("listen"))
+            && under.node.elements().iter().any(|one| one.get("tls").is_some())
+        {
+            let problem = format!("replaces the TLS listeners of {}", under.key_origin);
+            self.warn(
+                upper.node.origin.clone(),
+                &problem,
+                "set all listeners in the file",
+            );
+        }
         self.conflicts.append(&mut lower.conflicts);
+        self.warnings.append(&mut lower.warnings);
+        self.secret_files.append(&mut lower.secret_files);
         Self {
             root: self.root.over(lower.root),
-            conflicts: self.conflicts,
+            ..self
         }
     }
 }
@@ -247,7 +301,40 @@ impl Node {
         matches!(&self.value, Value::Null) || matches!(&self.value, Value::List(nodes) if nodes.is_empty())
     }
 
-    fn get(&self, key: &str) -> Option<&Entry> {
+    /// Whether it is null, an empty list or an empty mapping.
+    pub(super) fn is_empty(&self) -> bool {
+        self.is_empty_list() || matches!(&self.value, Value::Map(entries) if entries.is_empty())
+    }
+
+    /// The items of a list. Any other value counts as a list of one.
+    pub(super) fn elements(&self) -> &[Self] {
+        match &self.value {
+            Value::List(nodes) => nodes,
+            _ => std::slice::from_ref(self),
+        }
+    }
+
+    pub(super) fn as_text(&self) -> Option<&str> {
+        match &self.value {
+            Value::Scalar(text) => Some(text),
+            _ => None,
+        }
+    }
+
+    fn differs_from_default(&self, values: Values, absent: Absent) -> bool {
+        if let Value::Map(entries) = &self.value {
+            return entries.iter().any(|entry| match values.child(&entry.key) {
+                Some((values, Some(key))) => entry.node.differs_from_default(values, key.absent),
+                _ => true,
+            });
+        }
+        let texts: Option<Vec<_>> = self.elements().iter().map(Self::as_text).collect();
+        let text = texts.map(|texts| texts.join(", "));
+        let is_default = matches!(absent, Absent::Is(default) if text.as_deref() == Some(default.trim_matches(['[', ']'])));
+        !self.is_empty() && !is_default && !matches!(text.as_deref(), Some("off" | "false"))
+    }
+
+    pub(super) fn get(&self, key: &str) -> Option<&Entry> {
         match &self.value {
             Value::Map(entries) => entries.iter().find(|entry| &*entry.key == key),
             _ => None,

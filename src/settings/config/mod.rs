@@ -34,7 +34,9 @@ mod restart;
 mod routes;
 mod rules;
 mod scalars;
+mod secrets;
 mod settings;
+mod suggestions;
 mod syntax;
 mod table_size;
 #[cfg(test)]
@@ -42,6 +44,7 @@ mod tests;
 mod traffic;
 mod upstreams;
 mod warnings;
+mod yaml_errors;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -76,7 +79,11 @@ pub use routes::{
     SessionCookie, Template, UpstreamHost, UrlScheme, UserAgents, ValueMatch,
 };
 pub use routes::{literal_prefix, plain_beginning};
+#[doc(hidden)]
+pub use rules::{headers_of_clients, headers_of_rule};
 pub(crate) use scalars::shown;
+#[doc(hidden)]
+pub use secrets::SecretSources;
 pub use settings::access_log::{AccessLogConfig, AccessLogFormat, AccessLogPath};
 pub use settings::admin::AdminConfig;
 pub use settings::bounded::BoundedConfig;
@@ -151,6 +158,8 @@ pub struct Config {
     pub tenancy: TenancyConfig,
     /// The routes and upstreams from Kubernetes that are counted as one.
     pub counter_names: CounterNames,
+    /// The files that secrets were read from.
+    pub secret_files: Vec<PathBuf>,
 }
 
 impl Config {

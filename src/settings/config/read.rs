@@ -6,9 +6,15 @@ use super::error::{At, Origin, Report, did_you_mean};
 use super::layer::{Entry, Node, Value};
 use super::scalars::{Wrong, shown};
 use super::settings::Setting;
+use super::suggestions::synonym;
 
 /// Most elements of any list: more than an operator maintains by hand, and a bound on what checks cost.
 pub(super) const LIST_MAX: usize = 1000;
+
+/// The prefixes of values such as `header:NAME`.
+const PREFIXES: [&str; 9] = [
+    "claim", "consumer", "cookie", "group", "hash", "header", "path", "query", "sha256",
+];
 
 /// A value that was read, and where it was written.
 #[derive(Clone, Debug)]
@@ -240,7 +246,10 @@ impl<'a> Section<'a> {
                 origin: entry.key_origin.clone(),
                 key: self.path(&entry.key),
             };
-            let mut remedy = did_you_mean(&entry.key, self.known.iter().copied());
+            let mut remedy = match synonym(&entry.key, &self.known) {
+                Some(key) => format!("did you mean `{key}`?"),
+                None => did_you_mean(&entry.key, self.known.iter().copied()),
+            };
             if remedy.is_empty() {
                 remedy = format!("valid keys are {}", self.known.join(", "));
             }
@@ -260,13 +269,35 @@ impl<'a> Section<'a> {
         }
     }
 
+    /// Reports `key` if it is present but null or empty, where that would silently remove a restriction.
+    pub(super) fn reject_empty(&self, key: &str, remedy: &str) {
+        if let Some(node) = self.peek(key).filter(|node| node.is_empty()) {
+            self.report
+                .wrong(&node.at(self.path(key)), "must not be empty", remedy);
+        }
+    }
+
+    /// Reports those of `keys` that are null, as when their last entry is commented out. An explicit `[]` or `{}` is valid.
+    pub(super) fn reject_null(&self, keys: &[&str]) {
+        for key in keys {
+            if let Some(node) = self.peek(key).filter(|node| node.value == Value::Null) {
+                let remedy = "add an entry, or remove the key to lift the restriction";
+                self.report
+                    .wrong(&node.at(self.path(key)), "has no value", remedy);
+            }
+        }
+    }
+
+    /// Returns the value of `key` without declaring the key.
+    pub(super) fn peek(&self, key: &str) -> Option<&'a Node> {
+        let entries: &'a [Entry] = self.entries;
+        let entry = entries.iter().find(|entry| &*entry.key == key);
+        entry.map(|entry| &entry.node)
+    }
+
     fn node(&mut self, key: &'a str) -> Option<&'a Node> {
         self.known.push(key);
-        let entries: &'a [Entry] = self.entries;
-        entries
-            .iter()
-            .find(|entry| &*entry.key == key)
-            .map(|entry| &entry.node)
+        self.peek(key)
     }
 
     fn path(&self, key: &str) -> String {
@@ -334,6 +365,14 @@ fn read_scalar<T>(
             Err(Wrong { problem, remedy }) => report.wrong(&at, problem, remedy),
         },
         Value::Null => report.wrong(&at, "has no value", "set a value or remove the key"),
+        // YAML reads `group: paid` in a list as a mapping.
+        Value::Map(entries) if matches!(&entries[..], [entry] if PREFIXES.contains(&&*entry.key)) => {
+            let remedy = format!(
+                "write `{}:VALUE`, without a space after the colon",
+                entries[0].key
+            );
+            report.wrong(&at, "expected a single value, found a mapping", remedy);
+        }
         Value::List(_) | Value::Map(_) => {
             report.wrong(
                 &at,

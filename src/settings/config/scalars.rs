@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use super::secrets::reject_placeholder;
 use super::settings::Values;
 use weir_core::text::is_plain;
 
@@ -40,6 +41,7 @@ macro_rules! numbers_from_text {
             fn from_text(text: &str, values: &Values) -> Result<Self, Wrong> {
                 let number = match values {
                     Values::Integer(low, high) => integer(*low..=*high)(text)?,
+                    Values::Bytes(low, high) => size(*low..=*high)(text)?,
                     Values::Share(low, high) => share(*low..=*high)(text)?.into(),
                     _ => panic!("an entry has a number for a value, and does not say its bounds"),
                 };
@@ -137,6 +139,45 @@ where
     }
 }
 
+/// Reads a number of bytes within `range`, with an optional decimal (`MB`) or binary (`Mi`, `MiB`) unit.
+fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, Wrong> {
+    move |text| {
+        let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+        let unit = text[number.len()..].to_ascii_lowercase();
+        let invalid = |remedy| wrong(format!("invalid size `{}`", shown(text)), remedy);
+        let mut letters = unit.chars();
+        let power = letters.next().and_then(|prefix| "kmgt".find(prefix));
+        let factor: u128 = match (power, letters.as_str()) {
+            (None, _) if unit.is_empty() || unit == "b" => 1,
+            (Some(power), "b") => [1_000, 1_000_000, 1_000_000_000, 1_000_000_000_000][power],
+            (Some(power), "i" | "ib") => 1 << (10 * (power + 1)),
+            // nginx reads `10m` as 10 MiB; Kubernetes reads `10M` as 10 MB and `10m` as 0.01.
+            (Some(_), "") => return invalid("the unit is ambiguous: use one such as `MB` or `MiB`"),
+            _ => return invalid(SIZE_REMEDY),
+        };
+        let number = number.trim_end().replace('_', "");
+        let (whole, fraction) = number.split_once('.').unwrap_or((&number, ""));
+        let digits = [whole, fraction].concat();
+        if whole.is_empty() || fraction.len() > 12 || !digits.bytes().all(|b| b.is_ascii_digit()) {
+            return invalid(SIZE_REMEDY);
+        }
+        let divisor = fraction.bytes().fold(1, |divisor, _| divisor * 10);
+        let scaled = digits
+            .parse::<u128>()
+            .ok()
+            .and_then(|digits| digits.checked_mul(factor));
+        if factor == 1 && scaled.is_some_and(|scaled| scaled % divisor != 0) {
+            return invalid(SIZE_REMEDY);
+        }
+        match scaled.and_then(|scaled| u64::try_from(scaled / divisor).ok()) {
+            Some(bytes) if range.contains(&bytes) => Ok(bytes),
+            _ => out_of_range(text, range.start(), range.end()),
+        }
+    }
+}
+
+const SIZE_REMEDY: &str = "use a number of bytes, or a size such as `10MB` or `512Mi`";
+
 /// Reads a share such as `0.2` in thousandths, within `permille`.
 pub(super) fn share(permille: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, Wrong> {
     move |text| {
@@ -184,8 +225,14 @@ pub(super) fn word(text: &str) -> &str {
     }
 }
 
-/// Reads `ADDRESS:PORT`; port 0 lets the system choose.
+/// Reads `ADDRESS:PORT`, or `:PORT` for all IPv4 addresses. Port 0 lets the system choose.
 pub(super) fn socket_addr(text: &str) -> Result<SocketAddr, Wrong> {
+    if let Some(address) = text
+        .strip_prefix(':')
+        .and_then(|port| format!("0.0.0.0:{port}").parse().ok())
+    {
+        return Ok(address);
+    }
     let remedy = "use ADDRESS:PORT, such as `127.0.0.1:8000` or `[::1]:8000`";
     text.parse()
         .or_else(|_| wrong(format!("invalid socket address `{}`", shown(text)), remedy))
@@ -210,6 +257,7 @@ pub(super) fn plain_name(text: &str) -> Result<String, Wrong> {
 
 /// Reads a secret, which no message repeats.
 pub(super) fn secret(text: &str) -> Result<String, Wrong> {
+    reject_placeholder(text)?;
     if !text.is_empty() && text.len() <= 4096 && text.bytes().all(|b| b.is_ascii_graphic()) {
         Ok(text.to_owned())
     } else {

@@ -297,8 +297,24 @@ fn canonical(network: ipnet::IpNet) -> ipnet::IpNet {
 /// near a level is refused.
 pub(super) fn log_filter(text: &str) -> Result<String, Wrong> {
     const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
+    // As a target name, any of these would turn all logging off.
+    const OTHER_LEVELS: [&str; 9] = [
+        "all", "alert", "crit", "critical", "fatal", "none", "notice", "quiet", "verbose",
+    ];
+    let parts = text.split(',').map(|part| {
+        let (target, level) = part.split_at(part.rfind('=').map_or(0, |equals| equals + 1));
+        match level.trim().eq_ignore_ascii_case("warning") {
+            true => format!("{target}warn"),
+            false => part.to_owned(),
+        }
+    });
+    let text = &*parts.collect::<Vec<_>>().join(",");
     for part in text.split(',').map(str::trim) {
         let level = part.rsplit_once('=').map_or(part, |(_, level)| level);
+        if OTHER_LEVELS.contains(&level.to_lowercase().as_str()) {
+            let remedy = "use `error`, `warn`, `info`, `debug` or `off`";
+            return wrong(format!("unknown log level `{level}`"), remedy);
+        }
         let remedy = did_you_mean(level, LEVELS);
         if !LEVELS.contains(&level.to_lowercase().as_str()) && !remedy.is_empty() {
             return wrong(format!("unknown log level `{}`", shown(level)), remedy);

@@ -8,6 +8,8 @@ mod messages;
 mod options;
 mod ratelimit;
 mod routes;
+mod secrets;
+mod suggestions;
 mod upstreams;
 mod warnings;
 
@@ -15,6 +17,7 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 
+pub(super) use self::secrets::load_with_secret;
 use super::*;
 use weir_core::limit::{CountBy, Period, RuleScope, SyncMode};
 

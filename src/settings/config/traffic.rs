@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::error::{At, Report, did_you_mean};
+use super::error::{At, Origin, Report, did_you_mean};
 use super::read::{Found, Section};
 use super::routes::{AllRoutes, RouteConfig, RoutingConfig};
 use super::scalars::plain_name;
@@ -65,6 +65,15 @@ pub(super) fn read(
         if upstreams_written > 1 {
             let problem = format!("{upstreams_written} upstreams are defined, but no route selects one");
             report.wrong(&at, problem, "add at least one route");
+        }
+        let is_in_file = |key| {
+            root.peek(key)
+                .is_some_and(|node| matches!(node.origin, Origin::File { .. }))
+        };
+        // With --upstream, the file is not expected to have routes.
+        if upstreams_written == 1 && is_in_file("upstreams") && is_in_file("routes") {
+            let remedy = "add a route, or remove the key to forward all requests to the only upstream";
+            root.reject_empty("routes", remedy);
         }
         let only = upstreams.first();
         routes.extend(only.map(|upstream| RouteConfig::catch_all(&upstream.name, &all_routes)));

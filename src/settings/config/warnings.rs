@@ -4,9 +4,14 @@
 
 mod authentication;
 mod connections;
+mod deployment;
+mod empty;
+mod headers;
 mod paths;
+mod precedence;
 mod routes;
 mod rules;
+mod unused;
 
 use super::{Config, ConfigError, Layer};
 
@@ -20,7 +25,7 @@ impl Config {
     pub fn warnings(&self, layer: &Layer) -> Vec<ConfigError> {
         let mut warnings = Warnings {
             layer,
-            found: Vec::new(),
+            found: layer.warnings.iter().take(WARNINGS_MAX).cloned().collect(),
         };
         routes::check(self, &mut warnings);
         connections::check(self, &mut warnings);
@@ -37,16 +42,28 @@ impl Config {
                 &format!("set it to {size}, or raise the budget"),
             );
         }
-        let kubernetes = &self.kubernetes;
-        if kubernetes.take_over.iter().any(|name| name == "nginx") && kubernetes.nginx_config_map.is_none() {
-            let problem = "the controller's global access rules are lost unless its ConfigMap is `ingress-nginx/ingress-nginx-controller`";
-            warnings.add(
-                "kubernetes.take_over",
-                problem,
-                "set `kubernetes.nginx_config_map`",
-            );
-        }
+        headers::check_rules(self, &mut warnings);
+        headers::check_routing(self, &mut warnings);
+        precedence::check(self, &mut warnings);
+        deployment::check(self, &mut warnings);
+        unused::check(self, &mut warnings);
+        empty::check(&mut warnings);
         warnings.found
+    }
+
+    /// Describes the first warning that lets clients evade a limit or an access rule.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn evasion(&self) -> Option<String> {
+        let mut warnings = Warnings {
+            layer: &Layer::default(),
+            found: Vec::new(),
+        };
+        headers::check_rules(self, &mut warnings);
+        precedence::check(self, &mut warnings);
+        deployment::check_trust(self, &mut warnings);
+        let first = warnings.found.first()?;
+        Some(format!("{}: {}", first.key, first.problem))
     }
 }
 

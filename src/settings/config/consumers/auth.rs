@@ -114,6 +114,10 @@ fn times(section: &mut Section<'_>, report: &Report) -> TokenTimes {
             "use `exp`, `nbf` or `none`",
         ),
     };
+    section.reject_empty(
+        "verify",
+        "add `exp` or `nbf`, or use `none` to accept expired tokens",
+    );
     let Some(list) = section.values("verify", time) else {
         return TokenTimes::Present;
     };

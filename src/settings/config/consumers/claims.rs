@@ -11,6 +11,10 @@ const VALUE_BYTES_MAX: usize = 512;
 
 /// Reads the accepted values by claim name.
 pub(super) fn read(parent: &mut Section<'_>) -> Vec<RequiredClaim> {
+    parent.reject_empty(
+        "claims",
+        "add a claim, or remove the key to accept all valid tokens",
+    );
     let mut section = parent.section("claims");
     let mut claims = Vec::new();
     for name in section.keys() {

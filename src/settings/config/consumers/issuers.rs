@@ -10,6 +10,7 @@ use crate::config::error::{At, Report};
 use crate::config::pem::pem;
 use crate::config::read::Section;
 use crate::config::scalars::{Wrong, shown, word, wrong};
+use crate::config::secrets::reject_placeholder;
 use crate::config::settings::consumers::ALGORITHMS;
 use crate::config::syntax::path;
 use crate::consumers::{FetchOptions, Issuer, KeysUrl, NoKeysUrl, TENANT_PLACEHOLDER, TokenKey, well_known};
@@ -37,6 +38,7 @@ fn issuer(mut section: Section<'_>, taken: &mut HashMap<String, At>, report: &Re
     let (published, fetch) = key_source(&mut section, name.as_ref().map(|found| &*found.value), report);
     let claims = claims::read(&mut section);
     let algorithm = section.value("algorithm", algorithm);
+    section.reject_empty("audience", "add an audience, or remove the key to accept all");
     let audiences = section.values("audience", claim_value);
     if !["secret", "public_key", "jwks", "discovery"]
         .iter()
@@ -122,6 +124,7 @@ fn key_source(
 
 /// Reads a secret, which no message repeats.
 fn secret(text: &str) -> Result<TokenKey, Wrong> {
+    reject_placeholder(text)?;
     if text.is_empty() || text.len() > KEY_BYTES_MAX {
         return wrong("the secret is empty or too long", "");
     }

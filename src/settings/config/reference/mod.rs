@@ -1,6 +1,8 @@
 //! The reference of the configuration, made from the [settings](super::settings): the JSON Schema that `weir schema` prints,
 //! and the tables of `docs/configuration.md`, which `scripts/reference` writes anew.
 
+#[cfg(test)]
+mod emptiness;
 mod object;
 mod schema;
 #[cfg(test)]

@@ -97,7 +97,7 @@ fn schema(values: &Values) -> Value {
         Values::Keys(below) => section(below, &[]),
         Values::ListOfKeys(below) => json!({"type": "array", "items": section(below, &[])}),
         Values::ByName(item) => json!({"type": "object", "additionalProperties": schema(item)}),
-        Values::Either(_) | Values::List(_) | Values::Anything => {
+        Values::Either(_) | Values::List(_) | Values::Bytes(..) | Values::Anything => {
             json!({"x-kubernetes-preserve-unknown-fields": true})
         }
     }

@@ -5,11 +5,17 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::config::settings::{Absent, Form, Key, ROOT, Settings, Values, share};
+use crate::config::settings::{Absent, Form, Hides, Key, ROOT, Settings, Values, share};
 
 /// Numbers with units, as `humantime` reads them.
 const DURATION: &str = "^([0-9]+ *(nsec|ns|usec|us|µs|msec|ms|seconds?|secs?|s|minutes?|mins?|m|hours?|hrs?|hr|h|days?|d|\
                         weeks?|wks?|wk|w|months?|M|years?|yrs?|yr|y) *)+$";
+
+/// A number of bytes with an optional unit.
+const SIZE: &str = r"^[0-9][0-9_]*(\.[0-9]+)? *([Bb]|[KkMmGgTt]([Bb]|[Ii][Bb]?))?$";
+
+/// A value with a reference to a variable or a file.
+const SECRET_REFERENCE: &str = r"\$\{[^}]+\}";
 
 /// The JSON Schema of a configuration file, for editors and for checks before `weir check`.
 #[must_use]
@@ -93,6 +99,12 @@ impl Values {
                 "maximum": high,
                 "pattern": "^[0-9][0-9_]*$",
             }),
+            Self::Bytes(low, high) => json!({
+                "type": ["integer", "string"],
+                "minimum": low,
+                "maximum": high,
+                "pattern": SIZE,
+            }),
             Self::Share(low, high) => {
                 json!({ "type": "number", "minimum": share(*low), "maximum": share(*high) })
             }
@@ -131,7 +143,10 @@ impl Form {
             json!({ "type": "string" })
         };
         if !self.pattern.is_empty() {
-            schema["pattern"] = self.pattern.into();
+            schema["pattern"] = match self.hides {
+                Hides::Nothing => self.pattern.into(),
+                Hides::All | Hides::Behind(_) => format!("{}|{SECRET_REFERENCE}", self.pattern).into(),
+            };
         }
         schema
     }

@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use super::tests::{every_section, join, put};
 use crate::config::settings::{Form, Hides, Key, ROOT, Settings, Values};
-use crate::config::{Config, ConfigErrors, Layer, Origin, Surroundings};
+use crate::config::tests::load_with_secret;
+use crate::config::{Config, ConfigErrors, Layer, Origin, SecretSources, Surroundings};
 
 /// Long enough that nothing has it by chance, and with a character that a URL encodes.
 const SECRET: &str = "hush!7Gv0-qL9z";
@@ -143,6 +144,95 @@ fn a_secret_is_hidden_wherever_it_may_stand_and_is_said_to_be_there() {
             assert_hidden(&secret, &json, &whence);
             assert_hidden(&secret, &format!("{config:?}"), &whence);
             assert_hidden(&secret, &format!("{layer:?}"), &whence);
+        }
+    }
+}
+
+impl Place {
+    /// Loads a configuration with `text` in this place, where the variable `S` and the file `s` hold `secret`.
+    fn refer(&self, text: &str, secret: Option<&[u8]>) -> Result<(Config, Layer), ConfigErrors> {
+        let mut document = every_section();
+        put(&mut document, &self.path, (self.around)(text.into()));
+        load_with_secret(&document.to_string(), secret)
+    }
+
+    fn is_sent_to_clients(&self) -> bool {
+        let mut steps = self.path.split('.');
+        steps.any(|step| ["response_headers", "respond", "denied"].contains(&step))
+    }
+}
+
+const REFERENCES: [&str; 3] = ["${S}", "${env:S}", "${file:s}"];
+
+#[test]
+fn every_secret_can_come_from_a_variable_or_a_file_and_stays_hidden() {
+    let places = places().into_iter();
+    for place in places.filter(|place| place.in_file && !place.is_sent_to_clients()) {
+        let (text, secret) = place.secrets().remove(0);
+        let (literal, _) = place.plant(text.trim_end()).unwrap();
+        for reference in REFERENCES {
+            let whence = format!("`{}: {reference}`", place.path);
+            let loaded = place.refer(reference, Some(format!("{text}\n").as_bytes()));
+            let (config, layer) = loaded.unwrap_or_else(|errors| panic!("{whence}: {errors}"));
+            assert_eq!(config.written(), literal.written(), "{whence}");
+            assert_eq!(config.consumers, literal.consumers, "{whence}");
+            let warnings = config.warnings(&layer);
+            let shown = format!("{} {config:?} {layer:?} {warnings:?}", config.to_json());
+            assert_hidden(&secret, &shown, &whence);
+        }
+    }
+}
+
+#[test]
+fn a_missing_empty_or_unreadable_secret_is_an_error_at_its_setting() {
+    let places = places().into_iter();
+    for place in places.filter(|place| place.in_file && !place.is_sent_to_clients()) {
+        let key = place.path.rsplit('.').next().unwrap();
+        for reference in ["${S}", "${file:s}"] {
+            for (secret, expected) in [
+                (None, "not "),
+                (Some(&b" \n"[..]), "is empty"),
+                (Some(b"\xff"), "UTF-8"),
+            ] {
+                let errors = place.refer(reference, secret).err();
+                let errors = errors.unwrap_or_else(|| panic!("`{}` accepts {secret:?}", place.path));
+                let mut errors = errors.as_slice().iter();
+                let found = errors.any(|error| error.key.contains(key) && error.problem.contains(expected));
+                assert!(found, "`{}: {reference}` with {secret:?}", place.path);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_configuration_can_be_validated_without_its_secrets() {
+    let sources = SecretSources {
+        variable: &|_| None,
+        file: &|_, _| Err(std::io::ErrorKind::NotFound.into()),
+    };
+    let places = places().into_iter();
+    for place in places.filter(|place| place.in_file && !place.is_sent_to_clients()) {
+        let mut document = every_section();
+        put(&mut document, &place.path, (place.around)("${S}".into()));
+        let mut layer = Layer::from_yaml("test", &document.to_string()).unwrap();
+        layer.expand_secrets(&["test"], sources, |_| true);
+        assert!(layer.warnings[0].problem.contains("`S` is not set"));
+        Config::resolve(layer, &Surroundings::default()).unwrap_or_else(|errors| panic!("{errors}"));
+    }
+}
+
+#[test]
+fn a_referenced_value_of_the_wrong_form_is_never_shown() {
+    for place in places().into_iter().filter(|place| place.in_file) {
+        for value in [SECRET.to_owned(), format!("/{SECRET}"), format!("a\n{SECRET} é")] {
+            let shown = match place.refer("${S}", Some(value.as_bytes())) {
+                Ok((config, layer)) if place.is_sent_to_clients() => {
+                    format!("{} {:?}", config.written(), config.warnings(&layer))
+                }
+                Ok((config, layer)) => format!("{} {:?}", config.to_json(), config.warnings(&layer)),
+                Err(errors) => errors.to_string(),
+            };
+            assert_hidden(SECRET, &shown, &place.path);
         }
     }
 }

@@ -25,7 +25,7 @@ pub(super) fn every_section() -> Value {
     yaml(include_str!("every-section.yaml"))
 }
 
-fn read(document: &Value) -> Result<Config, ConfigErrors> {
+pub(super) fn read(document: &Value) -> Result<Config, ConfigErrors> {
     Config::from_yaml("test", &document.to_string())
 }
 
@@ -102,7 +102,7 @@ fn depth(node: &Value, steps: &[&str]) -> usize {
 }
 
 /// What the readers say of the key at `place`, or of what is in it.
-fn complaints(document: &Value, place: &str) -> Vec<String> {
+pub(super) fn complaints(document: &Value, place: &str) -> Vec<String> {
     let errors = read(document).err();
     let errors = errors.iter().flat_map(|errors| errors.as_slice());
     let concerned = errors.filter(|error| {
@@ -151,7 +151,7 @@ fn the_reference_has_the_keys_that_the_readers_ask_for() {
 }
 
 /// Every key of every section, with its path.
-fn keys() -> impl Iterator<Item = (String, &'static Key)> {
+pub(super) fn keys() -> impl Iterator<Item = (String, &'static Key)> {
     let sections = sections().into_iter();
     let keys = sections.flat_map(|(path, section)| {
         let keys = section.all_keys();
@@ -255,6 +255,11 @@ impl Samples {
                     .wrong
                     .extend(beside.into_iter().flatten().map(|number| json!(number)));
             }
+            Values::Bytes(low, high) => {
+                samples = Self::of(&Values::Integer(*low, *high));
+                samples.right.push(json!(format!("{high} B")));
+                samples.wrong.push(json!("1m"));
+            }
             Values::Share(low, high) => {
                 let (low, high) = (share(*low), share(*high));
                 samples.right = vec![json!(low), json!(high)];
@@ -295,6 +300,36 @@ fn beside(low: &str, high: &str) -> Vec<Value> {
     beside
         .map(|duration| json!(humantime::format_duration(duration).to_string()))
         .collect()
+}
+
+#[test]
+fn different_values_of_a_setting_give_different_configurations() {
+    let mut ignored = Vec::new();
+    for (path, key) in keys().filter(|(_, key)| !matches!(key.values, Values::Anything)) {
+        let mut values = Samples::of(&key.values).right;
+        // `off` and `false`, or a value and a list of it, are the same.
+        let mut seen = BTreeSet::new();
+        values.retain(|value| {
+            seen.insert(
+                value
+                    .to_string()
+                    .replace("false", "off")
+                    .replace(['[', ']', '"'], ""),
+            )
+        });
+        let mut configs = values.into_iter().filter_map(|value| {
+            let mut document = every_section();
+            put(&mut document, &path, value);
+            read(&document).ok()
+        });
+        let (Some(first), Some(second)) = (configs.next(), configs.next()) else {
+            continue;
+        };
+        if first == second && configs.all(|config| config == first) {
+            ignored.push(path);
+        }
+    }
+    assert_eq!(ignored, [""; 0]);
 }
 
 #[test]

@@ -57,6 +57,7 @@ impl ExternalAuth {
         section.require("upstream", "name the upstream of the authentication service");
         let upstream = section.value("upstream", plain_name);
         upstreams.extend(upstream.clone());
+        section.reject_null(&["copy_headers"]);
         let copied = section.values("copy_headers", changed_header);
         Some(Self {
             path: section.value_or("path", path, PathAndQuery::from_static("/")),

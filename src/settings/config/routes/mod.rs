@@ -234,7 +234,8 @@ pub enum RouteAction {
 
 impl RouteAction {
     /// The ways to upstreams that a request may take.
-    fn forwards(&self) -> impl Iterator<Item = &Forward> {
+    #[doc(hidden)]
+    pub fn forwards(&self) -> impl Iterator<Item = &Forward> {
         let (only, parts): (_, &[RoutePart]) = match self {
             Self::Forward(forward) => (Some(forward), &[]),
             Self::Split(parts) => (None, parts),
@@ -328,6 +329,21 @@ pub enum PathChange {
     Full(String),
     /// What the pattern matches becomes the replacement; other paths stay as they are.
     Regex(Pattern, Replacement),
+}
+
+impl Forward {
+    /// Returns the request headers that are overwritten with a template of JWT claims. Rules see these values, not the client's.
+    #[doc(hidden)]
+    pub fn claim_headers(&self) -> impl Iterator<Item = &HeaderName> {
+        let has_claims = |value: &HeaderValue| {
+            let template = value.to_str().ok().and_then(|text| Template::parse(text).ok()?);
+            template.is_some_and(|template| template.has_claims)
+        };
+        [&self.headers, &self.own_headers]
+            .into_iter()
+            .flat_map(|changes| changes.set.iter().chain(&changes.replace))
+            .filter_map(move |(name, value)| has_claims(value).then_some(name))
+    }
 }
 
 impl PathChange {

@@ -18,6 +18,7 @@ use super::{
 };
 use crate::config::consumers;
 use crate::config::error::{At, Report};
+use crate::config::layer::{Node, Value};
 use crate::config::read::{Found, Section};
 use crate::config::scalars::{Wrong, boolean, shown, word, wrong};
 use crate::config::settings::routes as keys;
@@ -82,6 +83,7 @@ pub(in crate::config) fn read(
     report: &Report,
 ) -> Option<RouteConfig> {
     let reader = Reader { routing, report };
+    section.reject_null(&["hosts"]);
     let hosts = section.values("hosts", host_match);
     let matches = reader.matches(&mut section);
     let action = reader.action(&mut section, &matches, all, upstreams);
@@ -146,6 +148,13 @@ impl Reader<'_> {
                 .wrong(&at, problem, "move the conditions into `matches`");
         }
         check_count(self.report, &at, listed.len(), MATCHES_MAX, "matches");
+        for one in section.peek("matches").into_iter().flat_map(Node::elements) {
+            if one.value == Value::Null && !listed.is_empty() {
+                let remedy = "remove it, or use `path_prefix: /` to match all requests";
+                self.report
+                    .wrong(&one.at(at.key.clone()), "has an empty item", remedy);
+            }
+        }
         let read = |mut section: Section<'_>| {
             let found = self.route_match(&mut section);
             section.finish();
@@ -155,6 +164,7 @@ impl Reader<'_> {
     }
 
     fn route_match(self, section: &mut Section<'_>) -> RouteMatch {
+        section.reject_null(&["methods", "headers", "query"]);
         let slashes = self.routing.escaped_slashes;
         let exact = section.value("path", exact_path(slashes));
         let prefix = section.value("path_prefix", path_prefix(slashes));

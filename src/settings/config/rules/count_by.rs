@@ -1,6 +1,7 @@
 //! What a rule counts by: `by`, `missing`, `ipv4_prefix`, `ipv6_prefix`.
 
 use crate::config::error::{Report, did_you_mean};
+use crate::config::layer::Node;
 use crate::config::read::Section;
 use crate::config::scalars::{Wrong, shown, wrong};
 use crate::config::settings::rules as keys;
@@ -17,7 +18,19 @@ pub(super) struct By {
 
 /// Reads the keys.
 pub(super) fn read(section: &mut Section<'_>, report: &Report) -> By {
-    let count_by = section.value_or("by", count_by, CountBy::Ip);
+    let count_by = match listed_parts(section) {
+        Some(joined) => {
+            section.expect_key("by");
+            let remedy = format!("join the parts with `+`: `by: {}`", shown(&joined));
+            report.wrong(
+                &section.at_of("by"),
+                "expected a single value, found a list",
+                remedy,
+            );
+            count_by(&joined).unwrap_or(CountBy::Ip)
+        }
+        None => section.value_or("by", count_by, CountBy::Ip),
+    };
     let found = section.value("missing", missing);
     if let Some(found) = &found
         && !count_by.may_be_missing()
@@ -42,6 +55,15 @@ pub(super) fn read(section: &mut Section<'_>, report: &Report) -> By {
         ipv4_prefix: ipv4_prefix.map(|found| found.value),
         ipv6_prefix: ipv6_prefix.map(|found| found.value),
     }
+}
+
+/// Returns `ip+path` for `by: [ip, path]`.
+fn listed_parts(section: &Section<'_>) -> Option<String> {
+    let list = section
+        .peek("by")
+        .filter(|node| node.as_text().is_none() && !node.is_empty())?;
+    let parts: Option<Vec<_>> = list.elements().iter().map(Node::as_text).collect();
+    Some(parts?.join("+"))
 }
 
 fn missing(text: &str) -> Result<Missing, Wrong> {

@@ -5,6 +5,7 @@
 
 mod count_by;
 mod denied;
+mod headers;
 mod hits;
 pub(super) mod kinds;
 mod options;
@@ -22,6 +23,7 @@ use super::syntax::sync_mode;
 use super::traffic::{Names, unique_name};
 use weir_core::limit::{Rule, SyncMode};
 
+pub use headers::{headers_of_clients, headers_of_rule};
 pub(super) use reach::check_reach;
 pub(super) use text::{all_to_json, digest_text, listed};
 pub(super) use whom::{Everywhere, everywhere};

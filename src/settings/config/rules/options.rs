@@ -6,8 +6,10 @@ use serde_json::{Map, Value, json};
 use super::{denied, hits};
 use crate::config::error::Report;
 use crate::config::read::{Found, Section};
+use crate::config::scalars::Wrong;
 use crate::config::settings::bounded::without_share;
 use crate::config::settings::rules as keys;
+use crate::config::suggestions;
 use crate::config::syntax::{overflow, rule_text};
 use weir_core::limit::{Algorithm, FailPolicy, Hits, RequestHits, Rule, RuleOptions, SyncMode, WindowLimit};
 
@@ -19,7 +21,7 @@ pub(super) fn read(
     report: &Report,
 ) -> RuleOptions {
     let options = RuleOptions {
-        algorithm: section.value_or("algorithm", rule_text, Algorithm::Fixed),
+        algorithm: section.value_or("algorithm", algorithm, Algorithm::Fixed),
         hits,
         shadow: section.read(&keys::SHADOW),
         denied: denied::read(section, report).into(),
@@ -35,6 +37,13 @@ pub(super) fn read(
         report.wrong(&section.at_of(key), objection, "set `mode: gossip` on the rule");
     }
     options
+}
+
+fn algorithm(text: &str) -> Result<Algorithm, Wrong> {
+    rule_text(text).map_err(|wrong| Wrong {
+        remedy: suggestions::algorithm(text).to_owned(),
+        ..wrong
+    })
 }
 
 /// Reports the options that would have no effect on these `limits`.

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::forms::FILE;
 use super::setting::{Setting, Settings, key, section};
-use super::values::Values::{Either, Integer, Share, Text, Words};
+use super::values::Values::{Bytes, Either, Share, Text, Words};
 use super::values::share;
 use crate::config::error::did_you_mean;
 use crate::config::read::Section;
@@ -81,7 +81,7 @@ static SAMPLE: Setting<u32> = key("sample", Share(1, 1000))
     .value(|config| share(config.access_log.sample_permille).into())
     .typed();
 
-static TEXT_BYTES: Setting<usize> = key("text_bytes", Integer(0, 16_384))
+static TEXT_BYTES: Setting<usize> = key("text_bytes", Bytes(0, 16_384))
     .means("Maximum logged length of host, path, user agent and referer. 0 omits them.")
     // Most addresses and names of browsers fit, and a flood of long ones fills no disk.
     .or("1024")

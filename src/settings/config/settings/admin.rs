@@ -64,7 +64,7 @@ pub(in crate::config) fn read(
     let token = section.find(&TOKEN);
     if let Some(address) = &address
         && !address.value.ip().is_loopback()
-        && token.is_none()
+        && !section.has("token")
     {
         report.wrong(
             &address.at,

@@ -18,7 +18,9 @@ pub(super) static CONSUMERS: Settings = section(
         key("id", Text(&CONSUMER)).means("Sent upstream as `X-Consumer-ID`."),
         key("custom_id", Text(&CONSUMER)).means("Sent upstream as `X-Consumer-Custom-ID`."),
         key("groups", List(&Text(&CONSUMER))).means("Group memberships."),
-        key("keys", List(&Text(&CREDENTIAL))).means("API key hashes from `weir keygen api-key`."),
+        key("keys", List(&Text(&CREDENTIAL)))
+            .means("API key hashes from `weir keygen api-key`.")
+            .one_per_line(),
         key("basic", ByName(&Text(&CREDENTIAL)))
             .means("Basic authentication: username to hash of `USERNAME:PASSWORD`."),
         key("tokens", ListOfKeys(&ISSUER)).means(

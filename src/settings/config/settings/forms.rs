@@ -56,7 +56,7 @@ fn without_query(path: &str) -> &str {
 
 pub(super) static ADDRESS: Form = Form {
     says: "`ADDRESS:PORT`",
-    pattern: r"^([0-9.]+|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$",
+    pattern: r"^([0-9.]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$",
     fits: &["127.0.0.1:8443", "[::1]:8443"],
     misfits: &["localhost:80", "127.0.0.1", "8000"],
     hides: Hides::Nothing,

@@ -166,7 +166,7 @@ static SHARED_HOSTS: Setting<String> = key("shared_hosts", List(&Text(&SHARED_HO
 static GATEWAY_KEYS: Setting<String> = key("gateway_keys", List(&Text(&KEY_PATTERN)))
     .means("The only annotations and labels that a Gateway may set on its Service. These also override `annotations`.")
     .or_else("all but those in `annotations`")
-    .value(|config| json!(config.tenancy.gateway_keys))
+    .value(|config| json!(Some(&config.tenancy.gateway_keys).filter(|keys| !keys.is_empty())))
     .read_by(key_pattern);
 
 static COPY: Setting<PathBuf> = key("copy", Text(&FILE))
@@ -201,7 +201,7 @@ static LOAD_BALANCER_CLASS: Setting<String> = key("load_balancer_class", Text(&L
 static SOURCE_RANGES: Setting<IpNet> = key("source_ranges", List(&Text(&NETWORK)))
     .means("`loadBalancerSourceRanges`.")
     .or_else("all")
-    .value(|config| json!(config.kubernetes.service.source_ranges))
+    .value(|config| json!(Some(&config.kubernetes.service.source_ranges).filter(|ranges| !ranges.is_empty())))
     .read_by(network);
 
 static SERVICE: Settings = section(
@@ -276,6 +276,18 @@ pub(in crate::config) fn read(root: &mut Section<'_>, report: &Report) -> (Kuber
         shared_hosts: section.list(&SHARED_HOSTS),
         gateway_keys: service.list(&GATEWAY_KEYS),
     };
+    if config.enabled {
+        // The Helm chart writes `namespaces: []` for all namespaces.
+        section.reject_null(&["namespaces"]);
+        service.reject_empty(
+            "gateway_keys",
+            "add a key; without this setting, Gateways may set any key",
+        );
+        service.reject_empty(
+            "source_ranges",
+            "add a CIDR range, or remove the key to admit all addresses",
+        );
+    }
     service.finish();
     section.finish();
     (config, tenancy)

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::forms::WHO;
 use super::setting::{Setting, Settings, key, section};
 use super::snapshot::{self, SNAPSHOT, SnapshotConfig};
-use super::values::Values::{Boolean, Integer, Keys, List, Text, Words};
+use super::values::Values::{Boolean, Bytes, Integer, Keys, List, Text, Words};
 use crate::config::error::Report;
 use crate::config::read::Section;
 use crate::config::rules::{self, Everywhere};
@@ -89,7 +89,7 @@ static IPV6_PREFIX: Setting<u8> = key("ipv6_prefix", Integer(1, 128))
     .value(|config| json!(config.limits.ip_prefixes.v6))
     .typed();
 
-static NAME_BYTES: Setting<usize> = key("name_bytes", Integer(0, 1024))
+static NAME_BYTES: Setting<usize> = key("name_bytes", Bytes(0, 1024))
     .means("Bytes of each client identifier shown in the admin API, access log and traces. Use 0 if identifiers are secrets.")
     .or("128")
     .value(|config| json!(config.limits.name_bytes))

@@ -20,7 +20,7 @@ pub struct LogConfig {
 static FILTER: Setting<String> = key("filter", Text(&LOG_FILTER))
     .means(
         "Log level (`error`, `warn`, `info`, `debug`, `off`) or per-target levels (`info,weir=debug`). \
-         `trace` is treated as `debug`.",
+         `warning` is treated as `warn`, and `trace` as `debug`.",
     )
     // Starts, stops and what goes wrong; requests are not logged at this level.
     .or("info")

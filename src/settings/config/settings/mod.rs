@@ -59,10 +59,8 @@ use self::upstreams::UPSTREAM;
 use self::values::Values::{Keys, List, ListOfKeys, Text};
 use super::{RouteConfig, UpstreamConfig, consumers as consumer_list, rules as rule_list};
 
-#[cfg(test)]
-pub(super) use self::forms::Hides;
-pub(super) use self::forms::{Form, REDACTED};
-pub(super) use self::setting::{Absent, Held, Key, Setting, Settings};
+pub(super) use self::forms::{Form, Hides, REDACTED};
+pub(super) use self::setting::{Absent, Held, Key, References, Setting, Settings};
 pub(super) use self::values::{Values, share};
 
 /// The whole of a file.

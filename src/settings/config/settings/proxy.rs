@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::forms::NETWORK;
 use super::setting::{Setting, Settings, key, section};
-use super::values::Values::{Boolean, Duration as Between, Either, Integer, List, Text, Words};
+use super::values::Values::{Boolean, Bytes, Duration as Between, Either, Integer, List, Text, Words};
 use crate::config::check::Surroundings;
 use crate::config::clients::{ClientIpHeader, client_ip_header};
 use crate::config::error::did_you_mean;
@@ -132,7 +132,7 @@ static CONNECTIONS_MAX: Setting<usize> = key("connections_max", Integer(1, 1_000
     .until_restart()
     .typed();
 
-static MEMORY_BYTES_MAX: Setting<u64> = key("memory_bytes_max", Integer(16 << 20, 1 << 40))
+static MEMORY_BYTES_MAX: Setting<u64> = key("memory_bytes_max", Bytes(16 << 20, 1 << 40))
     .means("[Memory budget](http.md#memory-budget) of the process. New requests get 503 near it.")
     .or_else("85% of the cgroup limit or RAM")
     .value(|config| json!(config.proxy.memory_bytes_max))
@@ -191,14 +191,14 @@ static CONNECTIONS_PER_CLIENT_MAX: Setting<Option<usize>> = key(
 .until_restart()
 .typed();
 
-static REQUEST_LINE_BYTES_MAX: Setting<usize> = key("request_line_bytes_max", Integer(1024, 65_000))
+static REQUEST_LINE_BYTES_MAX: Setting<usize> = key("request_line_bytes_max", Bytes(1024, 65_000))
     .means("Maximum request line length (414).")
     // Room for the links that single sign-on makes; RFC 9112 §3 asks for 8,000 at least, nginx gives 8,192.
     .or("16384")
     .value(|config| json!(config.proxy.request_line_bytes_max))
     .typed();
 
-static HEADER_BYTES_MAX: Setting<usize> = key("header_bytes_max", Integer(8192, 1_048_576))
+static HEADER_BYTES_MAX: Setting<usize> = key("header_bytes_max", Bytes(8192, 1_048_576))
     .means("Maximum total size of request headers.")
     // Room for large cookies and tokens; a client cannot make a connection cost more memory than this.
     .or("65536")
@@ -221,7 +221,7 @@ static HEADER_READ_TIMEOUT: Setting<Duration> = key("header_read_timeout", Betwe
 
 static BODY_BYTES_MAX: Setting<Option<u64>> = key(
     "body_bytes_max",
-    Either(&[Words(&["unlimited"]), Integer(0, i64::MAX as u64)]),
+    Either(&[Words(&["unlimited"]), Bytes(0, i64::MAX as u64)]),
 )
 .means("Maximum request body size (413).")
 .or("unlimited")
@@ -237,7 +237,7 @@ static BODY_TIMEOUT: Setting<Duration> = key("body_timeout", Between("100ms", "1
     .value(|config| text(config.proxy.body_timeout).into())
     .typed();
 
-static BODY_RATE_MIN: Setting<u32> = key("body_rate_min", Integer(0, 1_048_576))
+static BODY_RATE_MIN: Setting<u32> = key("body_rate_min", Bytes(0, 1_048_576))
     .means("Minimum upload rate in bytes/s; 0 disables.")
     // Bytes a second, as Kestrel has it: below what a modem of 2400 baud sends, and far above a slow attack.
     .or("240")
@@ -258,7 +258,7 @@ static SEND_TIMEOUT: Setting<Duration> = key("send_timeout", Between("100ms", "1
     .value(|config| text(config.proxy.send_timeout).into())
     .typed();
 
-static SEND_RATE_MIN: Setting<u32> = key("send_rate_min", Integer(0, 1_048_576))
+static SEND_RATE_MIN: Setting<u32> = key("send_rate_min", Bytes(0, 1_048_576))
     .means("Minimum download rate in bytes/s; 0 disables.")
     // Bytes a second, as Kestrel and IIS have it for responses: what is too slow in one direction is in the other.
     .or("240")

@@ -220,7 +220,7 @@ pub(in crate::config) fn read(
                 report.wrong(&listen.at, problem, "use different ports");
             }
         }
-        if !listen.value.ip().is_loopback() && token.is_none() && !insecure {
+        if !listen.value.ip().is_loopback() && !section.has("token") && !insecure {
             report.wrong(
                 &listen.at,
                 format!(

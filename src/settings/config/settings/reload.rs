@@ -57,6 +57,7 @@ impl Config {
             .filter_map(|file| file.as_deref())
             .filter(|file| matches!(PemSource::from(*file), PemSource::File(_)))
             .map(Path::to_owned)
+            .chain(self.secret_files.iter().cloned())
             .collect()
     }
 }

@@ -82,7 +82,9 @@ pub(super) static ROUTE: Settings = section(
         PRESERVE_HOST.key,
         TLS_PASSTHROUGH.key,
         key("redirect", Keys(&REDIRECT)).means("HTTP redirect. Accepts the path keys of `rewrite`."),
-        key("respond", Keys(&RESPOND)).means("Fixed response."),
+        key("respond", Keys(&RESPOND))
+            .means("Fixed response.")
+            .sent_to_clients(),
     ],
 )
 .with(&[&MATCH, &TERMS]);

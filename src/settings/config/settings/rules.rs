@@ -123,7 +123,9 @@ pub(super) static RULE: Settings = section(
             .means("[Request cost](limits.md#request-cost), at most the smallest limit.")
             .or("1"),
         SHADOW.key,
-        key("denied", Keys(&DENIED)).means("[Custom 429 response](limits.md#customize-the-429-response)."),
+        key("denied", Keys(&DENIED))
+            .means("[Custom 429 response](limits.md#customize-the-429-response).")
+            .sent_to_clients(),
         key("headers", Words(&["kong", "ietf", "both", "none"]))
             .means("Rate limit header style override.")
             .or_else("`limits.headers`"),

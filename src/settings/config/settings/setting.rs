@@ -78,6 +78,7 @@ pub(crate) struct Key {
     /// Its value in a configuration, as a file would say it. None where a section above says it, or its keys do.
     pub(crate) value: Option<fn(&Config) -> Json>,
     pub(crate) held: Held,
+    pub(crate) references: References,
     /// One sentence or a few, in Markdown, without what `values` and `absent` say.
     pub(crate) meaning: &'static str,
 }
@@ -100,6 +101,17 @@ pub(crate) enum Held {
     Nothing,
     /// All of it, and of the settings below it.
     All,
+}
+
+/// The meaning of `${NAME}` and `${file:PATH}` in a setting whose value is redacted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum References {
+    /// A reference provides one value.
+    Value,
+    /// A reference provides one list item per line.
+    Lines,
+    /// The text is literal, here and in all settings below.
+    Literal,
 }
 
 /// A flag of `weir run`. Its environment variable follows from its name, and the end of its help from the default.
@@ -132,6 +144,7 @@ pub(crate) const fn key(name: &'static str, values: Values) -> Key {
         in_file: true,
         value: None,
         held: Held::Nothing,
+        references: References::Value,
         meaning: "",
     }
 }
@@ -181,6 +194,18 @@ impl Key {
     /// There is a variable for it, and no flag: other users can read the arguments of a process.
     pub(crate) const fn variable(mut self, variable: &'static str) -> Self {
         self.variable = Some(variable);
+        self
+    }
+
+    /// Clients receive the value, so it must not come from a secret.
+    pub(crate) const fn sent_to_clients(mut self) -> Self {
+        self.references = References::Literal;
+        self
+    }
+
+    /// A referenced file or variable holds one list item per line.
+    pub(crate) const fn one_per_line(mut self) -> Self {
+        self.references = References::Lines;
         self
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::setting::{Setting, Settings, key, section};
-use super::values::Values::{Boolean, Duration as Between, Integer, Share, Words};
+use super::values::Values::{Boolean, Bytes, Duration as Between, Integer, Share, Words};
 use super::values::share;
 use crate::config::json::text;
 use crate::config::read::Section;
@@ -101,7 +101,7 @@ static MIN_REPLICAS: Setting<u32> = key("min_replicas", Integer(1, 10_000))
     .value(|config| json!(config.sync.min_replicas))
     .typed();
 
-static DATAGRAM_BYTES: Setting<usize> = key("datagram_bytes", Integer(512, 65_000))
+static DATAGRAM_BYTES: Setting<usize> = key("datagram_bytes", Bytes(512, 65_000))
     .means(
         "Maximum UDP datagram size. The default avoids fragmentation at the minimum IPv6 MTU. Counter \
          updates use at most 21,845 bytes.",

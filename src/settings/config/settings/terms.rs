@@ -8,11 +8,13 @@ use super::forms::{
     PATTERN, REFERENCE, SIGN_IN_URL, VALUE,
 };
 use super::setting::{Setting, Settings, key, section};
-use super::values::Values::{Boolean, ByName, Duration as Between, Either, Integer, Keys, List, Text, Words};
+use super::values::Values::{
+    Boolean, ByName, Bytes, Duration as Between, Either, Integer, Keys, List, Text, Words,
+};
 
 pub(in crate::config) static BODY_BYTES_MAX: Setting<Option<u64>> = key(
     "body_bytes_max",
-    Either(&[Words(&["unlimited"]), Integer(0, u64::MAX)]),
+    Either(&[Words(&["unlimited"]), Bytes(0, u64::MAX)]),
 )
 .means("Maximum request body size (413), capped by `proxy.body_bytes_max`.")
 .or("unlimited")
@@ -40,7 +42,8 @@ pub(super) static TERMS: Settings = section(
             "response_headers",
             Either(&[Words(&["off"]), Keys(&RESPONSE_CHANGES)]),
         )
-        .means("Response header changes."),
+        .means("Response header changes.")
+        .sent_to_clients(),
         key("cors", Either(&[Words(&["off"]), Keys(&CORS)])).means("[CORS](plugins.md#cors) policy."),
         key(
             "ip_restriction",
@@ -86,6 +89,7 @@ static BASIC_AUTH: Settings = section(
     &[
         key("users", List(&Text(&HTPASSWD_LINE)))
             .means("Lines of an htpasswd file.")
+            .one_per_line()
             .required(),
         key("realm", Text(&LINE))
             .means("Realm of the challenge.")
@@ -176,7 +180,7 @@ static IP_RESTRICTION: Settings = section(
     "ip_restriction",
     &[
         key("allow", List(&Text(&NETWORK)))
-            .means("Allowlist.")
+            .means("Allowlist; must not be empty.")
             .or_else("all"),
         key("deny", List(&Text(&NETWORK))).means("Denylist; overrides `allow`."),
         key("status", Integer(400, 599))

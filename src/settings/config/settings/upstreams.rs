@@ -5,7 +5,9 @@ use std::time::Duration;
 use super::forms::{HASH_BY, HOST_NAME, NAME, PATH_AND_QUERY, PEM, SERVER, STATUSES};
 use super::setting::{Setting, Settings, key, section};
 use super::values::Values;
-use super::values::Values::{Boolean, Duration as Between, Either, Integer, Keys, List, Share, Text, Words};
+use super::values::Values::{
+    Boolean, Bytes, Duration as Between, Either, Integer, Keys, List, Share, Text, Words,
+};
 
 /// Statuses that tell of a server in trouble.
 const FAILURE: Values = Either(&[Integer(429, 429), Integer(500, 599)]);
@@ -135,7 +137,7 @@ pub(in crate::config) static TRIES: Setting<u32> = key("tries", Integer(1, 10))
     .or("3")
     .typed();
 
-pub(in crate::config) static REPLAY_BYTES_MAX: Setting<usize> = key("body_bytes_max", Integer(0, 16_777_216))
+pub(in crate::config) static REPLAY_BYTES_MAX: Setting<usize> = key("body_bytes_max", Bytes(0, 16_777_216))
     .means("Maximum body buffered for retries.")
     // Holds most bodies of APIs, and little beside what a connection may buffer anyway.
     .or("65536")

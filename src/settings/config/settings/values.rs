@@ -2,8 +2,8 @@
 
 use std::fmt::Display;
 
-use super::forms::Form;
-use super::setting::Settings;
+use super::forms::{Form, Hides};
+use super::setting::{Key, Settings};
 
 /// What may stand under a key.
 #[derive(Clone, Copy)]
@@ -16,6 +16,8 @@ pub(crate) enum Values {
     Boolean,
     /// A whole number from the first to the second.
     Integer(u64, u64),
+    /// A size in bytes from the first to the second, with an optional unit.
+    Bytes(u64, u64),
     /// A share from the first to the second, both in thousandths.
     Share(u32, u32),
     /// A duration from the first to the second.
@@ -48,6 +50,7 @@ impl Values {
             // What only the type of the number bounds.
             Self::Integer(low, high) if *high >= i64::MAX as u64 => format!("{} or more", grouped(*low)),
             Self::Integer(low, high) => range(grouped(*low), grouped(*high)),
+            Self::Bytes(low, high) => format!("size, {}", Self::Integer(*low, *high).in_words()),
             Self::Share(low, high) => range(share(*low), share(*high)),
             Self::Duration(low, high) => range(low, high),
             Self::Either(several) => {
@@ -60,6 +63,38 @@ impl Values {
             Self::ByName(item) => format!("map of {}", item.in_words()),
             Self::Anything => "any".to_owned(),
         }
+    }
+
+    /// Returns the values of the mapping key `name` below these, and its entry unless the operator chooses the names.
+    pub(crate) fn child(&self, name: &str) -> Option<(Self, Option<&'static Key>)> {
+        match self {
+            Self::Keys(section) | Self::ListOfKeys(section) => {
+                let key = section.all_keys().find(|key| key.name == name)?;
+                Some((key.values, Some(key)))
+            }
+            Self::ByName(item) => Some((**item, None)),
+            Self::List(item) => item.child(name),
+            Self::Either(several) => several.iter().find_map(|one| one.child(name)),
+            _ => None,
+        }
+    }
+
+    /// Returns the form of a text in this place, if it is wholly or partly redacted.
+    pub(crate) fn secret_form(&self) -> Option<&'static Form> {
+        match self {
+            Self::Text(form) => Some(*form).filter(|form| !matches!(form.hides, Hides::Nothing)),
+            Self::List(item) => item.secret_form(),
+            Self::Either(several) => several.iter().find_map(Self::secret_form),
+            _ => None,
+        }
+    }
+
+    /// Whether a scalar or a list of scalars is valid in this place.
+    pub(crate) fn is_scalar_or_list(&self) -> bool {
+        !matches!(
+            self,
+            Self::Keys(_) | Self::ListOfKeys(_) | Self::ByName(_) | Self::Anything
+        )
     }
 
     /// The sections that may stand here, each with what its keys have before them in a path.

@@ -137,8 +137,9 @@ fn each_wrong_value_is_reported_with_its_place_key_and_remedy() {
             "w.yaml:3:18: proxy.workers: `0` is out of range; use 1 to 256",
         ),
         (
-            "proxy: {body_bytes_max: 1MB}",
-            "w.yaml:3:25: proxy.body_bytes_max: invalid integer `1MB`; or use `unlimited`",
+            "proxy: {body_bytes_max: big}",
+            "w.yaml:3:25: proxy.body_bytes_max: invalid size `big`; use a number of bytes, or a size such as \
+             `10MB` or `512Mi`, or `unlimited`",
         ),
         (
             "proxy: {connections_per_client_max: 0}",
@@ -317,10 +318,15 @@ fn text_that_is_no_plain_yaml_tree_is_refused_at_its_place() {
     );
     let huge = format!("# {}", "x".repeat(FILE_BYTES_MAX));
     for (text, expected) in [
-        ("a: [\n", "w.yaml:1:4: invalid YAML: unclosed bracket '['"),
+        (
+            "a: [\n",
+            "w.yaml:1:4: invalid YAML: unclosed bracket '[' (in `a: …`); close each `[` and `{`, and separate the \
+             items with commas",
+        ),
         (
             "a: *nowhere",
-            "w.yaml:1:4: invalid YAML: while parsing node, found unknown anchor",
+            "w.yaml:1:4: invalid YAML: while parsing node, found unknown anchor (in `a: …`); define the anchor \
+             above with `&NAME`, or quote a value that starts with `*`",
         ),
         (
             "a: &x [*x]",

@@ -105,6 +105,87 @@ fn each_ineffective_setting_gets_one_warning_at_its_key() {
             issuer("https://cloud.google.com/iap") + &route("auth: {from: jwt}"),
             "all of its customers",
         ),
+        (
+            route("request_headers: {set: {x-plan: free}}") + &rule("exempt: 'header:x-plan=pro'"),
+            "rules[1].exempt: clients choose the `x-plan`",
+        ),
+        (
+            issuer("a")
+                + &route("auth: {from: jwt}, request_headers: {default: {x-plan: $(claims.plan)}}")
+                + &rule("by: 'header:x-plan'"),
+            "clients choose the `x-plan`",
+        ),
+        (
+            route("request_query: {set: {plan: free}}") + &rule("by: 'query:plan'"),
+            "before `request_query` sets it",
+        ),
+        (rule("by: 'header:x-consumer-id'"), "set `auth` on the routes"),
+        (rule("for: 'header:x-forwarded-proto=http'"), "clients can evade"),
+        (
+            "limits: {deny: 'header:x-real-ip=192.0.2.1'}".to_owned(),
+            "limits.deny: clients can evade",
+        ),
+        (
+            route("auth: on, headers: {x-consumer-groups: admin}"),
+            "which any client can send",
+        ),
+        (
+            route("path_prefix: /admin, auth: on}, {name: s, upstream: app, priority: 1"),
+            "the access rules of route `r` are bypassed",
+        ),
+        (
+            route("ip_restriction: {allow: 10.0.0.0/8, deny: 0.0.0.0/0}"),
+            "`deny` covers it",
+        ),
+        (
+            "routes: [{name: r, respond: {status: 200}}]\n".to_owned() + &rule("upstream: app"),
+            "no route forwards to this upstream",
+        ),
+        (
+            format!("consumers: [{{name: c, basic: {{u: 'sha256:{:064}'}}}}]\n", 0)
+                + &route("auth: {from: bearer}"),
+            "add `basic` to `auth.from`",
+        ),
+        (
+            "cluster: {seeds: '10.0.0.2:7946'}".to_owned(),
+            "cannot join `10.0.0.2:7946`",
+        ),
+        (
+            "cluster: {dns: 'weir-peers:7946'}".to_owned(),
+            "is a loopback address",
+        ),
+        (
+            "proxy: {trusted_proxies: 0.0.0.0/0}".to_owned(),
+            "trusts every client",
+        ),
+        (
+            "rules: [{name: a, windows: 5/month}]".to_owned(),
+            "set `limits.snapshot.path`",
+        ),
+        ("proxy: {client_ip_header: forwarded}".to_owned(), "has no effect"),
+        (
+            "ratelimit: {token: t}".to_owned(),
+            "`ratelimit.listen` is not set",
+        ),
+        ("tracing: {sample: 1}".to_owned(), "`tracing.endpoint` is not set"),
+        (
+            "kubernetes: {namespaces: shop}".to_owned(),
+            "`kubernetes.enabled`",
+        ),
+        (
+            rule("mode: gossip, when_without_share: local"),
+            "is not `bounded`",
+        ),
+        (
+            route("tls_passthrough: true, cors: {max_age: 1m}"),
+            "routes[0].cors: has no effect",
+        ),
+        (
+            route("auth: {from: bearer, each_kind: true}"),
+            "only one credential type",
+        ),
+        (route("hosts: []"), "matches all hosts"),
+        ("rules:".to_owned(), "rules: has no value"),
     ] {
         let found = warnings(&format!("{BASE}{text}"));
         assert!(
@@ -124,6 +205,13 @@ fn effective_settings_and_the_examples_get_no_warning() {
         route("scheme: https")
             + "listen: [{address: '127.0.0.1:1', tls: {certificates: [{cert: a, key: b}]}}]",
         route("path_prefix: /api") + &rule("for: 'path:/api/login'"),
+        issuer("a")
+            + &route("auth: {from: jwt}, request_headers: {set: {x-plan: $(claims.plan)}}")
+            + &rule("by: 'header:x-consumer-groups', for: 'header:x-plan=pro'"),
+        route("request_headers: {set: {authorization: Bearer a}}") + &rule("by: 'header:authorization'"),
+        route("path_prefix: /admin, auth: on}, {name: s, upstream: app, path_prefix: /ad, priority: 1"),
+        "cluster: {seeds: ['127.0.0.2:1', 'localhost:1', '[::1]:1']}".to_owned(),
+        "tracing: {sample: 0.01}\nkubernetes: {enabled: false, take_over: []}".to_owned(),
     ];
     let own = own.map(|text| (text.clone(), format!("{BASE}{text}")));
     let found = own

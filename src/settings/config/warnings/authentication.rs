@@ -2,7 +2,7 @@
 
 use super::Warnings;
 use crate::config::{Config, RouteConfig};
-use crate::consumers::{Source, TokenTerms};
+use crate::consumers::{Credential, CredentialKind, Source, TokenTerms};
 
 /// Issuers that sign tokens for anyone who creates an account or project there.
 const SHARED_ISSUERS: [&str; 6] = [
@@ -67,6 +67,28 @@ fn check_usage(config: &Config, warnings: &mut Warnings<'_>) {
     if (has_issuers || has_keys) && config.routes.iter().all(|route| route.auth.is_none()) {
         let problem = "no route checks these credentials, so all routes are public";
         return warnings.add("consumers", problem, "set `auth` in `all_routes` or on a route");
+    }
+    let sources = || {
+        config
+            .routes
+            .iter()
+            .flat_map(|route| &route.auth)
+            .flat_map(|auth| &auth.from)
+    };
+    let credentials = || config.consumers.iter().flat_map(|consumer| &consumer.credentials);
+    let is_key = |credential: &Credential| credential.kind == CredentialKind::Key;
+    if !credentials().all(is_key) && !sources().any(|source| *source == Source::Basic) {
+        let problem = "`basic` credentials are configured, but no route accepts them";
+        warnings.add("consumers", problem, "add `basic` to `auth.from`");
+    }
+    if credentials().any(is_key) && sources().all(|source| matches!(source, Source::Token(_) | Source::Basic))
+    {
+        let problem = "API keys are configured, but no route accepts them";
+        warnings.add(
+            "consumers",
+            problem,
+            "add `header:x-api-key` or `bearer` to `auth.from`",
+        );
     }
     match config.routes.iter().position(accepts_tokens) {
         None if has_issuers => {

@@ -1,8 +1,8 @@
 //! TLS passthrough and session cookies that other settings defeat, or that defeat other settings.
 
 use super::Warnings;
+use super::rules::applies_to;
 use crate::config::{Balance, Config, HashBy, RouteConfig};
-use weir_core::limit::RuleScope;
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     for (index, route) in config.routes.iter().enumerate() {
@@ -28,12 +28,12 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
 }
 
 fn check_passthrough(config: &Config, route: &RouteConfig, key: &str, warnings: &mut Warnings<'_>) {
-    let applies = |scope: &RuleScope| match scope {
-        RuleScope::Routes(names) => names.contains(&route.name),
-        RuleScope::Upstream(name) => route.upstream() == Some(name),
-        RuleScope::Everything => true,
-    };
-    if let Some(rule) = config.limits.rules.iter().find(|rule| applies(&rule.scope)) {
+    if let Some(rule) = config
+        .limits
+        .rules
+        .iter()
+        .find(|rule| applies_to(&rule.scope, route))
+    {
         let problem = format!(
             "rule `{}` does not apply to TLS passthrough connections",
             rule.name

@@ -1,6 +1,7 @@
 //! Routes that match or serve less than they appear to.
 
 use http::StatusCode;
+use ipnet::IpNet;
 
 use super::Warnings;
 use super::paths::{is_glob, pattern_syntax};
@@ -18,6 +19,20 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         {
             let problem = format!("`body_bytes_max` has no effect above `proxy.body_bytes_max` ({global})");
             warnings.add(&key, problem, "raise `proxy.body_bytes_max`");
+        }
+        if let Some(restriction) = &route.terms.ip_restriction {
+            let is_denied =
+                |allowed: &&IpNet| restriction.deny.iter().any(|denied| denied.contains(*allowed));
+            if let Some(network) = restriction.allow.iter().find(is_denied) {
+                let problem = format!(
+                    "allowing `{network}` has no effect, because `deny` covers it and takes precedence"
+                );
+                warnings.add(
+                    &key,
+                    problem,
+                    "remove the `deny` entry: `allow` already rejects all other addresses",
+                );
+            }
         }
         if needs_https(route) && !can_receive_https(config, route) {
             without_tls.push((key, route));

@@ -9,15 +9,6 @@ use crate::config::{Config, PathMatch, RouteConfig, shown};
 use weir_core::limit::{CountBy, Rule, RuleScope, Who};
 use weir_core::replication::codec::FRAME_VERSION_LEASES;
 
-/// Headers that name the client's address, and that any client can set.
-const ADDRESS_HEADERS: [&str; 5] = [
-    "cf-connecting-ip",
-    "forwarded",
-    "true-client-ip",
-    "x-forwarded-for",
-    "x-real-ip",
-];
-
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     let limits = &config.limits;
     let everywhere = [("limits.exempt", &limits.exempt), ("limits.deny", &limits.deny)];
@@ -25,13 +16,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         check_paths(named, key, || config.routes.iter().collect(), warnings);
     }
     check_sharing(config, warnings);
-    // Overrides precede their rule, and share its position in the file.
-    let mut index = 0;
-    for rule in limits
-        .rules
-        .iter()
-        .filter(|rule| rule.count_by != CountBy::Descriptor)
-    {
+    for (index, rule) in positioned(config) {
         let routes = || routes_of(config, rule);
         let own = if rule.overrides.is_some() {
             "overrides"
@@ -42,9 +27,36 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             check_paths(named, &format!("rules[{index}].{name}"), routes, warnings);
         }
         if rule.overrides.is_none() {
+            if matches!(rule.scope, RuleScope::Upstream(_)) && routes().is_empty() {
+                let problem = "the rule never applies, because no route forwards to this upstream";
+                warnings.add(
+                    &format!("rules[{index}].upstream"),
+                    problem,
+                    "name the upstream of a route",
+                );
+            }
             check_key(rule, &format!("rules[{index}].by"), routes, warnings);
-            index += 1;
         }
+    }
+}
+
+/// Returns the rules and their overrides, each with its index in `rules`.
+pub(super) fn positioned(config: &Config) -> impl Iterator<Item = (usize, &Rule)> {
+    let rules = config.limits.rules.iter();
+    let rules = rules.filter(|rule| rule.count_by != CountBy::Descriptor);
+    // Overrides precede their rule, and share its position in the file.
+    rules.scan(0, |next, rule| {
+        let index = *next;
+        *next += usize::from(rule.overrides.is_none());
+        Some((index, rule))
+    })
+}
+
+pub(super) fn applies_to(scope: &RuleScope, route: &RouteConfig) -> bool {
+    match scope {
+        RuleScope::Everything => true,
+        RuleScope::Routes(names) => names.contains(&route.name),
+        RuleScope::Upstream(name) => route.upstreams().any(|one| one == name),
     }
 }
 
@@ -133,12 +145,6 @@ fn check_key<'c>(
                     "requests are counted by IP address instead of `{part}`, because no route in scope has `auth`"
                 );
                 warnings.add(key, problem, "set `auth`, or use `by: ip`");
-            }
-            CountBy::Header(name) if ADDRESS_HEADERS.contains(&name.as_str()) => {
-                let problem = format!(
-                    "clients can evade this limit by sending their own `{name}`, unless a proxy replaces it"
-                );
-                warnings.add(key, problem, "use `by: ip` with `proxy.trusted_proxies`");
             }
             _ => {}
         }

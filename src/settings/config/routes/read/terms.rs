@@ -125,6 +125,10 @@ impl Reader<'_> {
     }
 
     fn ip_restriction(self, section: &mut Section<'_>) -> Option<IpRestriction> {
+        section.reject_empty(
+            "allow",
+            "add a CIDR range, or remove the key to admit all addresses; `deny: [0.0.0.0/0, \"::/0\"]` admits none",
+        );
         let allow = section.values("allow", network).map(values).unwrap_or_default();
         let deny = section.values("deny", network).map(values).unwrap_or_default();
         if !section.has("allow") && !section.has("deny") {
@@ -141,10 +145,11 @@ impl Reader<'_> {
     }
 
     fn user_agents(self, section: &mut Section<'_>) -> Option<UserAgents> {
-        let allow = section
-            .values("allow", agent_pattern)
-            .map(values)
-            .unwrap_or_default();
+        let allowed = |text: &str| match text {
+            "" => wrong("an empty pattern would allow every user agent", "remove it"),
+            text => agent_pattern(text),
+        };
+        let allow = section.values("allow", allowed).map(values).unwrap_or_default();
         let deny = section
             .values("deny", agent_pattern)
             .map(values)

@@ -1,0 +1,69 @@
+//! Secret settings outside the configuration file: `WEIR_*_FILE` variables, and flags or variables that are empty.
+
+use std::path::Path;
+
+use weir_settings::config::{Argument, Layer, Origin, SecretSources, arguments};
+
+use super::RunArgs;
+use super::load::variable_value;
+
+/// The environment and file system of this process.
+pub(super) const SOURCES: SecretSources<'static> = SecretSources {
+    variable: &weir_io::secrets::variable,
+    file: &weir_io::secrets::file,
+};
+
+/// Returns each secret setting with the variable that names its file, as Docker images do.
+pub(super) fn file_variables() -> impl Iterator<Item = (&'static Argument, String)> {
+    let secrets = arguments().iter().filter(|argument| argument.is_secret);
+    secrets.map(|argument| (argument, format!("{}_FILE", argument.variable)))
+}
+
+/// Reads the secret from the file that `{variable}_FILE` names, if that is set.
+pub(super) fn from_file_variable(variable: &str) -> anyhow::Result<Option<String>> {
+    let variable = format!("{variable}_FILE");
+    let secret = variable_value(&variable).map(|path| SOURCES.read_file(Path::new(&path)));
+    secret
+        .transpose()
+        .map_err(|problem| anyhow::anyhow!("{variable}: {problem}"))
+}
+
+impl RunArgs {
+    /// Adds the secrets that `_FILE` variables name, and reports secrets that are set but empty.
+    pub(super) fn add_secret_files(&self, layer: &mut Layer) {
+        for (argument, file_variable) in file_variables() {
+            let value = match argument.flag {
+                Some(flag) => self.given_or_empty(flag).pop(),
+                None => std::env::var(&argument.variable).ok(),
+            };
+            let origin = Origin::Variable(file_variable.clone().into());
+            // `WEIR_GOSSIP_KEY_FILE` is a setting itself.
+            let is_setting = arguments().iter().any(|other| other.variable == file_variable);
+            match (value.as_deref(), std::env::var(&file_variable).ok().as_deref()) {
+                (Some(""), None | Some("")) => {
+                    layer.warn(argument.origin(), EMPTY, "set a value, or unset it");
+                }
+                (None, Some("")) => layer.warn(origin, EMPTY, "set a path, or unset it"),
+                (_, None | Some("")) => {}
+                _ if is_setting => {}
+                (None | Some(""), Some(path)) => {
+                    layer.set_from_file(&argument.path, origin, Path::new(path), SOURCES);
+                }
+                (Some(_), Some(_)) => {
+                    let problem = format!("cannot be combined with {}", argument.origin());
+                    layer.refuse(origin, &problem, "remove one of them");
+                }
+            }
+            // An empty variable is how Compose leaves it unset, but an empty flag is an unset shell variable.
+            if value.as_deref() == Some("") && std::env::var_os(&argument.variable).is_none() {
+                layer.refuse(
+                    argument.origin(),
+                    "the secret is empty",
+                    "set a value, or remove the flag",
+                );
+            }
+        }
+    }
+}
+
+const EMPTY: &str = "is empty, so it sets no secret";
