@@ -7,6 +7,8 @@
     reason = "a test of a process: it waits by a real clock, and ends where a step fails"
 )]
 
+#[path = "operations/access.rs"]
+mod access;
 #[path = "operations/limits.rs"]
 mod limits;
 

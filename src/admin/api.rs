@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use http::header::{
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::body::Body;
+use hyper::body::{Body, Incoming};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -139,6 +140,21 @@ impl Api {
             token: token.map(|token| TokenDigest::of(token.as_bytes())),
             sweeps: Sweeps::new(),
         }
+    }
+
+    /// Answers one request, and logs it with the address of its `caller` if it changed something.
+    pub(super) async fn handle_logged(
+        &self,
+        request: Request<Incoming>,
+        caller: SocketAddr,
+    ) -> AdminResponse {
+        let (method, uri) = (request.method().clone(), request.uri().clone());
+        let response = self.handle(request).await;
+        let is_preview = rule_of(uri.path()).is_some_and(|(path, _)| path == PREVIEW);
+        if !method.is_safe() && !is_preview && response.status().is_success() {
+            weir_io::log::info!(%caller, %method, path = uri.path(), "change made through the admin API");
+        }
+        response
     }
 
     /// Answers one request, within [`TIMEOUT`].

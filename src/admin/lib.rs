@@ -264,9 +264,9 @@ async fn accept_loop(listener: TcpListener, api: Arc<api::Api>, mut stop: watch:
         tokio::select! {
             () = stopped(&mut stop) => break,
             (slot, accepted) = accepted => match accepted {
-                Ok((stream, _)) => {
+                Ok((stream, caller)) => {
                     is_exhausted = false;
-                    let serving = serve_connection(stream, Arc::clone(&api), stop.clone());
+                    let serving = serve_connection(stream, caller, Arc::clone(&api), stop.clone());
                     connections.spawn(async move {
                         serving.await;
                         drop(slot);
@@ -292,10 +292,15 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await;
 }
 
-async fn serve_connection(stream: TcpStream, api: Arc<api::Api>, mut stop: watch::Receiver<bool>) {
+async fn serve_connection(
+    stream: TcpStream,
+    caller: SocketAddr,
+    api: Arc<api::Api>,
+    mut stop: watch::Receiver<bool>,
+) {
     let service = service_fn(move |request| {
         let api = Arc::clone(&api);
-        async move { Ok::<_, Infallible>(api.handle(request).await) }
+        async move { Ok::<_, Infallible>(api.handle_logged(request, caller).await) }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())

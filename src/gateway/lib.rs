@@ -267,6 +267,7 @@ impl Gateway {
             None => ratelimit.as_ref().map(RatelimitService::metrics),
         };
         let reloads = Arc::<ReloadCounts>::default();
+        reloads.set_evasion(config.evasion());
         let parts = problems::Parts {
             reloads: Arc::clone(&reloads),
             proxy: Arc::clone(&proxy_metrics),

@@ -20,9 +20,19 @@ pub(super) struct ReloadCounts {
     pub(super) refusal: ArcSwapOption<String>,
     /// The time at which the active configuration was read, in Unix milliseconds.
     since: AtomicU64,
+    /// The first way in which clients can evade a rule of the active configuration.
+    evasion: ArcSwapOption<String>,
 }
 
 impl ReloadCounts {
+    pub(super) fn set_evasion(&self, evasion: Option<String>) {
+        self.evasion.store(evasion.map(Arc::new));
+    }
+
+    pub(super) fn evasion(&self) -> Option<String> {
+        self.evasion.load().as_deref().cloned()
+    }
+
     /// Records that the active configuration was read now.
     pub(super) fn note_read(&self) {
         self.since.store(wall_clock().0, Relaxed);

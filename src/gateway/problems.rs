@@ -44,7 +44,11 @@ impl Parts {
         proxy
             .problems()
             .track(Problem::MemoryPressure, proxy.shed_for_memory());
+        if let Some(address) = proxy.untrusted_proxy().map(|address| address.to_string()) {
+            proxy.problems().notice(Problem::ProxyNotTrusted { address });
+        }
         let mut problems = Vec::new();
+        problems.extend(self.reloads.evasion().map(|why| Problem::RuleEvadable { why }));
         problems.extend(self.reloads.refusal().map(|why| Problem::ReloadRefused { why }));
         problems.extend(
             proxy

@@ -204,6 +204,7 @@ impl Gateway {
             successor,
             shown,
             digest,
+            evasion,
         } = prepared?;
         let listen = successor.addresses();
         let filter = successor.config().log.filter.clone();
@@ -222,6 +223,7 @@ impl Gateway {
         };
         let former = tokio::task::spawn_blocking(publish).await?;
         self.proxy.renew_addresses();
+        self.reloads.set_evasion(evasion);
         let mut told = Ok(());
         if digest != former {
             told = self.cluster.set_config_digest(digest).await;
@@ -249,6 +251,7 @@ struct Prepared {
     successor: Successor,
     shown: Shown,
     digest: String,
+    evasion: Option<String>,
 }
 
 impl Read {
@@ -263,6 +266,7 @@ impl Read {
             };
             Prepared {
                 digest: successor.config().digest(),
+                evasion: successor.config().evasion(),
                 shown: addresses.shown_in(successor.config()),
                 successor,
             }

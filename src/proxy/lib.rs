@@ -48,6 +48,7 @@ mod tls;
 #[cfg_attr(not(feature = "otlp"), path = "trace_disabled.rs")]
 mod trace;
 mod untrusted;
+mod untrusted_proxies;
 mod upstream;
 mod write_through;
 

@@ -12,6 +12,7 @@ use super::memory::MemoryBudget;
 use super::upstream::{UpstreamReading, Upstreams};
 
 use super::tallies::{Count, Responses, RouteName, Tallies, Tally, add_all};
+use super::untrusted_proxies::{Traffic, UntrustedProxies};
 use weir_io::metrics::{Metric, counter, gauge, histogram};
 use weir_io::problem::Problems;
 use weir_node::{DecisionCounts, DenialReading};
@@ -36,6 +37,7 @@ pub struct ProxyMetrics {
     refused_certificates: AtomicU64,
     problems: Arc<Problems>,
     memory: MemoryBudget,
+    pub(super) untrusted_proxies: UntrustedProxies,
 }
 
 /// How an upstream failed a request.
@@ -411,6 +413,12 @@ impl ProxyMetrics {
                 }
             },
         ),
+        counter(
+            "untrusted_forwarded_requests",
+            &[],
+            "Requests whose forwarding header was ignored, because their source is not a [trusted proxy](client-ip.md)",
+            |it, to| to.one(it.sum(|shard| &shard.forwarded_untrusted)),
+        ),
         counter("mirrored_requests", &[], "Requests mirrored", |it, to| {
             to.one(it.sum(|shard| &shard.mirrored));
         }),
@@ -452,6 +460,7 @@ impl ProxyMetrics {
             refused_certificates: AtomicU64::default(),
             problems: Arc::default(),
             memory: MemoryBudget::new(),
+            untrusted_proxies: UntrustedProxies::default(),
         }
     }
 
@@ -471,6 +480,18 @@ impl ProxyMetrics {
     #[must_use]
     pub fn problems(&self) -> &Arc<Problems> {
         &self.problems
+    }
+
+    /// Returns the address of a load balancer that is probably missing from `proxy.trusted_proxies`, if there is new evidence.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn untrusted_proxy(&self) -> Option<std::net::IpAddr> {
+        let totals = Traffic {
+            forwarded: self.sum(|shard| &shard.forwarded_untrusted),
+            direct: self.sum(|shard| &shard.direct_connections),
+        };
+        self.untrusted_proxies
+            .detect(totals, weir_io::clock::wall_clock())
     }
 
     /// Returns the number of requests and connections that were shed to stay within the memory budget.
@@ -634,6 +655,9 @@ pub(super) struct Shard {
     /// Requests rejected and connections closed because of the memory budget.
     pub(super) memory_rejected: Count,
     pub(super) memory_closed: Count,
+    /// The totals of [`Traffic`].
+    pub(super) forwarded_untrusted: Count,
+    pub(super) direct_connections: Count,
     pub(super) upstream_connections: Count,
     pub(super) tls_handshakes: Count,
     /// Copies of requests that were sent, and that were not.

@@ -32,6 +32,8 @@ pub struct ProxyShared {
     pub(crate) consumers: Directory,
     /// Some route asks requests whom they are from, and no client may say it for them.
     pub(crate) authenticates: bool,
+    /// Whether a limit or an access rule depends on the client's address.
+    pub(crate) uses_client_address: bool,
     pub(crate) upstreams: Arc<Upstreams>,
     header_names: Arc<HeaderNames>,
     pub(crate) access_log: Option<Arc<AccessLog>>,
@@ -129,6 +131,7 @@ impl ProxyShared {
             routes: config.routes.iter().map(state).collect(),
             router,
             credentials: sources_in_queries(&config.routes),
+            uses_client_address: crate::untrusted_proxies::uses_client_address(&config),
             authenticates: config.routes.iter().any(|route| route.auth.is_some()),
             consumers,
             header_names: limiter.header_names(),

@@ -85,6 +85,8 @@ pub enum Problem {
     // Configuration.
     /// The last reload failed.
     ReloadRefused { why: String },
+    /// Clients can evade a limit or an access rule of the active configuration.
+    RuleEvadable { why: String },
     /// A condition of `weir ratelimit`.
     Service {
         condition: ServiceProblem,
@@ -108,6 +110,8 @@ pub enum Problem {
     SigningKeysStale { url: String, why: String },
     /// Requests or connections were recently shed to stay within the memory budget.
     MemoryPressure,
+    /// Requests recently had forwarding headers from an address that is not a trusted proxy.
+    ProxyNotTrusted { address: String },
 }
 
 impl Problem {
@@ -358,6 +362,20 @@ impl Problem {
                 "signing-keys-stale",
                 format!("the signing keys at {url} cannot be refreshed on {nodes}: {why}"),
                 "check the issuer; cached keys remain in use until the node restarts",
+            ),
+            Self::RuleEvadable { why } => Finding::new(
+                Note,
+                "rule-evadable",
+                format!("a limit or access rule on {nodes} may not work as intended: {why}"),
+                "run `weir check` for all warnings and their remedies",
+            ),
+            Self::ProxyNotTrusted { address } => Finding::new(
+                Soon,
+                "proxy-not-trusted",
+                format!(
+                    "{address} forwards requests to {nodes} but is not a trusted proxy, so IP limits and allowlists treat all of its clients as one"
+                ),
+                "if it is your load balancer or CDN, add its address range to `proxy.trusted_proxies` (--trusted-proxy)",
             ),
             Self::MemoryPressure => Finding::new(
                 Now,

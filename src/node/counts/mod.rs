@@ -1,5 +1,6 @@
 //! Counts the decisions of an entry point, in total and for each rule.
 
+mod bans;
 mod denials;
 mod tallies;
 mod unenforced;
@@ -17,6 +18,7 @@ use weir_io::clock::wall_clock;
 use weir_io::problem::NOTICE;
 use weir_settings::config::Config;
 
+use self::bans::BanLog;
 use self::denials::Denials;
 use self::unenforced::UnenforcedRules;
 use self::waits::WaitCounts;
@@ -29,6 +31,7 @@ pub struct DecisionCounts {
     outcomes: Tally<Outcomes>,
     admitted: Tallies<String, AtomicU64>,
     denials: Denials,
+    bans: BanLog,
     waits: WaitCounts,
     unenforced: UnenforcedRules,
     without_slot: AtomicU64,
@@ -87,6 +90,7 @@ impl DecisionCounts {
             outcomes: Tally::new(workers),
             admitted: Tallies::new(workers),
             denials: Denials::default(),
+            bans: BanLog::default(),
             waits: WaitCounts::default(),
             unenforced: UnenforcedRules::default(),
             without_slot: AtomicU64::new(0),
@@ -246,6 +250,14 @@ impl RuleCounters {
         let now = wall_clock();
         if let Some(rule) = self.rules.get(state.rule) {
             self.counts.denials.denied(&rule.name, decision.reason, now);
+            // The denial that causes a ban creates its row. Later ones have the ban as their reason.
+            if decision.created
+                && matches!(decision.reason, DenialReason::Limit | DenialReason::InFlight)
+                && let Some(key) = key
+                && let Some(until) = self.limiter.banned_until(state.rule, key, now)
+            {
+                self.counts.bans.record(&self.limiter, rule, key, until, now);
+            }
         }
         key.is_some_and(|key| self.limiter.denied_keys().count(key, state, now))
     }

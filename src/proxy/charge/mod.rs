@@ -21,8 +21,10 @@ use weir_core::limit::{
     Charge, CountBy, DenialReason, Hits, Identity, IdentityHasher, IpPrefixes, Rule, RuleScope, RuleSet,
     Rules,
 };
-use weir_settings::config::{Config, CounterNames, RouteConfig};
-use weir_settings::consumers::{Caller, Directory};
+use weir_settings::config::{
+    Config, CounterNames, Forward, RouteConfig, headers_of_clients, headers_of_rule,
+};
+use weir_settings::consumers::{Caller, Directory, FIELDS as CONSUMER_HEADERS};
 use who::{Gate, Passage};
 
 /// The charges of one request; four rules are decided without an allocation.
@@ -58,6 +60,10 @@ pub(super) struct RuleBook<'c> {
     of_upstreams: HashMap<String, Vec<usize>>,
     of_all: Vec<usize>,
     everywhere: Option<Arc<Gate>>,
+    /// The headers that `everywhere` reads.
+    everywhere_headers: Vec<HeaderName>,
+    /// Without any authentication, consumer headers pass through, for example from a gateway in front.
+    sets_consumer_headers: bool,
     prefixes: IpPrefixes,
     names: &'c CounterNames,
 }
@@ -66,6 +72,7 @@ impl<'c> RuleBook<'c> {
     /// What `config` says of the rules `in_force`, with the consumers of `directory`.
     pub(super) fn new(whole: &'c Config, in_force: &Rules, directory: &Directory) -> Self {
         let (config, names) = (&whole.limits, &whole.counter_names);
+        let sets_consumer_headers = whole.routes.iter().any(|route| route.auth.is_some());
         let named = config.rules.iter().enumerate();
         let order: HashMap<&str, usize> = named.map(|(at, rule)| (rule.name.as_str(), at)).collect();
         let with_gate = |(place, rule): (usize, &Rule)| {
@@ -79,6 +86,10 @@ impl<'c> RuleBook<'c> {
             of_upstreams: HashMap::new(),
             of_all: Vec::new(),
             everywhere: Gate::new([&[], &[]], &config.exempt, &config.deny, directory),
+            everywhere_headers: (headers_of_clients(&config.exempt).chain(headers_of_clients(&config.deny)))
+                .cloned()
+                .collect(),
+            sets_consumer_headers,
             prefixes: config.ip_prefixes,
             rules,
             names,
@@ -96,6 +107,25 @@ impl<'c> RuleBook<'c> {
             }
         }
         book
+    }
+
+    /// Returns the headers among those `read` by rules that Weir sets on `route` after authentication.
+    fn identity_headers<'h>(
+        &self,
+        route: &RouteConfig,
+        read: impl Iterator<Item = &'h HeaderName>,
+    ) -> Box<[HeaderName]> {
+        let mut names = Vec::new();
+        for name in read {
+            // The authentication service's values are already in the request.
+            let is_copied = (route.terms.external_auth.iter()).any(|auth| auth.copy_headers.contains(name));
+            let is_consumer = self.sets_consumer_headers && CONSUMER_HEADERS.contains(name) && !is_copied;
+            let mut claimed = route.action.forwards().flat_map(Forward::claim_headers);
+            if !names.contains(name) && (is_consumer || claimed.any(|claimed| claimed == name)) {
+                names.push(name.clone());
+            }
+        }
+        names.into()
     }
 
     /// The rules that apply to requests of `route` for `upstream`, in their order. It takes no look at those for others: there may
@@ -131,6 +161,8 @@ pub(super) struct ChargePlan {
     decides_plainly: bool,
     /// Fields of responses that speak to Weir alone.
     hidden: Box<[HeaderName]>,
+    /// The headers that rules read and that authentication determines.
+    identity_headers: Box<[HeaderName]>,
 }
 
 struct Planned {
@@ -202,8 +234,11 @@ impl ChargePlan {
             let next = entries.len() + set.len();
             entries.extend(set.into_iter().map(|planned| Planned { next, ..planned }));
         }
+        let read = applying.iter().flat_map(|(_, rule, _)| headers_of_rule(rule));
+        let read = read.map(|(_, name)| name).chain(&book.everywhere_headers);
         Self {
             entries,
+            identity_headers: book.identity_headers(route, read),
             everywhere: book.everywhere.clone(),
             decides_plainly: applying.iter().all(|(_, rule, _)| rule.options.decides_plainly()),
             hidden: applying
@@ -212,6 +247,12 @@ impl ChargePlan {
                 .cloned()
                 .collect(),
         }
+    }
+
+    /// The headers for which rules must see the result of authentication instead of the client's value.
+    #[inline]
+    pub(super) fn identity_headers(&self) -> &[HeaderName] {
+        &self.identity_headers
     }
 
     /// Whether all charges are decided at once, at their rules' hits.

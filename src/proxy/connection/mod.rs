@@ -76,6 +76,8 @@ pub(super) struct Connection {
     /// Its HTTP/1 request waits for its limits.
     pub(super) waits_for_limits: Cell<bool>,
     waiting_bytes: Cell<usize>,
+    /// Whether all requests so far may have come from an untrusted proxy.
+    pub(super) may_be_untrusted_proxy: Cell<bool>,
     /// What it has to upstreams for itself.
     personal: Rc<Personal>,
 }
@@ -112,6 +114,7 @@ impl Connection {
             upload_bytes: Cell::new(0),
             waits_for_limits: Cell::new(false),
             waiting_bytes: Cell::new(0),
+            may_be_untrusted_proxy: Cell::new(true),
             personal: Rc::default(),
         }
     }

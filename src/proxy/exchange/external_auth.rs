@@ -17,7 +17,7 @@ use super::body::discard;
 use super::identify::Identified;
 use super::log::Report;
 use super::route::Routed;
-use crate::body::{Inbound, MessageBody, RequestBody};
+use crate::body::{Inbound, RequestBody};
 use crate::headers::{prepare_request, remove_all};
 use crate::metrics::Outcome;
 use crate::respond::Refusal;
@@ -93,10 +93,7 @@ pub(super) async fn check(
     {
         added.copied.append(name, value.clone());
     }
-    let mut head = Request::new(Inbound::Message(MessageBody::default()));
-    head.method_mut().clone_from(routed.request.method());
-    head.uri_mut().clone_from(routed.request.uri());
-    head.headers_mut().clone_from(routed.request.headers());
+    let mut head = routed.without_body();
     added.apply_to_request(config, head.headers_mut());
     report.auth_headers = Some(Box::new(added));
     Ok(head)

@@ -1,10 +1,14 @@
 //! Authentication: finds the consumer of a request.
 
+use http::Request;
+
 use super::events;
 use super::log::Report;
 use super::route::Routed;
+use crate::body::Inbound;
 use crate::respond::Refusal;
-use crate::route::authentication::Authentication;
+use crate::route::Destination;
+use crate::route::authentication::{Authentication, announce};
 use weir_io::clock::wall_clock;
 use weir_settings::consumers::{Caller, Rejection, TokenRejection};
 
@@ -51,6 +55,26 @@ pub(super) async fn identify<'r, 'c>(
     let caller = Some(authentication.authorize(&shared.consumers, verified, found)?);
     report.identified(caller.clone());
     Ok(Identified { routed, caller })
+}
+
+impl Identified<'_, '_> {
+    /// Returns a copy of the request headers in which the identity headers have the values that `destination` will receive.
+    /// Otherwise a client could choose its own tier or counter.
+    #[cold]
+    pub(super) fn with_identity_headers(&self, destination: &Destination) -> Box<Request<Inbound>> {
+        let (request, caller) = (self.routed.request, self.caller.as_ref());
+        let mut forwarded = request.headers().clone();
+        announce(caller, &mut forwarded);
+        destination.change_headers(&mut forwarded, request.uri(), caller);
+        let mut copy = self.routed.without_body();
+        for name in destination.plan.identity_headers() {
+            copy.headers_mut().remove(name);
+            for value in forwarded.get_all(name) {
+                copy.headers_mut().append(name, value.clone());
+            }
+        }
+        Box::new(copy)
+    }
 }
 
 fn verify<'c>(routed: &Routed<'_, 'c>, authentication: &Authentication) -> Result<Caller<'c>, Rejection> {

@@ -164,7 +164,7 @@ fn record<'c>(
 }
 
 /// Calls `read` with the request as rules see it before authentication: without a caller, and without the headers that only
-/// the authentication service may set.
+/// authentication may set.
 fn with_subject<R>(
     routed: &Routed<'_, '_>,
     destination: &Destination,
@@ -176,6 +176,7 @@ fn with_subject<R>(
         .external_auth
         .iter()
         .flat_map(|service| &service.1.copy_headers)
+        .chain(destination.plan.identity_headers())
     {
         if headers.contains_key(name) {
             drop_with_twins(headers.to_mut(), name.as_str());

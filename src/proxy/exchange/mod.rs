@@ -127,7 +127,7 @@ async fn decide<'c>(
     report: &mut Report<'c>,
 ) -> Result<Admitted<'c>, OwnReply> {
     let host = received.check(request)?;
-    let approved;
+    let (approved, with_identity);
     let mut routed = route(received, request, host.as_ref(), report)?;
     received.check_memory(request)?;
     let mut attempt = None;
@@ -169,6 +169,15 @@ async fn decide<'c>(
         attempt.release(received.shared());
     }
     let destination = report.bound_for(routed.next_destination());
+    if !destination.plan.identity_headers().is_empty() {
+        with_identity = identified.with_identity_headers(destination);
+        let caller = identified.caller;
+        routed.request = &with_identity;
+        identified = Identified {
+            routed: &routed,
+            caller,
+        };
+    }
     let target = admit(&identified, destination, &mut report.bill).await;
     events::limited(received, &report.bill);
     let target = target?;

@@ -10,13 +10,14 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Instant;
 
+use http::header::FORWARDED;
 use http::{HeaderMap, HeaderValue, Method, Request, Version};
 use hyper::body::Body as _;
 
 use super::validate;
 use crate::ProxyShared;
 use crate::body::Inbound;
-use crate::client_ip::client_ip;
+use crate::client_ip::{X_FORWARDED_FOR, client_ip};
 use crate::connection::Connection;
 use crate::headers;
 use crate::http1::Violation;
@@ -52,6 +53,9 @@ impl<'c> Received<'c> {
         let started = Instant::now();
         let request_id = headers::client_request_id(request.headers(), connection.peer())
             .unwrap_or_else(|| connection.worker().new_request_id());
+        if connection.may_be_untrusted_proxy.get() {
+            note_forwarding(connection, &plan.shared, request.headers());
+        }
         drop_untrusted(request.headers_mut());
         let is_head = request.method() == Method::HEAD;
         Self {
@@ -111,5 +115,25 @@ impl<'c> Received<'c> {
         *self
             .client
             .get_or_init(|| client_ip(peer.address, headers, proxies, peer.names_clients))
+    }
+}
+
+/// Collects evidence of an untrusted proxy. A proxy adds its header to every request, so other connections are checked once.
+#[cold]
+fn note_forwarding(connection: &Connection, shared: &ProxyShared, headers: &HeaderMap) {
+    let (peer, shard) = (connection.peer(), connection.worker().shard());
+    if peer.trusted || !(headers::has(headers, &X_FORWARDED_FOR) || headers::has(headers, &FORWARDED)) {
+        connection.may_be_untrusted_proxy.set(false);
+        return shard.direct_connections.add(1);
+    }
+    shard.forwarded_untrusted.add(1);
+    // Sampled, because workers share the record.
+    let count = shard.forwarded_untrusted.get();
+    if count <= 8 || count.is_multiple_of(8) {
+        let address = Some(peer.address).filter(|_| shared.uses_client_address);
+        shared
+            .metrics()
+            .untrusted_proxies
+            .record(address, shared.config());
     }
 }

@@ -9,7 +9,7 @@ use super::answer::OwnReply;
 use super::events;
 use super::log::Report;
 use super::receive::Received;
-use crate::body::Inbound;
+use crate::body::{Inbound, MessageBody};
 use crate::charge::Subject;
 use crate::forwarding::client_scheme;
 use crate::respond::Refusal;
@@ -103,6 +103,15 @@ impl<'c> Routed<'_, 'c> {
             route: &self.route.name,
             upstream: received.shared().name_of(destination),
         }
+    }
+
+    /// Returns a copy of the method, URI and headers of the request.
+    pub(super) fn without_body(&self) -> Request<Inbound> {
+        let mut copy = Request::new(Inbound::Message(MessageBody::default()));
+        copy.method_mut().clone_from(self.request.method());
+        copy.uri_mut().clone_from(self.request.uri());
+        copy.headers_mut().clone_from(self.request.headers());
+        copy
     }
 
     /// Where it goes: where several upstreams share the requests of its route, to the one whose turn it is.

@@ -3,12 +3,13 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
-use http::StatusCode;
+use http::{HeaderMap, StatusCode, Uri};
 
 use super::action::{Action, Asked, Forwarding, Step, UpstreamsByName};
 use crate::charge::ChargePlan;
 use crate::tallies::{Responses, Tally};
 use weir_settings::config::{PartAction, PathMatch, RouteConfig, RoutePart};
+use weir_settings::consumers::Caller;
 use weir_settings::path::{EscapedSlashes, PathError};
 
 /// What requests are counted as, which depends on their upstream.
@@ -37,6 +38,14 @@ impl Destination {
         match &self.action {
             Action::Forward(forwarding) => Some(forwarding.upstream),
             Action::Redirect(_) | Action::Respond(_) | Action::Refuse(_) => None,
+        }
+    }
+
+    /// Applies the route's header changes to `headers`, if it forwards requests.
+    pub(crate) fn change_headers(&self, headers: &mut HeaderMap, uri: &Uri, caller: Option<&Caller<'_>>) {
+        if let Action::Forward(forwarding) = &self.action {
+            forwarding.change_request(headers, uri, caller);
+            forwarding.change_for_upstream(headers, uri, caller);
         }
     }
 

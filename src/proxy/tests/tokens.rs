@@ -178,3 +178,55 @@ async fn robots_are_kept_out_by_what_they_call_themselves() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn rules_see_the_identity_headers_that_the_upstream_receives() {
+    let upstream = Upstream::mirror().await;
+    let gateway = run(&format!(
+        "node_id: a\nlisten: 127.0.0.1:0\nupstreams: [{{name: app, targets: 'http://{}'}}]\n\
+         consumers:\n- {{name: a, groups: red, tokens: [{{issuer: a, secret: s}}]}}\n\
+         - {{name: b, groups: red, tokens: [{{issuer: b, secret: s}}]}}\n\
+         - {{name: c, groups: blue, tokens: [{{issuer: c, secret: s}}]}}\n\
+         all_routes: {{auth: {{from: jwt}}, request_headers: {{set: {{x-plan: $(claims.plan)}}}}}}\n\
+         routes: [{{name: plan, path: /plan, upstream: app}}, {{name: team, path: /team, upstream: app}},\n\
+         \x20 {{name: login, path: /login, upstream: app}}, {{name: open, path: /open, upstream: app, auth: off}}]\n\
+         rules:\n\
+         - {{name: plan, route: plan, by: 'claim:sub', windows: 1/year,\n\
+         \x20 overrides: [{{name: pro, for: 'header:x-plan=pro', windows: 2/year}}]}}\n\
+         - {{name: team, route: [team, open], by: 'header:x-consumer-groups', windows: 1/year}}\n\
+         - {{name: login, route: login, hits: {{statuses: 401}}, exempt: 'header:x-plan=pro', windows: 1/year}}",
+        upstream.address
+    ));
+    let token = |claims: &str| format!("Authorization: Bearer {}", signed("s", &format!("{{{claims}}}")));
+    let forged = |claims: &str| format!("{}|X-Plan: pro|X-Consumer-Groups: other", token(claims));
+    within(async {
+        for (path, headers, statuses) in [
+            (
+                "/plan",
+                token(r#""iss":"a","sub":"1","plan":"pro""#),
+                &[200, 200, 429][..],
+            ),
+            (
+                "/plan",
+                forged(r#""iss":"a","sub":"2","plan":"free""#),
+                &[200, 429],
+            ),
+            ("/plan", forged(r#""iss":"a","sub":"3""#), &[200, 429]),
+            ("/team", token(r#""iss":"a""#), &[200, 429]),
+            ("/team", forged(r#""iss":"b""#), &[429]),
+            ("/team", token(r#""iss":"c""#), &[200, 429]),
+            ("/open", "X-Consumer-Groups: 1".to_owned(), &[200]),
+            ("/open", "X-Consumer-Groups: 2".to_owned(), &[429]),
+            ("/login", "X-Plan: pro".to_owned(), &[401, 429]),
+        ] {
+            for status in statuses {
+                assert_eq!(
+                    get(&gateway, path, &headers).await.status(),
+                    *status,
+                    "{path} {headers}"
+                );
+            }
+        }
+    })
+    .await;
+}

@@ -145,6 +145,14 @@ impl Limiter {
         self.lift_ban_of(gate, key, now);
     }
 
+    /// Returns the end of the active ban of `key` under the rule at `place`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn banned_until(&self, place: usize, key: KeyHash, now: UnixMillis) -> Option<UnixMillis> {
+        let table = self.table.load();
+        table.gate(place)?.bans(&self.counters, key)?.banned_until(now)
+    }
+
     /// Lifts the ban of `key` under the rule at `place`, and forgets its denials. Returns whether it was banned. The caller
     /// then wakes replication.
     pub fn lift_ban(&self, place: usize, key: KeyHash, now: UnixMillis) -> bool {

@@ -1,0 +1,42 @@
+//! Logs the bans that this node issues.
+
+use std::sync::{Mutex, PoisonError};
+
+use weir_core::limit::{CountBy, KeyHash, Limiter, Rule, UnixMillis};
+
+/// A distributed attack can cause thousands of bans per second.
+const LINES_PER_MINUTE_MAX: u32 = 100;
+
+/// The current minute and the number of bans in it.
+#[derive(Default)]
+pub(super) struct BanLog(Mutex<(u64, u32)>);
+
+impl BanLog {
+    pub(super) fn record(
+        &self,
+        limiter: &Limiter,
+        rule: &Rule,
+        key: KeyHash,
+        until: UnixMillis,
+        now: UnixMillis,
+    ) {
+        let count = self.count(now);
+        if count <= LINES_PER_MINUTE_MAX {
+            // Headers, cookies and query parameters can be credentials.
+            let is_public = |part: &CountBy| matches!(part, CountBy::Ip | CountBy::Consumer);
+            let client = limiter.names().name(key);
+            let client = client.filter(|_| rule.count_by.parts().iter().all(is_public));
+            weir_io::log::info!(rule = rule.name, client, %key, %until, "client banned");
+        } else if count == LINES_PER_MINUTE_MAX + 1 {
+            weir_io::log::warn!("too many bans to log in this minute; list them with `weir limits bans`");
+        }
+    }
+
+    fn count(&self, now: UnixMillis) -> u32 {
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let minute = now.0 / 60_000;
+        let previous = if state.0 == minute { state.1 } else { 0 };
+        *state = (minute, previous.saturating_add(1));
+        state.1
+    }
+}

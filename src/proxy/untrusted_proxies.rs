@@ -1,0 +1,106 @@
+//! Detects a load balancer that is missing from `proxy.trusted_proxies`, whose clients all count as one.
+//!
+//! Any client can send a forwarding header, so a few such requests among many direct connections are not evidence.
+
+use std::net::IpAddr;
+use std::sync::{Mutex, PoisonError};
+
+use weir_core::limit::{CountBy, UnixMillis, Who};
+use weir_settings::config::Config;
+
+/// The evidence is collected anew after this time, so that old traffic does not dilute it.
+const WINDOW_MILLIS: u64 = 60_000;
+/// Fewer forwarded requests in a window are somebody's experiment.
+const FORWARDED_MIN: u64 = 5;
+
+/// Totals since the start.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Traffic {
+    /// Requests with a forwarding header from untrusted addresses.
+    pub(crate) forwarded: u64,
+    /// Connections that were trusted, or had a request without such a header.
+    pub(crate) direct: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct UntrustedProxies(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// The most recent sender, and whether it is certainly a proxy.
+    suspect: Option<(IpAddr, bool)>,
+    start: UnixMillis,
+    at_start: Traffic,
+}
+
+impl UntrustedProxies {
+    /// Records the sender of a forwarded request, or `None` if nothing depends on client addresses. A private address is
+    /// certainly a proxy if `config` trusts none.
+    pub(crate) fn record(&self, address: Option<IpAddr>, config: &Config) {
+        if let Ok(mut state) = self.0.try_lock() {
+            let is_private =
+                |address: IpAddr| Who::Private.networks().any(|network| network.contains(&address));
+            let trusts_none = config.proxy.trusted_proxies.is_empty();
+            state.suspect = address.map(|address| (address, trusts_none && is_private(address)));
+        }
+    }
+
+    /// Returns the address of a probable proxy, once for each batch of evidence.
+    pub(crate) fn detect(&self, totals: Traffic, now: UnixMillis) -> Option<IpAddr> {
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let forwarded = totals.forwarded.saturating_sub(state.at_start.forwarded);
+        let direct = totals.direct.saturating_sub(state.at_start.direct);
+        let found = state
+            .suspect
+            .filter(|(_, is_certain)| forwarded >= FORWARDED_MIN && (*is_certain || forwarded >= direct));
+        if found.is_some() || now.0.abs_diff(state.start.0) >= WINDOW_MILLIS {
+            (state.start, state.at_start) = (now, totals);
+        }
+        found.map(|(address, _)| address)
+    }
+}
+
+/// Whether a limit or an access rule depends on the client's address.
+pub(crate) fn uses_client_address(config: &Config) -> bool {
+    let has_address = |clients: &[Who]| {
+        clients
+            .iter()
+            .any(|who| matches!(who, Who::Network(_) | Who::Private))
+    };
+    let limits = &config.limits;
+    has_address(&limits.exempt)
+        || has_address(&limits.deny)
+        || config
+            .routes
+            .iter()
+            .any(|route| route.terms.ip_restriction.is_some())
+        || limits.rules.iter().any(|rule| {
+            rule.count_by.parts().contains(&CountBy::Ip)
+                || [&rule.only, &rule.exempt, &rule.deny]
+                    .iter()
+                    .any(|clients| has_address(clients))
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn detects(address: &str, more: &str, forwarded: u64, direct: u64) -> bool {
+        let yaml = format!("node_id: a\nupstreams: [{{name: a, targets: 'http://a'}}]\n{more}");
+        let proxies = UntrustedProxies::default();
+        proxies.record(address.parse().ok(), &Config::from_yaml("test", &yaml).unwrap());
+        let totals = Traffic { forwarded, direct };
+        let found = proxies.detect(totals, UnixMillis(1));
+        assert_eq!(proxies.detect(totals, UnixMillis(2)), None);
+        found.is_some()
+    }
+
+    #[test]
+    fn a_public_or_additional_sender_is_a_proxy_only_if_it_dominates_the_traffic() {
+        assert!(detects("10.0.0.1", "", 5, 1000) && !detects("10.0.0.1", "", 4, 0));
+        assert!(detects("192.0.2.1", "", 50, 50) && !detects("192.0.2.1", "", 50, 51));
+        let trusted = "proxy: {trusted_proxies: 10.1.0.0/16}";
+        assert!(detects("10.0.0.1", trusted, 50, 50) && !detects("10.0.0.1", trusted, 50, 51));
+    }
+}
