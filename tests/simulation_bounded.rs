@@ -115,7 +115,7 @@ fn no_schedule_admits_more_than_the_limit_and_all_of_it_once_the_network_heals()
 
 /// The first of the schedules that admits more than a limit, or may, when `sabotage` is done, and how.
 fn caught(sabotage: Sabotage) -> Option<(u64, String)> {
-    (0..env("WEIR_SABOTAGED", 400)).find_map(|seed| {
+    (0..env("WEIR_SABOTAGED", 4_000)).find_map(|seed| {
         let mut schedule = BoundedSchedule::random(seed);
         // That less than the limit is admitted when rules are broken is not what is looked for.
         schedule.overflows = true;
