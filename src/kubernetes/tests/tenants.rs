@@ -172,10 +172,6 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
             let Some(before) = before.filter(|one| one["route"]["respond"]["status"] != 404) else {
                 continue;
             };
-            // Any named host precedes a default backend for all hosts.
-            if text(&before["route"]["name"]).contains("_default") {
-                continue;
-            }
             let is_guarded = before["route"]["ip_restriction"].is_object() || before["rules"] != json!([]);
             let is_taken = after
                 .as_ref()
@@ -186,6 +182,10 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
                 continue;
             }
             guarded += usize::from(is_guarded);
+            // Any named host precedes a default backend for all hosts.
+            if is_taken && text(&before["route"]["name"]).contains("_default") {
+                continue;
+            }
             assert_eq!(
                 Some(before),
                 after,
