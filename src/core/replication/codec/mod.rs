@@ -9,6 +9,8 @@ mod size;
 mod wire;
 
 #[cfg(test)]
+mod captures;
+#[cfg(test)]
 mod tests;
 
 use bincode::{Decode, Encode};
