@@ -74,6 +74,19 @@ fn the_released_configuration_gives_newer_settings_their_defaults() {
 }
 
 #[test]
+fn a_newer_setting_is_rejected_by_the_released_configuration_and_accepted_by_the_opaque_one() {
+    let text = yaml(1) + "kubernetes: {exclusive_hosts: true}\n";
+    let error = Config::from_yaml("test", &text).unwrap_err().to_string();
+    assert!(error.starts_with("test:8:"), "{error}");
+    assert!(
+        error.contains("kubernetes.exclusive_hosts: this setting is newer"),
+        "{error}"
+    );
+    let settings = Settings::from_yaml("test", &text).unwrap();
+    assert_eq!(settings.to_json()["kubernetes"]["exclusive_hosts"], true);
+}
+
+#[test]
 fn the_released_command_line_types_parse_and_load() {
     let line = "weir run --node-id a --upstream http://h --limit 5/minute --admin-token hush";
     let mut cli = Cli::parse_from(line.split(' '));
