@@ -1,37 +1,15 @@
-//! Starts and stops real Weir processes, and judges them from outside: only flags, signals, sockets,
-//! HTTP and the admin API, never Weir's own code, but for what it calls the kinds of Kubernetes' objects.
+//! Starts real Weir processes and tests them from outside, through flags, signals, sockets, HTTP and the admin API. The only code
+//! shared with Weir is the list of Kubernetes resource types.
 //!
-//! In reading order:
+//! Start at [`cluster`], a set of nodes in front of one [`upstream`], which counts the requests that were really admitted.
 //!
-//! - [`cluster`]: nodes that know each other, in front of one upstream.
-//! - [`builder`]: what a cluster is started with.
-//! - [`node`]: one `weir run` process: its addresses, its lives, its log, its admin API.
-//! - [`admin`]: what a node says of itself.
-//! - [`ports`]: ports that stay free while a node is down.
-//! - [`upstream`]: the oracle. It knows how many requests were truly admitted.
-//! - [`client`]: a keep-alive client, and what it reads off each answer.
-//! - [`connection`]: a minimal client that can disconnect or keep a WebSocket open.
-//! - [`probes`]: free concurrency slots and active bans, as a client sees them.
-//! - [`caller`]: a client that calls on while nodes come and go.
-//! - [`tally`]: answers, counted by the window that the node reported.
-//! - [`service`]: what clients reach nodes through, by their readiness.
-//! - [`traffic`]: clients that send without a break, over HTTP/1.1 and HTTP/2.
-//! - [`udp`]: what a stranger can send to a gossip port.
-//! - [`flood`]: many clients of one identity at once.
-//! - [`burst`]: requests on many nodes at the same moment, and floods of many identities.
-//! - [`bounded`]: clusters in bounded mode, and the judge of what they admit.
-//! - [`network`]: hosts on a network of their own, which can be cut.
-//! - [`namespace`]: what hosts are made of.
-//! - [`disk`]: the small disk of a host, which can be full.
-//! - [`process`]: what the kernel says of a process, and allows it.
-//! - [`dns`]: a real DNS server on such a network, whose records change as those of a headless Service do.
-//! - [`api_server`]: the API server of a Kubernetes that is not there.
-//! - [`pods`]: nodes that know of each other what that server lists.
-//! - [`clock`]: the windows that nodes count in, and nodes whose clock is wrong.
-//! - [`wire`]: a wire between the nodes that can be watched and cut, has weather, and repeats what it heard.
-//! - [`faults`]: random faults, and the judge of what a cluster makes of them.
-//! - [`prerequisite`]: privileges and programs that some tests need, and skipping those tests without them.
-//! - [`wait`]: conditions with deadlines: the only place where a scenario lets time pass.
+//! - [`builder`] configures a cluster. [`node`] is one `weir run` process, and [`admin`] reads its admin API.
+//! - [`client`], [`connection`], [`caller`], [`traffic`] and [`flood`] send requests, and [`tally`] counts the responses by window.
+//! - [`service`] balances requests over the ready nodes, and [`probes`] measures free slots and active bans.
+//! - [`wire`], [`udp`] and [`faults`] inject network and process faults.
+//! - [`network`], [`namespace`], [`disk`], [`clock`] and [`process`] control the hosts, and [`dns`] runs a real DNS server.
+//! - [`api_server`] and [`pods`] imitate Kubernetes. [`burst`] and [`bounded`] check the accuracy of each sync mode.
+//! - [`ports`] reserves ports, [`prerequisite`] skips tests that cannot run, and [`wait`] polls for conditions.
 
 #![expect(
     clippy::disallowed_methods,

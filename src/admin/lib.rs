@@ -1,8 +1,13 @@
-//! Health, metrics and the admin API.
+//! Serves health checks, metrics, the admin API and the admin page.
 //!
-//! Owns one HTTP/1.1 listener. Knows the other shells only through [`Node`], which the composition root
-//! implements. Promises that a client can neither hold more than [`CONNECTIONS_MAX`] connections nor one
-//! of them for ever, and that nothing here runs on a thread that proxies or gossips.
+//! Start at [`AdminListener`], which binds the HTTP/1.1 listener. This crate sees the rest of the process only through the [`Node`]
+//! trait, which `weir-gateway-node` implements.
+//!
+//! - `api` routes requests; `limits`, `bans` and `usage` handle those about clients and rules.
+//! - [`views`] defines the JSON bodies, and [`status`] assembles the report of `weir status`.
+//! - [`metrics`] encodes the Prometheus metrics, and `page` serves the admin page.
+//!
+//! The listener accepts at most [`CONNECTIONS_MAX`] connections, each for a limited time. Nothing here runs on a proxy or gossip thread.
 
 mod api;
 pub mod audit;

@@ -1,19 +1,14 @@
-//! Reads Kubernetes' objects from its API server, and writes what became of them.
+//! The Kubernetes API client: watches objects, and writes statuses, Events and Services.
 //!
-//! In reading order:
+//! `weir-kubernetes` interprets the objects. Start at [`attend`], which runs this crate on a dedicated thread and takes that
+//! translation as an argument.
 //!
-//! - [`attend`]: starts the thread that all of this runs on, and stops it.
-//! - `access`: where the API server is, and who this node is there.
-//! - `api`: one request to it, and what became of that.
-//! - `follow`: lists one kind of object and watches for changes.
-//! - `fetch`: loads referenced Secrets and `ConfigMap`s; `referenced` tracks which are due.
-//! - `mirror`: all objects, put together from what is heard of each kind.
-//! - `keeper`: hands them over when they changed; `copy` has them on disk, for a start without the API server.
-//! - `lease`: agrees with the other nodes on one that writes; `election` has the rule.
-//! - `writer`: writes statuses and Services; `due` says which of them.
-//! - [`metrics`]: what all of this counts.
-//!
-//! What the objects mean is for `weir-kubernetes` to know: the two meet in the function that [`attend`] is given.
+//! - `access` finds the API server and the credentials, and `api` sends one request.
+//! - `follow` lists and watches one resource type. `fetch` loads the Secrets and `ConfigMap`s that `referenced` selects.
+//! - `mirror` caches all objects, and `keeper` passes them on when they change. `copy` stores them on disk, for a start without the
+//!   API server.
+//! - `lease` and `election` elect the one node that writes. `due` selects the pending writes, and `writer` sends them.
+//! - [`metrics`] has the counters of this crate.
 
 mod access;
 mod api;

@@ -1,9 +1,10 @@
-//! What commands talk to a running node with.
+//! The HTTP clients and the output of the commands.
 //!
-//! - [`admin`]: one node's admin API.
-//! - [`http`]: a small HTTP/1.1 client, for the admin API and for traffic that commands make.
-//! - [`mode`]: the switch of a whole cluster's sync mode.
-//! - [`output`]: what a command answers.
+//! Start at [`admin`], the client for one node's admin API.
+//!
+//! - [`http`] is a small HTTP/1.1 client, also used for test traffic.
+//! - [`mode`] changes the sync mode of a cluster and waits for all nodes.
+//! - [`output`] writes results to standard output and errors to standard error.
 
 pub mod admin;
 pub mod http;

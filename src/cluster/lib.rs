@@ -1,9 +1,14 @@
-//! Membership, discovery and the sealed UDP transport; drives [`weir_core::replication`].
+//! Membership, peer discovery, the encrypted UDP transport and snapshots. Drives [`weir_core::replication`].
 //!
-//! Everything here runs on one OS thread, the gossip thread, with a runtime of its own: chitchat, the
-//! resolver loop, the key file watch, and the driver that owns the replication core. The rest
-//! of the node talks to it through a [`ClusterHandle`]: request threads set a flag, everybody else sends
-//! bounded commands or reads snapshots. Promises that no request ever waits for this thread.
+//! Start at [`Cluster::start`], which spawns the gossip thread, and continue with `driver`, the event loop of that thread.
+//!
+//! - `discovery` finds peer addresses, and `membership` runs chitchat.
+//! - `transport` and `gossip_socket` send and receive datagrams. [`seal`] encrypts them with a [`keyring`], `replay` rejects
+//!   repeated ones, and [`fragment`] splits large messages.
+//! - `escrow_driver` runs bounded mode, and [`snapshot`] stores counters on disk.
+//!
+//! Other threads use a [`ClusterHandle`]: request threads set a wake-up flag, and all others send commands through a bounded channel
+//! or read published state. No request thread blocks on the gossip thread.
 
 mod advertise;
 mod attributes;

@@ -1,17 +1,17 @@
-//! The core of Weir: what one limit over many nodes is, and how it is kept.
+//! The rate limiter and its replication protocol, without I/O.
 //!
-//! In reading order:
+//! Start at [`limit::Limiter::check`], which decides a request. Then read:
 //!
-//! - [`limit`]: rules, keys, windows, counters and the admission decision.
-//! - [`replica`]: who counts: node ids and the generations that tell a node's lives apart.
-//! - [`bounded`]: who may spend how much of a limit that is never exceeded: roster, shares, transfers, wills.
-//! - [`replication`]: the state machine that spreads counters between nodes, and its wire codec.
-//! - [`membership`]: who is alive, and what nodes agree on: the sync mode, changed limits.
-//! - [`readings`]: what a node says of its counts to an operator.
-//! - [`text`]: what of a text may be shown as it is.
+//! - [`limit`]: rules, keys, windows and counters.
+//! - [`replica`]: node IDs, and the generations that distinguish restarts of a node.
+//! - [`replication`]: the state machine that replicates counters and grants leases, and its wire format.
+//! - [`bounded`]: the roster, shares and token transfers of bounded mode.
+//! - [`membership`]: node liveness and cluster-wide state, such as the sync mode and runtime limit changes.
+//! - [`readings`]: counts for the admin API.
+//! - [`text`]: escaping of untrusted text for logs and terminals.
 //!
-//! Nothing here has a runtime, a socket, a file, a clock or ambient randomness. Time and random generators come in as
-//! arguments, so the simulator runs the very code that production runs.
+//! This crate has no runtime, socket, file, clock or random generator. Time and randomness are arguments, so the simulator runs the
+//! production code.
 
 pub mod bounded;
 pub mod limit;

@@ -1,9 +1,10 @@
-//! What is tried out beside the gateway: limits on clusters that exist for a while, or only in simulation.
+//! The commands that simulate, demonstrate and compare clusters. No gateway node depends on this crate.
 //!
-//! - [`sim`]: N real cores on a virtual network under a virtual clock.
-//! - [`demo`], [`compare`]: the sync modes on real nodes under the same traffic.
-//! - [`echo`]: the upstream of both.
-//! - [`args`]: the flags of these commands.
+//! Start at [`sim`], which runs the production limiter and replication code on a virtual network and clock.
+//!
+//! - [`demo`] and [`compare`] start real nodes and send the same traffic in each sync mode.
+//! - [`echo`] is their upstream.
+//! - [`args`] has the flags of these commands.
 
 pub mod args;
 pub mod compare;

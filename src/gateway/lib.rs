@@ -1,8 +1,14 @@
-//! The composition root: the only place that wires the shells together, and orders start and stop.
-//! Requests are handled in `weir_proxy::exchange`, not here.
+//! Assembles one gateway node from the other crates, and orders its startup, reloads and shutdown.
 //!
-//! Start binds every address before it announces anything, so that a bad one is an error and not a
-//! flapping peer. Stop goes the other way round: readiness, clients, counts, membership.
+//! Start at [`Gateway::start`]. Requests are handled in `weir-proxy` and decided in `weir-node`.
+//!
+//! - `reload` applies a new configuration, and `files` detects changed files.
+//! - `objects` merges Kubernetes resources into the configuration.
+//! - `observe` presents the node to the admin API.
+//! - `standalone` runs `weir ratelimit`.
+//!
+//! Startup binds every address before the node announces itself, so an unusable address is an error instead of a flapping peer.
+//! Shutdown goes in reverse order: readiness, client connections, final counts, membership.
 
 mod files;
 mod greeting;

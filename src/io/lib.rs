@@ -1,18 +1,15 @@
-//! What several shells need of the world outside.
+//! I/O utilities that several crates share. The modules are independent, so start at the one that you need.
 //!
 //! - [`clock`]: the wall clock.
-//! - `connector`: connections of Weir's own calls to external services (Cargo feature `connector`).
+//! - `connector`: connections for Weir's own calls to external services (Cargo feature `connector`).
 //! - [`grpc`]: error responses for gRPC clients.
-//! - [`heavy`]: values that take long to free.
-//! - [`log`]: log lines, by targets that outlive a move of the code.
-//! - [`memory`]: the memory usage and limit of the process.
-//! - [`metrics`]: what a metric is, said once by the part that counts it.
-//! - [`pages`]: whether a web page had a browser make a request.
+//! - [`heavy`]: large values that are freed on another thread.
+//! - [`log`]: logging macros with stable targets.
+//! - [`metrics`]: declarations of metrics.
+//! - [`pages`]: detection of cross-site browser requests.
 //! - [`problem`]: conditions that need an operator's attention.
-//! - [`resolver`]: how names of upstreams and peers become addresses.
-//! - [`retry_hint`]: headers that tell client libraries whether to retry a denial.
-//! - [`secrets`]: environment variables and files that hold secrets.
-//! - [`sockets`]: listening sockets of several threads.
+//! - [`resolver`]: name resolution for upstreams and peers.
+//! - [`sockets`]: listening sockets that several threads share.
 
 pub mod clock;
 #[cfg(feature = "connector")]

@@ -1,24 +1,23 @@
-//! What Kubernetes' objects ask of the gateway: they become a configuration, and statuses that say what became of each.
+//! Translates Kubernetes objects into a configuration, Services, statuses and Events.
 //!
-//! Pure: it gets all objects as they are, and knows neither the API server nor the time. `src/apiserver` brings the objects,
-//! and carries out what is answered. One bad object harms itself alone.
+//! This crate does no I/O and reads no clock. `weir-apiserver` supplies the objects and writes the results. An invalid object affects
+//! only itself.
 //!
-//! In reading order:
+//! Start at [`answer`](mod@answer), which runs these steps in order:
 //!
-//! - [`objects`]: the objects by kind and name, each a `manifest`; `types`: what is read of them.
-//! - [`answer`](mod@answer): what all of them come to, step by step.
-//! - `gateways`: listeners that can be served, with their `certificates` and `listener_sets`; `services`: by which clients reach them.
-//! - `routes`, of which each `rule` has `matches`, `filters` and `backends`; the configuration's own readers `judge` them.
-//! - `ingress`: the same of Ingresses, with the annotations of others.
-//! - `attachment`: which listener takes which route; `table`: which rule takes which request, as the proxy's configuration.
-//! - `tenancy`: which namespace may use which host.
-//! - `kong`: what plugins say of routes; `limits`: who may ask for how much of it, by a policy that fits `limit_schema`.
-//! - `isolation`: confines any remaining error to one element; `salvage`: keeps the valid parts of a rule; `unenforced`: reports
-//!   the limits and access rules that are not enforced as written.
-//! - `statuses`, made of `conditions`; `events`: the same for who looks at an object.
-//! - `check`: the same translation for manifests without a cluster, with a verdict for each object.
-//! - [`references`]: the Secrets and `ConfigMap`s that have to be loaded.
-//! - [`endpoints`](mod@endpoints): the pods behind backends, which are no configuration.
+//! - [`objects`] indexes the objects by kind and name, and `types` declares the fields that are read.
+//! - `gateways` validates listeners, with their `certificates` and `listener_sets`. `services` derives their Services.
+//! - `routes` translates each `rule` with its `matches`, `filters` and `backends`, and `judge` validates the result.
+//! - `ingress` does the same for Ingresses and their annotations.
+//! - `attachment` binds routes to listeners, and `table` orders them into the proxy's route table.
+//! - `kong` translates Kong plugins, and `limits` translates rate limit policies.
+//! - `tenancy` keeps namespaces from affecting each other.
+//! - `isolation` confines any remaining error to one element, `salvage` keeps the valid parts of a rule, and `unenforced` reports
+//!   limits and access rules that are not enforced as written.
+//! - `statuses`, `conditions` and `events` report the outcome.
+//!
+//! `check` runs the same translation on manifest files. [`references`] lists the Secrets and `ConfigMap`s to load, and
+//! [`endpoints`](mod@endpoints) finds the addresses of backends.
 
 pub mod answer;
 mod attachment;

@@ -1,17 +1,18 @@
-//! Listeners, routing, upstream pools, headers, the response to every error.
+//! The reverse proxy: listeners, TLS, routing, authentication and upstream connections.
 //!
-//! Owns the request path: accepts HTTP/1.1 and HTTP/2 from clients, plain or over TLS, asks the limiter,
-//! and passes what is admitted to upstreams, bodies streamed both ways. One thread per worker;
-//! workers share no lock. Promises that a denied request never reaches an upstream, that what has been
-//! admitted is announced before the upstream sees it, and that no more is buffered than the configuration
-//! and the constants here allow.
+//! It accepts HTTP/1.1 and HTTP/2, asks the node layer for a decision, and forwards admitted requests with both bodies streamed. Each
+//! worker has one thread, and workers share no lock. A denied request never reaches an upstream, and buffers stay within the configured
+//! bounds.
 //!
-//! Where to begin: `exchange` has the way of a request in one file, in the order in which things happen. Before that comes
-//! `downstream`, which brings a connection to its requests; behind it are `route`, `charge` and `upstream`. `shared` is what
-//! all workers go by, `connection` what requests of one connection share. `http1` has the scanners, which are pure.
+//! Start at `exchange`, which has the steps of a request in order.
 //!
-//! The client's Host is preserved unless a route says otherwise: upstreams see what the client asked for (as with
-//! Envoy; nginx and Kong replace it by default), so virtual hosts, redirects and cookies work without configuration.
+//! - `downstream` accepts connections and reads requests. [`http1`] has the parsers, which do no I/O.
+//! - `route` matches a route, `charge` derives the rate limit keys, and `upstream` forwards the request.
+//! - `respond` converts every error into a response.
+//! - `shared` is the state of all workers, and `connection` that of one connection's requests.
+//!
+//! The client's `Host` is preserved unless a route replaces it, as in Envoy, so virtual hosts, redirects and cookies work without
+//! configuration. nginx and Kong replace it by default.
 
 mod access_log;
 mod body;

@@ -1,8 +1,9 @@
-//! The limits as a service to other proxies: Envoy's rate limit service over gRPC, and a check over plain HTTP.
+//! Rate limit decisions for other proxies: Envoy's rate limit service over gRPC, and `/v1/check` over HTTP.
 //!
-//! Owns its listeners and their threads, in `weir run` and in `weir ratelimit` (`standalone`). The composition root
-//! hands it the limiter, and a way to wake replication. Hits that are admitted near a limit are sent to the peers
-//! before the caller gets its answer.
+//! This crate owns the listeners and their threads. It translates calls into charges, which `weir-node` decides.
+//!
+//! Start at [`RatelimitService::start`]. `server` accepts connections, `router` dispatches to `envoy` or `check`, and both call `judge`.
+//! [`messages`] has the protobuf types, and `standalone` has the interface of envoyproxy/ratelimit for `weir ratelimit`.
 
 mod answer;
 mod authority;

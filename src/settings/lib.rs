@@ -1,15 +1,13 @@
-//! What an operator says: one typed, checked configuration, and what requests are recognised by.
+//! Parses and validates the configuration, and recognizes the paths and credentials of requests.
 //!
-//! In reading order:
+//! This crate does no I/O: it takes text, and returns a configuration or all errors at once. Start at [`config`], which merges the file,
+//! the environment and the flags.
 //!
-//! - [`path`]: the normal form of request paths, which routes match and limits count, and what upstreams receive.
-//! - [`consumers`]: whom requests prove to be from, and by what.
-//! - [`yaml`]: the bounds that every YAML reader applies.
-//! - [`config`]: one typed, checked configuration from file, environment and flags.
-//! - [`document`]: a configuration that a program writes.
-//! - [`kong`]: Kong's declarative configuration to Weir's.
-//!
-//! Pure: texts come in, a configuration or every error at once goes out.
+//! - [`path`] normalizes request paths for routes, limits and upstreams.
+//! - [`consumers`] authenticates requests.
+//! - [`document`] builds a configuration in code.
+//! - [`kong`] translates Kong's declarative configuration.
+//! - [`yaml`] bounds the size, depth and aliases of YAML input.
 
 pub mod config;
 pub mod consumers;
