@@ -6,6 +6,7 @@
 //! and counts nothing.
 
 mod gated;
+mod reserve;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use std::time::Duration;
 use self::gated::{Gated, Request};
 use super::decision::{Charge, Decision, Due, Outcome};
 use super::lead::Lead;
-use super::lease::peer_timeout;
+use super::lease::{overdraft, peer_timeout};
 use super::limiter::Limiter;
 use super::pool::Permit;
 use super::table::RuleTable;
@@ -27,6 +28,8 @@ const LEASE_WAIT_TIMEOUTS: u32 = 3;
 /// A request changes queues with a new window. In a full table its rows can evict each other forever, so after this many
 /// changes it is decided without a lease.
 const MOVES_MAX: u32 = 8;
+/// After a stall, waiting requests check this often whether the node has caught up.
+const STALL_RETRY: Duration = Duration::from_millis(5);
 /// A node can need tokens from several peers in turn.
 const TOKEN_WAIT_ROUND_TRIPS: u32 = 4;
 
@@ -112,6 +115,12 @@ pub struct Admission {
     has_waited_for_lease: bool,
     /// The wait for a lease has run out.
     is_unleased: bool,
+    /// The replicated counts alone decide its windows.
+    ignores_leases: bool,
+    /// Since when it waits for the node to catch up after a stall, and when it checks again.
+    stalled_since: Option<Duration>,
+    stall_deadline: Option<Duration>,
+    has_extended_wait: bool,
     wakes_replication: bool,
     /// The rules at the first poll.
     first_table: Option<Arc<RuleTable>>,
@@ -133,6 +142,10 @@ impl Admission {
             has_waited_for_tokens: false,
             has_waited_for_lease: false,
             is_unleased: false,
+            ignores_leases: false,
+            stalled_since: None,
+            stall_deadline: None,
+            has_extended_wait: false,
             wakes_replication: false,
             first_table: None,
             gated: None,
@@ -175,6 +188,9 @@ impl Admission {
         now: Now,
         context: &mut Context<'_>,
     ) -> Poll<AdmissionEnd> {
+        if self.awaits_catch_up(limiter, charges, now) {
+            return Poll::Pending;
+        }
         let table = &limiter.table_for(self.first_table.as_ref(), charges);
         self.first_table.get_or_insert_with(|| Arc::clone(table));
         let request = Request {
@@ -196,6 +212,32 @@ impl Admission {
         progress
     }
 
+    /// Returns whether the request must wait because the node has stalled, so that its leases may be void.
+    fn awaits_catch_up(&mut self, limiter: &Limiter, charges: &[Charge], now: Now) -> bool {
+        if limiter.is_in_touch(now.wall) || !limiter.relies_on_peers(charges, now.wall) {
+            (self.stalled_since, self.stall_deadline) = (None, None);
+            return false;
+        }
+        let until = *self.stalled_since.get_or_insert(now.monotonic) + self.limits.lease;
+        let waits = now.monotonic < until;
+        self.stall_deadline = waits.then(|| until.min(now.monotonic + STALL_RETRY));
+        self.wakes_replication |= waits;
+        waits
+    }
+
+    /// Returns a later deadline if the wait for an arbiter has run out because this node stalled. A request gets only one.
+    fn extend_wait(&mut self, limiter: &Limiter, now: Now) -> Option<Duration> {
+        let since_stall = now.wall.since(limiter.counters().pulse().resumed_at());
+        let left = lease_wait(limiter, self.limits).saturating_sub(since_stall);
+        (!left.is_zero() && !std::mem::replace(&mut self.has_extended_wait, true))
+            .then(|| now.monotonic + left)
+    }
+
+    /// Returns whether a healthy arbiter answers within its wait. A shorter one, which is configured, often runs out.
+    fn waits_in_full(&self, limiter: &Limiter) -> bool {
+        self.limits.lease >= peer_timeout(limiter.counters().round_trip())
+    }
+
     /// Decides the windows again, with fresh deadlines.
     fn restart_windows(&mut self, request: Request<'_>) {
         (self.lease_deadline, self.token_deadline, self.token_end) = (None, None, None);
@@ -215,7 +257,7 @@ impl Admission {
             let next = match (resource, self.token_end) {
                 (Resource::Tokens, Some(end)) => Next::End(end),
                 _ if now.monotonic >= self.deadline_for(resource, limiter, now) => {
-                    self.give_up(resource, limiter)
+                    self.give_up(resource, request)
                 }
                 _ => self.wait(resource, request, has_decided, context),
             };
@@ -236,9 +278,12 @@ impl Admission {
     /// Returns the monotonic time at which to poll again if the waker is not woken.
     #[must_use]
     pub fn deadline(&self) -> Option<Duration> {
-        self.gated
-            .as_ref()
-            .map_or_else(|| self.window_deadline(), |gated| gated.deadline)
+        let own = || {
+            self.gated
+                .as_ref()
+                .map_or_else(|| self.window_deadline(), |gated| gated.deadline)
+        };
+        self.stall_deadline.or_else(own)
     }
 
     fn window_deadline(&self) -> Option<Duration> {
@@ -302,9 +347,10 @@ impl Admission {
         }
     }
 
-    fn give_up(&mut self, resource: Resource, limiter: &Limiter) -> Next {
+    fn give_up(&mut self, resource: Resource, request: Request<'_>) -> Next {
+        let limiter = request.limiter;
         match resource {
-            Resource::Lease => self.is_unleased = true,
+            Resource::Lease => return self.give_up_lease(request),
             Resource::Tokens if self.has_waited_for_tokens => self.token_end = Some(AdmissionEnd::TimedOut),
             Resource::Tokens => {
                 // Waiting is disabled. The tokens serve the client's next request.
@@ -312,6 +358,32 @@ impl Admission {
                 return Next::End(AdmissionEnd::TimedOut);
             }
         }
+        Next::Decide
+    }
+
+    /// Ends the wait for a lease. If the arbiter is overloaded, all nodes get here, so each admits only its overdraft of the
+    /// requests that wait now.
+    fn give_up_lease(&mut self, request: Request<'_>) -> Next {
+        let Request { limiter, now, .. } = request;
+        if let Some(later) = self.extend_wait(limiter, now) {
+            self.lease_deadline = Some(later);
+            return Next::Decide;
+        }
+        self.is_unleased = true;
+        limiter.counters().note_lease_timeout(now.wall);
+        if let Some((Resource::Lease, waiting)) = self.place.as_ref().filter(|_| self.waits_in_full(limiter))
+        {
+            let nodes = limiter.counters().lead().of();
+            for short in &self.decision.short {
+                let left = limiter.left_in(short.row, now.wall).unwrap_or(0);
+                limiter.waiting().keep_first(short.row, overdraft(left, nodes));
+            }
+            if let Some(denial) = waiting.denied_by().and_then(|row| request.denial_by(row)) {
+                self.replace_decision(denial);
+                return Next::End(AdmissionEnd::TimedOut);
+            }
+        }
+        self.ignores_leases = true;
         Next::Decide
     }
 
@@ -384,7 +456,7 @@ impl Admission {
         match (resource, &waiting) {
             (Resource::Lease, Some(_)) => self.has_waited_for_lease = true,
             (Resource::Tokens, Some(_)) => self.has_waited_for_tokens = true,
-            (Resource::Lease, None) => self.is_unleased = true,
+            (Resource::Lease, None) => self.ignores_leases = true,
             (Resource::Tokens, None) => return Next::End(AdmissionEnd::QueueFull),
         }
         self.place = waiting.map(|waiting| (resource, waiting));
@@ -394,7 +466,7 @@ impl Admission {
 
     fn note_move(&mut self, limiter: &Limiter) {
         self.moves += 1;
-        self.is_unleased |= self.moves > MOVES_MAX && !limiter.counters().lead().is_free();
+        self.ignores_leases |= self.moves > MOVES_MAX && !limiter.counters().lead().is_free();
     }
 
     /// Returns false if replication has too many rows to ask for.
@@ -412,7 +484,8 @@ impl Admission {
             now,
         }: Request<'_>,
     ) {
-        let lead = if self.is_unleased {
+        let lead = if self.ignores_leases {
+            self.is_unleased = true;
             limiter.counters().note_lease_timeout(now.wall);
             Lead::FREE
         } else {

@@ -11,7 +11,8 @@ use super::key::{RowKey, RuleId};
 pub(crate) enum Companion {
     /// Hits that were returned. Usage is the count minus the refunds.
     Refunds = b'f',
-    /// The hits of all holds. Each is refunded when its response counts the actual cost in the limit's own row.
+    /// The hits of all holds. Each is refunded when its response counts the actual cost in the limit's own row. For a
+    /// bucket, the number of holds.
     Holds = b'h',
     /// The number of times that the holds of a key have moved to new rows.
     Generation = b'g',

@@ -132,16 +132,32 @@ fn add_leased_rows(
     short.sort_unstable_by_key(|short| short.row);
 }
 
-/// The state of the window of `step`, and whether its hits would pass the limit there. Counts nothing.
-pub(super) fn glance(step: &Step<'_>, counters: &Counters, now: UnixMillis) -> (WindowState, bool) {
+/// Returns the state of the window of `step`, and the reason if its hits do not fit. Counts nothing.
+pub(super) fn glance(
+    step: &Step<'_>,
+    counters: &Counters,
+    now: UnixMillis,
+) -> (WindowState, Option<DenialReason>) {
     let look = Look::at(step, counters, now);
-    let is_full = step.passes_limit(look.counts, look.terms);
+    let reason = step
+        .passes_limit(look.counts, look.terms)
+        .then(|| look.reason_of_full(counters));
     let mut state = look.state(now);
-    if is_full {
-        let until = look.fits_at(counters, look.reason_of_full(counters), now);
+    if let Some(reason) = reason {
+        let until = look.fits_at(counters, reason, now);
         (state.remaining, state.reset_seconds) = (0, seconds_until(until, now));
     }
-    (state, is_full)
+    (state, reason)
+}
+
+/// Returns the row of `step` with the unused hits of its lease, if leases apply to it.
+pub(super) fn unused_lease(step: &Step<'_>, counters: &Counters, now: UnixMillis) -> Option<(Short, u64)> {
+    let row = step.row(counters, now)?;
+    let look = Look::at(step, counters, now);
+    let ceiling = look.counts.ceiling(look.terms.room, step.lead.of());
+    let hits = step.charge.hits.get().into();
+    look.is_leased
+        .then(|| (Short { row, hits }, ceiling.saturating_sub(look.counts.own)))
 }
 
 /// Returns when the window of `step` has room again, if settled hits fill it.
@@ -228,11 +244,21 @@ impl<'a> Look<'a> {
         }
         let last_hit = |row| Duration::from_millis(counters.last_hit_by(row, self.window));
         let is_recent = |row| self.now < self.window.start.plus(last_hit(row) + HOLD_MAX);
-        if !self.step.entry.holds || !self.row.is_some_and(is_recent) {
+        if !self.step.entry.holds {
             return DenialReason::Limit;
         }
-        let refunded = counters.refunded(&self.step.row_key(counters, self.window));
-        if refunded + u64::from(self.step.charge.hits.get()) <= self.terms.room {
+        let (key, hits) = (
+            self.step.row_key(counters, self.window),
+            u64::from(self.step.charge.hits.get()),
+        );
+        // Holds that only the arbiter knows of, or that requests still wait for, are recent too.
+        let replicated = Counts {
+            lease: 0,
+            ..counters.counts_of(&key)
+        }
+        .total_in(self.terms.mode);
+        let is_abandoned = replicated + hits > self.terms.room && !self.row.is_some_and(is_recent);
+        if counters.refunded(&key) + hits <= self.terms.room && !is_abandoned {
             DenialReason::InFlight
         } else {
             DenialReason::Limit

@@ -8,11 +8,11 @@ use smallvec::SmallVec;
 use super::companion::Companion;
 use super::counters::Counters;
 use super::decision::{Charge, DenialReason, StateKind, WindowState};
-use super::key::{KeyHash, RuleId};
+use super::key::{KeyHash, RowKey, RuleId};
 use super::mode::SyncMode;
 use super::pool::{PoolKey, PoolRef, Queue, Reading, Shape};
 use super::register::Registers;
-use super::rule::{LimitKind, Rule};
+use super::rule::{CountBy, LimitKind, Rule};
 use super::schedule::{Policy, Role, Schedule};
 use super::step::seconds_until;
 use super::table::WindowEntry;
@@ -21,11 +21,19 @@ use super::window::Period;
 
 /// The `Retry-After` for a concurrency limit. The end of a request in flight cannot be predicted.
 const SLOT_RETRY: Duration = Duration::from_secs(1);
+/// The queue of a rule that counts only some statuses, for requests that wait for the responses to others. It takes the
+/// requests of several page loads, and ends before common client timeouts.
+const RESPONSE_QUEUE: Queue = Queue {
+    wait: Duration::from_secs(10),
+    requests_max: 1_024,
+};
 
 /// See the module.
 pub(super) struct Gate {
     pub(super) pools: SmallVec<[PoolEntry; 2]>,
     pub(super) queue: Option<Queue>,
+    /// Most holds of the rule are refunded, so requests that only they deny wait in this queue.
+    pub(super) response_queue: Option<Queue>,
     pub(super) ban: Option<BanEntry>,
     /// Of the pool that orders the requests that are queued for a window.
     turn: RuleId,
@@ -38,6 +46,8 @@ pub(super) struct Gate {
 pub(super) struct PoolEntry {
     pub(super) id: RuleId,
     pub(super) shape: Shape,
+    /// Many clients have the same key.
+    pub(super) is_common: bool,
     mode: SyncMode,
 }
 
@@ -49,15 +59,17 @@ pub(super) struct BanEntry {
 }
 
 impl Gate {
-    /// Returns the gate of `rule` in `mode`; `None` if it has only windows.
+    /// Returns the gate of `rule` in `mode`; `None` if windows alone decide its requests.
     pub(super) fn of(rule: &Rule, mode: SyncMode) -> Option<Self> {
-        if rule.has_only_windows() {
+        let counts_statuses = !rule.options.hits.statuses.is_empty();
+        if rule.has_only_windows() && !counts_statuses {
             return None;
         }
         let mode = mode.min(SyncMode::Gossip);
         let mut gate = Self {
             pools: SmallVec::new(),
             queue: None,
+            response_queue: None,
             ban: None,
             turn: rule.id_of("queue"),
             mode,
@@ -66,7 +78,13 @@ impl Gate {
             let (hits, period) = (limit.limit.hits(), limit.period);
             let mut add_pool = |name: &str, shape| {
                 let id = rule.id_of(name);
-                gate.pools.push(PoolEntry { id, shape, mode });
+                let is_common = is_common(&rule.count_by);
+                gate.pools.push(PoolEntry {
+                    id,
+                    shape,
+                    is_common,
+                    mode,
+                });
             };
             match limit.kind() {
                 LimitKind::Window => {}
@@ -100,16 +118,57 @@ impl Gate {
                 }
             }
         }
+        let own = gate.queue.unwrap_or(RESPONSE_QUEUE);
+        gate.response_queue = counts_statuses.then_some(Queue {
+            wait: own.wait.max(RESPONSE_QUEUE.wait),
+            requests_max: own.requests_max.max(RESPONSE_QUEUE.requests_max),
+        });
         Some(gate)
+    }
+
+    pub(super) fn bucket(&self) -> Option<PoolEntry> {
+        self.pools.iter().copied().find(|pool| pool.shape.is_bucket())
+    }
+
+    /// Carries the levels of the bucket of `previous`, the same rule before a change, over to this gate.
+    pub(super) fn inherit_levels(&self, previous: &Self, counters: &Counters, now: UnixMillis) {
+        let buckets = previous.bucket().zip(self.bucket());
+        let Some((from, to)) = buckets.filter(|(from, to)| from.shape != to.shape) else {
+            return;
+        };
+        let (rule, mut keys) = (from.id, Vec::new());
+        counters.for_each_live(|_, view| {
+            keys.extend((view.key.rule == rule.companion(Companion::Level)).then_some(view.key.key));
+        });
+        keys.sort_unstable();
+        keys.dedup();
+        for key in keys {
+            let registers = Registers {
+                counters,
+                rule,
+                key,
+                mode: to.mode,
+            };
+            registers.convert_level(from.shape, (to.id, to.shape), now);
+        }
+        counters
+            .pools()
+            .convert((from.id, from.shape), (to.id, to.shape), now);
     }
 
     /// Returns the schedules of its companion rows, which say whether those are replicated.
     pub(super) fn schedules(&self) -> impl Iterator<Item = (RuleId, Schedule)> {
         let levels = self.pools.iter().map(|pool| (pool.id, Companion::Level));
+        let held = self
+            .bucket()
+            .filter(|_| self.response_queue.is_some())
+            .into_iter();
+        let holds =
+            held.flat_map(|bucket| [Companion::Holds, Companion::Refunds].map(|kind| (bucket.id, kind)));
         let bans = self.ban.iter();
         let bans = bans
             .flat_map(|ban| [Companion::Denials, Companion::Ban, Companion::Lift].map(|kind| (ban.id, kind)));
-        levels.chain(bans).map(|(id, kind)| {
+        levels.chain(holds).chain(bans).map(|(id, kind)| {
             let mode = self.mode;
             let mut schedule = Schedule::from(Policy { limit: 1, mode });
             schedule.role = Role::Companion(id);
@@ -130,7 +189,11 @@ impl Gate {
     pub(super) fn shapes(&self) -> impl Iterator<Item = (RuleId, (Shape, bool))> {
         let pools = self.pools.iter();
         let pools = pools.map(|pool| (pool.id, (pool.shape, pool.mode == SyncMode::Gossip)));
-        pools.chain(self.queue.map(|_| (self.turn, (Shape::slots(1), false))))
+        pools.chain(
+            self.queue
+                .or(self.response_queue)
+                .map(|_| (self.turn, (Shape::slots(1), false))),
+        )
     }
 
     pub(super) fn turn_id(&self) -> RuleId {
@@ -175,6 +238,20 @@ impl PoolEntry {
         }
     }
 
+    /// Returns the row that counts the holds on the bucket of `key` that begin at `now`. Its refunds count their ends.
+    pub(super) fn holds_row(self, key: KeyHash, now: UnixMillis) -> RowKey {
+        let (rule, window) = (self.id.companion(Companion::Holds), Period::Minute.window_at(now));
+        RowKey { rule, window, key }
+    }
+
+    /// Returns whether requests on any node hold tokens of `key` that their responses may return.
+    pub(super) fn has_holds(self, counters: &Counters, key: KeyHash, now: UnixMillis) -> bool {
+        let total = |row: RowKey| counters.counts_of(&row).total_in(self.mode);
+        let rows = [now, now.minus(RESPONSE_QUEUE.wait)].map(|at| self.holds_row(key, at));
+        rows.into_iter()
+            .any(|row| total(row) > total(row.companion(Companion::Refunds)))
+    }
+
     /// A request takes one slot, whatever its cost.
     pub(super) fn cost(self, charge: &Charge) -> u64 {
         if self.shape.is_bucket() {
@@ -213,6 +290,15 @@ impl PoolEntry {
             remaining: if is_denied { 0 } else { reading.available },
             reset_seconds: seconds_until(reset, now),
         }
+    }
+}
+
+/// Returns whether the keys of `count_by` stand for a part of the service instead of a client.
+pub(super) fn is_common(count_by: &CountBy) -> bool {
+    match count_by {
+        CountBy::All | CountBy::Route | CountBy::Upstream | CountBy::Path | CountBy::Method => true,
+        CountBy::Combination(combination) => combination.parts().iter().all(is_common),
+        _ => false,
     }
 }
 

@@ -45,7 +45,8 @@ enum Place {
         costs: RowKey,
         carried: u64,
     },
-    Bucket(PoolRef),
+    /// With the row that counts the hold, if other requests wait for its end.
+    Bucket(PoolRef, Option<RowKey>),
 }
 
 /// The result of settling one hold.
@@ -93,14 +94,15 @@ impl Reservation {
         });
     }
 
-    pub(super) fn add_bucket(&mut self, at: usize, charge: &Charge, bucket: PoolRef) {
+    pub(super) fn add_bucket(&mut self, at: usize, charge: &Charge, bucket: PoolRef, row: Option<RowKey>) {
+        let row = row.filter(|row| self.counters.add(row, 1, self.since).is_some());
         self.holds.push(Hold {
             at,
             rule: charge.rule,
             hits: charge.hits,
             limit: bucket.shape.capacity,
             mode: bucket.mode,
-            place: Place::Bucket(bucket),
+            place: Place::Bucket(bucket, row),
         });
     }
 
@@ -148,10 +150,15 @@ impl Hold {
             wakes_replication: false,
         };
         match self.place {
-            Place::Bucket(_) if cost == held => {}
-            Place::Bucket(bucket) => {
-                let tokens = cost.cast_signed() - held.cast_signed();
-                settled.wakes_replication = bucket.charge(counters, tokens, since);
+            Place::Bucket(bucket, row) => {
+                let (bucket, tokens) = (
+                    counters.pools().current(bucket),
+                    cost.cast_signed() - held.cast_signed(),
+                );
+                settled.wakes_replication = tokens != 0 && bucket.charge(counters, tokens, since);
+                if let Some(row) = row {
+                    counters.add(&row.companion(Companion::Refunds), 1, since);
+                }
             }
             Place::Window { row, costs, carried } => {
                 // Under a rule that does not count responses, the hold is already in the limit's own row.

@@ -85,6 +85,12 @@ fn expected_use(count: u64, total: u64, room: u64, nodes: u64) -> u64 {
         .max(remaining / nodes.max(1))
 }
 
+/// Returns the hits that one of `nodes` admits beyond its lease when its arbiter does not answer. Together they exceed the
+/// `room` by at most a quarter.
+pub(super) fn overdraft(room: u64, nodes: u64) -> u64 {
+    room / (4 * nodes.max(1))
+}
+
 /// Returns how long a peer with this round-trip time may stay silent before it is suspected.
 pub(crate) fn peer_timeout(round_trip: Duration) -> Duration {
     TIMEOUT_MIN + 3 * round_trip

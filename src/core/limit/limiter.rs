@@ -20,10 +20,11 @@ pub use self::usage::{Adjustment, KeyUsage};
 use super::admission::Admission;
 use super::amend::{Amended, Amendment, Windows};
 use super::counters::{Backoff, Counters, Counts, RowRef, Short, Taking};
-use super::decision::{Charge, Decision, Due, Outcome, WindowState};
+use super::decision::{Charge, Decision, DenialReason, Due, Outcome, WindowState};
 use super::denial::{denial, fits_at, glance};
 use super::denied_keys::DeniedKeys;
 use super::failing::Failing;
+use super::gate::Gate;
 use super::headers::HeaderNames;
 use super::key::{KeyHash, RowKey};
 use super::lead::Lead;
@@ -373,20 +374,27 @@ impl Limiter {
 
     pub(super) fn peek_windows(&self, table: &RuleTable, charges: &[Charge], now: UnixMillis) -> Decision {
         let mut windows = SmallVec::new();
-        let mut fullest: Option<(UnixMillis, usize)> = None;
+        let (mut longest, mut outcome, mut reason) = (None, Outcome::Admitted, DenialReason::default());
         for charge in charges {
             for entry in table.windows(charge.rule) {
                 let lead = Lead::FREE;
-                let (state, is_full) = glance(&Step { entry, charge, lead }, &self.counters, now);
-                let end = state.window.end;
-                if is_full && fullest.is_none_or(|(last, _)| last < end) {
-                    fullest = Some((end, windows.len()));
+                let (state, denial) = glance(&Step { entry, charge, lead }, &self.counters, now);
+                let wait = Some((state.reset_seconds, state.window.end));
+                if let Some(denial) = denial.filter(|_| wait > longest) {
+                    (longest, outcome, reason) = (
+                        wait,
+                        Outcome::Denied {
+                            window: windows.len(),
+                        },
+                        denial,
+                    );
                 }
                 windows.push(state);
             }
         }
         Decision {
-            outcome: fullest.map_or(Outcome::Admitted, |(_, window)| Outcome::Denied { window }),
+            outcome,
+            reason,
             windows,
             ..Decision::default()
         }
@@ -411,10 +419,13 @@ impl Limiter {
         now: UnixMillis,
     ) -> bool {
         let table = self.table.load();
-        let mut entries = charges.into_iter().flat_map(|charge| table.windows(charge.rule));
-        entries.any(|entry| {
+        let is_gossip = |entry: &WindowEntry| {
             let window = entry.period.window_at(now);
             entry.schedule.at(window.start).mode == SyncMode::Gossip
+        };
+        charges.into_iter().any(|charge| {
+            let mut pools = table.gate(charge.rule).into_iter().flat_map(Gate::shapes);
+            table.windows(charge.rule).iter().any(is_gossip) || pools.any(|(_, (_, is_gossip))| is_gossip)
         })
     }
 
@@ -432,12 +443,15 @@ impl Limiter {
     #[must_use]
     pub fn is_spoken_for(&self, short: &[Short], now: UnixMillis) -> bool {
         let [short] = short else { return false };
-        let left = self.counters.view(short.row).and_then(|view| {
-            let limit = view.limit?;
-            Some(limit.saturating_sub(self.counters.weight(&view, now)))
-        });
+        let left = self.left_in(short.row, now);
         let too_many = |left: u64| (left + 1).saturating_sub(short.hits);
         left.is_some_and(|left| self.waiting().is_spoken_for(short.row, too_many(left)))
+    }
+
+    /// Returns the hits that the limit of `row` has left by the known counts.
+    pub(super) fn left_in(&self, row: RowRef, now: UnixMillis) -> Option<u64> {
+        let view = self.counters.view(row)?;
+        Some(view.limit?.saturating_sub(self.counters.weight(&view, now)))
     }
 
     /// Returns when the full windows of `charges` have room again; `None` if that depends on requests in flight or on peers.
@@ -587,12 +601,19 @@ impl Limiter {
         let invalidates_leases = table.invalidates_leases(&self.table.load());
         let shapes: HashMap<_, _> = table.gates().flat_map(|(_, gate)| gate.shapes()).collect();
         self.counters.set_schedules(table.schedules());
+        let (pools, now) = (self.counters.pools(), self.counters.last_told());
+        let previous = self.table.load_full();
+        let previous: HashMap<_, _> = previous.gates().map(|(_, gate)| (gate.turn_id(), gate)).collect();
+        for (_, gate) in table.gates() {
+            if let Some(previous) = previous.get(&gate.turn_id()) {
+                gate.inherit_levels(previous, &self.counters, now);
+            }
+        }
         self.generation.store(table.generation, SeqCst);
         self.table.store(Arc::new(table));
         // A decision under the former table may count a row as local after this walk passed it. It reads
         // the generation after counting, and then hands the row to replication itself.
         self.counters.mark_all_changed();
-        let (pools, now) = (self.counters.pools(), self.counters.last_told());
         pools.set_limits(|id| shapes.get(&id).copied(), now);
         if invalidates_leases {
             self.counters.revoke_leases();

@@ -12,6 +12,7 @@ use super::companion::Companion;
 use super::counters::Counters;
 use super::key::{KeyHash, RowKey, RuleId};
 use super::mode::SyncMode;
+use super::pool::{Level, Shape};
 use super::time::UnixMillis;
 use super::window::Window;
 
@@ -30,7 +31,7 @@ const LEVEL_RANKS: u64 = 64;
 /// The bans of one rule in one window take at most this part of the counter table.
 const BANS_TABLE_PART: u32 = 8;
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 struct Class(usize);
 
 impl Class {
@@ -151,6 +152,34 @@ impl Registers<'_> {
             self.counters.note_overflow();
             self.counters.pools().note_dropped_level();
         }
+    }
+
+    /// Records the level of a bucket with the shape `from` for the ID and the shape that it changes `to`.
+    pub(super) fn convert_level(self, from: Shape, (rule, to): (RuleId, Shape), now: UnixMillis) {
+        let level = Level::until(from, self.full_at(from.fill_time(), now), now);
+        let (full_at, target) = (level.converted(from, to).full_at(to), Self { rule, ..self });
+        let class = Class::covering(from.fill_time());
+        let is_due = if (rule, Class::covering(to.fill_time())) == (self.rule, class) {
+            // Nodes apply a change at different times, and only one of them may convert a register in place.
+            let is_shared = self.counters.pools().is_shared(self.mode == SyncMode::Gossip);
+            (from.rate, from.period_millis) != (to.rate, to.period_millis)
+                && (!is_shared || self.has_written_level(class, now))
+        } else {
+            full_at > target.full_at(to.fill_time(), now)
+        };
+        if is_due && full_at > now {
+            target.set_full_at(to.fill_time(), full_at, now);
+        }
+    }
+
+    /// Returns whether the newest level is from this node.
+    fn has_written_level(self, class: Class, now: UnixMillis) -> bool {
+        let mut windows = class.windows(now).into_iter();
+        let newest = windows.find(|window| self.read(Companion::Level, *window) > 0);
+        newest.is_some_and(|window| {
+            let own = self.counters.counts_of(&self.row(Companion::Level, window)).own;
+            own == self.read(Companion::Level, window)
+        })
     }
 
     fn row(self, kind: Companion, window: Window) -> RowKey {

@@ -55,13 +55,15 @@ enum Stay {
     ForRights,
     /// A lease.
     Briefly,
+    /// A lease, for a request that must pass other limits first.
+    Tentatively,
 }
 
 impl Stay {
     fn row_max(self) -> usize {
         match self {
             Self::ForRights => ROW_MAX,
-            Self::Briefly => BRIEFLY_MAX,
+            Self::Briefly | Self::Tentatively => BRIEFLY_MAX,
         }
     }
 }
@@ -210,7 +212,7 @@ impl WaitingRoom {
             call: Arc::default(),
             is_retrying: false,
         };
-        let is_alone = short.len() == 1;
+        let is_alone = short.len() == 1 && stay != Stay::Tentatively;
         if short
             .iter()
             .all(|short| waiting.queue_up(*short, is_alone, stay.row_max()))
@@ -226,7 +228,7 @@ impl WaitingRoom {
     fn inside(&self, stay: Stay) -> (&AtomicUsize, usize) {
         match stay {
             Stay::ForRights => (&self.inside, ROOM_MAX),
-            Stay::Briefly => (&self.briefly_inside, BRIEFLY_MAX),
+            Stay::Briefly | Stay::Tentatively => (&self.briefly_inside, BRIEFLY_MAX),
         }
     }
 

@@ -9,9 +9,9 @@ use crate::limit::{Now, RowKey};
 use crate::replica::ReplicaId;
 
 use super::codec::{
-    self, Body, CONFIRMATION_BYTES_MAX, Confirmation, ConfirmationFrame, Delta, Digest, FRAME_VERSION,
-    FRAME_VERSION_MIN, FRAME_VERSION_RIGHTS, Frame, LEASE_HEADER_BYTES_MAX, LeaseFrame, LeaseMessage,
-    Transfer,
+    self, Body, CONFIRMATION_BYTES_MAX, Condition, Confirmation, ConfirmationFrame, Delta, Digest,
+    FRAME_VERSION, FRAME_VERSION_MIN, FRAME_VERSION_RIGHTS, Frame, LEASE_HEADER_BYTES_MAX, LeaseFrame,
+    LeaseMessage, Transfer,
 };
 use super::config::ReplicationConfig;
 use super::pacing::Pacer;
@@ -36,6 +36,7 @@ pub(super) struct LeaseBatch {
     pub(super) messages: Vec<(RowKey, LeaseMessage)>,
     pub(super) echo: Option<u64>,
     pub(super) wants_echo: bool,
+    pub(super) condition: Condition,
     /// The probe fills a datagram.
     pub(super) is_padded: bool,
 }
@@ -191,6 +192,7 @@ impl Outbox {
             probe,
             echo: None,
             messages: Vec::new(),
+            condition: Some(batch.condition),
             padding: if batch.is_padded { room } else { 0 },
         };
         let mut send = |frame: &mut LeaseFrame| {

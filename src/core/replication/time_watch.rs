@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use crate::limit::pulse::STANDSTILL;
 use crate::limit::{Now, UnixMillis, Window};
 
 /// A wall clock that goes so much further than the monotonic one, or less far, was set. Less is corrected in passing, and
@@ -19,8 +18,11 @@ const REMEMBERED: Duration = Duration::from_secs(600);
 /// have taken it for dead.
 const LISTENS_MAX: Duration = Duration::from_secs(3);
 
-/// Where nothing happens, the clocks are looked at so often: twice before anybody would wait in vain.
-const LOOKS_EVERY: Duration = Duration::from_millis(200);
+/// The longest time between two turns: well within the heartbeat's validity, and just above the default tick.
+const LOOKS_EVERY: Duration = Duration::from_millis(110);
+
+/// After a pause of this length the socket may have overflowed, so the node asks a peer for the counts that it has missed.
+const STANDSTILL: Duration = Duration::from_millis(500);
 
 /// Something about time that an operator should know of. Each is told once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

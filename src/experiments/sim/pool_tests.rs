@@ -141,6 +141,12 @@ impl Cluster {
         self.world.inject(fault);
     }
 
+    fn set_limits(&mut self, limits: &[&str]) {
+        for node in &self.world.nodes {
+            node.limiter.set_rules(vec![rule(limits)], self.wall());
+        }
+    }
+
     /// Replaces every node, the oldest first.
     fn roll(&mut self) {
         for node in self.world.alive() {
@@ -407,6 +413,68 @@ fn a_queue_paces_a_bucket_and_serves_every_node() {
             );
             let mut nodes = (0..size.0).filter(|_| skew == 0.0 || size.0 <= 10);
             assert!(nodes.all(|node| cluster.admissions().any(|(_, at)| at == node)));
+        }
+    }
+}
+
+#[test]
+fn a_queue_with_a_burst_of_one_reaches_its_rate() {
+    for size in [(1, 0), (3, 1), (10, 4)] {
+        for rate in [300_u32, 700] {
+            let limit = format!("{rate}/second burst 1");
+            let mut cluster = Cluster::new(size, &[&limit, "queue 5000 for 10s"]);
+            let started = cluster.world.now();
+            assert_eq!(
+                cluster.burst(2 * rate as usize, 1, Duration::ZERO),
+                2 * u64::from(rate)
+            );
+            let took = (cluster.world.now() - started).as_secs_f64();
+            assert!((1.96..=2.04).contains(&took), "{limit} on {size:?}: {took}");
+        }
+    }
+}
+
+#[test]
+fn a_changed_bucket_keeps_its_level_and_its_queue() {
+    for size in [(1, 0), (3, 1), (10, 40)] {
+        // The same register, a register of another length, and other units.
+        for after in ["9/hour", "5/hour", "30/hour", "240/day", "1/6m"] {
+            let mut cluster = Cluster::new(size, &["10/hour burst 10"]);
+            assert_eq!(cluster.burst(7, 1, Duration::ZERO), 7);
+            // Long enough for the arbiter to forget the key.
+            cluster.run(5 * SECOND);
+            cluster.set_limits(&[&format!("{after} burst 10")]);
+            cluster.run(5 * SECOND);
+            assert_eq!(cluster.burst(15, 1, Duration::ZERO), 3, "{after} on {size:?}");
+        }
+        let mut cluster = Cluster::new(size, &["1/second burst 1", "queue 9 for 1m"]);
+        (0..6).for_each(|_| cluster.send(size.0 - 1, 1, Duration::ZERO));
+        cluster.run(1_500 * MS);
+        cluster.set_limits(&["60/minute burst 1", "queue 9 for 1m"]);
+        cluster.run(2 * SECOND);
+        assert_eq!((cluster.admitted(), cluster.world.waiting()), (4, 2), "{size:?}");
+    }
+}
+
+#[test]
+fn retry_after_covers_all_limits_of_a_request() {
+    for limits in [
+        &["1/second", "1/minute burst 1"][..],
+        &["1/minute", "1/second burst 1"],
+        &["1/minute", "ban 1s after 1/hour"],
+    ] {
+        for size in [(1, 0), (3, 1)] {
+            let mut cluster = Cluster::new(size, limits);
+            assert_eq!(cluster.ask(0).outcome, Outcome::Admitted);
+            cluster.run(200 * MS);
+            // The second denial is by the ban.
+            let denials = [(); 2].map(|()| cluster.ask(size.0 - 1));
+            cluster.run(Duration::from_secs(denials[1].denier().unwrap().reset_seconds));
+            assert_eq!(
+                cluster.ask(0).outcome,
+                Outcome::Admitted,
+                "{limits:?} on {size:?}"
+            );
         }
     }
 }

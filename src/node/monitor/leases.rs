@@ -9,15 +9,16 @@ use weir_core::replication::{LeaseHealth, LinkState};
 use weir_io::metrics::{Metric, counter, gauge};
 use weir_io::problem::{Degradation, Problem, listed};
 
-/// A lease timeout stays in `weir status` for this long.
-const TIMEOUT_NOTICE: Duration = Duration::from_secs(60);
+/// A lease timeout, a stall or a lag stays in `weir status` for this long.
+const NOTICE: Duration = Duration::from_secs(60);
 
 /// One reading of the state of burst protection.
 pub struct LeaseReading {
     health: Arc<LeaseHealth>,
     /// The peers with a problem, by id.
     degraded: Vec<(Degradation, String)>,
-    has_recent_timeouts: bool,
+    /// The recent events on this node.
+    events: Vec<Degradation>,
 }
 
 impl LeaseReading {
@@ -57,6 +58,18 @@ impl LeaseReading {
             "Recalls of unused leases sent as an arbiter",
             |it, to| to.one(it.health.recalls),
         ),
+        counter(
+            "lease_stalls",
+            &[],
+            "Stalls of this node after which it gave up its leases",
+            |it, to| to.one(it.health.stalls),
+        ),
+        counter(
+            "gossip_lags",
+            &[],
+            "Periods in which this node read its peers' datagrams late, and left its keys to another arbiter",
+            |it, to| to.one(it.health.lags),
+        ),
     ];
 
     /// `wait` is the longest wait for a lease, and `service_wait` that of the rate limit service.
@@ -79,10 +92,17 @@ impl LeaseReading {
             };
             Some((reason, link.peer.node.to_string()))
         });
-        let timed_out_at = limiter.counters().last_lease_timeout();
+        let events = [
+            (Degradation::Timeouts, limiter.counters().last_lease_timeout()),
+            (Degradation::Stalled, health.last_stall.filter(|_| uses_leases)),
+            (Degradation::Lagging, health.last_lag.filter(|_| uses_leases)),
+        ];
+        let events = events
+            .into_iter()
+            .filter(|(_, at)| at.is_some_and(|at| now.since(at) < NOTICE));
         Self {
             degraded: degraded.collect(),
-            has_recent_timeouts: timed_out_at.is_some_and(|at| now.since(at) < TIMEOUT_NOTICE),
+            events: events.map(|(event, _)| event).collect(),
             health,
         }
     }
@@ -93,8 +113,8 @@ impl LeaseReading {
         for (reason, peer) in self.degraded {
             by_reason.entry(reason).or_default().push(peer);
         }
-        if by_reason.is_empty() && self.has_recent_timeouts {
-            by_reason.insert(Degradation::Timeouts, Vec::new());
+        if by_reason.is_empty() {
+            by_reason.extend(self.events.into_iter().map(|event| (event, Vec::new())));
         }
         let problem = |(reason, peers): (_, Vec<String>)| Problem::BurstProtectionDegraded {
             reason,

@@ -119,18 +119,54 @@ async fn concurrent_guesses_cannot_overrun_the_limit() {
             requests.recv().await.unwrap();
             pending.push(client);
         }
-        let denied = get(&gateway, "/", "X-Reply: 200 X").await;
-        assert_eq!(
-            (denied.status(), denied.field("retry-after")),
-            (429, Some("1".to_owned()))
-        );
-        // Disconnecting does not refund a guess.
-        drop(pending);
-        while gateway.metrics().in_flight > 0 {
+        let mut third = gateway.connect().await;
+        third
+            .send("GET / HTTP/1.1\r\nHost: a\r\nX-Reply: 200 X\r\n\r\n")
+            .await;
+        while gateway.metrics().in_flight < 3 {
             tokio::task::yield_now().await;
         }
-        assert_eq!(get(&gateway, "/", "X-Reply: 200 X").await.status(), 429);
+        // The third waits for them. Disconnecting does not refund a guess.
+        drop(pending);
+        assert_eq!(third.receive().await.status(), 429);
         assert!(requests.is_empty());
     })
     .await;
+}
+
+#[tokio::test]
+async fn more_valid_requests_at_once_than_failures_are_allowed_all_pass() {
+    for limit in ["windows: 2/year", "rate: 1/hour, burst: 2"] {
+        let (open, is_open) = tokio::sync::watch::channel(false);
+        let app = Upstream::play(move |mut peer, _| {
+            let mut is_open = is_open.clone();
+            async move {
+                while peer.head().await.is_some() {
+                    let _ = is_open.wait_for(|is_open| *is_open).await;
+                    peer.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
+                }
+            }
+        })
+        .await;
+        let keys = format!("{limit}, hits: {{statuses: [401]}}, ban: {{after: 1/year, for: 1h}}");
+        let gateway = with_passwords(&app, &format!("rules: [{{name: logins, by: ip, {keys}}}]\n"));
+        within(async {
+            let mut clients = Vec::new();
+            for _ in 0..12 {
+                let mut client = gateway.connect().await;
+                client
+                    .send(&format!("GET / HTTP/1.1\r\nHost: a\r\n{RIGHT}\r\n\r\n"))
+                    .await;
+                clients.push(client);
+            }
+            while gateway.metrics().in_flight < 12 {
+                tokio::task::yield_now().await;
+            }
+            open.send_replace(true);
+            for client in &mut clients {
+                assert_eq!(client.receive().await.status(), 200, "{limit}");
+            }
+        })
+        .await;
+    }
 }

@@ -151,35 +151,24 @@ async fn only_failed_logins_count_however_many_are_tried_at_once() {
         }
         assert_eq!(login("X-Answer: 401\r\n").await, left(401, "4"));
 
-        // Four may yet fail, so four may be tried at once.
+        // Four may yet fail, so four may be tried at once. The fifth waits for them.
         let mut clients = Vec::new();
-        for _ in 0..4 {
+        for in_flight in 1..=5 {
             let mut client = gateway.connect().await;
             client
                 .send("POST /login HTTP/1.1\r\nHost: a\r\nX-Held: 1\r\n\r\n")
                 .await;
             clients.push(client);
-        }
-        let denied = loop {
-            let response = gateway.ask("POST /login HTTP/1.1\r\nHost: a\r\n\r\n").await;
-            if response.status() == 429 {
-                break response;
+            while gateway.metrics().in_flight != in_flight
+                || gateway.metrics().upstreams[0].in_flight != in_flight.min(4)
+            {
+                tokio::task::yield_now().await;
             }
-        };
-        assert_eq!(denied.field("retry-after").as_deref(), Some("1"));
-        assert_eq!(
-            denied.json()["message"],
-            "Too many failed logins. Try again later."
-        );
-        let denials = gateway.metrics().denials;
-        assert_eq!(
-            (&*denials[0].rule, denials[0].reason),
-            ("failed-logins", Some(DenialReason::InFlight))
-        );
+        }
 
-        // Who hangs up may have failed: it counts. The others succeed.
-        drop(clients.pop());
-        while gateway.metrics().in_flight > 3 {
+        // A client that disconnects may have failed, so it counts. The others succeed.
+        drop(clients.remove(0));
+        while gateway.metrics().in_flight > 4 {
             tokio::task::yield_now().await;
         }
         open.send_replace(true);
@@ -191,6 +180,16 @@ async fn only_failed_logins_count_however_many_are_tried_at_once() {
             assert_eq!(login("X-Answer: 403\r\n").await, left(403, remaining));
         }
         assert_eq!(login("").await, left(429, "0"));
+        let denied = gateway.ask("POST /login HTTP/1.1\r\nHost: a\r\n\r\n").await;
+        assert_eq!(
+            denied.json()["message"],
+            "Too many failed logins. Try again later."
+        );
+        let denials = gateway.metrics().denials;
+        assert_eq!(
+            (&*denials[0].rule, denials[0].reason),
+            ("failed-logins", Some(DenialReason::Limit))
+        );
         // Other routes know nothing of it.
         assert_eq!(
             ask(&gateway, "GET", "/", "", "ratelimit-limit").await,

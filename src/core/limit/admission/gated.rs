@@ -1,7 +1,7 @@
 //! The stages of a request whose rules have a ban, a queue, a bucket or a concurrency limit.
 //!
-//! The order is: bans, the queues of windows, pools, windows. Slots and tokens are given back if a later stage denies the
-//! request or its client disconnects, so it counts under all limits or none.
+//! The order is: bans, the queues of windows, the client's own pools, the pools that clients share, windows. Slots and tokens
+//! are given back if a later stage denies the request or its client disconnects, so it counts under all limits or none.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -9,16 +9,18 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
+use super::reserve::LeasePlace;
 use super::{Admission, AdmissionEnd, WaitLimits, lease_wait};
+use crate::limit::counters::RowRef;
 use crate::limit::decision::{Charge, Decision, DenialReason, Outcome, WindowState};
-use crate::limit::gate::PoolEntry;
+use crate::limit::gate::{Gate, PoolEntry};
 use crate::limit::lead::Lead;
 use crate::limit::limiter::Limiter;
-use crate::limit::pool::{Claim, Permit, Progress, Queue, Wait};
+use crate::limit::pool::{Claim, ESTIMATE_LASTS, Permit, Progress, Queue, Wait};
 use crate::limit::table::RuleTable;
 use crate::limit::time::Now;
 
-/// A queued request retries this often while a window's room depends on other requests or nodes.
+/// A queued request retries at least this often while a window's room depends on other requests or nodes.
 const TRANSIENT_RETRY: Duration = Duration::from_millis(20);
 /// It retries at least this often, to notice a reset or a raised limit.
 const SLEEP_MAX: Duration = Duration::from_millis(250);
@@ -40,6 +42,12 @@ pub(super) struct Gated {
     pub(super) permit: Permit,
     /// Held while it is the first in the queue of the rule at this place.
     turn: Option<(usize, Claim)>,
+    /// Failed attempts as the first in that queue.
+    attempts: u32,
+    /// When it last found tokens of a bucket held by other requests, or else `started`.
+    saw_holds_at: Duration,
+    /// Held from before the first pool that clients share until the windows are decided.
+    lease_place: Option<LeasePlace>,
     pub(super) deadline: Option<Duration>,
     pub(super) has_queued: bool,
 }
@@ -63,6 +71,8 @@ enum Stage {
     /// Is the first in that queue, and waits for the window to have room.
     Sleep(Duration),
     Attempt,
+    /// Waits for the leases of the client's windows.
+    Reserve(Duration),
     /// Waits for the pool at `states.len()`, in the rule's queue or for the arbiter.
     Pool {
         claim: Claim,
@@ -93,6 +103,9 @@ impl Gated {
             states: SmallVec::new(),
             permit: Permit::default(),
             turn: None,
+            attempts: 0,
+            saw_holds_at: now.monotonic,
+            lease_place: None,
             deadline: None,
             has_queued: false,
         }
@@ -113,6 +126,7 @@ impl Gated {
                 }
                 Stage::Sleep(until) if request.now.monotonic < until => self.wait(until, Stage::Sleep(until)),
                 Stage::Sleep(_) | Stage::Attempt => self.attempt(admission, request),
+                Stage::Reserve(until) => self.poll_reserve(admission, request, until, context),
                 Stage::Pool {
                     claim,
                     until,
@@ -152,21 +166,30 @@ impl Gated {
             };
             if let Some(state) = gate.banned(counters, charge, now) {
                 admission.replace_decision(Decision::denied_by(state, DenialReason::DenyList));
-                return Stage::Done(AdmissionEnd::Exhausted);
+                return self.finish(admission, request, AdmissionEnd::Exhausted);
             }
             let (charge, queue) = (*charge, self.queue_of(request, charge.rule));
             self.pools
                 .extend(gate.pools.iter().map(|&pool| Planned { charge, pool, queue }));
             let has_windows = !request.table.windows(charge.rule).is_empty();
-            if queue.is_some() && has_windows && gate.turn(charge.key).read(counters, 1, now).held > 0 {
+            let takes_turns =
+                has_windows && queue.is_some() || self.response_queue_of(request, charge.rule).is_some();
+            if takes_turns && gate.turn(charge.key).read(counters, 1, now).held > 0 {
                 busy = busy.or(Some(charge));
             }
         }
-        // Queues come first, so that a waiting request holds little. Among them slots precede tokens, or requests would collect
+        // A request that its own limit denies must take nothing from other clients, so common and large pools come last. Queues
+        // come first, so that a waiting request holds little. Among them slots precede tokens, or requests would collect
         // tokens while they wait and start at once. All requests take slots in the same order.
-        self.pools.sort_by_key(|next| {
-            let is_queued = next.queue.is_some();
-            (!is_queued, next.pool.shape.is_bucket() == is_queued, next.pool.id)
+        self.pools.sort_by_key(|Planned { pool, queue, .. }| {
+            let is_paced = queue.is_some() && pool.shape.is_bucket();
+            (
+                pool.is_common,
+                queue.is_none(),
+                is_paced,
+                pool.shape.capacity,
+                pool.id,
+            )
         });
         match busy {
             Some(charge) => self.join_queue(admission, request, charge),
@@ -176,7 +199,21 @@ impl Gated {
 
     /// Returns the queue of the rule at `place` with the wait that is left, if this request may use it.
     fn queue_of(&self, request: Request<'_>, place: usize) -> Option<Queue> {
-        let queue = request.table.gate(place)?.queue;
+        self.rest_of(request.table.gate(place)?.queue, request)
+    }
+
+    /// Like [`Gated::queue_of`], for a request that waits for the responses to others.
+    fn response_queue_of(&self, request: Request<'_>, place: usize) -> Option<Queue> {
+        self.rest_of(request.table.gate(place)?.response_queue, request)
+    }
+
+    /// Returns the longer of those two.
+    fn longest_queue_of(&self, request: Request<'_>, place: usize) -> Option<Queue> {
+        self.response_queue_of(request, place)
+            .or_else(|| self.queue_of(request, place))
+    }
+
+    fn rest_of(&self, queue: Option<Queue>, request: Request<'_>) -> Option<Queue> {
         let queue = queue.filter(|_| self.limits.is_some_and(|limits| limits.has_queues))?;
         let wait = queue.wait.saturating_sub(request.now.monotonic - self.started);
         (!wait.is_zero()).then_some(Queue { wait, ..queue })
@@ -185,7 +222,7 @@ impl Gated {
     /// Enters the queue for the windows of the rule of `charge`.
     fn join_queue(&mut self, admission: &mut Admission, request: Request<'_>, charge: Charge) -> Stage {
         self.turn = None;
-        let joined = self.queue_of(request, charge.rule).and_then(|queue| {
+        let joined = self.longest_queue_of(request, charge.rule).and_then(|queue| {
             let turn = request.table.gate(charge.rule)?.turn(charge.key);
             let behind_first = Wait::InQueue(Queue {
                 requests_max: queue.requests_max - 1,
@@ -227,6 +264,18 @@ impl Gated {
     /// Denies a request that has found no place, or no end, in the queue for the windows of `charge`.
     fn deny_queued(&mut self, admission: &mut Admission, request: Request<'_>, charge: &Charge) -> Stage {
         let mut decision = request.peek_windows();
+        let gate = request.table.gate(charge.rule);
+        if let Some(bucket) = gate
+            .and_then(Gate::bucket)
+            .filter(|_| decision.windows.iter().all(|state| state.rule != charge.rule))
+        {
+            let reading = bucket
+                .of(charge.key)
+                .read(request.limiter.counters(), 0, request.now.wall);
+            decision
+                .windows
+                .push(bucket.state(charge.rule, reading, true, request.now.wall));
+        }
         if decision.outcome == Outcome::Admitted
             && let Some(window) = decision
                 .windows
@@ -235,6 +284,9 @@ impl Gated {
         {
             // The room is for the requests in the queue.
             decision.outcome = Outcome::Denied { window };
+            if gate.is_some_and(|gate| gate.response_queue.is_some()) {
+                decision.reason = DenialReason::InFlight;
+            }
             (
                 decision.windows[window].remaining,
                 decision.windows[window].reset_seconds,
@@ -262,18 +314,19 @@ impl Gated {
             return self.ask_windows(admission, request);
         };
         // The rule may have changed while the request waited for an earlier pool.
-        let mut current = request
-            .table
-            .gate(charge.rule)
-            .into_iter()
-            .flat_map(|gate| &gate.pools);
-        let Some(&pool) = current.find(|current| current.id == pool.id) else {
+        let Some(pool) = request.current(&charge, pool) else {
             self.pools.remove(self.states.len());
             return self.ask_next(admission, request);
         };
         self.pools[self.states.len()].pool = pool;
         let (counters, now) = (request.limiter.counters(), request.now);
         let queue = self.queue_of(request, charge.rule);
+        if let Some(limits) = self
+            .limits
+            .filter(|_| pool.is_common && queue.is_none() && self.lease_place.is_none())
+        {
+            return Stage::Reserve(now.monotonic + lease_wait(request.limiter, limits));
+        }
         let (wait, time) = match (queue, self.limits) {
             (Some(queue), _) => (Wait::InQueue(queue), queue.wait),
             (None, Some(limits)) if !limits.lease.is_zero() => {
@@ -295,6 +348,26 @@ impl Gated {
         }
     }
 
+    fn poll_reserve(
+        &mut self,
+        admission: &mut Admission,
+        request: Request<'_>,
+        until: Duration,
+        context: &mut Context<'_>,
+    ) -> Stage {
+        match self.lease_place.get_or_insert_default().poll(request, context) {
+            Poll::Ready(Some(denial)) => {
+                admission.replace_decision(denial);
+                self.after_windows(admission, request, AdmissionEnd::Exhausted)
+            }
+            Poll::Pending if request.now.monotonic < until => {
+                (admission.wakes_replication, admission.has_waited_for_lease) = (true, true);
+                self.wait(until, Stage::Reserve(until))
+            }
+            _ => self.ask_next(admission, request),
+        }
+    }
+
     fn poll_pool(
         &mut self,
         admission: &mut Admission,
@@ -303,6 +376,14 @@ impl Gated {
         waker: &Waker,
     ) -> Stage {
         let (Planned { charge, pool, .. }, now) = (self.pools[self.states.len()], request.now);
+        if request
+            .current(&charge, pool)
+            .is_some_and(|current| current.id != pool.id)
+        {
+            // The bucket has been rewritten in other units.
+            drop(claim);
+            return self.ask_next(admission, request);
+        }
         let progress = loop {
             let progress = claim.poll(waker, now.wall);
             if now.monotonic < until || !matches!(progress, Progress::Waiting(_)) {
@@ -312,8 +393,15 @@ impl Gated {
                 claim.unqueue(now.wall);
                 let limits = self.limits.unwrap_or(WaitLimits::NONE);
                 until = now.monotonic + lease_wait(request.limiter, limits);
+            } else if let Some(later) = admission.extend_wait(request.limiter, now) {
+                until = later;
             } else {
-                claim.decide_unleased(now.wall);
+                if admission.waits_in_full(request.limiter) {
+                    claim.decide_by_overdraft(now.wall);
+                } else {
+                    claim.decide_unleased(now.wall);
+                    admission.ignores_leases = true;
+                }
                 admission.is_unleased = true;
                 request.limiter.counters().note_lease_timeout(now.wall);
             }
@@ -331,7 +419,10 @@ impl Gated {
                 self.permit.push(claim);
                 self.ask_next(admission, request)
             }
-            Progress::Denied => self.deny_by_pool(admission, request, state, pool.reason()),
+            Progress::Denied => {
+                let reason = self.reason_of_denial(request, &charge, pool);
+                self.deny_by_pool(admission, request, state, reason)
+            }
             Progress::Waiting(retry) => {
                 self.has_queued |= is_queued;
                 admission.has_waited_for_lease |= !is_queued;
@@ -348,6 +439,29 @@ impl Gated {
         }
     }
 
+    /// Returns why `pool` has denied the request. The tokens of a bucket may be held by requests in flight.
+    fn reason_of_denial(&mut self, request: Request<'_>, charge: &Charge, pool: PoolEntry) -> DenialReason {
+        let (counters, now) = (request.limiter.counters(), request.now);
+        let gate = request.table.gate(charge.rule);
+        if !pool.shape.is_bucket() || gate.is_none_or(|gate| gate.response_queue.is_none()) {
+            return pool.reason();
+        }
+        if pool.has_holds(counters, charge.key, now.wall) {
+            self.saw_holds_at = now.monotonic;
+            return DenialReason::InFlight;
+        }
+        // This node learns of the holds and refunds of others late.
+        let is_unsure = pool.of(charge.key).is_shared(counters)
+            && self.response_queue_of(request, charge.rule).is_some()
+            && now.monotonic
+                < self.saw_holds_at + ESTIMATE_LASTS + 3 * counters.round_trip() + TRANSIENT_RETRY;
+        if is_unsure {
+            DenialReason::InFlight
+        } else {
+            pool.reason()
+        }
+    }
+
     fn deny_by_pool(
         &mut self,
         admission: &mut Admission,
@@ -360,11 +474,15 @@ impl Gated {
             ..request.peek_windows()
         };
         admission.replace_decision(windows.and(Decision::denied_by(state, reason)));
+        if state.is_bucket() && reason == DenialReason::InFlight {
+            return self.after_windows(admission, request, AdmissionEnd::Exhausted);
+        }
         self.finish(admission, request, AdmissionEnd::Exhausted)
     }
 
     fn ask_windows(&mut self, admission: &mut Admission, request: Request<'_>) -> Stage {
         if self.limits.is_some() {
+            self.lease_place = None;
             admission.restart_windows(request);
             return Stage::Windows;
         }
@@ -385,10 +503,11 @@ impl Gated {
         };
         admission.wakes_replication |= self.permit.release();
         self.states.clear();
+        self.lease_place = None;
         if self.turn.as_ref().is_none_or(|(place, _)| *place != charge.rule) {
             return self.join_queue(admission, request, charge);
         }
-        self.has_queued = true;
+        (self.has_queued, self.attempts) = (true, self.attempts.saturating_add(1));
         Stage::Sleep(request.now.monotonic + wait)
     }
 
@@ -401,13 +520,15 @@ impl Gated {
             now,
         } = request;
         let rule = decision.denier()?.rule;
-        let queue = self.queue_of(request, rule)?;
+        let queue = match decision.reason {
+            DenialReason::InFlight => self.longest_queue_of(request, rule)?,
+            _ => self.queue_of(request, rule)?,
+        };
         let charge = charges.iter().find(|charge| charge.rule == rule)?;
-        let wait = limiter
-            .fits_at(table, charges, now.wall)
-            .map_or(TRANSIENT_RETRY, |at| {
-                at.since(now.wall).max(Duration::from_millis(1))
-            });
+        let wait = limiter.fits_at(table, charges, now.wall).map_or(
+            TRANSIENT_RETRY.min(Duration::from_millis(1) * self.attempts.saturating_add(1)),
+            |at| at.since(now.wall).max(Duration::from_millis(1)),
+        );
         let spread = limiter.counters().round_trip() * JITTER_ROUND_TRIPS;
         let jitter = spread.mul_f64(fraction(now, limiter.counters().lead()));
         (wait < queue.wait).then(|| (*charge, (wait.min(SLEEP_MAX) + jitter).min(queue.wait)))
@@ -415,13 +536,18 @@ impl Gated {
 
     /// Completes the decision in `admission`. `end` applies if it is a denial.
     fn finish(&mut self, admission: &mut Admission, request: Request<'_>, end: AdmissionEnd) -> Stage {
-        self.turn = None;
+        (self.turn, self.lease_place) = (None, None);
         let decision = &mut admission.decision;
         if decision.outcome != Outcome::Admitted {
             admission.wakes_replication |= self.permit.release();
-            request
-                .limiter
-                .count_denial(request.table, request.charges, decision, request.now.wall);
+            let Request {
+                limiter,
+                table,
+                charges,
+                now,
+            } = request;
+            limiter.count_denial(table, charges, decision, now.wall);
+            limiter.extend_retry(table, charges, decision, now.wall);
             decision.order_by(request.charges);
             return Stage::Done(end);
         }
@@ -440,7 +566,19 @@ impl Gated {
 }
 
 impl Request<'_> {
-    fn peek_windows(self) -> Decision {
+    /// Returns the pool that the rule of `charge` now has in place of `planned`.
+    fn current(self, charge: &Charge, planned: PoolEntry) -> Option<PoolEntry> {
+        let mut pools = self.table.gate(charge.rule)?.pools.iter().copied();
+        pools.find(|pool| pool.shape.is_bucket() == planned.shape.is_bucket())
+    }
+
+    /// Returns the denial by the exhausted `row`, if the request still counts in it.
+    pub(super) fn denial_by(self, row: RowRef) -> Option<Decision> {
+        self.limiter
+            .denial_by(self.table, self.charges, row, self.now.wall)
+    }
+
+    pub(super) fn peek_windows(self) -> Decision {
         self.limiter.peek_windows(self.table, self.charges, self.now.wall)
     }
 }

@@ -102,7 +102,7 @@ impl Counters {
     }
 
     /// Gives up the unused part of every explicit lease.
-    pub(in crate::limit) fn revoke_leases(&self) {
+    pub(crate) fn revoke_leases(&self) {
         self.rows
             .for_live_in(0, u32::MAX, |row| self.rows.slot(row.slot).revoke_lease());
     }

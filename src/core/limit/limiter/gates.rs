@@ -5,11 +5,11 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::Limiter;
 use crate::limit::companion::Companion;
-use crate::limit::decision::{Charge, Decision, DenialReason, Due, Outcome};
+use crate::limit::decision::{Charge, Decision, DenialReason, Due, Outcome, WindowState};
 use crate::limit::gate::Gate;
 use crate::limit::key::{KeyHash, RowKey};
 use crate::limit::lead::Lead;
-use crate::limit::step::Step;
+use crate::limit::step::{Step, seconds_until};
 use crate::limit::table::{RuleTable, WindowEntry};
 use crate::limit::time::UnixMillis;
 
@@ -59,8 +59,11 @@ impl Limiter {
         now: UnixMillis,
     ) {
         // The other reasons are not the client's fault.
-        let is_abuse = matches!(decision.reason, DenialReason::Limit | DenialReason::InFlight);
-        let denier = decision.denier().filter(|_| is_abuse);
+        let is_abuse = |state: &&WindowState| match decision.reason {
+            DenialReason::InFlight => state.is_concurrency(),
+            reason => reason == DenialReason::Limit,
+        };
+        let denier = decision.denier().filter(is_abuse);
         let Some(charge) = denier.and_then(|state| charges.iter().find(|charge| charge.rule == state.rule))
         else {
             return;
@@ -85,14 +88,43 @@ impl Limiter {
         if registers.ban(ban.duration, now) {
             self.bans_issued.fetch_add(1, Relaxed);
             (decision.due, decision.created) = (Due::Await, true);
-            if let (Outcome::Denied { window }, Some(gate)) = (decision.outcome, gate)
-                && let Some(banned) = gate.banned(&self.counters, charge, now)
-            {
-                let state = &mut decision.windows[window];
-                state.reset_seconds = state.reset_seconds.max(banned.reset_seconds);
-            }
         } else {
             self.bans_dropped.fetch_add(1, Relaxed);
+        }
+    }
+
+    /// Raises the `Retry-After` of a denial to the time at which all limits of `charges` have room.
+    pub(in crate::limit) fn extend_retry(
+        &self,
+        table: &RuleTable,
+        charges: &[Charge],
+        decision: &mut Decision,
+        now: UnixMillis,
+    ) {
+        let Outcome::Denied { window } = decision.outcome else {
+            return;
+        };
+        let windows = self.peek_windows(table, charges, now);
+        let buckets = charges.iter().filter_map(|charge| {
+            let bucket = table.gate(charge.rule)?.bucket()?;
+            Some(
+                bucket
+                    .of(charge.key)
+                    .fits_at(&self.counters, bucket.cost(charge), now),
+            )
+        });
+        let bans = charges.iter().filter_map(|charge| {
+            table
+                .gate(charge.rule)?
+                .bans(&self.counters, charge.key)?
+                .banned_until(now)
+        });
+        let waits = buckets.chain(bans).map(|at| seconds_until(at, now));
+        let longest = waits
+            .chain(windows.denier().map(|state| state.reset_seconds))
+            .max();
+        if let Some(state) = decision.windows.get_mut(window) {
+            state.reset_seconds = state.reset_seconds.max(longest.unwrap_or(0));
         }
     }
 

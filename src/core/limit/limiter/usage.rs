@@ -189,9 +189,10 @@ impl Limiter {
                 }
             } else if state.is_bucket()
                 && let Some(gate) = table.gate(charge.rule)
-                && let Some(bucket) = gate.pools.iter().find(|pool| pool.shape.is_bucket())
+                && let Some(bucket) = gate.bucket()
             {
-                reservation.add_bucket(at, charge, bucket.of(charge.key));
+                let row = gate.response_queue.map(|_| bucket.holds_row(charge.key, now));
+                reservation.add_bucket(at, charge, bucket.of(charge.key), row);
             }
         }
         reservation

@@ -15,8 +15,9 @@ use crate::limit::mode::SyncMode;
 use crate::limit::register::Registers;
 use crate::limit::time::UnixMillis;
 
-/// The level of a bucket is replicated once it takes this long to refill. Arbiters remember a key for at least as long.
-pub(crate) const SAVED_FROM: Duration = Duration::from_secs(2);
+/// The level of a bucket is replicated once it takes longer to refill than this, the shortest `Retry-After`. Arbiters remember a
+/// key for at least as long.
+pub(crate) const SAVED_FROM: Duration = Duration::from_secs(1);
 
 /// Identifies a pool, with the parameters that create it.
 #[derive(Clone, Copy, Debug)]
@@ -60,6 +61,17 @@ impl PoolRef {
             }
             _ => reading(&self.new_pool(counters, now), cost, sharing, now),
         }
+    }
+
+    /// Returns whether other nodes use it too.
+    pub(in crate::limit) fn is_shared(self, counters: &Counters) -> bool {
+        counters.pools().is_shared(self.mode == SyncMode::Gossip)
+    }
+
+    /// Returns when a bucket has `cost` tokens, by the lower of this node's level and the replicated one.
+    pub(in crate::limit) fn fits_at(self, counters: &Counters, cost: u64, now: UnixMillis) -> UnixMillis {
+        let replicated = self.saved_level(counters, now).wait_for(self.shape, cost);
+        self.read(counters, cost, now).fits_at.max(now.plus(replicated))
     }
 
     /// Takes `tokens` from a bucket regardless of its level, or returns them if negative. Returns whether replication
@@ -121,7 +133,7 @@ impl PoolRef {
     /// Records the level of a bucket that this node decides alone, for snapshots and for nodes that join.
     fn save(self, counters: &Counters, before: Level, after: Level, now: UnixMillis) {
         let full_at = after.full_at(self.shape);
-        if before != after && before.full_at(self.shape).max(full_at) >= now.plus(SAVED_FROM) {
+        if before != after && before.full_at(self.shape).max(full_at) > now.plus(SAVED_FROM) {
             self.registers(counters)
                 .set_full_at(self.shape.fill_time(), full_at, now);
         }
@@ -139,7 +151,7 @@ impl PoolRef {
 
 fn reading(pool: &Pool, cost: u64, sharing: Sharing, now: UnixMillis) -> Reading {
     Reading {
-        available: pool.available(sharing),
+        available: pool.available(sharing).min(pool.shape().capacity),
         full_at: pool.level().full_at(pool.shape()),
         fits_at: now.plus(pool.retry_after(cost)),
         held: pool.held(),
@@ -212,7 +224,19 @@ impl Claim {
         });
     }
 
-    /// Decides it without the arbiter.
+    /// Decides it without the arbiter, which has had the time to answer.
+    pub(in crate::limit) fn decide_by_overdraft(&mut self, now: UnixMillis) {
+        let request = (self.ticket, self.cost);
+        self.advance(now, |pool, sharing| {
+            if pool.take_overdraft(request, sharing, now) {
+                Progress::Granted
+            } else {
+                Progress::Denied
+            }
+        });
+    }
+
+    /// Decides it by the arbiter's last answer.
     pub(in crate::limit) fn decide_unleased(&mut self, now: UnixMillis) {
         let (ticket, cost) = (self.ticket, self.cost);
         self.advance(now, |pool, sharing| {

@@ -8,6 +8,8 @@ use crate::limit::time::UnixMillis;
 
 /// Threads read the clock at slightly different times. A clock that is further behind was set back.
 const CLOCK_JITTER: Duration = Duration::from_secs(1);
+/// Timers fire late, and a full bucket discards its refill. Queued requests therefore keep the tokens of up to this long.
+const CATCH_UP_MILLIS: i128 = 50;
 
 /// The parameters of a token bucket or a concurrency limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
@@ -37,27 +39,28 @@ impl Shape {
     }
 
     /// A level is kept in units of which a token has `period_millis`, so that each millisecond adds exactly `rate`.
-    fn units(self, tokens: u64) -> u128 {
-        u128::from(tokens) * u128::from(self.period_millis)
+    fn units(self, tokens: u64) -> i128 {
+        i128::from(tokens) * i128::from(self.period_millis)
     }
 
-    fn time_for(self, units: u128) -> Duration {
-        let millis = units.div_ceil(self.rate.max(1).into());
+    fn time_for(self, units: i128) -> Duration {
+        let millis = units.max(0).cast_unsigned().div_ceil(self.rate.max(1).into());
         Duration::from_millis(u64::try_from(millis).unwrap_or(u64::MAX))
     }
 }
 
 /// The tokens that a bucket lacks. The default is a full bucket.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Level {
-    missing: u128,
+    /// Negative while queued requests have yet to take tokens that were due to them.
+    missing: i128,
     at: UnixMillis,
 }
 
 impl Level {
     /// Returns the level of a bucket that is full `nanos` after `now`.
     pub(crate) fn full_in(shape: Shape, nanos: u64, now: UnixMillis) -> Self {
-        let missing = u128::from(nanos) * u128::from(shape.rate) / 1_000_000;
+        let missing = i128::from(nanos) * i128::from(shape.rate) / 1_000_000;
         Self {
             missing: missing.min(Self::debt_max(shape)),
             at: now,
@@ -75,7 +78,7 @@ impl Level {
 
     /// Returns the nanoseconds until it is full, rounded down.
     pub(crate) fn nanos_to_full(self, shape: Shape) -> u64 {
-        u64::try_from(self.missing * 1_000_000 / u128::from(shape.rate.max(1))).unwrap_or(u64::MAX)
+        u64::try_from(self.missing.max(0) * 1_000_000 / i128::from(shape.rate.max(1))).unwrap_or(u64::MAX)
     }
 
     pub(crate) fn full_at(self, shape: Shape) -> UnixMillis {
@@ -83,23 +86,40 @@ impl Level {
     }
 
     pub(crate) fn refill(&mut self, shape: Shape, now: UnixMillis) {
-        let refilled = u128::from(now.0.saturating_sub(self.at.0)) * u128::from(shape.rate);
-        self.missing = self.missing.saturating_sub(refilled);
+        self.refill_for(shape, 0, now);
+    }
+
+    /// Like [`Level::refill`], if requests that cost `queued` in all have waited in a queue since the last refill.
+    pub(crate) fn refill_for(&mut self, shape: Shape, queued: u64, now: UnixMillis) {
+        let refilled = i128::from(now.0.saturating_sub(self.at.0)) * i128::from(shape.rate);
+        let overflow = shape.units(queued).min(CATCH_UP_MILLIS * i128::from(shape.rate));
+        self.missing = (self.missing - refilled).max(-overflow);
         if now > self.at || self.at.since(now) > CLOCK_JITTER {
             self.at = now;
         }
     }
 
-    /// Like [`Level::refill`], for a time that may precede the last one by any amount.
-    pub(crate) fn refill_until(&mut self, shape: Shape, then: UnixMillis) {
-        self.refill(shape, then.max(self.at));
+    /// Like [`Level::refill_for`], for a time that may precede the last one by any amount.
+    pub(crate) fn refill_until(&mut self, shape: Shape, queued: u64, then: UnixMillis) {
+        self.refill_for(shape, queued, then.max(self.at));
+    }
+
+    /// Returns the level of a bucket that lacks as many tokens after its shape has changed `from` one `to` another.
+    pub(crate) fn converted(self, from: Shape, to: Shape) -> Self {
+        // At most 76 and 35 bits.
+        let missing =
+            self.missing.max(0) * i128::from(to.period_millis) / i128::from(from.period_millis.max(1));
+        Self {
+            missing: missing.min(Self::debt_max(to)),
+            ..self
+        }
     }
 
     /// Takes `tokens` out, even if the bucket lacks them, or returns them if negative.
     pub(crate) fn spend(&mut self, shape: Shape, tokens: i64) {
         let units = shape.units(tokens.unsigned_abs());
         self.missing = if tokens < 0 {
-            self.missing.saturating_sub(units)
+            (self.missing - units).max(self.missing.min(0))
         } else {
             (self.missing + units).min(Self::debt_max(shape))
         };
@@ -112,10 +132,8 @@ impl Level {
 
     /// Returns the whole tokens in the bucket.
     pub(crate) fn tokens(self, shape: Shape) -> u64 {
-        let missing = self.missing.div_ceil(shape.period_millis.max(1).into());
-        shape
-            .capacity
-            .saturating_sub(u64::try_from(missing).unwrap_or(u64::MAX))
+        let tokens = (shape.units(shape.capacity) - self.missing) / i128::from(shape.period_millis.max(1));
+        u64::try_from(tokens).unwrap_or(0)
     }
 
     pub(crate) fn is_half_full(self, shape: Shape) -> bool {
@@ -124,11 +142,11 @@ impl Level {
 
     /// Returns the time until requests that cost `tokens` in all can have been served.
     pub(crate) fn wait_for(self, shape: Shape, tokens: u64) -> Duration {
-        shape.time_for((self.missing + shape.units(tokens)).saturating_sub(shape.units(shape.capacity)))
+        shape.time_for(self.missing + shape.units(tokens) - shape.units(shape.capacity))
     }
 
     /// Excess admissions are repaid, but block a key for at most one more fill time.
-    fn debt_max(shape: Shape) -> u128 {
+    fn debt_max(shape: Shape) -> i128 {
         2 * shape.units(shape.capacity)
     }
 }

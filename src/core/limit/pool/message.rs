@@ -12,7 +12,8 @@ pub(crate) struct PoolReport {
     pub(crate) shape: Shape,
     /// Increases with every report and every request of the node.
     pub(crate) serial: u64,
-    /// Identifies the account. Zero in the answer to a node that is not the sender's arbiter.
+    /// Identifies the account. Zero in a report to a node that is not the sender's arbiter: the answer to its recall, or
+    /// without a `round`, an arbiter's own slots for its standby.
     pub(crate) term: u64,
     /// Of the last recall that the node received.
     pub(crate) round: u64,

@@ -11,9 +11,9 @@ mod state;
 mod waiters;
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 
 use crossbeam_queue::SegQueue;
 
@@ -23,8 +23,8 @@ pub(super) use self::claim::{Claim, PoolRef, Reading, Wait};
 pub(crate) use self::level::{Level, Shape};
 pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport};
 use self::state::Urgency;
+pub(super) use self::state::{ESTIMATE_LASTS, Progress, Queue};
 pub(crate) use self::state::{Pool, Sharing};
-pub(super) use self::state::{Progress, Queue};
 use super::key::{KeyHash, RuleId};
 use super::time::UnixMillis;
 
@@ -55,6 +55,11 @@ pub(crate) struct Pools {
     urgent: SegQueue<PoolKey>,
     lazy: SegQueue<PoolKey>,
     levels_dropped: AtomicU64,
+    /// Since the gossip thread last looked, a bucket has changed, and one has got a new ID.
+    has_converted: AtomicBool,
+    has_new_id: AtomicBool,
+    /// The current ID and shape of the buckets that have changed, for the holds of earlier requests.
+    conversions: RwLock<HashMap<RuleId, (RuleId, Shape)>>,
 }
 
 #[derive(Default)]
@@ -86,6 +91,9 @@ impl Pools {
             urgent: SegQueue::new(),
             lazy: SegQueue::new(),
             levels_dropped: AtomicU64::new(0),
+            has_converted: AtomicBool::new(false),
+            has_new_id: AtomicBool::new(false),
+            conversions: RwLock::default(),
         }
     }
 
@@ -125,18 +133,78 @@ impl Pools {
     /// Applies changed rules to the pools that are in use. `limit_of` returns the shape of a limit and whether it is in gossip
     /// mode, or `None` if the limit is gone.
     pub(super) fn set_limits(&self, limit_of: impl Fn(RuleId) -> Option<(Shape, bool)>, now: UnixMillis) {
+        let mut conversions = self.conversions.write().unwrap_or_else(PoisonError::into_inner);
+        conversions.retain(|_, (rule, _)| limit_of(*rule).is_some());
+        drop(conversions);
         for shard in &self.shards {
             for (key, entry) in &mut lock(shard).pools {
                 if let Some((shape, is_gossip)) = limit_of(key.rule) {
                     let sharing = self.sharing(is_gossip);
                     if (entry.pool.shape(), entry.is_gossip) != (shape, is_gossip) {
                         entry.is_gossip = is_gossip;
+                        entry.pool.refill_until(now);
                         entry.pool.resize(shape);
                         entry.pool.handle_membership(sharing);
                     }
                 } else {
                     entry.pool.admit_all(self.sharing(entry.is_gossip), now);
                 }
+                self.list(*key, entry);
+            }
+        }
+    }
+
+    /// Prepares for a change of a bucket `from` one ID and shape `to` another. Under a new ID, its levels are copied.
+    pub(super) fn convert(&self, from: (RuleId, Shape), to: (RuleId, Shape), now: UnixMillis) {
+        self.has_implicit.store(false, Relaxed);
+        self.has_new_id.fetch_or(from.0 != to.0, SeqCst);
+        self.has_converted.store(true, SeqCst);
+        let mut conversions = self.conversions.write().unwrap_or_else(PoisonError::into_inner);
+        conversions
+            .values_mut()
+            .filter(|current| current.0 == from.0)
+            .for_each(|current| *current = to);
+        conversions.insert(from.0, to);
+        drop(conversions);
+        for shard in self.shards.iter().filter(|_| from.0 != to.0) {
+            let shard = &mut *lock(shard);
+            let mut levels = Vec::new();
+            for key in shard.order.iter().filter(|key| key.rule == from.0) {
+                if let Some(entry) = shard.pools.get_mut(key) {
+                    entry.pool.refill_until(now);
+                    levels.push((key.key, entry.pool.level().converted(from.1, to.1)));
+                }
+            }
+            for (key, level) in levels.into_iter().filter(|(_, level)| level.full_at(to.1) > now) {
+                let key = PoolKey { rule: to.0, key };
+                if let Some(entry) = self.entry(shard, key, now, || Pool::new(to.1, level)) {
+                    entry.pool.refill_until(now);
+                    entry.pool.lower_level(level);
+                }
+            }
+        }
+    }
+
+    /// If buckets have been converted since the last call, returns whether any has a new ID.
+    pub(crate) fn take_conversion(&self) -> Option<bool> {
+        let has_converted = self.has_converted.load(Relaxed) && self.has_converted.swap(false, SeqCst);
+        has_converted.then(|| self.has_new_id.swap(false, SeqCst))
+    }
+
+    /// Returns `pool` after the changes of its bucket.
+    pub(super) fn current(&self, mut pool: PoolRef) -> PoolRef {
+        let conversions = self.conversions.read().unwrap_or_else(PoisonError::into_inner);
+        if let Some(current) = conversions.get(&pool.key.rule) {
+            (pool.key.rule, pool.shape) = *current;
+        }
+        pool
+    }
+
+    /// Gives up the unused slots and tokens of all accounts, and the grants in transit.
+    pub(crate) fn restart_all(&self) {
+        for shard in &self.shards {
+            for (key, entry) in &mut lock(shard).pools {
+                entry.pool.restart();
                 self.list(*key, entry);
             }
         }
@@ -182,6 +250,10 @@ impl Pools {
                 visit(*key, entry.pool.held(), entry.pool.queued());
             }
         }
+    }
+
+    pub(super) fn is_shared(&self, is_gossip: bool) -> bool {
+        self.sharing(is_gossip).is_shared()
     }
 
     fn sharing(&self, is_gossip: bool) -> Sharing {
@@ -253,7 +325,7 @@ impl Entry {
     fn has_unsaved_level(&self, now: UnixMillis) -> bool {
         let shape = self.pool.shape();
         let full_at = self.pool.level().full_at(shape);
-        shape.is_bucket() && now < full_at && full_at < now.plus(SAVED_FROM)
+        shape.is_bucket() && now < full_at && full_at <= now.plus(SAVED_FROM)
     }
 }
 

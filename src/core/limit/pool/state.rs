@@ -16,7 +16,7 @@ use crate::limit::time::UnixMillis;
 
 /// A node denies requests by the arbiter's last word on a bucket for this long. Then it asks again, because other nodes
 /// may have returned tokens.
-const ESTIMATE_LASTS: Duration = Duration::from_millis(250);
+pub(in crate::limit) const ESTIMATE_LASTS: Duration = Duration::from_millis(250);
 /// Requests that wait for the arbiter of one key: as many as a node has connections.
 const WAITERS_MAX: usize = 1 << 16;
 
@@ -38,7 +38,7 @@ impl Sharing {
 
 /// The queue of a rule.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::limit) struct Queue {
+pub(crate) struct Queue {
     pub(in crate::limit) wait: Duration,
     pub(in crate::limit) requests_max: u64,
 }
@@ -53,7 +53,7 @@ pub(in crate::limit) enum Progress {
 }
 
 /// When the arbiter must hear of a pool.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Urgency {
     #[default]
     Never,
@@ -62,7 +62,7 @@ pub(crate) enum Urgency {
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Pool {
     shape: Shape,
     /// Slots in use, or tokens spent so far.
@@ -82,7 +82,7 @@ pub(crate) struct Pool {
 }
 
 impl Pool {
-    pub(super) fn new(shape: Shape, level: Level) -> Self {
+    pub(crate) fn new(shape: Shape, level: Level) -> Self {
         Self {
             shape,
             level,
@@ -92,8 +92,21 @@ impl Pool {
 
     /// Brings the pool up to `now` under the current parameters of its limit.
     pub(super) fn update(&mut self, shape: Shape, now: UnixMillis) {
-        self.level.refill(self.shape, now);
+        self.level.refill_for(self.shape, self.queued_cost(), now);
         self.resize(shape);
+    }
+
+    /// Refills the bucket until its limit changes at `then`.
+    pub(super) fn refill_until(&mut self, then: UnixMillis) {
+        self.level.refill_until(self.shape, self.queued_cost(), then);
+    }
+
+    fn queued_cost(&self) -> u64 {
+        if self.waiters.queued() > 0 {
+            self.waiters.cost()
+        } else {
+            0
+        }
     }
 
     /// Applies new parameters. The waiting requests are decided by them.
@@ -131,7 +144,7 @@ impl Pool {
     }
 
     /// Takes `cost` if no other request waits and no answer of the arbiter is needed.
-    pub(super) fn try_take(&mut self, cost: u64, sharing: Sharing, now: UnixMillis) -> bool {
+    pub(crate) fn try_take(&mut self, cost: u64, sharing: Sharing, now: UnixMillis) -> bool {
         self.serve(sharing, now);
         self.waiters.len() == 0 && self.take(cost, sharing, now)
     }
@@ -149,8 +162,28 @@ impl Pool {
         fits
     }
 
+    /// Decides a request that an overloaded arbiter has not answered. Of all requests that wait now, only this node's
+    /// overdraft is admitted.
+    pub(super) fn take_overdraft(
+        &mut self,
+        (ticket, cost): (u64, u64),
+        sharing: Sharing,
+        now: UnixMillis,
+    ) -> bool {
+        let overdraft = lease::overdraft(self.shape.capacity, sharing.nodes);
+        self.waiters.deny_beyond(overdraft);
+        let is_denied = self.waiters.take_denial(ticket);
+        if is_denied {
+            self.report_demand(sharing);
+            return false;
+        }
+        // Slots would add up over several timeouts.
+        let slots_max = lease::implicit(self.shape.capacity, sharing.nodes) + overdraft.max(1);
+        self.cancel(ticket, sharing) || self.held() < slots_max && self.take_unleased(cost, sharing, now)
+    }
+
     /// Lets a request wait, unless it is certain to be denied.
-    pub(super) fn enqueue(
+    pub(crate) fn enqueue(
         &mut self,
         (ticket, cost): (u64, u64),
         queue: Option<Queue>,
@@ -206,7 +239,7 @@ impl Pool {
     }
 
     /// Ends the wait of a request. Returns whether it has been granted meanwhile.
-    pub(super) fn cancel(&mut self, ticket: u64, sharing: Sharing) -> bool {
+    pub(crate) fn cancel(&mut self, ticket: u64, sharing: Sharing) -> bool {
         let was_waiting = self.waiters.remove(ticket).is_some();
         if was_waiting {
             self.waiters.wake_first();
@@ -216,7 +249,7 @@ impl Pool {
     }
 
     /// Releases slots, or returns tokens.
-    pub(super) fn give_back(&mut self, amount: u64, sharing: Sharing) {
+    pub(crate) fn give_back(&mut self, amount: u64, sharing: Sharing) {
         if self.shape.is_bucket() {
             self.charge(-amount.cast_signed(), sharing);
             return self.waiters.wake_first();
@@ -270,12 +303,18 @@ impl Pool {
     }
 
     /// Returns the slots in use on this node.
-    pub(super) fn held(&self) -> u64 {
+    pub(crate) fn held(&self) -> u64 {
         if self.shape.is_bucket() {
             0
         } else {
             self.used.cast_unsigned()
         }
+    }
+
+    /// Returns the slots in use on this node, or the tokens that it has spent.
+    #[cfg(test)]
+    pub(crate) fn used(&self) -> i64 {
+        self.used
     }
 
     pub(super) fn queued(&self) -> usize {

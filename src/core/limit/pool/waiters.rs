@@ -1,10 +1,11 @@
 //! The requests that wait for one pool on this node, in the order of arrival.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::hash::{Hash, Hasher};
 use std::task::Waker;
 
 /// See the module. A request that is neither waiting nor denied has been served.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Waiters {
     waiting: VecDeque<Waiter>,
     denied: BTreeSet<u64>,
@@ -13,7 +14,7 @@ pub(super) struct Waiters {
     has_mixed_costs: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Waiter {
     /// Increases with the time of arrival.
     pub(super) ticket: u64,
@@ -26,6 +27,21 @@ pub(super) struct Waiter {
 impl Waiter {
     fn wake(&self) {
         self.waker.iter().for_each(Waker::wake_by_ref);
+    }
+}
+
+/// The model check compares the states of pools. A ticket determines the cost and the waker.
+impl PartialEq for Waiter {
+    fn eq(&self, other: &Self) -> bool {
+        (self.ticket, self.is_queued) == (other.ticket, other.is_queued)
+    }
+}
+
+impl Eq for Waiter {}
+
+impl Hash for Waiter {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.ticket, self.is_queued).hash(state);
     }
 }
 
@@ -100,7 +116,21 @@ impl Waiters {
         self.deny_where(|waiter| waiter.cost > capacity);
     }
 
-    fn deny_where(&mut self, is_denied: impl Fn(&Waiter) -> bool) {
+    /// Denies the requests outside the rule's queue, except for the first and those that fit `amount` with it.
+    pub(super) fn deny_beyond(&mut self, amount: u64) {
+        let mut ahead = 0;
+        self.deny_where(|waiter| {
+            let is_denied = !waiter.is_queued && ahead > 0 && ahead + waiter.cost > amount;
+            ahead += if is_denied || waiter.is_queued {
+                0
+            } else {
+                waiter.cost
+            };
+            is_denied
+        });
+    }
+
+    fn deny_where(&mut self, mut is_denied: impl FnMut(&Waiter) -> bool) {
         self.waiting.retain(|waiter| {
             let is_denied = is_denied(waiter);
             if is_denied {

@@ -3,10 +3,11 @@
 //! A request counts its hits before it leaves its queue. Readers take the count first and skip requests that are being
 //! decided, so no request is counted twice. One that was skipped and still waits announces itself again.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
-use super::{Waiter, Waiting, WaitingRoom, waiters};
-use crate::limit::counters::RowRef;
+use super::{Room, Stay, Waiter, Waiting, WaitingRoom, waiters};
+use crate::limit::counters::{RowRef, Short};
 
 /// Requests are woken from the front of a queue, one per worker thread at a time.
 const DECIDING_MAX: usize = 64;
@@ -37,6 +38,21 @@ impl WaitingRoom {
         })
     }
 
+    /// Enters a request that needs leases, and may still be denied by another limit.
+    pub(in crate::limit) fn enter_tentatively(self: &Arc<Self>, short: &[Short]) -> Option<Waiting<'static>> {
+        self.place(short, Room::Shared(Arc::clone(self)), Stay::Tentatively)
+    }
+
+    /// Denies the requests for `row`, except for the first and those that fit `hits` with it.
+    pub(in crate::limit) fn keep_first(&self, row: RowRef, hits: u64) {
+        let mut ahead = 0;
+        self.deny_unless(row, |waiter| {
+            let fits = ahead == 0 || ahead + waiter.hits <= hits;
+            ahead += if fits { waiter.hits } else { 0 };
+            fits
+        });
+    }
+
     /// Denies the requests that do not fit the `left` hits of `row` after the requests in front of them.
     pub fn remain(&self, row: RowRef, left: u64) {
         self.deny_beyond(row, left);
@@ -44,22 +60,26 @@ impl WaitingRoom {
 
     /// As [`WaitingRoom::remain`]. Returns whether a request was denied.
     pub(crate) fn deny_beyond(&self, row: RowRef, mut left: u64) -> bool {
+        self.deny_unless(row, |waiter| {
+            let fits = waiter.hits <= left;
+            left -= if fits { waiter.certain_hits() } else { 0 };
+            fits
+        })
+    }
+
+    /// Denies the requests for `row` that do not fit, in their order. Returns whether there were any.
+    fn deny_unless(&self, row: RowRef, mut fits: impl FnMut(&Waiter) -> bool) -> bool {
         let mut shard = self.shard(row);
         let Some(queue) = shard.get_mut(&row) else {
             return false;
         };
         let mut denied = Vec::new();
         queue.waiters.retain(|waiter| {
-            if waiter.is_deciding() {
-                return true;
-            }
-            let fits = waiter.hits <= left;
-            if fits {
-                left -= waiter.certain_hits();
-            } else {
+            let stays = waiter.is_deciding() || fits(waiter);
+            if !stays {
                 denied.push(waiter.clone());
             }
-            fits
+            stays
         });
         queue.certain -= denied.iter().map(Waiter::certain_hits).sum::<u64>();
         drop(shard);
@@ -109,6 +129,16 @@ impl Waiting<'_> {
                 self.room.announced.push(*row);
             }
         }
+    }
+
+    /// Returns whether the `unused` hits of the lease of `row` suffice for it and the requests in front of it.
+    pub(in crate::limit) fn is_covered(&self, row: RowRef, unused: u64) -> bool {
+        let (shard, mut hits) = (self.room.shard(row), 0);
+        let mut covered = waiters(&shard, row).take_while(|waiter| {
+            hits += waiter.hits;
+            hits <= unused
+        });
+        covered.any(|waiter| waiter.arrival == self.arrival)
     }
 
     /// Marks the request as being decided, or as waiting again.

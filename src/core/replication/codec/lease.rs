@@ -12,7 +12,8 @@ use super::{COUNT_MAX, FrameError, WINDOW_MILLIS_MAX};
 /// The version of frames that carry leases.
 pub const FRAME_VERSION_LEASES: u8 = 5;
 
-/// The most bytes that a frame needs besides its messages and [`super::frame_bytes`]: two timestamps and the padding's length.
+/// The most bytes that a frame needs besides its messages and [`super::frame_bytes`]: two timestamps, and the padding's
+/// length or a condition.
 pub(in crate::replication) const LEASE_HEADER_BYTES_MAX: usize = 2 * 10 + 3;
 
 /// The state of one row on a node, sent to an arbiter. All counts are cumulative for the window.
@@ -99,6 +100,17 @@ impl LeaseMessage {
     }
 }
 
+/// The sender's ability to serve leases, stated in the first byte of the padding. Version 0.3.0 neither sets nor reads it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::replication) enum Condition {
+    #[default]
+    Ready = 1,
+    /// It has recently stalled or lagged, so other nodes arbitrate.
+    Recovering = 2,
+    /// It also reads its datagrams late. It keeps using its leases, and requests should not wait for it.
+    Lagging = 3,
+}
+
 /// The contents of a datagram of version 5.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::replication) struct LeaseFrame {
@@ -109,7 +121,8 @@ pub(in crate::replication) struct LeaseFrame {
     /// The timestamp of a probe of the receiver.
     pub(in crate::replication) echo: Option<u64>,
     pub(in crate::replication) messages: Vec<(RowKey, LeaseMessage)>,
-    /// Zero bytes that test whether the path carries large datagrams.
+    pub(in crate::replication) condition: Option<Condition>,
+    /// Bytes that test whether the path carries large datagrams.
     pub(in crate::replication) padding: usize,
 }
 
@@ -225,6 +238,8 @@ pub(in crate::replication) fn lease_message_bytes(row: &RowKey, message: LeaseMe
 
 pub(in crate::replication) fn encode_leases(frame: &LeaseFrame) -> Vec<u8> {
     let messages = frame.messages.iter();
+    let mut padding = Vec::from_iter(frame.condition.map(|condition| condition as u8));
+    padding.resize(frame.padding.max(padding.len()), 0);
     let frame = Wire {
         sender: wire::replica_to_wire(&frame.sender),
         sent_at: frame.sent_at.0,
@@ -233,7 +248,7 @@ pub(in crate::replication) fn encode_leases(frame: &LeaseFrame) -> Vec<u8> {
         messages: messages
             .map(|(row, message)| WireMessage::new(row, *message))
             .collect(),
-        padding: vec![0; frame.padding],
+        padding,
     };
     let mut bytes = vec![FRAME_VERSION_LEASES];
     wire::write(&frame, &mut bytes);
@@ -256,6 +271,12 @@ pub(in crate::replication) fn decode_leases(bytes: &[u8]) -> Result<LeaseFrame, 
             .iter()
             .map(WireMessage::checked)
             .collect::<Result<_, _>>()?,
+        condition: match frame.padding.first() {
+            Some(1) => Some(Condition::Ready),
+            Some(2) => Some(Condition::Recovering),
+            Some(3) => Some(Condition::Lagging),
+            _ => None,
+        },
         padding: frame.padding.len(),
     })
 }
@@ -288,6 +309,7 @@ mod tests {
             probe: Some(11),
             echo: None,
             messages,
+            condition: None,
             padding: 0,
         }
     }
@@ -374,6 +396,20 @@ mod tests {
             (ROW, LeaseMessage::Grant(grant)),
         ];
         assert_eq!(encode_leases(&frame(messages)), expected.concat());
+    }
+
+    #[test]
+    fn the_condition_is_the_first_byte_of_the_padding() {
+        for (padding, tail) in [(0, &[1, 3][..]), (3, &[3, 3, 0, 0])] {
+            let condition = Some(Condition::Lagging);
+            let bytes = encode_leases(&LeaseFrame {
+                condition,
+                padding,
+                ..frame(Vec::new())
+            });
+            assert!(bytes.ends_with(tail));
+            assert_eq!(decode_leases(&bytes).unwrap().condition, condition);
+        }
     }
 
     #[test]

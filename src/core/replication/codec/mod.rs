@@ -25,11 +25,11 @@ pub use confirmation::{
     CONFIRMATION_BYTES_MAX, Confirmation, ConfirmationFrame, FRAME_VERSION_CONFIRMATIONS,
     decode_confirmations, encode_confirmations, has_confirmations,
 };
-pub use lease::{FRAME_VERSION_LEASES, has_leases};
 pub(super) use lease::{
-    LEASE_HEADER_BYTES_MAX, LeaseFrame, LeaseGrant, LeaseMessage, Report, Verdict, decode_leases,
+    Condition, LEASE_HEADER_BYTES_MAX, LeaseFrame, LeaseGrant, LeaseMessage, Report, Verdict, decode_leases,
     encode_leases, lease_message_bytes,
 };
+pub use lease::{FRAME_VERSION_LEASES, has_leases};
 pub use size::{
     delta_bytes, digest_bytes, entry_bytes, frame_bytes, grants_bytes, group_bytes, row_bytes, transfer_bytes,
 };

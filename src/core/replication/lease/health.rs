@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::limit::Now;
+use crate::limit::{Now, UnixMillis};
 use crate::replica::ReplicaId;
 use crate::replication::origin::Origins;
 
@@ -22,6 +22,14 @@ pub struct LeaseHealth {
     pub requests: u64,
     /// Recalls sent as an arbiter since the start.
     pub recalls: u64,
+    /// Stalls after which this node gave up its leases, since the start.
+    pub stalls: u64,
+    /// The end of the last of those.
+    pub last_stall: Option<UnixMillis>,
+    /// Periods in which this node read its peers' datagrams late, since the start.
+    pub lags: u64,
+    /// The end of the last of those.
+    pub last_lag: Option<UnixMillis>,
 }
 
 /// The path to one live peer.
@@ -71,6 +79,10 @@ impl Leases {
             links: links.collect(),
             requests: self.requests,
             recalls: self.recalls,
+            stalls: self.stalls,
+            last_stall: self.last_stall,
+            lags: self.lags,
+            last_lag: self.last_lag,
         }
     }
 }

@@ -113,6 +113,30 @@ impl Leases {
         self.review(counters, row, Trigger::Demand, now);
     }
 
+    /// The timer of `row` has expired.
+    pub(super) fn retry(&mut self, counters: &Counters, row: RowRef, now: Now) {
+        let asked = self
+            .holdings
+            .get(&row)
+            .filter(|holding| holding.account.has_request());
+        match asked.map(|holding| holding.arbiter) {
+            Some(arbiter) if !self.peers.take_retry(arbiter, now.monotonic) => {
+                let later = now.monotonic + backoff(self.peers.retry_interval(arbiter), u32::MAX);
+                self.holdings.set_timer(row, Some(later));
+            }
+            _ => self.review(counters, row, Trigger::Retry, now),
+        }
+    }
+
+    /// Gives up the leases of all accounts, and the grants in transit.
+    pub(super) fn void_accounts(&mut self) {
+        for row in self.holdings.keys() {
+            if let Some(holding) = self.holdings.get_mut(&row) {
+                holding.account = Account::open(0, &mut self.serials);
+            }
+        }
+    }
+
     /// Applies a message of an arbiter, and wakes or denies the waiting requests.
     pub(super) fn handle_grant(
         &mut self,

@@ -18,6 +18,8 @@ use crate::replication::log::OriginIndex;
 pub(super) struct Cluster<'a> {
     /// The nodes that answer, the arbiter included, in ascending order. The leases of all others are written off.
     pub(super) reachable: &'a [OriginIndex],
+    /// Those of them that answer late. No request waits for their leases, which count as spent.
+    pub(super) lagging: &'a [OriginIndex],
     /// The number of nodes that hold implicit leases, reachable or not.
     pub(super) nodes: u64,
     /// The longest that a reachable node takes to answer.
@@ -40,6 +42,8 @@ pub(super) struct Ledger {
     queue: SmallVec<[(OriginIndex, Duration); 1]>,
     /// Sorted by node.
     recalls: Vec<Recall>,
+    /// The lagging nodes have been asked to return their leases.
+    has_recalled_lagging: bool,
     /// As in the latest request.
     room: u64,
 }
@@ -130,6 +134,11 @@ impl Ledger {
         }
     }
 
+    /// Any node may have obtained a lease from another arbiter.
+    pub(super) fn distrust_all(&mut self) {
+        self.entries.iter_mut().for_each(|entry| entry.is_stale = true);
+    }
+
     /// `node` is gone, and its index may be reused.
     pub(super) fn forget(&mut self, node: OriginIndex) {
         self.entries.retain(|entry| entry.node != node);
@@ -181,6 +190,7 @@ impl Ledger {
                 grants.push((node, self.grant(node, verdict, total, cluster, now)));
             }
         }
+        self.recall_lagging(total, cluster, now, grants);
         if self.queue.is_empty() {
             holders.clear();
         }
@@ -198,6 +208,25 @@ impl Ledger {
                 self.grant(node, Verdict::Recall { keep, preempts }, total, cluster, now),
             ));
         }
+    }
+
+    /// After the first denial, asks the lagging nodes for their leases, which can then serve later requests.
+    fn recall_lagging(&mut self, total: Balance, cluster: Cluster<'_>, now: Duration, grants: &mut Grants) {
+        let is_denial = |(_, grant): &(_, LeaseGrant)| matches!(grant.verdict, Verdict::Exhausted { .. });
+        if cluster.lagging.is_empty() || self.has_recalled_lagging || !grants.iter().any(is_denial) {
+            return;
+        }
+        self.has_recalled_lagging = true;
+        let recall = Verdict::Recall {
+            keep: 0,
+            preempts: false,
+        };
+        grants.extend(
+            cluster
+                .lagging
+                .iter()
+                .map(|node| (*node, self.grant(*node, recall, total, cluster, now))),
+        );
     }
 
     /// Decides the request of `node` after all waiting requests have taken their part of the pool.
@@ -234,7 +263,11 @@ impl Ledger {
                 .saturating_sub(self.balance(node, cluster, now).spent);
         let spare = lease::spare(report.wanted, spent, room, cluster.nodes);
         if outlook.has_spare {
+            // Only waiting requests get the implicit leases of silent nodes, which use them again when they return.
+            let silent = cluster.nodes.saturating_sub(cluster.reachable.len() as u64);
+            let reserved = silent * lease::implicit(room, cluster.nodes);
             self.change(node, total, cluster, now, |entry, most| {
+                let most = most.saturating_sub(reserved);
                 entry.lease = entry.lease.max(most.min(report.wanted + spare));
                 false
             });
@@ -374,10 +407,13 @@ impl Ledger {
             Some(entry) => entry.lease,
             None => assumed(),
         };
-        Balance {
-            leased: leased.max(spent),
-            spent,
-        }
+        let leased = leased.max(spent);
+        let spent = if cluster.lagging.contains(&node) {
+            leased
+        } else {
+            spent
+        };
+        Balance { leased, spent }
     }
 
     fn position(&self, node: OriginIndex) -> Result<usize, usize> {

@@ -1,8 +1,12 @@
-//! The health of the path to one peer, measured by probes: round-trip time, reachability and datagram size. Pure.
+//! The path to one peer: round-trip time, reachability and datagram size as probes measure them, the peer's condition, and
+//! the bounds on retransmissions and background reports. Pure.
 
 use std::time::Duration;
 
+use crate::limit::UnixMillis;
 use crate::limit::lease::peer_timeout;
+use crate::replication::codec::Condition;
+use crate::replication::pacing::Pacer;
 
 /// Assumed until the first echo: between two continents.
 const ROUND_TRIP_UNKNOWN: Duration = Duration::from_millis(100);
@@ -18,6 +22,17 @@ const PROBES_MIN: u32 = 5;
 const SUSPECT_INTERVAL: Duration = Duration::from_millis(250);
 /// This many full-size probes are lost in a row once in 400 times at 20% packet loss.
 const LARGE_LOSSES_MAX: u32 = 6;
+/// A frame that was sent longer before the newest one comes from a clock that was set back.
+const REORDERING_MAX: Duration = Duration::from_secs(1);
+/// A peer gets one retransmission for two requests, of which this many are saved up, and 500 per second besides.
+const REQUESTS_PER_RETRY: u32 = 2;
+const REQUESTS_SAVED_MAX: u32 = 2_048;
+const RETRY_PACE: Duration = Duration::from_millis(2);
+const RETRY_BURST: u32 = 64;
+/// The background reports that may be unread by a peer, and so delay a waiting request: about ten datagrams, and more for each
+/// millisecond that the path itself takes.
+const BACKGROUND_WINDOW: u32 = 128;
+const BACKGROUND_PER_MILLISECOND: u32 = 16;
 
 /// See the module.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,6 +43,18 @@ pub(super) struct Link {
     is_suspected: bool,
     /// Full-size probes since the last one that was answered.
     large_unanswered: u32,
+    fastest: Option<Duration>,
+    condition: Condition,
+    stated_at: UnixMillis,
+    /// Its frames state no condition.
+    is_legacy: bool,
+    /// The time of a change of this node's condition, until an echo shows that the peer knows of it.
+    unconfirmed_since: Option<Duration>,
+    requests_saved: u32,
+    retries: Option<Pacer>,
+    /// Background reports that no echo has followed, and the time of the last.
+    background: u32,
+    background_at: Duration,
 }
 
 /// The time since the first probe without an echo.
@@ -54,6 +81,58 @@ impl Link {
 
     pub(super) fn is_suspected(&self) -> bool {
         self.is_suspected
+    }
+
+    pub(super) fn condition(&self) -> Condition {
+        self.condition
+    }
+
+    pub(super) fn is_legacy(&self) -> bool {
+        self.is_legacy
+    }
+
+    /// Applies the condition in a frame, unless a later frame has overtaken it.
+    pub(super) fn handle_condition(&mut self, condition: Option<Condition>, sent_at: UnixMillis) {
+        if sent_at >= self.stated_at || self.stated_at.since(sent_at) > REORDERING_MAX {
+            (self.condition, self.stated_at) = (condition.unwrap_or_default(), sent_at);
+            self.is_legacy = condition.is_none();
+        }
+        if self.condition == Condition::Lagging {
+            // Its echoes are late or lost, and it still uses its leases.
+            (self.silence, self.is_suspected) = (None, false);
+        }
+    }
+
+    /// The condition of this node has changed.
+    pub(super) fn await_confirmation(&mut self, now: Duration) {
+        self.unconfirmed_since = Some(now);
+    }
+
+    /// Returns whether it needs an echo that no outstanding probe will bring.
+    pub(super) fn needs_probe(&self) -> bool {
+        self.silence.is_none() && (self.unconfirmed_since.is_some() || !self.has_background_room())
+    }
+
+    pub(super) fn note_request(&mut self) {
+        self.requests_saved = (self.requests_saved + 1).min(REQUESTS_SAVED_MAX);
+    }
+
+    /// Returns whether a request may be retransmitted now, and counts it.
+    pub(super) fn take_retry(&mut self, now: Duration) -> bool {
+        // The retransmission itself is noted as a request.
+        let saved = self.requests_saved.checked_sub(REQUESTS_PER_RETRY + 1);
+        self.requests_saved = saved.unwrap_or(self.requests_saved);
+        let pacer = self.retries.get_or_insert(Pacer::new(RETRY_PACE, RETRY_BURST));
+        saved.is_some() || pacer.take(now)
+    }
+
+    pub(super) fn has_background_room(&self) -> bool {
+        let millis = u32::try_from(self.fastest.unwrap_or_default().as_millis()).unwrap_or(0);
+        self.background < BACKGROUND_WINDOW + BACKGROUND_PER_MILLISECOND * millis
+    }
+
+    pub(super) fn note_background(&mut self, now: Duration) {
+        (self.background, self.background_at) = (self.background.saturating_add(1), now);
     }
 
     /// Returns for how long a suspect has not answered.
@@ -92,10 +171,17 @@ impl Link {
         stamp
     }
 
-    pub(super) fn handle_echo(&mut self, stamp: u64, now: Duration) {
+    /// Handles an echo. If it `is_late` because one of the nodes has stalled or lags, it does not measure the path.
+    pub(super) fn handle_echo(&mut self, stamp: u64, is_late: bool, now: Duration) {
         let sent = Duration::from_micros(stamp & !1);
+        // The timestamp is rounded down.
+        let follows = |at: Duration| at < sent + Duration::from_micros(2);
+        self.unconfirmed_since.take_if(|since| follows(*since));
+        if follows(self.background_at) {
+            self.background = 0;
+        }
         // One sample per round trip: a peer that resumes answers all its probes at once.
-        if (self.sampled_at..=now).contains(&sent) {
+        if !is_late && (self.sampled_at..=now).contains(&sent) {
             let sample = (now - sent).min(SAMPLE_MAX);
             let known = self.round_trip.unwrap_or(sample);
             self.round_trip = Some(if sample < known {
@@ -103,6 +189,7 @@ impl Link {
             } else {
                 (3 * known + sample) / 4
             });
+            self.fastest = Some(self.fastest.map_or(sample, |fastest| fastest.min(sample)));
             self.sampled_at = now;
         }
         if stamp & 1 == 1 {
@@ -111,13 +198,13 @@ impl Link {
         (self.silence, self.is_suspected) = (None, false);
     }
 
-    /// Returns whether another probe is due.
-    pub(super) fn handle_timeout(&mut self, now: Duration) -> bool {
+    /// Returns whether another probe is due. A node that `is_behind` with its socket suspects nobody.
+    pub(super) fn handle_timeout(&mut self, is_behind: bool, now: Duration) -> bool {
         let timeout = peer_timeout(self.expected_round_trip());
         let Some(silence) = self.silence.as_mut().filter(|silence| silence.probe_at <= now) else {
             return false;
         };
-        self.is_suspected |= silence.probes >= PROBES_MIN && now >= silence.since + timeout;
+        self.is_suspected |= !is_behind && silence.probes >= PROBES_MIN && now >= silence.since + timeout;
         silence.probes = silence.probes.saturating_add(1);
         silence.probe_at = now
             + if self.is_suspected {
@@ -138,7 +225,7 @@ mod tests {
     fn measured(round_trip: Duration) -> Link {
         let mut link = Link::default();
         let stamp = link.probe(false, Duration::ZERO);
-        link.handle_echo(stamp, round_trip);
+        link.handle_echo(stamp, false, round_trip);
         link
     }
 
@@ -147,7 +234,7 @@ mod tests {
         link.probe(false, now);
         loop {
             let at = link.poll_timeout().unwrap();
-            assert!(link.handle_timeout(at));
+            assert!(link.handle_timeout(false, at));
             if link.is_suspected() {
                 return at - now;
             }
@@ -164,7 +251,7 @@ mod tests {
                 "{took:?} at {round_trip:?}"
             );
             let stamp = link.probe(false, 5_000 * MS);
-            link.handle_echo(stamp, 5_000 * MS + round_trip);
+            link.handle_echo(stamp, false, 5_000 * MS + round_trip);
             assert!(!link.is_suspected() && link.poll_timeout().is_none());
         }
     }
@@ -173,7 +260,7 @@ mod tests {
     fn a_node_that_was_paused_does_not_suspect_its_peers() {
         let mut link = measured(MS);
         link.probe(false, 10 * MS);
-        assert!(link.handle_timeout(5_000 * MS));
+        assert!(link.handle_timeout(false, 5_000 * MS));
         assert!(!link.is_suspected());
     }
 
@@ -182,9 +269,44 @@ mod tests {
         let mut link = measured(MS);
         let stamps: Vec<_> = (1..20).map(|at| link.probe(false, at * 100 * MS)).collect();
         for stamp in stamps {
-            link.handle_echo(stamp, 5_000 * MS);
+            link.handle_echo(stamp, false, 5_000 * MS);
         }
         assert_eq!(link.round_trip(), Some((3 * MS + SAMPLE_MAX) / 4));
+    }
+
+    #[test]
+    fn retransmissions_add_at_most_half_to_the_requests() {
+        let (mut link, mut retries) = (measured(MS), 0);
+        for _ in 0..10_000 {
+            link.note_request();
+            while link.take_retry(MS) {
+                link.note_request();
+                retries += 1;
+            }
+        }
+        assert!((5_000..5_000 + 2 * RETRY_BURST).contains(&retries), "{retries}");
+    }
+
+    #[test]
+    fn background_reports_wait_for_an_echo_that_follows_them() {
+        let mut link = measured(MS / 2);
+        let earlier = link.probe(false, 9 * MS);
+        (0..BACKGROUND_WINDOW).for_each(|_| link.note_background(10 * MS));
+        link.handle_echo(earlier, false, 11 * MS);
+        assert!(!link.has_background_room() && link.needs_probe());
+        let later = link.probe(false, 12 * MS);
+        link.handle_echo(later, false, 13 * MS);
+        assert!(link.has_background_room());
+    }
+
+    #[test]
+    fn an_overtaken_frame_does_not_change_the_condition() {
+        let mut link = Link::default();
+        link.handle_condition(Some(Condition::Recovering), UnixMillis(5_000));
+        link.handle_condition(Some(Condition::Ready), UnixMillis(4_999));
+        assert_eq!(link.condition(), Condition::Recovering);
+        link.handle_condition(None, UnixMillis(3_000));
+        assert!(link.condition() == Condition::Ready && link.is_legacy());
     }
 
     #[test]
@@ -195,12 +317,12 @@ mod tests {
             let now = second * 1_000 * MS;
             link.probe(true, now);
             let small = link.probe(false, now);
-            link.handle_echo(small, now + MS);
+            link.handle_echo(small, false, now + MS);
             assert!(link.doubts_large());
         }
         assert!(link.drops_large());
         let large = link.probe(true, 20_000 * MS);
-        link.handle_echo(large, 20_001 * MS);
+        link.handle_echo(large, false, 20_001 * MS);
         assert!(!link.drops_large() && !link.doubts_large());
     }
 }

@@ -3,19 +3,25 @@
 //! Counts stay the only durable state. Leases decide which node may spend the rest of a limit while counts are in transit.
 //!
 //! In reading order: `account` and `ledger` (the rules of a holder and of an arbiter, which `model` checks), `holder`
-//! (accounts applied to rows and waiting requests), `link` and `peers` (probes, arbiters and batching), `health` (reports
-//! for operators), `pools` and `pool_ledger` (token buckets and concurrency limits).
+//! (accounts applied to rows and waiting requests), `link` and `peers` (probes, arbiters and batching), `monitor` and
+//! `handover` (stalls, and changes of arbiters), `health` (reports for operators), `pools`, `pool_holder` and `pool_ledger`
+//! (token buckets and concurrency limits, which `pool_model` checks).
 //! The sizes of leases are in `limit/lease.rs`.
 
 mod account;
+mod handover;
 mod health;
 mod holder;
 mod ledger;
 mod link;
 #[cfg(test)]
 mod model;
+mod monitor;
 mod peers;
+mod pool_holder;
 mod pool_ledger;
+#[cfg(test)]
+mod pool_model;
 mod pools;
 mod table;
 
@@ -23,17 +29,18 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::limit::pool::PoolKey;
-use crate::limit::{Lead, Now, RowKey, RowRef};
+use crate::limit::{Counters, Lead, Now, RowKey, RowRef, UnixMillis};
 use crate::replica::ReplicaId;
 
 use self::account::Serials;
 pub use self::health::{LeaseHealth, LinkHealth, LinkState};
 use self::holder::{Holding, Trigger};
 use self::ledger::{Cluster, Ledger};
-use self::peers::Peers;
+use self::monitor::Monitor;
+use self::peers::{LinkChange, Peers};
 use self::pools::PoolLeases;
 use self::table::Table;
-use super::codec::{LeaseFrame, LeaseMessage};
+use super::codec::{Condition, LeaseFrame, LeaseMessage};
 use super::log::OriginIndex;
 use super::origin::{INHERITED, OWN};
 use super::outbox::Outbox;
@@ -68,6 +75,15 @@ pub(super) struct Leases {
     /// The longest wait for a lease. With zero the requests of this node ignore leases, but it still serves its peers.
     wait_max: Duration,
     peers: Peers,
+    monitor: Monitor,
+    /// As of the last review.
+    arbiters: Vec<OriginIndex>,
+    has_handed_over: bool,
+    foreign_report_at: Option<Duration>,
+    /// Ledgers collect reports until then, and grant nothing.
+    allocates_from: Duration,
+    /// The last flush has left ledgers unallocated for that reason, or because of a stall.
+    is_allocation_paused: bool,
     serials: Serials,
     holdings: Table<RowRef, Holding>,
     ledgers: Table<RowKey, Ledger>,
@@ -83,6 +99,10 @@ pub(super) struct Leases {
     has_legacy_peers: bool,
     requests: u64,
     recalls: u64,
+    stalls: u64,
+    last_stall: Option<UnixMillis>,
+    lags: u64,
+    last_lag: Option<UnixMillis>,
 }
 
 impl Leases {
@@ -91,6 +111,12 @@ impl Leases {
             support: Support::None,
             wait_max: Duration::ZERO,
             peers: Peers::default(),
+            monitor: Monitor::default(),
+            arbiters: Vec::new(),
+            has_handed_over: false,
+            foreign_report_at: None,
+            allocates_from: Duration::ZERO,
+            is_allocation_paused: false,
             serials: Serials::default(),
             holdings: Table::default(),
             ledgers: Table::default(),
@@ -103,6 +129,10 @@ impl Leases {
             has_legacy_peers: false,
             requests: 0,
             recalls: 0,
+            stalls: 0,
+            last_stall: None,
+            lags: 0,
+            last_lag: None,
         }
     }
 
@@ -152,14 +182,22 @@ impl Leases {
         if self.support == Support::None {
             return;
         }
-        if self
+        if frame.probe.is_some() {
+            self.monitor.handle_probe(sender, now.monotonic);
+        }
+        let is_behind = self.monitor.is_reading(now.monotonic)
+            || self.monitor.condition(now.monotonic) == Condition::Lagging;
+        let change = self
             .peers
-            .handle_stamps(sender, (frame.probe, frame.echo), known.origins, now.monotonic)
-        {
+            .handle_header(sender, frame, is_behind, known.origins, now.monotonic);
+        if change == Some(LinkChange::Returned) {
             self.ledgers
                 .values_mut()
                 .for_each(|ledger| ledger.distrust(sender));
-            self.needs_review = true;
+        }
+        if change.is_some() {
+            // Grants in this frame are void if its sender has ceased to arbitrate.
+            self.review_all(known.counters, now);
         }
         for (key, message) in &frame.messages {
             self.handle_message(known, sender, *key, *message, now);
@@ -190,7 +228,8 @@ impl Leases {
             LeaseMessage::Report(report) => {
                 // As many ledgers as rows: beyond that the requests time out, and their node reports it.
                 let has_room = self.ledgers.len() < LEDGERS_MAX.max(known.counters.capacity() as usize);
-                if self.ledgers.get(&key).is_some() || report.is_request && has_room {
+                let is_wanted = self.ledgers.get(&key).is_some() || report.is_request && has_room;
+                if is_wanted && self.accepts_report(key.key, now) {
                     let ledger = self.ledgers.touch(key, now.monotonic, Ledger::default);
                     ledger.handle_report(from, report, self.peers.timeout(), now.monotonic);
                     self.unallocated.insert(key);
@@ -212,6 +251,7 @@ impl Leases {
         ledger.merge_count(INHERITED, known.inherited(&key));
         let cluster = Cluster {
             reachable: self.peers.reachable(),
+            lagging: self.peers.lagging(),
             nodes: self.peers.nodes(),
             timeout: self.peers.timeout(),
             retry_interval: &|node| self.peers.retry_interval(node),
@@ -237,9 +277,10 @@ impl Leases {
 
     /// Retransmits requests, recalls and probes.
     pub(super) fn handle_timeout(&mut self, known: Known<'_>, now: Now) {
-        self.needs_review |= self.peers.handle_timeout(known.origins, now.monotonic);
+        let is_behind = self.monitor.is_behind(now.monotonic);
+        self.needs_review |= self.peers.handle_timeout(is_behind, known.origins, now.monotonic);
         for row in self.holdings.due(now.monotonic) {
-            self.review(known.counters, row, Trigger::Retry, now);
+            self.retry(known.counters, row, now);
         }
         self.unallocated.extend(self.ledgers.due(now.monotonic));
         self.handle_pool_timeout(known.counters, now);
@@ -271,28 +312,54 @@ impl Leases {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Duration> {
+        let allocation = if self.is_allocation_paused {
+            // After a stall the monitor sets the time.
+            self.monitor.is_running().then_some(self.allocates_from)
+        } else {
+            [self.ledgers.poll_timeout(), self.pools.poll_ledger_timeout()]
+                .into_iter()
+                .flatten()
+                .min()
+        };
         let timers = [
+            allocation,
+            self.monitor.poll_timeout(),
             (self.needs_review || !self.local.is_empty()).then_some(Duration::ZERO),
             self.holdings.poll_timeout(),
-            self.ledgers.poll_timeout(),
             self.peers.poll_timeout(),
-            self.pools.poll_timeout(),
+            self.pools.poll_holder_timeout(),
         ];
         timers.into_iter().flatten().min()
     }
 
+    /// The members, their conditions or the arbiters may have changed.
+    fn review_all(&mut self, counters: &Counters, now: Now) {
+        self.needs_review = false;
+        let has_other_arbiters = self.review_arbiters(now);
+        for row in self.holdings.due(Duration::MAX) {
+            self.review(counters, row, Trigger::Demand, now);
+        }
+        self.unallocated.extend(self.ledgers.due(Duration::MAX));
+        self.review_pools(counters, has_other_arbiters, now);
+    }
+
     /// Completes the work that the last events have caused, and queues the resulting frames.
     pub(super) fn flush(&mut self, known: Known<'_>, outbox: &mut Outbox, now: Now) {
-        if std::mem::take(&mut self.needs_review) {
-            for row in self.holdings.due(Duration::MAX) {
-                self.review(known.counters, row, Trigger::Demand, now);
-            }
-            self.unallocated.extend(self.ledgers.due(Duration::MAX));
-            self.review_pools(known.counters, now);
+        if self.monitor.is_reading(now.monotonic) {
+            // The first frame after a stall must state the resulting condition.
+            return;
         }
+        if self.needs_review {
+            self.review_all(known.counters, now);
+        }
+        self.resume_pools(known.counters, now);
         for _ in 0..LOCAL_ROUNDS_MAX {
             for (key, message) in std::mem::take(&mut self.local) {
                 self.handle_message(known, OWN, key, message, now);
+            }
+            self.is_allocation_paused = now.monotonic < self.allocates_from || !self.monitor.is_running();
+            if self.is_allocation_paused {
+                break;
             }
             while let Some(key) = self.unallocated.pop_first() {
                 self.allocate(known, key, now);

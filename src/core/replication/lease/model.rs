@@ -152,6 +152,7 @@ impl Leasing {
                 let reachable: Vec<_> = (0..NODES).filter(sees).map(index).collect();
                 let cluster = Cluster {
                     reachable: &reachable,
+                    lagging: &[],
                     nodes: self.nodes_at(to),
                     timeout: Duration::from_secs(1),
                     retry_interval: &|_| Duration::from_secs(1),

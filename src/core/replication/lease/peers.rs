@@ -6,8 +6,8 @@ use std::time::Duration;
 use siphasher::sip::SipHasher13;
 
 use crate::limit::lease::peer_timeout;
-use crate::limit::{KeyHash, Now, RowKey};
-use crate::replication::codec::LeaseMessage;
+use crate::limit::{KeyHash, Now, RowKey, UnixMillis};
+use crate::replication::codec::{Condition, LeaseFrame, LeaseMessage};
 use crate::replication::log::OriginIndex;
 use crate::replication::origin::{OWN, Origin, Origins};
 use crate::replication::outbox::{LeaseBatch, Outbox};
@@ -28,6 +28,10 @@ const BATCH_BURST: u32 = 16;
 /// Load counts as concurrent for this long after requests for two clients overlapped. Sequential requests, and those of
 /// one client, gain nothing by batching.
 const OVERLAP_LASTS: Duration = Duration::from_millis(100);
+/// A lagging node repeats its condition this often, so that no peer suspects it.
+const LAGGING_INTERVAL: Duration = Duration::from_millis(50);
+/// Added to the time in which counts settle, for the scheduling delays of the nodes.
+const SETTLING_MARGIN: Duration = Duration::from_millis(10);
 
 /// See the module.
 pub(super) struct Peers {
@@ -36,8 +40,17 @@ pub(super) struct Peers {
     probed: BTreeSet<OriginIndex>,
     /// This node and the peers that are not suspected, in ascending order.
     reachable: Vec<OriginIndex>,
-    /// The oldest of those, with their hashes.
+    /// The peers that are lagging, in ascending order.
+    lagging: Vec<OriginIndex>,
+    /// The arbiters with their hashes, and those that peers would choose without this node.
     arbiters: Vec<(OriginIndex, u64)>,
+    standbys: Vec<(OriginIndex, u64)>,
+    /// Of this node, as it was last announced.
+    condition: Condition,
+    announced_at: Duration,
+    changed_at: UnixMillis,
+    /// Some peer does not know conditions.
+    has_legacy: bool,
     slowest: Duration,
     outgoing: BTreeMap<OriginIndex, LeaseBatch>,
     /// Something in `outgoing` cannot wait for a batch.
@@ -49,13 +62,27 @@ pub(super) struct Peers {
     surveyed_at: Option<Duration>,
 }
 
+/// The effect of a frame on the view of its sender.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LinkChange {
+    /// It was suspected, and no longer is.
+    Returned,
+    Condition,
+}
+
 impl Default for Peers {
     fn default() -> Self {
         Self {
             links: BTreeMap::new(),
             probed: BTreeSet::new(),
             reachable: vec![OWN],
+            lagging: Vec::new(),
             arbiters: Vec::new(),
+            standbys: Vec::new(),
+            condition: Condition::Ready,
+            announced_at: Duration::ZERO,
+            changed_at: UnixMillis(0),
+            has_legacy: false,
             slowest: Duration::ZERO,
             outgoing: BTreeMap::new(),
             is_urgent: false,
@@ -86,22 +113,46 @@ impl Peers {
         gone
     }
 
-    /// The oldest nodes arbitrate, so a node that joins displaces none and an arbiter has caught up long ago.
+    /// The oldest ready nodes arbitrate, so a node that joins displaces none and an arbiter has caught up long ago.
     fn choose_arbiters(&mut self, origins: &Origins) {
         let answering = self.links.iter().filter(|(_, link)| !link.is_suspected());
         self.reachable = std::iter::once(OWN)
             .chain(answering.map(|(peer, _)| *peer))
             .collect();
-        let reachable = self
-            .reachable
-            .iter()
-            .filter_map(|node| Some((*node, origins.get(*node)?)));
-        let mut by_age: Vec<(OriginIndex, &Origin)> = reachable.collect();
+        self.has_legacy = self.links.values().any(Link::is_legacy);
+        let members = std::iter::once(OWN).chain(self.links.keys().copied());
+        let mut by_age: Vec<(OriginIndex, &Origin)> = members
+            .filter_map(|node| Some((node, origins.get(node)?)))
+            .collect();
         by_age.sort_unstable_by_key(|(_, origin)| (origin.id().generation, origin.id()));
-        by_age.truncate((self.links.len() + 1).div_ceil(NODES_PER_ARBITER));
-        self.arbiters = by_age
+        let by_age: Vec<_> = by_age
             .into_iter()
             .map(|(node, origin)| (node, origin.hash()))
+            .collect();
+        let mut candidates = by_age.clone();
+        candidates.retain(|(node, _)| self.reachable.binary_search(node).is_ok());
+        let condition = |node| self.link(node).map_or(self.condition, Link::condition);
+        candidates.sort_by_key(|(node, _)| condition(*node) != Condition::Ready);
+        let count = (self.links.len() + 1).div_ceil(NODES_PER_ARBITER);
+        let oldest = &by_age[..count.min(by_age.len())];
+        let appoint = |candidates: &[(OriginIndex, u64)]| {
+            let chosen = &candidates[..count.min(candidates.len())];
+            if self.has_legacy {
+                chosen.to_vec()
+            } else {
+                substitute(oldest, chosen)
+            }
+        };
+        let arbiters = appoint(&candidates);
+        candidates.retain(|(node, _)| *node != OWN);
+        (self.arbiters, self.standbys) = (arbiters, appoint(&candidates));
+        let lagging = self
+            .links
+            .iter()
+            .filter(|(_, link)| link.condition() == Condition::Lagging);
+        self.lagging = lagging
+            .filter(|(_, link)| !link.is_suspected())
+            .map(|(peer, _)| *peer)
             .collect();
         self.find_slowest();
     }
@@ -111,14 +162,82 @@ impl Peers {
         self.slowest = answering.map(Link::expected_round_trip).max().unwrap_or_default();
     }
 
-    /// Returns the arbiter of all rows of a client, by rendezvous hashing.
+    /// Returns the arbiter of all rows of a client.
     pub(super) fn arbiter(&self, key: KeyHash) -> OriginIndex {
-        if let [(only, _)] = self.arbiters[..] {
-            return only;
+        choose(&self.arbiters, key).unwrap_or(OWN)
+    }
+
+    /// Returns the arbiter of a client if this node fails.
+    pub(super) fn standby(&self, key: KeyHash) -> Option<OriginIndex> {
+        choose(&self.standbys, key)
+    }
+
+    /// Returns whether this node has left a client to another arbiter, which all peers learn with its next frame.
+    pub(super) fn has_declined(&self, key: KeyHash) -> bool {
+        self.condition != Condition::Ready && self.arbiter(key) != OWN
+    }
+
+    /// Announces the condition of this node. Returns whether it has changed.
+    pub(super) fn set_condition(&mut self, condition: Condition, origins: &Origins, now: Now) -> bool {
+        let (wall, now) = (now.wall, now.monotonic);
+        // All nodes must choose the same arbiter.
+        let condition = if self.has_legacy {
+            Condition::Ready
+        } else {
+            condition
+        };
+        let has_changed = std::mem::replace(&mut self.condition, condition) != condition;
+        if has_changed {
+            self.changed_at = wall;
+            self.links
+                .values_mut()
+                .for_each(|link| link.await_confirmation(now));
+            self.choose_arbiters(origins);
         }
-        let weight = |hash: u64| SipHasher13::new_with_keys(hash, 0).hash(&key.0.to_le_bytes());
-        let heaviest = self.arbiters.iter().max_by_key(|(_, hash)| weight(*hash));
-        heaviest.map_or(OWN, |(node, _)| *node)
+        if has_changed || condition == Condition::Lagging && now >= self.announced_at + LAGGING_INTERVAL {
+            self.announced_at = now;
+            for peer in Vec::from_iter(self.links.keys().copied()) {
+                self.probe(peer, false);
+            }
+        }
+        has_changed
+    }
+
+    /// Returns the peers that requests do not wait for. A lagging arbiter waits for all, because no node is faster.
+    pub(super) fn lagging(&self) -> &[OriginIndex] {
+        if self.condition == Condition::Lagging {
+            &[]
+        } else {
+            &self.lagging
+        }
+    }
+
+    /// Returns the time in which a change of this node reaches the others, and the counts that they admit until then return.
+    pub(super) fn settling_time(&self) -> Duration {
+        let is_prompt = |link: &&Link| link.condition() == Condition::Ready && !link.is_suspected();
+        let slowest = self
+            .links
+            .values()
+            .filter(is_prompt)
+            .filter_map(Link::round_trip)
+            .max();
+        2 * slowest.unwrap_or_default() + SETTLING_MARGIN
+    }
+
+    /// Returns whether a request to `node` may be retransmitted now, and counts it.
+    pub(super) fn take_retry(&mut self, node: OriginIndex, now: Duration) -> bool {
+        self.links.get_mut(&node).is_none_or(|link| link.take_retry(now))
+    }
+
+    /// Returns whether `node` has read enough of the earlier background reports to get another.
+    pub(super) fn has_background_room(&self, node: OriginIndex) -> bool {
+        self.link(node).is_none_or(Link::has_background_room)
+    }
+
+    pub(super) fn note_background(&mut self, node: OriginIndex, now: Duration) {
+        if let Some(link) = self.links.get_mut(&node) {
+            link.note_background(now);
+        }
     }
 
     /// Returns the number of nodes that take part, this one included.
@@ -142,6 +261,10 @@ impl Peers {
 
     pub(super) fn arbiters(&self) -> Vec<OriginIndex> {
         self.arbiters.iter().map(|(node, _)| *node).collect()
+    }
+
+    pub(super) fn standbys(&self) -> Vec<OriginIndex> {
+        self.standbys.iter().map(|(node, _)| *node).collect()
     }
 
     pub(super) fn link(&self, peer: OriginIndex) -> Option<&Link> {
@@ -168,6 +291,9 @@ impl Peers {
         let is_urgent = !message.is_request();
         let batch = self.outgoing.entry(peer).or_default();
         if !is_urgent {
+            if let Some(link) = self.links.get_mut(&peer) {
+                link.note_request();
+            }
             let is_other_client = self.last_requested.replace(row.key) != Some(row.key);
             if is_other_client && (!batch.messages.is_empty() || self.probed.contains(&peer)) {
                 self.overlaps_until = now + OVERLAP_LASTS;
@@ -185,40 +311,54 @@ impl Peers {
         self.is_urgent = true;
     }
 
-    /// Handles the timestamps of a frame. Returns whether `peer` was suspected and no longer is.
-    pub(super) fn handle_stamps(
+    /// Handles the timestamps and the condition in a frame. If this node `is_behind`, the frame has waited in its socket.
+    pub(super) fn handle_header(
         &mut self,
         peer: OriginIndex,
-        (probe, echo): (Option<u64>, Option<u64>),
+        frame: &LeaseFrame,
+        is_behind: bool,
         origins: &Origins,
         now: Duration,
-    ) -> bool {
-        if probe.is_some() {
-            self.outgoing.entry(peer).or_default().echo = probe;
+    ) -> Option<LinkChange> {
+        if frame.probe.is_some() {
+            self.outgoing.entry(peer).or_default().echo = frame.probe;
             self.is_urgent = true;
         }
-        let Some((link, stamp)) = self.links.get_mut(&peer).zip(echo) else {
-            return false;
-        };
-        let was_suspected = link.is_suspected();
-        link.handle_echo(stamp, now);
-        self.slowest = self.slowest.max(link.expected_round_trip());
-        self.probed.remove(&peer);
-        if was_suspected {
-            self.choose_arbiters(origins);
+        let link = self.links.get_mut(&peer)?;
+        let (was_suspected, before) = (link.is_suspected(), (link.condition(), link.is_legacy()));
+        link.handle_condition(frame.condition, frame.sent_at);
+        if let Some(stamp) = frame.echo {
+            let is_late = match link.condition() {
+                Condition::Ready => is_behind,
+                Condition::Recovering => is_behind || before.0 != Condition::Recovering || was_suspected,
+                Condition::Lagging => true,
+            };
+            link.handle_echo(stamp, is_late, now);
+            self.slowest = self.slowest.max(link.expected_round_trip());
         }
-        was_suspected
+        if link.poll_timeout().is_none() {
+            self.probed.remove(&peer);
+        }
+        let change = if was_suspected && !link.is_suspected() {
+            LinkChange::Returned
+        } else if before != (link.condition(), link.is_legacy()) {
+            LinkChange::Condition
+        } else {
+            return None;
+        };
+        self.choose_arbiters(origins);
+        Some(change)
     }
 
     /// Probes silent peers again. Returns whether one of them has become a suspect.
-    pub(super) fn handle_timeout(&mut self, origins: &Origins, now: Duration) -> bool {
+    pub(super) fn handle_timeout(&mut self, is_behind: bool, origins: &Origins, now: Duration) -> bool {
         let (mut due, mut has_new_suspect) = (Vec::new(), false);
         for peer in &self.probed {
             let Some(link) = self.links.get_mut(peer) else {
                 continue;
             };
             let was_suspected = link.is_suspected();
-            if link.handle_timeout(now) {
+            if link.handle_timeout(is_behind, now) {
                 due.push(*peer);
                 has_new_suspect |= link.is_suspected() && !was_suspected;
             }
@@ -249,7 +389,8 @@ impl Peers {
             .take(FIRST_PROBES_MAX)
             .map(|(peer, _)| *peer)
             .collect();
-        for peer in new {
+        let awaited = self.links.iter().filter(|(_, link)| link.needs_probe());
+        for peer in awaited.map(|(peer, _)| *peer).chain(new).collect::<Vec<_>>() {
             self.probe(peer, false);
         }
         let (due_at, last) = self.next_probe;
@@ -279,7 +420,9 @@ impl Peers {
             .iter()
             .filter_map(|peer| self.links.get(peer)?.poll_timeout());
         let batch = (!self.outgoing.is_empty()).then(|| self.batches.ready_at());
-        probes.chain(batch).min()
+        let announcement =
+            (self.condition == Condition::Lagging).then(|| self.announced_at + LAGGING_INTERVAL);
+        probes.chain(batch).chain(announcement).min()
     }
 
     /// Moves the queued messages into frames, unless they wait for a batch.
@@ -289,6 +432,9 @@ impl Peers {
             return;
         }
         self.is_urgent = false;
+        // Peers order conditions by the time in their frames, so a new one must not share a millisecond with the last.
+        let wall = UnixMillis(now.wall.0 + u64::from(now.wall == self.changed_at));
+        let now = Now { wall, ..now };
         for (peer, batch) in std::mem::take(&mut self.outgoing) {
             let Some(address) = origins.get(peer).and_then(Origin::address) else {
                 continue;
@@ -298,7 +444,34 @@ impl Peers {
             if probe.is_some() {
                 self.probed.insert(peer);
             }
-            outbox.send_leases(batch, probe, address, now);
+            let condition = self.condition;
+            outbox.send_leases(LeaseBatch { condition, ..batch }, probe, address, now);
         }
     }
+}
+
+/// Gives each `chosen` node that is not among the `oldest` the hash, and so the keys, of one that is not chosen. The keys of
+/// the other arbiters stay with the ledgers that know a stalled node's slots.
+fn substitute(oldest: &[(OriginIndex, u64)], chosen: &[(OriginIndex, u64)]) -> Vec<(OriginIndex, u64)> {
+    let mut substitutes = chosen.iter().filter(|node| !oldest.contains(node));
+    let fill = |node: &(OriginIndex, u64)| {
+        if chosen.contains(node) {
+            Some(*node)
+        } else {
+            Some((substitutes.next()?.0, node.1))
+        }
+    };
+    oldest.iter().filter_map(fill).collect()
+}
+
+/// Returns the node for `key` among `nodes` with their hashes, by rendezvous hashing.
+fn choose(nodes: &[(OriginIndex, u64)], key: KeyHash) -> Option<OriginIndex> {
+    if let [(only, _)] = nodes {
+        return Some(*only);
+    }
+    let weight = |hash: u64| SipHasher13::new_with_keys(hash, 0).hash(&key.0.to_le_bytes());
+    nodes
+        .iter()
+        .max_by_key(|(_, hash)| weight(*hash))
+        .map(|(node, _)| *node)
 }

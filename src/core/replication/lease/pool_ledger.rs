@@ -28,7 +28,7 @@ const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) type Messages = Vec<(OriginIndex, LeaseMessage)>;
 
 /// See the module.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PoolLedger {
     shape: Shape,
     /// Includes the leased tokens that are not known to be spent.
@@ -47,7 +47,7 @@ pub(super) struct PoolLedger {
     audit_at: Duration,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Entry {
     node: OriginIndex,
     report: PoolReport,
@@ -61,9 +61,11 @@ struct Entry {
     needs_answer: bool,
     /// The node may have returned to its implicit lease.
     is_closed: bool,
+    /// The node may have used another arbiter since its report.
+    is_stale: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Round {
     id: u64,
     pending: Vec<OriginIndex>,
@@ -77,6 +79,8 @@ pub(super) struct PoolCluster<'a> {
     pub(super) cluster: Cluster<'a>,
     /// The nodes that do not answer, but whose requests may still hold slots.
     pub(super) suspects: &'a [OriginIndex],
+    /// A previous arbiter, and the slots that it last leased to itself.
+    pub(super) predecessor: Option<(OriginIndex, u64)>,
 }
 
 impl PoolLedger {
@@ -103,8 +107,17 @@ impl PoolLedger {
         self.level.full_at(self.shape)
     }
 
+    /// Another arbiter may have served this key since the last reports.
+    pub(super) fn take_over(&mut self) {
+        self.is_successor = true;
+        self.entries.iter_mut().for_each(|entry| entry.is_stale = true);
+        if self.round.take().is_some() {
+            self.entries.iter_mut().for_each(|entry| entry.overdue = 0);
+        }
+    }
+
     pub(super) fn handle_report(&mut self, node: OriginIndex, report: &PoolReport, now: Now) {
-        let is_deciding = self.is_deciding();
+        let (is_deciding, queued) = (self.is_deciding(), self.queued());
         let at = self.position(node).unwrap_or_else(|at| {
             self.entries.insert(at, Entry::new(node));
             at
@@ -124,13 +137,14 @@ impl PoolLedger {
         // Tokens that were spent a while ago have partly been refilled.
         let spent_at = now.wall.minus(Duration::from_millis(report.idle_millis));
         if !is_deciding {
-            self.level
-                .refill_until(self.shape, if report.wanted > 0 { now.wall } else { spent_at });
+            let until = if report.wanted > 0 { now.wall } else { spent_at };
+            self.level.refill_until(self.shape, queued, until);
         }
         self.shape = report.shape;
         entry.settle(&mut self.level, self.shape);
-        if is_new_term && self.is_successor {
-            self.level.refill(self.shape, now.wall);
+        // Later reports only repeat this ledger's level, lower by the time in transit.
+        if std::mem::take(&mut entry.is_stale) && self.is_successor {
+            self.level.refill_for(self.shape, queued, now.wall);
             self.level
                 .lower_to(Level::full_in(self.shape, report.nanos_to_full, now.wall));
         }
@@ -154,7 +168,7 @@ impl PoolLedger {
         messages: &mut Messages,
     ) -> Option<Duration> {
         if !self.is_deciding() {
-            self.level.refill(self.shape, now.wall);
+            self.level.refill_for(self.shape, self.queued(), now.wall);
         }
         let is_round_over = self.continue_round(view.cluster, now.monotonic, messages);
         let (mut free, is_overcommitted) = self.free(view);
@@ -164,7 +178,9 @@ impl PoolLedger {
         }
         let is_contended = now.monotonic < self.contended_until;
         if is_round_over {
-            let is_conclusive = self.has_recalled || self.shape.is_bucket();
+            // A recall can overtake a grant, whose tokens the next round returns.
+            let has_all_tokens = self.shape.is_bucket() && !self.has_unused(view.cluster);
+            let is_conclusive = (self.has_recalled || has_all_tokens) && !self.has_unknown(view.cluster);
             self.has_recalled = true;
             for entry in &mut self.entries {
                 let overdue = std::mem::take(&mut entry.overdue);
@@ -194,6 +210,12 @@ impl PoolLedger {
             && self.entries.iter().all(|entry| !entry.report.has_queued)
     }
 
+    /// Returns the cost of the requests in the rule's queues.
+    fn queued(&self) -> u64 {
+        let queued = self.entries.iter().filter(|entry| entry.report.has_queued);
+        queued.map(Entry::unmet).fold(0, u64::saturating_add)
+    }
+
     /// Returns the slots or tokens that no node has leased, and whether the leases exceed the pool.
     fn free(&self, view: PoolCluster<'_>) -> (u64, bool) {
         let size = if self.shape.is_bucket() {
@@ -202,7 +224,7 @@ impl PoolLedger {
             self.shape.capacity
         };
         let leased = self.leased(view);
-        let is_unknown = view.cluster.reachable.iter().any(|node| self.is_unknown(*node));
+        let is_unknown = self.has_unknown(view.cluster);
         (
             if is_unknown {
                 0
@@ -221,13 +243,27 @@ impl PoolLedger {
         };
         let nodes = view.cluster.reachable.iter().chain(suspects);
         nodes.fold(0, |sum: u64, node| {
-            sum.saturating_add(self.lease_of(*node, view.cluster))
+            let is_unreported = |(previous, _): &(_, u64)| previous == node && !self.has_reported(*node);
+            let inherited = view
+                .predecessor
+                .filter(is_unreported)
+                .map_or(0, |(_, slots)| slots);
+            sum.saturating_add(self.lease_of(*node, view.cluster).max(inherited))
         })
     }
 
-    /// Returns whether `node` may hold any number of slots from another arbiter.
+    fn has_reported(&self, node: OriginIndex) -> bool {
+        self.entry(node).is_some_and(|entry| !entry.is_stale)
+    }
+
+    /// Returns whether `node` may hold any number of slots from another arbiter, or know a lower level of the bucket that
+    /// requests wait for.
     fn is_unknown(&self, node: OriginIndex) -> bool {
-        self.is_successor && !self.shape.is_bucket() && self.entry(node).is_none()
+        self.is_successor && !(self.shape.is_bucket() && self.queue.is_empty()) && !self.has_reported(node)
+    }
+
+    fn has_unknown(&self, cluster: Cluster<'_>) -> bool {
+        self.is_successor && prompt(cluster).any(|node| self.is_unknown(node))
     }
 
     /// Returns the slots that `node` may be using, or the tokens that it may still spend.
@@ -282,7 +318,8 @@ impl PoolLedger {
         if !self.shape.is_bucket() || self.queue.is_empty() {
             return;
         }
-        let (tokens, has_holders) = (self.level.tokens(self.shape), self.has_unused(cluster));
+        let tokens = self.level.tokens(self.shape);
+        let has_holders = self.has_unused(cluster) || self.has_unknown(cluster);
         for entry in &mut self.entries {
             if !has_holders || tokens < entry.report.next_cost && !entry.report.has_mixed_costs {
                 entry.deny(entry.unmet(), entry.report.serial);
@@ -291,10 +328,7 @@ impl PoolLedger {
     }
 
     fn has_unused(&self, cluster: Cluster<'_>) -> bool {
-        cluster
-            .reachable
-            .iter()
-            .any(|node| self.unused_of(*node, cluster) > 0)
+        prompt(cluster).any(|node| self.unused_of(node, cluster) > 0)
     }
 
     fn wants_round(&self, cluster: Cluster<'_>, is_overcommitted: bool, now: Duration) -> bool {
@@ -303,8 +337,8 @@ impl PoolLedger {
             && (is_short && !self.has_recalled
                 || now >= self.audit_at
                 || self.entries.iter().any(Entry::needs_decision));
-        let is_unknown = || cluster.reachable.iter().any(|node| self.is_unknown(*node));
-        self.round.is_none() && (has_stale_slots || is_short && (self.has_unused(cluster) || is_unknown()))
+        self.round.is_none()
+            && (has_stale_slots || is_short && (self.has_unused(cluster) || self.has_unknown(cluster)))
     }
 
     fn start_round(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) {
@@ -313,11 +347,23 @@ impl PoolLedger {
             entry.overdue_serial = entry.report.serial;
         }
         let holds = |node: &OriginIndex| self.lease_of(*node, cluster) > 0 || self.is_unknown(*node);
+        let id = u64::try_from(now.as_micros())
+            .unwrap_or(u64::MAX)
+            .max(self.last_round() + 1);
+        // The round does not wait for lagging nodes. Their answers serve later requests.
+        let lagging = cluster
+            .lagging
+            .iter()
+            .copied()
+            .filter(|node| !self.has_recalled && holds(node));
+        let recall = LeaseMessage::PoolRecall(PoolRecall {
+            shape: self.shape,
+            round: id,
+        });
+        messages.extend(lagging.map(|node| (node, recall)));
         self.round = Some(Round {
-            id: u64::try_from(now.as_micros())
-                .unwrap_or(u64::MAX)
-                .max(self.last_round() + 1),
-            pending: cluster.reachable.iter().copied().filter(holds).collect(),
+            id,
+            pending: prompt(cluster).filter(holds).collect(),
             attempts: 0,
             retry_at: now,
         });
@@ -340,7 +386,7 @@ impl PoolLedger {
             let has_answered = self
                 .entry(*node)
                 .is_some_and(|entry| entry.report.round == round.id);
-            !has_answered && cluster.reachable.binary_search(node).is_ok()
+            !has_answered && cluster.reachable.binary_search(node).is_ok() && !cluster.lagging.contains(node)
         });
         let is_over = round.pending.is_empty();
         if !is_over {
@@ -427,6 +473,15 @@ impl PoolLedger {
     }
 }
 
+/// Returns the nodes that requests wait for.
+fn prompt(cluster: Cluster<'_>) -> impl Iterator<Item = OriginIndex> {
+    cluster
+        .reachable
+        .iter()
+        .copied()
+        .filter(move |node| !cluster.lagging.contains(node))
+}
+
 impl Entry {
     fn new(node: OriginIndex) -> Self {
         Self {
@@ -439,6 +494,7 @@ impl Entry {
             denied_before: 0,
             needs_answer: false,
             is_closed: false,
+            is_stale: true,
         }
     }
 

@@ -1,19 +1,22 @@
-//! Connects token buckets and concurrency limits to the lease transport: this node as their holder and as their arbiter.
+//! Connects token buckets and concurrency limits to the lease transport, and makes this node their arbiter. `pool_holder` has
+//! the other side.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::limit::pool::{Level, Pool, PoolGrant, PoolKey, PoolRecall, PoolReport, SAVED_FROM};
+use crate::limit::companion::Companion;
+use crate::limit::pool::{Level, PoolKey, PoolReport, SAVED_FROM};
 use crate::limit::register::Registers;
 use crate::limit::{Counters, Now, RowKey, SyncMode, UnixMillis, Window};
 use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
 use crate::replication::origin::OWN;
 
+use super::Leases;
 use super::ledger::Cluster;
+use super::pool_holder::{PoolHolder, Trigger};
 use super::pool_ledger::{PoolCluster, PoolLedger};
 use super::table::Table;
-use super::{Leases, backoff};
 
 /// Nodes use no implicit lease for this long after a change of membership, while arbiters recall those that do not fit.
 const IMPLICIT_PAUSE: Duration = Duration::from_secs(1);
@@ -21,8 +24,8 @@ const IMPLICIT_PAUSE: Duration = Duration::from_secs(1);
 const SUCCESSION_LASTS: Duration = Duration::from_secs(5);
 /// The slots of a silent node are written off after this time, even if other nodes still hear from it.
 const WRITE_OFF_AFTER: Duration = Duration::from_secs(4);
-/// Queued requests repeat their report this often, in case a grant was lost or the arbiter has failed.
-const PARKED_INTERVAL: Duration = Duration::from_millis(250);
+/// A standby forgets a report that has not been repeated for this long.
+const PREDECESSOR_IDLE: Duration = Duration::from_secs(90);
 /// A refund is replicated once it shortens the refill by this much.
 const SAVED_STEP: Duration = Duration::from_millis(100);
 
@@ -35,82 +38,139 @@ const NO_WINDOW: Window = Window {
 /// The state of [`Leases`] for pools.
 #[derive(Default)]
 pub(super) struct PoolLeases {
-    holdings: Table<PoolKey, Holding>,
+    pub(super) holder: PoolHolder,
     ledgers: Table<PoolKey, Arbitrated>,
     /// Ledgers that have changed since their last allocation.
     unallocated: BTreeSet<PoolKey>,
+    /// The slots that the arbiters, for which this node is the standby, have leased to themselves.
+    predecessors: Table<PoolKey, Predecessor>,
     /// As of the last review.
     nodes: u64,
-    arbiters: Vec<OriginIndex>,
+    standbys: Vec<OriginIndex>,
     implicit_from: Duration,
-    is_successor_until: Duration,
-}
-
-/// A pool with an account.
-struct Holding {
-    arbiter: OriginIndex,
-    /// Reports since the last grant.
-    attempts: u32,
+    /// When keys may last have come from another ledger.
+    succeeded_at: Option<Duration>,
 }
 
 struct Arbitrated {
     ledger: PoolLedger,
     /// The value of the bucket's register.
     saved_full_at: UnixMillis,
+    /// Most tokens of the bucket are returned, so the lowest level that any node knows is outdated. Only its register counts.
+    has_holds: bool,
 }
 
-/// The reason for looking at a pool.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Trigger {
-    Change,
-    Tick,
-    Timer,
+#[derive(Clone, Copy)]
+struct Predecessor {
+    node: OriginIndex,
+    serial: u64,
+    slots: u64,
 }
 
 impl PoolLeases {
-    pub(super) fn poll_timeout(&self) -> Option<Duration> {
-        let timers = [self.holdings.poll_timeout(), self.ledgers.poll_timeout()];
-        timers.into_iter().flatten().min()
+    pub(super) fn poll_holder_timeout(&self) -> Option<Duration> {
+        self.holder.poll_timeout()
+    }
+
+    pub(super) fn poll_ledger_timeout(&self) -> Option<Duration> {
+        self.ledgers.poll_timeout()
     }
 
     /// `node` is gone, and its index may be reused.
     pub(super) fn forget(&mut self, node: OriginIndex) {
         self.ledgers.values_mut().for_each(|one| one.ledger.forget(node));
+        for gone in self.predecessors.values_mut().filter(|one| one.node == node) {
+            (gone.serial, gone.slots) = (0, 0);
+        }
+    }
+
+    fn pause_implicit(&mut self, counters: &Counters, now: Now) {
+        self.implicit_from = now.monotonic + IMPLICIT_PAUSE;
+        counters.pools().set_sharing(self.nodes, false);
+    }
+
+    fn take_over(&mut self, now: Now) {
+        self.succeeded_at = Some(now.monotonic);
+        for one in self.ledgers.values_mut().filter(|one| !one.has_holds) {
+            one.ledger.take_over();
+        }
+    }
+
+    fn note_predecessor(
+        &mut self,
+        counters: &Counters,
+        node: OriginIndex,
+        key: PoolKey,
+        report: &PoolReport,
+        now: Now,
+    ) {
+        let (serial, slots) = (report.serial, report.used.cast_unsigned());
+        if self.predecessors.len() >= counters.pools().capacity() {
+            // Most old entries are of slots that have been returned.
+            self.predecessors.pop_idle(now.monotonic);
+        }
+        if self.predecessors.len() < counters.pools().capacity() || self.predecessors.get(&key).is_some() {
+            let new = Predecessor { node, serial, slots };
+            let known = self.predecessors.touch(key, now.monotonic, || new);
+            let is_newer = if known.node == node {
+                serial > known.serial
+            } else {
+                slots > 0
+            };
+            if is_newer {
+                *known = new;
+            }
+        }
     }
 }
 
 impl Leases {
-    /// The members, their reachability or the arbiters may have changed.
-    pub(super) fn review_pools(&mut self, counters: &Counters, now: Now) {
-        let (nodes, arbiters) = (self.peers.nodes(), self.peers.arbiters());
+    /// The members, their conditions or the arbiters may have changed.
+    pub(super) fn review_pools(&mut self, counters: &Counters, has_other_arbiters: bool, now: Now) {
+        let (nodes, standbys) = (self.peers.nodes(), self.peers.standbys());
         let has_other_nodes = std::mem::replace(&mut self.pools.nodes, nodes) != nodes;
         if has_other_nodes {
-            self.pools.implicit_from = now.monotonic + IMPLICIT_PAUSE;
-            counters.pools().set_sharing(nodes, false);
+            self.pools.pause_implicit(counters, now);
         }
-        if self.pools.arbiters != arbiters || has_other_nodes && nodes == 2 {
-            self.pools.arbiters = arbiters;
-            self.pools.is_successor_until = now.monotonic + SUCCESSION_LASTS;
-            for key in self.pools.holdings.keys() {
-                self.review_pool(counters, key, Trigger::Change, now);
-            }
+        let has_other_standbys = self.pools.standbys != standbys && self.arbiters.contains(&OWN);
+        self.pools.standbys = standbys;
+        let is_succession = has_other_arbiters || has_other_nodes && nodes == 2;
+        if is_succession {
+            self.pools
+                .ledgers
+                .retain(|pool| self.peers.arbiter(pool.key) == OWN);
+            self.pools.take_over(now);
+        }
+        if is_succession || has_other_standbys {
+            self.review_holdings(counters, now);
         }
         self.pools
             .unallocated
             .extend(self.pools.ledgers.due(Duration::MAX));
     }
 
-    /// Reports the pools that requests wait for.
-    pub(in crate::replication) fn handle_pool_changes(&mut self, counters: &Counters, now: Now) {
-        for key in counters.pools().take_unreported(false) {
-            self.review_pool(counters, key, Trigger::Change, now);
+    /// Drops all ledgers and unused leases after a stall.
+    pub(super) fn give_up_pools(&mut self, counters: &Counters, now: Now) {
+        self.pools.ledgers.retain(|_| false);
+        self.pools.take_over(now);
+        self.pools.pause_implicit(counters, now);
+        counters.pools().restart_all();
+    }
+
+    /// Applies changed buckets, and sends the reports that have waited.
+    pub(super) fn resume_pools(&mut self, counters: &Counters, now: Now) {
+        if let Some(has_new_id) = counters.pools().take_conversion() {
+            // The converted levels have yet to reach all nodes.
+            if has_new_id {
+                self.pools.take_over(now);
+            }
+            self.pools.pause_implicit(counters, now);
         }
+        self.send_deferred(counters, now);
     }
 
     pub(super) fn handle_pool_timeout(&mut self, counters: &Counters, now: Now) {
-        for key in self.pools.holdings.due(now.monotonic) {
-            self.review_pool(counters, key, Trigger::Timer, now);
-        }
+        self.repeat_pool_reports(counters, now);
         self.pools
             .unallocated
             .extend(self.pools.ledgers.due(now.monotonic));
@@ -126,90 +186,8 @@ impl Leases {
         }
         let cutoff = now.monotonic.saturating_sub(SAVED_FROM + self.peers.timeout());
         while self.pools.ledgers.pop_idle(cutoff).is_some() {}
-    }
-
-    /// Sends a report if one is due, and sets the timer of the next.
-    fn review_pool(&mut self, counters: &Counters, key: PoolKey, trigger: Trigger, now: Now) {
-        let (pools, arbiter) = (counters.pools(), self.peers.arbiter(key.key));
-        let (holdings, retry_interval) = (&mut self.pools.holdings, self.peers.retry_interval(arbiter));
-        let reviewed = pools.with(key, None, |pool, sharing| {
-            if !pool.has_account() {
-                return None;
-            }
-            let holding = holdings.get_or_insert(key, || Holding { arbiter, attempts: 0 });
-            if std::mem::replace(&mut holding.arbiter, arbiter) != arbiter {
-                holding.attempts = 0;
-                pool.restart();
-            }
-            let is_due = trigger == Trigger::Timer || pool.needs_report(trigger == Trigger::Tick);
-            let report = is_due
-                .then(|| pool.report(pools.next_serial(), trigger != Trigger::Change, sharing, now.wall));
-            holding.attempts += u32::from(trigger == Trigger::Timer && pool.awaits_answer());
-            let retry = backoff(retry_interval, holding.attempts);
-            let retry = if pool.is_parked() {
-                retry.max(PARKED_INTERVAL)
-            } else {
-                retry
-            };
-            Some((report, pool.awaits_answer().then_some(retry), pool.close_after()))
-        });
-        let Some((report, retry, close_after)) = reviewed.flatten() else {
-            return self.pools.holdings.remove(&key);
-        };
-        let timer = retry
-            .or(close_after)
-            .map(|after| now.monotonic.saturating_add(after));
-        self.pools.holdings.set_timer(key, timer);
-        if let Some(report) = report {
-            self.send_pool(arbiter, key, LeaseMessage::PoolReport(report), now);
-        }
-    }
-
-    pub(super) fn handle_pool_grant(
-        &mut self,
-        counters: &Counters,
-        key: PoolKey,
-        grant: &PoolGrant,
-        now: Now,
-    ) {
-        let apply = |pool: &mut Pool, sharing| pool.handle_grant(grant, sharing, now.wall);
-        if counters.pools().with(key, None, apply) == Some(true) {
-            if let Some(holding) = self.pools.holdings.get_mut(&key) {
-                holding.attempts = 0;
-            }
-            self.review_pool(counters, key, Trigger::Change, now);
-        }
-    }
-
-    pub(super) fn handle_pool_recall(
-        &mut self,
-        counters: &Counters,
-        from: OriginIndex,
-        key: PoolKey,
-        recall: PoolRecall,
-        now: Now,
-    ) {
-        let (pools, is_arbiter) = (counters.pools(), from == self.peers.arbiter(key.key));
-        // A change of arbiters opens a new account, which must come first.
-        self.review_pool(counters, key, Trigger::Change, now);
-        let answer = pools.with(key, Some((recall.shape, now.wall)), |pool, sharing| {
-            if sharing.is_shared() {
-                pool.handle_recall(is_arbiter.then_some(recall.round), sharing);
-            }
-            (!is_arbiter || !sharing.is_shared())
-                .then(|| pool.report_to_other(pools.next_serial(), recall.round))
-        });
-        // A full table has no pool for this key, so no request can use its lease.
-        let empty = || PoolReport {
-            shape: recall.shape,
-            serial: pools.next_serial(),
-            round: recall.round,
-            ..PoolReport::default()
-        };
-        if let Some(report) = answer.unwrap_or_else(|| Some(empty())) {
-            self.send_pool(from, key, LeaseMessage::PoolReport(report), now);
-        }
-        self.review_pool(counters, key, Trigger::Change, now);
+        let cutoff = now.monotonic.saturating_sub(PREDECESSOR_IDLE);
+        while self.pools.predecessors.pop_idle(cutoff).is_some() {}
     }
 
     pub(super) fn handle_pool_report(
@@ -220,6 +198,12 @@ impl Leases {
         report: &PoolReport,
         now: Now,
     ) {
+        if (report.term, report.round) == (0, 0) && !report.shape.is_bucket() {
+            return self.pools.note_predecessor(counters, from, key, report, now);
+        }
+        if !self.accepts_report(key.key, now) {
+            return;
+        }
         let ledgers = &mut self.pools.ledgers;
         // Beyond the bound the requests time out, and their node reports it.
         let has_room = ledgers.len() < 2 * counters.pools().capacity();
@@ -228,8 +212,17 @@ impl Leases {
             None if !has_room || report.term == 0 => return,
             _ => {}
         }
-        let is_successor =
-            now.monotonic < self.pools.is_successor_until || self.peers.arbiter(key.key) != OWN;
+        // The register of a bucket has every level that outlasts this time.
+        let lasts = if report.shape.is_bucket() {
+            SAVED_FROM + self.peers.timeout()
+        } else {
+            SUCCESSION_LASTS
+        };
+        let is_successor = self
+            .pools
+            .succeeded_at
+            .is_some_and(|at| now.monotonic < at + lasts)
+            || self.peers.arbiter(key.key) != OWN;
         let arbitrated = ledgers.touch(key, now.monotonic, || {
             let shape = report.shape;
             let saved = shape
@@ -237,7 +230,16 @@ impl Leases {
                 .then(|| registers(counters, key).full_at(shape.fill_time(), now.wall));
             let saved_full_at = saved.unwrap_or_default();
             let since = now.wall.minus(Duration::from_millis(report.idle_millis));
+            let has_holds = counters
+                .parent(&RowKey {
+                    rule: key.rule.companion(Companion::Holds),
+                    window: NO_WINDOW,
+                    key: key.key,
+                })
+                .is_some();
+            let is_successor = is_successor && !has_holds;
             Arbitrated {
+                has_holds,
                 ledger: PoolLedger::new(shape, Level::until(shape, saved_full_at, since), is_successor),
                 saved_full_at,
             }
@@ -258,14 +260,19 @@ impl Leases {
             };
             let cluster = Cluster {
                 reachable: self.peers.reachable(),
+                lagging: self.peers.lagging(),
                 nodes: self.peers.nodes(),
                 timeout: self.peers.timeout(),
                 retry_interval: &|node| self.peers.retry_interval(node),
             };
             let (suspects, mut messages) = (&suspects[..], Vec::new());
-            let timer = arbitrated
-                .ledger
-                .allocate(PoolCluster { cluster, suspects }, now, &mut messages);
+            let predecessor = self.pools.predecessors.get(&key).map(|one| (one.node, one.slots));
+            let view = PoolCluster {
+                cluster,
+                suspects,
+                predecessor,
+            };
+            let timer = arbitrated.ledger.allocate(view, now, &mut messages);
             arbitrated.save(registers(counters, key), now.wall);
             self.pools.ledgers.set_timer(key, timer);
             for (node, message) in messages {
@@ -274,7 +281,7 @@ impl Leases {
         }
     }
 
-    fn send_pool(
+    pub(super) fn send_pool(
         &mut self,
         to: OriginIndex,
         PoolKey { rule, key }: PoolKey,
@@ -290,7 +297,7 @@ impl Arbitrated {
     /// Replicates the level of a bucket that will not be full when this ledger is dropped.
     fn save(&mut self, registers: Registers<'_>, now: UnixMillis) {
         let (shape, full_at) = (self.ledger.shape(), self.ledger.full_at());
-        let has_fallen = full_at > self.saved_full_at && full_at >= now.plus(SAVED_FROM);
+        let has_fallen = full_at > self.saved_full_at && full_at > now.plus(SAVED_FROM);
         let has_risen = self.saved_full_at > full_at.max(now).plus(SAVED_STEP);
         if shape.is_bucket() && (has_fallen || has_risen) {
             self.saved_full_at = full_at;

@@ -73,6 +73,13 @@ impl<K: Copy + Ord + Hash, V> Table<K, V> {
         self.entries.remove(key);
     }
 
+    /// Removes the entries whose keys are not to be kept.
+    pub(super) fn retain(&mut self, keep: impl Fn(&K) -> bool) {
+        self.entries.retain(|key, _| keep(key));
+        self.timers.retain(|(_, key)| keep(key));
+        self.by_age.retain(|(_, key)| keep(key));
+    }
+
     pub(super) fn keys(&self) -> Vec<K> {
         let mut keys: Vec<_> = self.entries.keys().copied().collect();
         keys.sort_unstable();

@@ -206,7 +206,9 @@ impl Replication {
         if let Some(ends) = turn.skipped {
             self.counters.keep_ended(ends);
         }
-        match (turn.is_good, has_peers) {
+        let (leases, known) = self.leases_and_known();
+        leases.handle_turn(known, heard_all, now);
+        match (turn.is_good && self.leases.are_usable(), has_peers) {
             (true, true) => self.counters.pulse().beat(now.wall),
             (true, false) => self.counters.pulse().rest(),
             (false, _) => {}

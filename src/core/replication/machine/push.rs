@@ -103,5 +103,8 @@ impl Replication {
             origins: &self.origins,
         };
         self.leases.flush(known, &mut self.outbox, now);
+        if self.leases.take_handover() {
+            self.next_tick = now.monotonic;
+        }
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Pool, Sharing, Urgency};
 use crate::limit::lease;
-use crate::limit::pool::level::Level;
+use crate::limit::pool::level::{Level, Shape};
 use crate::limit::pool::message::{PoolGrant, PoolReport};
 use crate::limit::time::UnixMillis;
 
@@ -12,7 +12,7 @@ use crate::limit::time::UnixMillis;
 const CLOSE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// An explicit lease.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Account {
     /// The serial number of its first report; zero before that.
     term: u64,
@@ -77,6 +77,23 @@ impl Pool {
         self.is_acknowledged() && self.waiters.queued() == self.waiters.len()
     }
 
+    /// Returns whether no request on any node depends on its next report.
+    pub(crate) fn is_background(&self) -> bool {
+        self.waiters.len() == 0 && self.held() == 0 && self.account.as_ref().is_some_and(Account::may_keep)
+    }
+
+    /// The gossip thread sends the report that is due at a later time.
+    pub(crate) fn defer_report(&mut self) {
+        self.unreported = Urgency::Never;
+    }
+
+    /// Returns its shape and the slots that this node may be using, if they exceed the implicit lease.
+    pub(crate) fn slots_beyond_implicit(&self, sharing: Sharing) -> Option<(Shape, u64)> {
+        let slots = self.held() + self.account.as_ref()?.unused;
+        let exceeds = !self.shape.is_bucket() && slots > lease::implicit(self.shape.capacity, sharing.nodes);
+        exceeds.then_some((self.shape, slots))
+    }
+
     fn is_acknowledged(&self) -> bool {
         self.account
             .as_ref()
@@ -97,7 +114,7 @@ impl Pool {
         sharing: Sharing,
         now: UnixMillis,
     ) -> PoolReport {
-        self.level.refill(self.shape, now);
+        self.update(self.shape, now);
         let (has_waiters, is_bucket) = (self.waiters.len() > 0, self.shape.is_bucket());
         let is_closing = may_close && !has_waiters && self.held() == 0;
         let implicit = lease::implicit(self.shape.capacity, sharing.nodes);
@@ -135,8 +152,11 @@ impl Pool {
     }
 
     /// Returns the answer to a recall from a node that is not this node's arbiter.
-    pub(crate) fn report_to_other(&self, serial: u64, round: u64) -> PoolReport {
+    pub(crate) fn report_to_other(&self, serial: u64, round: u64, now: UnixMillis) -> PoolReport {
+        let mut level = self.level;
+        level.refill(self.shape, now);
         PoolReport {
+            nanos_to_full: level.nanos_to_full(self.shape),
             shape: self.shape,
             serial,
             round,

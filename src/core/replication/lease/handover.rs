@@ -1,0 +1,88 @@
+//! Stalls of this node, and changes of arbiters.
+//!
+//! A ledger is valid only while its node is the one arbiter of the key. A node therefore drops the ledgers of the keys that
+//! it loses, and grants nothing for new ones until the counts under the previous arbiter's last grants have arrived.
+
+use std::time::Duration;
+
+use crate::limit::{Counters, KeyHash, Now};
+use crate::replication::codec::Condition;
+use crate::replication::origin::OWN;
+use crate::replication::transfer::Known;
+
+use super::monitor::Monitor;
+use super::{Leases, Support};
+
+/// Reports for the keys of other arbiters that are further apart have different causes.
+const FOREIGN_INTERVAL: Duration = Duration::from_secs(1);
+
+impl Leases {
+    /// The gossip thread has read its socket, or a part of it.
+    pub(in crate::replication) fn handle_turn(&mut self, known: Known<'_>, is_socket_empty: bool, now: Now) {
+        let was_lagging = self.monitor.condition(now.monotonic) == Condition::Lagging;
+        if self.support == Support::None || self.peers.nodes() < 2 {
+            self.monitor = Monitor::default();
+        } else if self
+            .monitor
+            .handle_turn(is_socket_empty, || self.peers.settling_time(), now.monotonic)
+        {
+            self.give_up_leases(known.counters, now);
+        }
+        let condition = self.monitor.condition(now.monotonic);
+        if condition == Condition::Lagging {
+            (self.lags, self.last_lag) = (self.lags + u64::from(!was_lagging), Some(now.wall));
+        }
+        self.needs_review |= self.peers.set_condition(condition, known.origins, now);
+    }
+
+    /// Returns whether requests may use leases: not right after a stall.
+    pub(in crate::replication) fn are_usable(&self) -> bool {
+        self.monitor.is_running()
+    }
+
+    /// Returns whether the arbiters have changed, and resets that. The new ones need all counts at once.
+    pub(in crate::replication) fn take_handover(&mut self) -> bool {
+        std::mem::take(&mut self.has_handed_over)
+    }
+
+    /// Peers may have given this node's leases to others during a stall, and have used another arbiter.
+    fn give_up_leases(&mut self, counters: &Counters, now: Now) {
+        (self.stalls, self.last_stall) = (self.stalls + 1, Some(now.wall));
+        counters.revoke_leases();
+        self.void_accounts();
+        self.ledgers.retain(|_| false);
+        self.give_up_pools(counters, now);
+        self.needs_review = true;
+    }
+
+    /// Applies a change of the arbiters, if there is one. Returns whether there is.
+    pub(super) fn review_arbiters(&mut self, now: Now) -> bool {
+        let arbiters = self.peers.arbiters();
+        if arbiters == self.arbiters {
+            return false;
+        }
+        if arbiters.contains(&OWN) && !self.arbiters.is_empty() {
+            self.allocates_from = now.monotonic + self.peers.settling_time();
+        }
+        self.has_handed_over = !self.arbiters.is_empty();
+        self.arbiters = arbiters;
+        self.ledgers.retain(|row| self.peers.arbiter(row.key) == OWN);
+        self.ledgers.values_mut().for_each(super::Ledger::distrust_all);
+        true
+    }
+
+    /// Returns whether this node serves a report for `key`. If the key has another arbiter here, the sender has noticed a change
+    /// first, or cannot reach that arbiter.
+    pub(super) fn accepts_report(&mut self, key: KeyHash, now: Now) -> bool {
+        if self.peers.has_declined(key) {
+            return false;
+        }
+        if self.peers.arbiter(key) != OWN {
+            let last = self.foreign_report_at.replace(now.monotonic);
+            if last.is_none_or(|last| now.monotonic > last + FOREIGN_INTERVAL) {
+                self.allocates_from = now.monotonic + self.peers.settling_time();
+            }
+        }
+        true
+    }
+}

@@ -1,0 +1,191 @@
+//! Watches the gossip thread of this node for stalls and for a backlog. Pure.
+//!
+//! Peers write off the leases of a node that does not answer for 200 ms, so the node must notice a stall sooner. It then reads
+//! its socket. If peers have probed it in vain, it gives up its leases and ledgers before it decides another request.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::limit::pulse::STALL;
+use crate::replication::codec::Condition;
+use crate::replication::log::OriginIndex;
+
+/// A peer sends at least six probes before it suspects this node. Some of them may be lost.
+const MISSED_PROBES: u32 = 3;
+/// After a stall of this length, membership may have declared this node dead without any probe.
+const LONG_STALL: Duration = Duration::from_secs(2);
+/// A node that cannot empty its socket in this time after a stall continues regardless.
+const READING_MAX: Duration = Duration::from_millis(500);
+/// A node whose socket has not been empty for this long is lagging.
+const BACKLOG_MAX: Duration = Duration::from_millis(150);
+/// How long each condition outlasts its cause. Every change of the second can move keys to another arbiter.
+const LAGGING_LASTS: Duration = Duration::from_secs(1);
+const RECOVERING_LASTS: Duration = Duration::from_secs(5);
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(super) struct Monitor {
+    last_turn: Option<Duration>,
+    emptied_at: Duration,
+    phase: Phase,
+    /// The probes of each peer that arrived during the stall.
+    probes: BTreeMap<OriginIndex, u32>,
+    /// Peers may have written off this node's leases during the stall.
+    was_missed: bool,
+    lagging_until: Duration,
+    recovering_until: Duration,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    Running,
+    /// It reads the datagrams that arrived during a stall.
+    Reading { since: Duration },
+    /// It waits for the counts that peers admit until they hear from it again.
+    Settling { until: Duration },
+}
+
+impl Monitor {
+    /// Records a turn of the gossip thread. Returns whether this node must give up its leases and ledgers now. Requests then
+    /// wait for `settling`.
+    pub(super) fn handle_turn(
+        &mut self,
+        is_socket_empty: bool,
+        settling: impl FnOnce() -> Duration,
+        now: Duration,
+    ) -> bool {
+        let last = self.last_turn.replace(now);
+        let gap = now.saturating_sub(last.unwrap_or(now));
+        if gap > STALL && !matches!(self.phase, Phase::Reading { .. }) {
+            (self.phase, self.emptied_at) = (Phase::Reading { since: now }, now);
+        }
+        // The socket may have been read before the stall.
+        let is_emptied = is_socket_empty && gap <= STALL;
+        if is_emptied || last.is_none() {
+            self.emptied_at = now;
+        } else if now > self.emptied_at + BACKLOG_MAX {
+            (self.lagging_until, self.recovering_until) = (now + LAGGING_LASTS, now + RECOVERING_LASTS);
+        }
+        match self.phase {
+            Phase::Reading { since } => {
+                // A full socket drops probes.
+                self.was_missed |= !is_socket_empty || gap > LONG_STALL;
+                (is_emptied || now >= since + READING_MAX) && self.end_reading(settling(), now)
+            }
+            Phase::Settling { until } if now >= until => {
+                self.phase = Phase::Running;
+                false
+            }
+            _ => false,
+        }
+    }
+
+    fn end_reading(&mut self, settling: Duration, now: Duration) -> bool {
+        self.probes.clear();
+        let was_missed = std::mem::take(&mut self.was_missed);
+        self.phase = Phase::Running;
+        if was_missed {
+            let until = now + settling;
+            (self.phase, self.recovering_until) = (Phase::Settling { until }, now + RECOVERING_LASTS);
+        }
+        was_missed
+    }
+
+    pub(super) fn handle_probe(&mut self, peer: OriginIndex, now: Duration) {
+        if self.is_reading(now) {
+            let probes = self.probes.entry(peer).or_default();
+            *probes += 1;
+            self.was_missed |= *probes >= MISSED_PROBES;
+        }
+    }
+
+    /// Returns whether a stall has just ended, and its consequences are not known yet.
+    pub(super) fn is_reading(&self, now: Duration) -> bool {
+        matches!(self.phase, Phase::Reading { .. }) || self.last_turn.is_some_and(|last| now > last + STALL)
+    }
+
+    /// Returns whether requests could use leases at the last turn.
+    pub(super) fn is_running(&self) -> bool {
+        self.phase == Phase::Running
+    }
+
+    /// Returns whether echoes may be waiting in the socket, so that the silence of a peer proves nothing.
+    pub(super) fn is_behind(&self, now: Duration) -> bool {
+        self.is_reading(now) || self.last_turn.is_some_and(|last| self.emptied_at < last)
+    }
+
+    pub(super) fn condition(&self, now: Duration) -> Condition {
+        if now < self.lagging_until {
+            Condition::Lagging
+        } else if now < self.recovering_until {
+            Condition::Recovering
+        } else {
+            Condition::Ready
+        }
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Duration> {
+        match self.phase {
+            Phase::Running => None,
+            Phase::Reading { .. } => Some(Duration::ZERO),
+            Phase::Settling { until } => Some(until),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limit::lease::peer_timeout;
+
+    const MS: Duration = Duration::from_millis(1);
+
+    /// Returns a monitor that has just read `probes` after a stall of `millis`, and whether it gives up its leases.
+    fn after_stall(millis: u32, probes: u32) -> (Monitor, bool) {
+        let mut monitor = Monitor::default();
+        monitor.handle_turn(true, || 10 * MS, Duration::ZERO);
+        (0..probes).for_each(|_| monitor.handle_probe(OriginIndex(1), millis * MS));
+        assert!(!monitor.handle_turn(true, || 10 * MS, millis * MS));
+        let gives_up = monitor.handle_turn(true, || 10 * MS, (millis + 1) * MS);
+        (monitor, gives_up)
+    }
+
+    #[test]
+    fn a_node_gives_up_its_leases_only_if_peers_can_have_written_them_off() {
+        assert!(STALL < peer_timeout(Duration::ZERO));
+        for (millis, probes, expected) in [(180, 9, false), (181, 3, true), (900, 2, false), (2_001, 0, true)]
+        {
+            let (monitor, gives_up) = after_stall(millis, probes);
+            assert_eq!(
+                (gives_up, monitor.is_running()),
+                (expected, !expected),
+                "{millis} ms"
+            );
+        }
+    }
+
+    #[test]
+    fn after_a_stall_requests_wait_briefly_and_the_node_recovers_for_five_seconds() {
+        let (mut monitor, _) = after_stall(400, 6);
+        assert_eq!(monitor.poll_timeout(), Some(411 * MS));
+        monitor.handle_turn(true, || 10 * MS, 411 * MS);
+        assert!(monitor.is_running());
+        let conditions = [5_400, 5_401].map(|millis| monitor.condition(millis * MS));
+        assert_eq!(conditions, [Condition::Recovering, Condition::Ready]);
+    }
+
+    #[test]
+    fn a_node_with_a_lasting_backlog_is_lagging_and_keeps_its_leases() {
+        let mut monitor = Monitor::default();
+        for (millis, condition) in [
+            (0, Condition::Ready),
+            (150, Condition::Ready),
+            (151, Condition::Lagging),
+        ] {
+            assert!(!monitor.handle_turn(false, || MS, millis * MS));
+            assert_eq!(monitor.condition(millis * MS), condition);
+        }
+        assert!(monitor.is_running() && monitor.is_behind(151 * MS));
+    }
+}

@@ -1,0 +1,292 @@
+//! This node as a holder of token buckets and concurrency limits: when it reports, and to whom.
+//!
+//! Reports that no request waits for are in the background. An arbiter gets only a window of those at a time, so they cannot
+//! delay the others for long. An arbiter also reports its own slots to its standby, which cannot poll it during a stall.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use crate::limit::pool::{Pool, PoolGrant, PoolKey, PoolRecall, PoolReport, Shape, Sharing};
+use crate::limit::{Counters, Now};
+use crate::replication::codec::LeaseMessage;
+use crate::replication::log::OriginIndex;
+use crate::replication::origin::OWN;
+
+use super::table::Table;
+use super::{Leases, backoff};
+
+/// Queued requests repeat their report this often, in case a grant was lost or the arbiter has failed. Background reports are
+/// repeated no sooner.
+const PARKED_INTERVAL: Duration = Duration::from_millis(250);
+/// A report to the standby is repeated after this time, with the arbiter's next poll of idle holders.
+const STANDBY_INTERVAL: Duration = Duration::from_secs(20);
+
+/// The state of [`Leases`] as a holder of pools.
+#[derive(Default)]
+pub(super) struct PoolHolder {
+    holdings: Table<PoolKey, Holding>,
+    /// The pools whose background reports wait for each arbiter.
+    deferred: BTreeMap<OriginIndex, VecDeque<PoolKey>>,
+}
+
+/// A pool with an account.
+struct Holding {
+    arbiter: OriginIndex,
+    /// Reports since the last grant.
+    attempts: u32,
+    is_deferred: bool,
+    standby: Option<Box<StandbyReport>>,
+}
+
+/// The last report to a standby.
+#[derive(Clone, Copy)]
+struct StandbyReport {
+    node: OriginIndex,
+    shape: Shape,
+    slots: u64,
+    at: Duration,
+}
+
+/// The reason for looking at a pool.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Trigger {
+    Change,
+    Tick,
+    Timer,
+    /// The arbiter has room for its deferred report.
+    Resume,
+}
+
+/// The result of looking at a pool.
+struct Review {
+    report: Option<PoolReport>,
+    /// The time until the next one.
+    timer: Option<Duration>,
+    /// The slots that an arbiter cannot assume without a report, with the shape of their pool.
+    slots: Option<(Shape, u64)>,
+}
+
+impl PoolHolder {
+    pub(super) fn poll_timeout(&self) -> Option<Duration> {
+        self.holdings.poll_timeout()
+    }
+}
+
+impl Leases {
+    /// Reports the pools that requests wait for.
+    pub(in crate::replication) fn handle_pool_changes(&mut self, counters: &Counters, now: Now) {
+        for key in counters.pools().take_unreported(false) {
+            self.review_pool(counters, key, Trigger::Change, now);
+        }
+    }
+
+    pub(super) fn repeat_pool_reports(&mut self, counters: &Counters, now: Now) {
+        for key in self.pools.holder.holdings.due(now.monotonic) {
+            self.review_pool(counters, key, Trigger::Timer, now);
+        }
+    }
+
+    /// Reports to new arbiters and standbys.
+    pub(super) fn review_holdings(&mut self, counters: &Counters, now: Now) {
+        for key in self.pools.holder.holdings.keys() {
+            self.review_pool(counters, key, Trigger::Change, now);
+        }
+    }
+
+    /// Sends the deferred reports that their arbiters have room for.
+    pub(super) fn send_deferred(&mut self, counters: &Counters, now: Now) {
+        if self.pools.holder.deferred.is_empty() {
+            return;
+        }
+        for arbiter in Vec::from_iter(self.pools.holder.deferred.keys().copied()) {
+            while self.peers.has_background_room(arbiter) {
+                let holder = &mut self.pools.holder;
+                let Some(key) = holder.deferred.get_mut(&arbiter).and_then(VecDeque::pop_front) else {
+                    holder.deferred.remove(&arbiter);
+                    break;
+                };
+                let holding = holder
+                    .holdings
+                    .get_mut(&key)
+                    .filter(|holding| holding.arbiter == arbiter);
+                if holding.is_some_and(|holding| std::mem::take(&mut holding.is_deferred)) {
+                    self.review_pool(counters, key, Trigger::Resume, now);
+                }
+            }
+        }
+    }
+
+    /// Sends the reports that are due, and sets the timer of the next.
+    pub(super) fn review_pool(&mut self, counters: &Counters, key: PoolKey, trigger: Trigger, now: Now) {
+        let review = counters.pools().with(key, None, |pool, sharing| {
+            let has_account = pool.has_account();
+            has_account.then(|| self.review_account(counters, (key, pool, sharing), trigger, now))
+        });
+        let Some(Review { report, timer, slots }) = review.flatten() else {
+            self.report_to_standby(counters, key, None, now);
+            return self.pools.holder.holdings.remove(&key);
+        };
+        let timer = timer.map(|after| now.monotonic.saturating_add(after));
+        self.pools.holder.holdings.set_timer(key, timer);
+        let arbiter = self.peers.arbiter(key.key);
+        if let Some(report) = report {
+            self.send_pool(arbiter, key, LeaseMessage::PoolReport(report), now);
+        }
+        self.report_to_standby(counters, key, slots.filter(|_| arbiter == OWN), now);
+    }
+
+    fn review_account(
+        &mut self,
+        counters: &Counters,
+        (key, pool, sharing): (PoolKey, &mut Pool, Sharing),
+        trigger: Trigger,
+        now: Now,
+    ) -> Review {
+        let (pools, holder, arbiter) = (
+            counters.pools(),
+            &mut self.pools.holder,
+            self.peers.arbiter(key.key),
+        );
+        let holding = holder.holdings.get_or_insert(key, || Holding {
+            arbiter,
+            attempts: 0,
+            is_deferred: false,
+            standby: None,
+        });
+        if std::mem::replace(&mut holding.arbiter, arbiter) != arbiter {
+            (holding.attempts, holding.is_deferred) = (0, false);
+            pool.restart();
+        }
+        let mut is_due = match trigger {
+            Trigger::Change | Trigger::Tick => pool.needs_report(trigger == Trigger::Tick),
+            Trigger::Timer | Trigger::Resume => true,
+        };
+        let (is_retry, is_background) = (
+            trigger == Trigger::Timer && pool.awaits_answer(),
+            pool.is_background(),
+        );
+        holding.attempts += u32::from(is_retry);
+        if is_due && is_background {
+            if !self.peers.has_background_room(arbiter) {
+                let deferred = holder.deferred.entry(arbiter).or_default();
+                // The queue can outlast its pools. Beyond its bound, reports are sent regardless.
+                if holding.is_deferred || deferred.len() < pools.capacity() {
+                    deferred.extend((!std::mem::replace(&mut holding.is_deferred, true)).then_some(key));
+                    pool.defer_report();
+                    is_due = false;
+                }
+            }
+            if is_due {
+                self.peers.note_background(arbiter, now.monotonic);
+            }
+        } else if is_retry && !pool.is_parked() && !pool.needs_report(false) {
+            is_due = self.peers.take_retry(arbiter, now.monotonic);
+        }
+        holding.is_deferred &= !is_due;
+        let may_close = trigger != Trigger::Change;
+        let report = is_due.then(|| pool.report(pools.next_serial(), may_close, sharing, now.wall));
+        let interval = self.peers.retry_interval(arbiter);
+        let timer = match () {
+            () if holding.is_deferred => None,
+            () if !pool.awaits_answer() => pool.close_after(),
+            () if is_background => Some(backoff(interval.max(PARKED_INTERVAL), holding.attempts)),
+            () if pool.is_parked() => Some(backoff(interval, holding.attempts).max(PARKED_INTERVAL)),
+            () => Some(backoff(interval, holding.attempts)),
+        };
+        let slots = pool.slots_beyond_implicit(sharing);
+        Review { report, timer, slots }
+    }
+
+    /// Tells the standby of `key` the `slots` that this node has leased to itself, or that there are none any more.
+    fn report_to_standby(
+        &mut self,
+        counters: &Counters,
+        key: PoolKey,
+        slots: Option<(Shape, u64)>,
+        now: Now,
+    ) {
+        let Some(holding) = self.pools.holder.holdings.get_mut(&key) else {
+            return;
+        };
+        let at = now.monotonic;
+        let next = slots.and_then(|(shape, slots)| {
+            let node = self.peers.standby(key.key)?;
+            Some(StandbyReport {
+                node,
+                shape,
+                slots,
+                at,
+            })
+        });
+        let last = holding.standby.as_deref().copied();
+        let is_known = |(last, next): (StandbyReport, StandbyReport)| {
+            (last.node, last.slots) == (next.node, next.slots) && at < last.at + STANDBY_INTERVAL
+        };
+        if last.zip(next).is_some_and(is_known) {
+            return;
+        }
+        holding.standby = next.map(Box::new);
+        let is_replaced = |last: &StandbyReport| next.is_some_and(|next| next.node == last.node);
+        let withdrawn = last.filter(|last| !is_replaced(last) && self.peers.link(last.node).is_some());
+        for sent in withdrawn
+            .map(|last| StandbyReport { slots: 0, ..last })
+            .into_iter()
+            .chain(next)
+        {
+            let report = PoolReport {
+                shape: sent.shape,
+                serial: counters.pools().next_serial(),
+                used: sent.slots.cast_signed(),
+                ..PoolReport::default()
+            };
+            self.send_pool(sent.node, key, LeaseMessage::PoolReport(report), now);
+        }
+    }
+
+    pub(super) fn handle_pool_grant(
+        &mut self,
+        counters: &Counters,
+        key: PoolKey,
+        grant: &PoolGrant,
+        now: Now,
+    ) {
+        let apply = |pool: &mut Pool, sharing| pool.handle_grant(grant, sharing, now.wall);
+        if counters.pools().with(key, None, apply) == Some(true) {
+            if let Some(holding) = self.pools.holder.holdings.get_mut(&key) {
+                holding.attempts = 0;
+            }
+            self.review_pool(counters, key, Trigger::Change, now);
+        }
+    }
+
+    pub(super) fn handle_pool_recall(
+        &mut self,
+        counters: &Counters,
+        from: OriginIndex,
+        key: PoolKey,
+        recall: PoolRecall,
+        now: Now,
+    ) {
+        let (pools, is_arbiter) = (counters.pools(), from == self.peers.arbiter(key.key));
+        // A change of arbiters opens a new account, which must come first.
+        self.review_pool(counters, key, Trigger::Change, now);
+        let answer = pools.with(key, Some((recall.shape, now.wall)), |pool, sharing| {
+            if sharing.is_shared() {
+                pool.handle_recall(is_arbiter.then_some(recall.round), sharing);
+            }
+            (!is_arbiter || !sharing.is_shared())
+                .then(|| pool.report_to_other(pools.next_serial(), recall.round, now.wall))
+        });
+        // A full table has no pool for this key, so no request can use its lease.
+        let empty = || PoolReport {
+            shape: recall.shape,
+            serial: pools.next_serial(),
+            round: recall.round,
+            ..PoolReport::default()
+        };
+        if let Some(report) = answer.unwrap_or_else(|| Some(empty())) {
+            self.send_pool(from, key, LeaseMessage::PoolReport(report), now);
+        }
+        self.review_pool(counters, key, Trigger::Change, now);
+    }
+}
