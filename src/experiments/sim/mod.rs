@@ -11,6 +11,9 @@ mod burst_tests;
 #[cfg(test)]
 mod capacity_tests;
 mod converge;
+mod cpu;
+#[cfg(test)]
+mod differential;
 mod fault;
 mod flood;
 mod judge;

@@ -12,6 +12,7 @@ use weir_core::replication::codec::DeltaRow;
 use weir_core::replication::codec::FRAME_VERSION_NEWEST;
 use weir_core::replication::{Replication, ReplicationConfig};
 
+use super::cpu::Cpu;
 use super::steward::Steward;
 
 /// Where simulations start unless told otherwise: a Monday at noon, so that no calendar window ends by
@@ -61,6 +62,8 @@ pub(super) struct Node {
     /// Its core stands still: what it says is made up.
     pub(super) is_hostile: bool,
     pub(super) clock: Clock,
+    /// Without a CPU model, all work takes no time.
+    pub(super) cpu: Option<Cpu>,
     /// Its part in bounded mode, where that is played.
     pub(super) steward: Option<Steward>,
     started: Duration,
@@ -137,6 +140,7 @@ impl Node {
             unread: 0,
             is_hostile: false,
             clock,
+            cpu: None,
             started: now,
             starts_at: config.starts_at,
             wake_at: None,

@@ -1,61 +1,101 @@
-//! The exchanges that hold concurrency slots, as the upstream would count them.
+//! The exchanges that have concurrency slots or holds, as the upstream would count them.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use weir_core::limit::{KeyHash, Permit};
+use weir_core::limit::{Charge, Decision, KeyHash, Outcome, Permit, Reservation};
 
 use super::oracle::Violation;
+use super::waits::Exchange;
 use super::world::{Event, World};
 
 /// See the module.
 #[derive(Default)]
 pub(super) struct Slots {
-    /// Each with its node and its client.
-    held: BTreeMap<u64, (usize, KeyHash, Permit)>,
+    held: BTreeMap<u64, Held>,
     in_flight: BTreeMap<KeyHash, usize>,
     serial: u64,
     /// The most exchanges of one client that were in flight at once.
     pub(super) peak: usize,
 }
 
+struct Held {
+    node: usize,
+    client: KeyHash,
+    permit: Permit,
+    reservation: Option<Reservation>,
+    fails: bool,
+}
+
 impl Slots {
     /// Ends the exchanges of a node that has stopped.
     pub(super) fn abandon(&mut self, node: usize) {
-        for (_, client, _) in self.held.values().filter(|(holder, ..)| *holder == node) {
-            self.in_flight.entry(*client).and_modify(|count| *count -= 1);
+        for (_, held) in self.held.extract_if(.., |_, held| held.node == node) {
+            self.in_flight.entry(held.client).and_modify(|count| *count -= 1);
         }
-        self.held.retain(|_, (holder, ..)| *holder != node);
     }
 }
 
 impl World {
-    /// Keeps the slots of `permit` for as long as its exchange `lasts`.
-    pub(super) fn hold_slots(&mut self, node: usize, client: KeyHash, permit: Permit, lasts: Duration) {
-        if permit.is_empty() {
-            return;
+    /// Records the final decision of a request, and keeps its slots and holds for as long as its exchange lasts.
+    pub(super) fn start_exchange(
+        &mut self,
+        node: usize,
+        charges: &[Charge],
+        (decision, permit): (&Decision, Permit),
+        exchange: Exchange,
+    ) {
+        let mut reservation = None;
+        if let Some(id) = exchange.id {
+            self.waits.answers.push((id, self.now, decision.clone()));
+            let is_held = |charge: &Charge| self.rule(charge.rule).options.hits.is_known_later();
+            let held: Vec<_> = charges.iter().copied().filter(is_held).collect();
+            if !held.is_empty() && decision.outcome == Outcome::Admitted {
+                let at = &self.nodes[node];
+                reservation = Some(at.limiter.reserve_counted(&held, decision, at.now(self.now).wall));
+            }
         }
+        let Some(charge) = charges
+            .first()
+            .filter(|_| !permit.is_empty() || reservation.is_some())
+        else {
+            return;
+        };
         let slots = &mut self.waits.slots;
-        slots.serial += 1;
-        slots.held.insert(slots.serial, (node, client, permit));
-        let in_flight = slots.in_flight.entry(client).or_default();
+        let in_flight = slots.in_flight.entry(charge.key).or_default();
         *in_flight += 1;
         slots.peak = slots.peak.max(*in_flight);
+        slots.serial += 1;
+        let held = Held {
+            node,
+            client: charge.key,
+            permit,
+            reservation,
+            fails: exchange.fails,
+        };
         let holder = slots.serial;
-        self.after(lasts, Event::Release { holder });
+        slots.held.insert(holder, held);
+        self.after(exchange.lasts, Event::Release { holder });
     }
 
     pub(super) fn release_slots(&mut self, holder: u64) -> Result<(), Violation> {
-        let Some((node, client, mut permit)) = self.waits.slots.held.remove(&holder) else {
+        let Some(mut held) = self.waits.slots.held.remove(&holder) else {
             return Ok(());
         };
-        self.waits
-            .slots
-            .in_flight
-            .entry(client)
-            .and_modify(|count| *count -= 1);
-        if permit.release() {
-            self.announce(node, &[])
+        if let Some(at) = self.resumes_at(held.node) {
+            self.waits.slots.held.insert(holder, held);
+            self.at(at, Event::Release { holder });
+            return Ok(());
+        }
+        let in_flight = self.waits.slots.in_flight.entry(held.client);
+        in_flight.and_modify(|count| *count -= 1);
+        let limiter = &self.nodes[held.node].limiter;
+        let due = held.reservation.map(|reservation| {
+            limiter.settle(reservation, &mut [], |_, hits| {
+                if held.fails { hits.get().into() } else { 0 }
+            })
+        });
+        if held.permit.release() || due.is_some_and(|due| due.is_due()) {
+            self.announce(held.node, &[])
         } else {
             Ok(())
         }

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use weir_core::limit::{Admission, AdmissionEnd, Charge, Decision, KeyHash, Outcome, RowKey, WaitLimits};
+use weir_core::limit::{
+    Admission, AdmissionEnd, Charge, Decision, KeyHash, Outcome, Permit, RowKey, WaitLimits,
+};
 
 use super::judge::Touched;
 use super::oracle::Violation;
@@ -85,13 +87,23 @@ impl WaitReport {
     }
 }
 
+/// What happens to a request once it is admitted.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Exchange {
+    /// Identifies it in [`Waits::answers`].
+    pub(super) id: Option<usize>,
+    /// How long it keeps its concurrency slots and its holds.
+    pub(super) lasts: Duration,
+    /// Its response has a status that rules count.
+    pub(super) fails: bool,
+}
+
 /// A request that waits.
 struct Waiter {
     node: usize,
     request: Request,
     since: Duration,
-    /// How long it keeps its concurrency slots once admitted.
-    lasts: Duration,
+    exchange: Exchange,
     admission: Admission,
     /// The deadline for which an event is scheduled.
     timer: Option<Duration>,
@@ -110,6 +122,8 @@ pub(super) struct Waits {
     pub(super) log: Option<Vec<(Duration, usize, Decision)>>,
     /// The admitted requests of each client, if they are kept.
     pub(super) admitted: Option<BTreeMap<KeyHash, u64>>,
+    /// The decisions of the exchanges that have an ID, with their times.
+    pub(super) answers: Vec<(usize, Duration, Decision)>,
     pub(super) slots: Slots,
 }
 
@@ -162,6 +176,20 @@ impl World {
         request: Request,
         lasts: Duration,
     ) -> Result<(), Violation> {
+        let exchange = Exchange {
+            lasts,
+            ..Exchange::default()
+        };
+        self.begin(node, request, exchange)
+    }
+
+    /// [`World::arrive`] for a request that continues as `exchange` if it is admitted.
+    pub(super) fn begin(
+        &mut self,
+        node: usize,
+        request: Request,
+        exchange: Exchange,
+    ) -> Result<(), Violation> {
         self.oracle.offered += 1;
         let at = &self.nodes[node];
         let lead = at.limiter.counters().lead();
@@ -174,6 +202,7 @@ impl World {
                 Outcome::Admitted => report.at_once += 1,
                 Outcome::Denied { .. } => report.denied += 1,
             }
+            self.start_exchange(node, &request.charges, (&decision, Permit::default()), exchange);
             self.record(node, &request.charges, &decision)?;
             return self.serve();
         }
@@ -186,7 +215,7 @@ impl World {
             node,
             request,
             since: self.now,
-            lasts,
+            exchange,
             admission,
             timer: None,
         });
@@ -238,6 +267,12 @@ impl World {
         let Some(mut waiter) = self.waits.waiters.remove(&id) else {
             return Ok(());
         };
+        if let Some(at) = self.resumes_at(waiter.node) {
+            self.waits.waiters.insert(id, waiter);
+            let (waiter, is_given_up) = (id, false);
+            self.at(at, Event::WaitOver { waiter, is_given_up });
+            return Ok(());
+        }
         let waker = Waker::from(Arc::new(Bell {
             waiter: id,
             rung: Arc::clone(&self.waits.rung),
@@ -275,7 +310,7 @@ impl World {
             node,
             request,
             since,
-            lasts,
+            exchange,
             mut admission,
             ..
         } = waiter;
@@ -302,16 +337,18 @@ impl World {
             };
             times.push(self.now - since);
         }
-        if let Some(charge) = request.charges.first() {
-            self.hold_slots(node, charge.key, permit, lasts);
-        }
+        self.start_exchange(node, &request.charges, (&decision, permit), exchange);
         self.record(node, &request.charges, &decision)
     }
 
     /// Wakes the gossip thread of `node`.
     pub(super) fn announce(&mut self, node: usize, touched: &[Touched]) -> Result<(), Violation> {
         let now = self.nodes[node].now(self.now);
-        self.nodes[node].replication.handle_local_change(now);
+        let at = &mut self.nodes[node];
+        match &mut at.cpu {
+            Some(cpu) => cpu.is_woken = true,
+            None => at.replication.handle_local_change(now),
+        }
         self.settle(node, touched)
     }
 

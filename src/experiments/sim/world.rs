@@ -96,6 +96,10 @@ pub(super) enum Event {
     Wake {
         node: usize,
     },
+    /// A turn of the gossip thread of a node with a CPU model.
+    Turn {
+        node: usize,
+    },
     /// A request that is decided as soon as its node does that.
     Knock {
         node: usize,
@@ -579,7 +583,13 @@ impl World {
         };
         match event {
             Event::Knock { node, rule, key } => self.answer(node, rule, key)?,
+            Event::Turn { node } => self.take_turn(node),
             Event::Deliver { to, from, frame } => {
+                if let Some(cpu) = &mut self.nodes[to].cpu {
+                    self.faults.lost += u64::from(!cpu.receive(frame));
+                    self.request_turn(to);
+                    return Ok(());
+                }
                 self.nodes[to].unread = self.nodes[to].unread.saturating_sub(1);
                 if self.nodes[to].alive && !self.nodes[to].is_hostile {
                     let now = self.nodes[to].now(self.now);
@@ -600,13 +610,16 @@ impl World {
             Event::Wake { node } => {
                 // A superseded wake-up keeps the planned one. Otherwise it would plan a duplicate, and so would that.
                 self.nodes[node].wake_at.take_if(|planned| *planned <= self.now);
-                if self.nodes[node].alive && !self.nodes[node].is_hostile {
+                if self.is_alive(node) && !self.request_turn(node) {
                     let now = self.nodes[node].now(self.now);
                     self.nodes[node].replication.handle_timeout(now);
                     self.settle(node, &[])?;
                 }
             }
-            Event::Membership { node } => self.update_membership(node),
+            Event::Membership { node } => match self.resumes_at(node) {
+                Some(at) => self.at(at, Event::Membership { node }),
+                None => self.update_membership(node),
+            },
             Event::Mend { side, one_way } => {
                 self.cut(&side, one_way, false);
                 self.membership_changed();
@@ -685,6 +698,9 @@ impl World {
 
     /// Sends what a node has to send, and plans its next wake-up.
     pub(super) fn drain(&mut self, node: usize) {
+        if self.request_turn(node) {
+            return;
+        }
         let at = &mut self.nodes[node];
         let now = at.now(self.now);
         let notices = at.replication.handle_turn(at.unread == 0, now);
@@ -692,6 +708,11 @@ impl World {
             self.note(|| format!("n{node} {notices:?}"));
         }
         self.turn_escrow(node);
+        self.transmit_all(node);
+    }
+
+    /// Empties the outbox of a node, and plans its next wake-up.
+    pub(super) fn transmit_all(&mut self, node: usize) {
         while let Some(transmit) = self.nodes[node].replication.poll_transmit() {
             if self.config.judge && self.config.bounded.is_none() {
                 self.judge.sent(&self.nodes[node].replica, &transmit.payload);
@@ -784,7 +805,7 @@ impl World {
     }
 
     /// Everybody hears of a change, each after its own delay.
-    fn membership_changed(&mut self) {
+    pub(super) fn membership_changed(&mut self) {
         let (least, most) = self.config.detection;
         for node in self.alive() {
             let delay = self.rng.random_range(least..=most);
@@ -797,8 +818,9 @@ impl World {
         if !self.is_alive(node) {
             return;
         }
+        let seems_dead = |peer: &Node| peer.cpu.as_ref().is_some_and(|cpu| cpu.seems_dead(self.now));
         let live: Vec<_> = (0..self.nodes.len())
-            .filter(|peer| self.nodes[*peer].alive)
+            .filter(|peer| self.nodes[*peer].alive && !seems_dead(&self.nodes[*peer]))
             .filter(|peer| *peer != node && !self.network.is_cut(*peer, node))
             .collect();
         if self.config.bounded.is_some() {

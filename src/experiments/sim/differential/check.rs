@@ -1,0 +1,309 @@
+//! Compares the answers of a cluster with those of one node, within the bounds that each fault permits.
+//!
+//! The excess is computed from the admitted requests and the text of the rules alone.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use weir_core::limit::{CountBy, LimitKind, Rule, WindowLimit};
+
+use super::run::{Answer, Run};
+use super::scenario::{Fault, MS, Role, SECOND, Scenario};
+use crate::sim::cpu::DEAD_AFTER;
+
+/// Limits are exact again this long after a fault.
+const RECOVERY: Duration = Duration::from_secs(2);
+/// A node sends its counts within a tick.
+const UNSENT_FOR: Duration = Duration::from_millis(110);
+/// The shortest wait for an arbiter.
+const LEASE_WAIT: Duration = Duration::from_millis(600);
+/// A node that has recovered takes its keys back, which delays the requests that wait.
+const HANDOVER: Duration = Duration::from_millis(200);
+/// A queue catches up on this much of its rate after a delay.
+const CATCH_UP: Duration = Duration::from_millis(50);
+
+/// The first difference of each kind.
+pub(super) type Findings = BTreeMap<&'static str, String>;
+
+struct Checker<'s> {
+    scenario: &'s Scenario,
+    findings: Findings,
+}
+
+pub(super) fn compare(scenario: &Scenario, single: &Run, cluster: &Run) -> Findings {
+    let findings = Findings::new();
+    let mut checker = Checker { scenario, findings };
+    for (run, is_cluster) in [(single, false), (cluster, true)] {
+        checker.check_excess(run, is_cluster);
+        checker.check_innocents(run, is_cluster);
+    }
+    checker.check_throughput(single, cluster);
+    checker.check_waits(cluster);
+    checker.findings
+}
+
+impl Checker<'_> {
+    fn report(&mut self, kind: &'static str, detail: String) {
+        self.findings.entry(kind).or_insert(detail);
+    }
+
+    /// Returns the fault that can have affected `answer`.
+    fn fault_of(&self, answer: &Answer) -> Fault {
+        let Scenario { fault, during, .. } = self.scenario;
+        let has_ended = answer.request.at >= during.end + RECOVERY && *fault != Fault::FullTable;
+        if answer.at < during.start || has_ended {
+            Fault::None
+        } else {
+            *fault
+        }
+    }
+
+    fn check_excess(&mut self, run: &Run, is_cluster: bool) {
+        for (place, rule) in self.scenario.rules.iter().enumerate() {
+            let counts = |answer: &&Answer| {
+                let is_free = rule.options.hits.is_known_later() && !answer.request.fails;
+                answer.is_admitted() && answer.request.role.is_under(rule) && !is_free
+            };
+            let key = |answer: &Answer| (rule.count_by != CountBy::All).then_some(answer.request.client);
+            for (client, admitted) in grouped(run.answers.iter().filter(counts), key) {
+                let Some((excess, size)) = self.excess(place, rule, &admitted) else {
+                    continue;
+                };
+                let permitted = if is_cluster {
+                    self.permitted_excess(rule, size, &admitted)
+                } else {
+                    0
+                };
+                let times = admitted
+                    .iter()
+                    .map(|answer| (answer.request.node, answer.request.at, answer.at));
+                let (role, times) = (admitted[0].request.role, Vec::from_iter(times.take(24)));
+                let detail = format!(
+                    "{excess} over {size}, {permitted} permitted, for {role:?} {client:?}: {times:.3?}"
+                );
+                if excess > permitted {
+                    self.report(
+                        if is_cluster {
+                            "excess"
+                        } else {
+                            "excess on one node"
+                        },
+                        detail,
+                    );
+                } else if !run.is_reported && self.scenario.fault != Fault::Rewrite {
+                    self.report("unreported excess", detail);
+                }
+            }
+        }
+    }
+
+    /// Returns by how much the `admitted` requests of one key exceed `rule`, and the size of its limit.
+    fn excess(&self, place: usize, rule: &Rule, admitted: &[&Answer]) -> Option<(u64, u64)> {
+        let limit = rule.windows[0];
+        let (peak, size) = match limit.kind() {
+            LimitKind::Bucket { burst } => {
+                let is_queued = rule.windows.iter().any(|limit| limit.kind() == LimitKind::Queue);
+                let slack = self.scenario.round_trip + if is_queued { CATCH_UP } else { MS };
+                (deepest_level(limit, admitted, slack), burst)
+            }
+            LimitKind::Concurrency => (most_in_flight(admitted), limit.limit.hits()),
+            _ => (fullest_window(place, admitted), limit.limit.hits()),
+        };
+        (peak > size).then(|| (peak - size, size))
+    }
+
+    /// The fault table of docs/reliability.md.
+    fn permitted_excess(&self, rule: &Rule, size: u64, admitted: &[&Answer]) -> u64 {
+        let Scenario {
+            nodes,
+            during,
+            faulty_node,
+            ..
+        } = self.scenario;
+        let fault = admitted.iter().map(|answer| self.fault_of(answer)).max();
+        let cost = admitted.iter().map(|answer| u64::from(answer.request.cost)).max();
+        match fault.unwrap_or(Fault::None) {
+            // Bucket levels and holds are companion rows, which are evicted without a trace.
+            Fault::FullTable
+                if rule.options.hits.is_known_later()
+                    || rule.windows[0].kind() != LimitKind::Concurrency && !rule.windows[0].is_window() =>
+            {
+                u64::MAX
+            }
+            Fault::None | Fault::LowerRate | Fault::FullTable => 0,
+            // Nodes with different units have a bucket each.
+            Fault::Rewrite if during.is_empty() => 0,
+            Fault::Rewrite => size,
+            Fault::Stall if during.start + DEAD_AFTER < during.end => size,
+            Fault::Stall => {
+                let unsent = during.start - UNSENT_FOR..during.start;
+                let is_unsent =
+                    |answer: &&&Answer| answer.request.node == *faulty_node && unsent.contains(&answer.at);
+                hits(admitted.iter().filter(is_unsent).copied())
+            }
+            Fault::SlowNode => {
+                // The slow node's own requests can time out, and take its overdraft.
+                let is_late = |answer: &&&Answer| {
+                    answer.request.node == *faulty_node && answer.at >= answer.request.at + LEASE_WAIT
+                };
+                hits(admitted.iter().filter(is_late).copied()).min((size / 4).max(2 * cost.unwrap_or(1)))
+            }
+            Fault::SlowCluster => (size / 4).max(*nodes as u64 * cost.unwrap_or(1)),
+        }
+    }
+
+    /// Clients within their own limits, and those that wait for `Retry-After`, are not denied.
+    fn check_innocents(&mut self, run: &Run, is_cluster: bool) {
+        for answer in &run.answers {
+            let Some(denier) = answer.denier else { continue };
+            let is_shared = self.scenario.rules[denier.rule].count_by == CountBy::All;
+            let has_holds = self.scenario.rules[denier.rule].options.hits.is_known_later();
+            let is_excused = match self.fault_of(answer) {
+                // A new ledger can miss the refunds of the last tick.
+                Fault::Stall | Fault::SlowNode | Fault::Rewrite
+                    if is_cluster && has_holds && denier.is_bucket() =>
+                {
+                    true
+                }
+                Fault::FullTable | Fault::SlowCluster => is_cluster,
+                // Delayed requests arrive together, and a slow node's lease stays unused.
+                Fault::Stall | Fault::SlowNode => is_cluster && (is_shared || answer.is_retry),
+                // A lower rate outdates `Retry-After`.
+                _ => answer.is_retry && self.scenario.fault == Fault::LowerRate,
+            };
+            let kind = match answer.request.role {
+                _ if is_excused => continue,
+                Role::Innocent | Role::Crowd => "false denial",
+                Role::Polite if answer.is_retry => "denial after Retry-After",
+                _ => continue,
+            };
+            let (request, at, rule) = (answer.request, answer.at, denier.rule);
+            self.report(
+                kind,
+                format!("{request:?} at {at:?} by rule {rule}, cluster: {is_cluster}"),
+            );
+        }
+    }
+
+    /// Clients over their limits still get them.
+    fn check_throughput(&mut self, single: &Run, cluster: &Run) {
+        let client = |answer: &Answer| answer.request.client;
+        let expected = grouped(
+            single.answers.iter().filter(|answer| answer.is_admitted()),
+            client,
+        );
+        let has_ban = self.scenario.has(|kind| matches!(kind, LimitKind::Ban { .. }));
+        for (client, answers) in grouped(cluster.answers.iter(), client) {
+            let request = answers[0].request;
+            let on_one_node = expected.get(&client).map_or(0, Vec::len) as u64;
+            let whole = on_one_node.min(self.scenario.allowance(request.cost));
+            let fault = answers.iter().map(|answer| self.fault_of(answer)).max();
+            let least = match (request.role, fault.unwrap_or(Fault::None)) {
+                // A ban can overtake requests that wait.
+                (_, Fault::FullTable) => 0,
+                _ if has_ban => 0,
+                (Role::Burst, Fault::SlowCluster) => whole.min(1),
+                (Role::Burst, Fault::SlowNode) => whole / 2,
+                (Role::Burst, _) => whole,
+                (Role::Heavy, Fault::None | Fault::Rewrite | Fault::LowerRate) => on_one_node / 2,
+                _ => 0,
+            };
+            let admitted = answers.iter().filter(|answer| answer.is_admitted()).count() as u64;
+            if admitted < least {
+                self.report(
+                    "shortfall",
+                    format!("{admitted} admitted, {on_one_node} on one node: {request:?}"),
+                );
+            }
+        }
+    }
+
+    fn check_waits(&mut self, cluster: &Run) {
+        let Scenario {
+            rules,
+            round_trip,
+            during,
+            faulty_node,
+            ..
+        } = self.scenario;
+        if rules.iter().any(|rule| rule.options.hits.is_known_later()) {
+            // Requests wait for the responses to others.
+            return;
+        }
+        let limits = rules.iter().flat_map(|rule| &rule.windows);
+        let queues = limits.filter(|limit| limit.kind() == LimitKind::Queue);
+        let queued: Duration = queues.map(|queue| queue.period.nominal() + 4 * *round_trip).sum();
+        let stages = u32::try_from(rules.len()).unwrap();
+        let healthy = queued + stages * (6 * *round_trip + 30 * MS);
+        let timeouts = stages * 3 * (200 * MS + 3 * *round_trip);
+        for answer in &cluster.answers {
+            let (request, waited) = (answer.request, answer.at - answer.request.at);
+            let longest = match self.fault_of(answer) {
+                Fault::None if self.scenario.fault == Fault::None => healthy,
+                Fault::None | Fault::Rewrite | Fault::LowerRate => healthy + HANDOVER,
+                Fault::Stall | Fault::SlowNode if request.node == *faulty_node => continue,
+                Fault::SlowNode if request.at >= during.start + SECOND => healthy.max(300 * MS) + queued,
+                Fault::Stall | Fault::SlowNode | Fault::FullTable => healthy + timeouts,
+                Fault::SlowCluster => healthy + stages * 4 * SECOND,
+            };
+            if waited > longest {
+                self.report(
+                    "long wait",
+                    format!("{waited:?}, {longest:?} permitted: {request:?}"),
+                );
+            }
+        }
+    }
+}
+
+fn grouped<'a, K: Ord>(
+    answers: impl Iterator<Item = &'a Answer>,
+    key: impl Fn(&Answer) -> K,
+) -> BTreeMap<K, Vec<&'a Answer>> {
+    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    answers.for_each(|answer| groups.entry(key(answer)).or_default().push(answer));
+    groups
+}
+
+fn hits<'a>(answers: impl Iterator<Item = &'a Answer>) -> u64 {
+    answers.map(|answer| u64::from(answer.request.cost)).sum()
+}
+
+fn fullest_window(place: usize, admitted: &[&Answer]) -> u64 {
+    let window = |answer: &Answer| {
+        let state = answer.states.iter().find(|state| state.rule == place);
+        state.map(|state| state.window)
+    };
+    let windows = grouped(admitted.iter().copied(), window).into_values();
+    windows
+        .map(|answers| hits(answers.into_iter()))
+        .max()
+        .unwrap_or(0)
+}
+
+fn most_in_flight(admitted: &[&Answer]) -> u64 {
+    let at_start_of = |one: &&Answer| {
+        let is_running = |other: &&&Answer| (other.at..other.at + other.request.lasts).contains(&one.at);
+        admitted.iter().filter(is_running).count() as u64
+    };
+    admitted.iter().map(at_start_of).max().unwrap_or(0)
+}
+
+/// Returns the most tokens that the requests of any interval took beyond its refill. A request takes its tokens at some time
+/// between its arrival and its answer.
+fn deepest_level(bucket: WindowLimit, admitted: &[&Answer], slack: Duration) -> u64 {
+    let (rate, period) = (
+        u128::from(bucket.limit.hits()),
+        bucket.period.nominal().as_micros(),
+    );
+    let mut deepest = 0;
+    for from in admitted.iter().map(|answer| answer.request.at) {
+        let mut taken = 0_u64;
+        for answer in admitted.iter().filter(|answer| answer.request.at >= from) {
+            taken += u64::from(answer.request.cost);
+            let refill = (answer.at - from + slack).as_micros() * rate / period;
+            deepest = deepest.max(taken.saturating_sub(u64::try_from(refill).unwrap()));
+        }
+    }
+    deepest
+}

@@ -1,0 +1,40 @@
+//! The differential test: generated scenarios run on a cluster and on one node, and the results are compared.
+//!
+//! `scenario` generates rules, requests and a fault from a seed. `run` plays them. `check` has the bounds of the fault table
+//! in docs/reliability.md. `WEIR_SCENARIOS=FROM..TO` selects the seeds.
+
+mod check;
+mod run;
+mod scenario;
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use self::scenario::Scenario;
+
+/// The seeds of an ordinary test run.
+const SEEDS: Range<u64> = 0..56;
+
+fn seeds() -> Range<u64> {
+    std::env::var("WEIR_SCENARIOS").map_or(SEEDS, |text| {
+        let (from, to) = text.split_once("..").expect("WEIR_SCENARIOS is FROM..TO");
+        from.parse().unwrap()..to.parse().unwrap()
+    })
+}
+
+#[test]
+fn a_cluster_limits_like_one_node() {
+    let (mut failed, mut faults) = (Vec::new(), BTreeSet::new());
+    for seed in seeds() {
+        let scenario = Scenario::generate(seed);
+        let (single, cluster) = (run::play(&scenario, 1), run::play(&scenario, scenario.nodes));
+        let findings = check::compare(&scenario, &single, &cluster);
+        for (kind, first) in &findings {
+            println!("seed {seed}: {kind}: {first}\n    {scenario}");
+        }
+        failed.extend((!findings.is_empty()).then_some(seed));
+        faults.insert(scenario.fault);
+    }
+    assert!(failed.is_empty(), "seeds {failed:?} differ from one node");
+    assert!(seeds() != SEEDS || faults.len() == scenario::FAULTS.len());
+}

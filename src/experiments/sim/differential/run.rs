@@ -1,0 +1,243 @@
+//! Plays a scenario on a number of nodes, and records the answer to every request.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use weir_core::limit::{Charge, CountBy, Hits, KeyHash, SyncMode, WaitLimits, WindowState};
+
+use super::scenario::{Arrival, Fault, MS, Role, SECOND, Scenario};
+use crate::sim::cpu::{Cpu, DEAD_AFTER};
+use crate::sim::network::Link;
+use crate::sim::waits::{Exchange, Request};
+use crate::sim::world::{World, WorldConfig};
+
+/// The CPU time per byte of a datagram, in a crowd and otherwise. A crowd is a tenth of the size that overloads real nodes,
+/// and each of its messages costs ten times as much.
+const PER_BYTE_IN_CROWD: Duration = Duration::from_nanos(300);
+const PER_BYTE: Duration = Duration::from_nanos(30);
+/// As in `weir_io::admission`.
+const IN_TOUCH_MAX: Duration = Duration::from_secs(4);
+/// The polite client gives up rather than wait for longer.
+const RETRY_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Debug)]
+pub(super) struct Answer {
+    pub(super) request: Arrival,
+    pub(super) at: Duration,
+    pub(super) states: Vec<WindowState>,
+    pub(super) denier: Option<WindowState>,
+    /// The client had waited for the `Retry-After` of its previous request.
+    pub(super) is_retry: bool,
+}
+
+pub(super) struct Run {
+    /// In the order of the decisions.
+    pub(super) answers: Vec<Answer>,
+    /// `weir status` on some node has reported that limits may have been exceeded.
+    pub(super) is_reported: bool,
+}
+
+enum Step {
+    Request(usize),
+    ChangeRules(usize),
+    Membership,
+}
+
+struct Player<'s> {
+    scenario: &'s Scenario,
+    world: World,
+    agenda: BTreeMap<(Duration, usize), Step>,
+    serial: usize,
+    /// Each with whether it is a retry.
+    requests: Vec<(Arrival, bool)>,
+    answers: Vec<Answer>,
+    ends_at: Duration,
+}
+
+impl Answer {
+    pub(super) fn is_admitted(&self) -> bool {
+        self.denier.is_none()
+    }
+}
+
+/// A single node suffers no fault other than a change of the rules.
+pub(super) fn play(scenario: &Scenario, nodes: usize) -> Run {
+    let mut player = Player {
+        scenario,
+        world: world(scenario, nodes),
+        agenda: BTreeMap::new(),
+        serial: 0,
+        requests: Vec::new(),
+        answers: Vec::new(),
+        ends_at: scenario.arrivals.iter().map(|arrival| arrival.at).max().unwrap(),
+    };
+    for arrival in &scenario.arrivals {
+        player.add_request(*arrival, false);
+    }
+    player.plan_fault();
+    while player.answers.len() < player.requests.len() {
+        player.advance();
+    }
+    let is_reported = player.world.nodes.iter().any(|node| {
+        let health = node.replication.lease_health(node.now(player.world.now()));
+        let timeout = node.limiter.counters().last_lease_timeout();
+        timeout.or(health.last_stall).or(health.last_lag).is_some() || node.refusals() != (0, 0)
+    });
+    Run {
+        is_reported,
+        answers: player.answers,
+    }
+}
+
+fn world(scenario: &Scenario, nodes: usize) -> World {
+    let config = WorldConfig {
+        link: Link {
+            delay: scenario.round_trip / 2,
+            jitter: scenario.round_trip / 50,
+            ..Link::default()
+        },
+        judge: false,
+        detection: (Duration::ZERO, 300 * MS),
+        max_keys: match scenario.fault {
+            Fault::FullTable if nodes > 1 => 512,
+            _ => 1 << 16,
+        },
+        ..WorldConfig::quiet(nodes, scenario.rules.clone(), SyncMode::Gossip)
+    };
+    let mut world = World::new(config, scenario.seed);
+    world.set_confirmation_patience(WaitLimits::CAP);
+    for (index, node) in world.nodes.iter_mut().enumerate().filter(|_| nodes > 1) {
+        let (cpu, during) = (node.cpu.insert(Cpu::default()), scenario.during.clone());
+        cpu.per_byte = PER_BYTE;
+        match scenario.fault {
+            Fault::Stall if index == scenario.faulty_node => cpu.stall = during,
+            Fault::SlowNode if index == scenario.faulty_node => {
+                (cpu.throttle, cpu.quota, cpu.per_byte) = (during, 5 * MS, PER_BYTE_IN_CROWD);
+            }
+            Fault::SlowCluster => {
+                let phase = u32::try_from(index * 37 % 100).unwrap() * MS;
+                (cpu.throttle, cpu.quota) = (during.start + phase..during.end, 10 * MS);
+                cpu.per_byte = PER_BYTE_IN_CROWD;
+            }
+            _ => {}
+        }
+    }
+    world
+}
+
+impl Player<'_> {
+    fn plan(&mut self, at: Duration, step: Step) {
+        self.serial += 1;
+        self.agenda.insert((at, self.serial), step);
+    }
+
+    fn add_request(&mut self, arrival: Arrival, is_retry: bool) {
+        let node = arrival.node % self.world.nodes.len();
+        self.plan(arrival.at, Step::Request(self.requests.len()));
+        self.requests.push((Arrival { node, ..arrival }, is_retry));
+    }
+
+    fn plan_fault(&mut self) {
+        let during = self.scenario.during.clone();
+        match self.scenario.fault {
+            Fault::Rewrite | Fault::LowerRate => {
+                for node in 0..self.world.nodes.len() {
+                    self.plan([during.start, during.end][node % 2], Step::ChangeRules(node));
+                }
+            }
+            Fault::Stall if during.start + DEAD_AFTER < during.end => {
+                self.plan(during.start + DEAD_AFTER, Step::Membership);
+                self.plan(during.end, Step::Membership);
+            }
+            _ => {}
+        }
+    }
+
+    /// Runs until the next step, for at most a millisecond.
+    fn advance(&mut self) {
+        let soon = self.world.now() + MS;
+        assert!(soon < self.ends_at + 60 * SECOND, "a request is never decided");
+        let next = self.agenda.first_entry().filter(|entry| entry.key().0 <= soon);
+        let next = next.map(|entry| (entry.key().0, entry.remove()));
+        self.world
+            .run_until(next.as_ref().map_or(soon, |(at, _)| *at))
+            .unwrap();
+        match next.map(|(_, step)| step) {
+            Some(Step::Request(id)) => self.send(id),
+            Some(Step::ChangeRules(node)) => {
+                let at = &self.world.nodes[node];
+                at.limiter
+                    .set_rules(self.scenario.changed_rules(), at.now(self.world.now()).wall);
+                self.world.announce(node, &[]).unwrap();
+                self.world.serve().unwrap();
+            }
+            Some(Step::Membership) => self.world.membership_changed(),
+            None => {}
+        }
+        for (id, at, decision) in std::mem::take(&mut self.world.waits.answers) {
+            let (request, is_retry) = self.requests[id];
+            let denier = decision.denier().copied();
+            if request.role == Role::Polite {
+                self.continue_politely(request, at, denier);
+            }
+            self.answers.push(Answer {
+                request,
+                at,
+                states: decision.windows.to_vec(),
+                denier,
+                is_retry,
+            });
+        }
+    }
+
+    fn continue_politely(&mut self, last: Arrival, now: Duration, denier: Option<WindowState>) {
+        let pause = denier.map_or(15 * MS, |state| Duration::from_secs(state.reset_seconds));
+        let (at, node) = (now + pause, last.node + 1);
+        if pause <= RETRY_MAX && now < self.ends_at {
+            self.add_request(Arrival { at, node, ..last }, denier.is_some());
+        }
+    }
+
+    fn send(&mut self, id: usize) {
+        let (arrival, now) = (self.requests[id].0, self.world.now());
+        if let Some(at) = self.world.resumes_at(arrival.node) {
+            return self.plan(at, Step::Request(id));
+        }
+        let rules = self.scenario.rules.iter().enumerate();
+        let charges = rules
+            .filter(|(_, rule)| arrival.role.is_under(rule))
+            .map(|(place, rule)| {
+                let client = if rule.count_by == CountBy::All {
+                    u64::MAX
+                } else {
+                    arrival.client
+                };
+                Charge {
+                    rule: place,
+                    key: KeyHash(
+                        (u128::from(client) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835),
+                    ),
+                    hits: Hits::try_new(arrival.cost).unwrap(),
+                }
+            });
+        let request = Request {
+            charges: charges.collect(),
+            wait: Duration::ZERO,
+            stays: Duration::MAX,
+        };
+        let node = &self.world.nodes[arrival.node];
+        let wall = node.now(now).wall;
+        let is_behind =
+            !node.limiter.is_in_touch(wall) && node.limiter.relies_on_peers(&request.charges, wall);
+        if is_behind && now < arrival.at.max(self.scenario.during.end) + IN_TOUCH_MAX {
+            self.world.announce(arrival.node, &[]).unwrap();
+            return self.plan(now + MS, Step::Request(id));
+        }
+        let exchange = Exchange {
+            id: Some(id),
+            lasts: arrival.lasts,
+            fails: arrival.fails,
+        };
+        self.world.begin(arrival.node, request, exchange).unwrap();
+    }
+}
