@@ -67,7 +67,6 @@ released_struct! {
     added {
         tenancy: current::TenancyConfig::default(),
         counter_names: current::CounterNames::default(),
-        is_max_keys_default: false,
         secret_files: Vec::new(),
     }
 }
@@ -188,8 +187,6 @@ impl Config {
     pub(super) fn without_loss(config: &current::Config, layer: &Layer) -> Result<Self, ConfigErrors> {
         let released: Self = config.clone().convert();
         let mut kept = released.current();
-        // Programs can assign `limits.max_keys`, so it is always taken as it is.
-        kept.is_max_keys_default = config.is_max_keys_default;
         // Not a setting: the secrets themselves are kept.
         kept.secret_files.clone_from(&config.secret_files);
         if kept == *config {

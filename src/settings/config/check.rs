@@ -39,7 +39,7 @@ pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Confi
     let cluster = cluster::read(&mut root, surroundings, &report);
     let sync = sync::read(&mut root);
     let bounded = bounded::read(&mut root, &cluster, &sync, &report);
-    let (mut limits, everywhere, is_max_keys_default) = limits::read(&mut root, &report);
+    let (mut limits, everywhere) = limits::read(&mut root, &report);
     let taken = [
         (
             "the proxy",
@@ -87,7 +87,6 @@ pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Confi
         sync,
         bounded,
         limits,
-        is_max_keys_default,
         consumer_groups: traffic.consumer_groups,
         consumers: traffic.consumers,
         consumers_file,

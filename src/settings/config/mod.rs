@@ -124,8 +124,6 @@ pub struct Config {
     pub bounded: BoundedConfig,
     /// The rules and the bounds of counting.
     pub limits: LimitsConfig,
-    /// Whether `limits.max_keys` is unset, so that a small memory budget lowers it.
-    pub is_max_keys_default: bool,
     /// The names of groups, if they are declared.
     pub consumer_groups: Vec<String>,
     /// Whom requests can prove to be from.

@@ -1,6 +1,7 @@
 //! Fits the counter table to the memory budget. Pure.
 
 use super::Config;
+use super::settings::limits::MAX_KEYS;
 
 /// The least memory of a counter in a full table: the measured size on three nodes, and the counts of evicted keys.
 const COUNTER_BYTES_MIN: u64 = 300;
@@ -17,7 +18,7 @@ impl Config {
     #[doc(hidden)]
     #[must_use]
     pub fn table_size(&self, budget_bytes: u64) -> u32 {
-        if self.is_max_keys_default {
+        if self.limits.max_keys == MAX_KEYS.default() {
             self.limits.max_keys.min(recommended(budget_bytes))
         } else {
             self.limits.max_keys
@@ -43,7 +44,7 @@ mod tests {
     use crate::config::{Config, Layer};
 
     fn yaml(settings: &str) -> String {
-        format!("routes: [{{name: all, respond: {{status: 200}}}}]\n{settings}")
+        format!("node_id: a\nroutes: [{{name: all, respond: {{status: 200}}}}]\n{settings}")
     }
 
     #[test]
@@ -62,7 +63,7 @@ mod tests {
 
     #[test]
     fn an_explicit_size_is_kept_and_causes_a_warning_if_it_does_not_fit() {
-        for (max_keys, warnings) in [(140_000, 0), (140_001, 1), (1_000_000, 1)] {
+        for (max_keys, warnings) in [(140_000, 0), (140_001, 1), (1_000_001, 1)] {
             let text = yaml(&format!(
                 "limits: {{max_keys: {max_keys}}}\nproxy: {{memory_bytes_max: 60000000}}"
             ));

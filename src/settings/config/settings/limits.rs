@@ -35,7 +35,7 @@ pub struct LimitsConfig {
     pub rules: Vec<Rule>,
 }
 
-static MAX_KEYS: Setting<u32> = key("max_keys", Integer(1024, 100_000_000))
+pub(in crate::config) static MAX_KEYS: Setting<u32> = key("max_keys", Integer(1024, 100_000_000))
     .means(
         "Maximum counters in memory, for the clients of the whole cluster. The default is lowered to one per KiB of \
          the [memory budget](http.md#memory-budget). See [capacity](scaling.md#clients).",
@@ -125,13 +125,11 @@ pub(super) static LIMITS: Settings = section(
     ],
 );
 
-/// Reads all but the rules, and whom all of them concern, whose names are yet to be checked. The flag tells whether
-/// `max_keys` is unset.
-pub(in crate::config) fn read(root: &mut Section<'_>, report: &Report) -> (LimitsConfig, Everywhere, bool) {
+/// Reads all but the rules, and whom all of them concern, whose names are yet to be checked.
+pub(in crate::config) fn read(root: &mut Section<'_>, report: &Report) -> (LimitsConfig, Everywhere) {
     let mut section = root.section("limits");
-    let max_keys = section.find(&MAX_KEYS).map(|found| found.value);
     let limits = LimitsConfig {
-        max_keys: max_keys.unwrap_or_else(|| MAX_KEYS.default()),
+        max_keys: section.read(&MAX_KEYS),
         headers: HeaderSettings {
             style: section.read(&HEADERS),
             hidden: section.read(&HIDE_HEADERS),
@@ -150,5 +148,5 @@ pub(in crate::config) fn read(root: &mut Section<'_>, report: &Report) -> (Limit
     };
     let everywhere = rules::everywhere(&mut section, report);
     section.finish();
-    (limits, everywhere, max_keys.is_none())
+    (limits, everywhere)
 }
