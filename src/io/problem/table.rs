@@ -33,6 +33,8 @@ pub enum Problem {
     NodeGivenUp { node: String },
     /// Discovery lists other nodes, but none is a live peer.
     Alone,
+    /// Some of the discovered nodes are missing, and datagrams arrive that this node cannot decrypt.
+    GossipRejected,
     /// A newer process has this node's ID.
     DuplicateNodeId,
     /// Peers have other rules or identity settings.
@@ -142,6 +144,12 @@ impl Problem {
                 "alone",
                 format!("{nodes} has no live peers and enforces limits on its own"),
                 "check that the other nodes are running, use the same `cluster.id` and gossip key, and are reachable over UDP",
+            ),
+            Self::GossipRejected => Finding::new(
+                Now,
+                "gossip-rejected",
+                format!("nodes with another gossip key or cluster ID contact {nodes}, and count separately"),
+                "give all nodes the same gossip key and `cluster.id`",
             ),
             Self::DuplicateNodeId => Finding::new(
                 Now,

@@ -3,15 +3,16 @@
 mod capacity;
 mod cluster;
 mod leases;
+mod rejections;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::time::MissedTickBehavior;
 use weir_cluster::ClusterHandle;
-use weir_core::limit::{Limiter, SyncMode};
+use weir_core::limit::{Limiter, SyncMode, UnixMillis};
 use weir_core::replica::ReplicaId;
 use weir_io::clock::wall_clock;
 use weir_io::metrics::{Metric, gauge};
@@ -19,6 +20,8 @@ use weir_io::problem::{self, Problem, Problems, listed};
 use weir_settings::config::Config;
 
 use crate::counts::{DecisionCounts, RuleReading};
+
+use self::rejections::Rejections;
 
 pub use self::capacity::CapacityReading;
 pub use self::cluster::{AuditedLimit, ClusterState, periods_by_id};
@@ -49,6 +52,7 @@ pub struct Monitor {
     lease_wait: Duration,
     sources: Sources,
     raised: Problems,
+    rejections: Mutex<Rejections>,
 }
 
 impl Monitor {
@@ -80,6 +84,7 @@ impl Monitor {
             lease_wait: config.sync.confirmation_wait,
             sources,
             raised: Problems::default(),
+            rejections: Mutex::default(),
         }
     }
 
@@ -189,8 +194,21 @@ impl Monitor {
                 rules: listed(unenforced.into_iter()),
             });
         }
+        problems.extend(self.is_split(now).then_some(Problem::GossipRejected));
         problems.extend(self.sources.detect.iter().flat_map(|detect| detect()));
         problems
+    }
+
+    fn is_split(&self, now: UnixMillis) -> bool {
+        let (status, members) = (self.cluster.status(), self.cluster.members());
+        let live_peers = members.iter().filter(|member| member.is_staying_peer()).count();
+        let mut rejections = self.rejections.lock().unwrap_or_else(PoisonError::into_inner);
+        rejections.is_split(
+            Rejections::total_in(&status),
+            status.discovery.addresses,
+            live_peers,
+            now,
+        )
     }
 
     fn with_raised(&self, mut problems: Vec<Problem>) -> Vec<Problem> {
