@@ -74,6 +74,7 @@ const PRINTED_EMPTY: &[&str] = &[
     "routes[].matches[].headers",
     "routes[].matches[].query",
     "routes[].external_auth.copy_headers",
+    "kubernetes.service.source_ranges",
 ];
 
 /// Patterns for which `""` matches no request, or denies all.
@@ -156,6 +157,19 @@ fn the_classification_names_existing_settings_and_no_allowlist() {
     }
     for (path, key) in all.iter().filter(|(path, _)| is_listed(&[DENIALS], path)) {
         assert!(matches!(key.absent, Absent::Means("none")), "{path}");
+    }
+}
+
+#[test]
+fn the_restrictions_of_all_routes_cannot_be_lifted_by_an_empty_value() {
+    for (path, value) in [
+        ("all_routes", Value::Null),
+        ("routes[].ip_restriction", json!({"deny": []})),
+    ] {
+        let mut document = every_section();
+        let place = put(&mut document, path, value);
+        let errors = super::tests::read(&document).unwrap_err().to_string();
+        assert!(errors.contains(&place), "{errors}");
     }
 }
 

@@ -62,6 +62,7 @@ pub(in crate::config) fn all_routes(
     report: &Report,
 ) -> AllRoutes {
     let reader = Reader { routing, report };
+    root.reject_null(&["all_routes"]);
     let mut section = root.section("all_routes");
     let all = AllRoutes {
         auth: consumers::auth(&mut section, names, report).flatten(),

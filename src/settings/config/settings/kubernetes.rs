@@ -201,7 +201,7 @@ static LOAD_BALANCER_CLASS: Setting<String> = key("load_balancer_class", Text(&L
 static SOURCE_RANGES: Setting<IpNet> = key("source_ranges", List(&Text(&NETWORK)))
     .means("`loadBalancerSourceRanges`.")
     .or_else("all")
-    .value(|config| json!(Some(&config.kubernetes.service.source_ranges).filter(|ranges| !ranges.is_empty())))
+    .value(|config| json!(config.kubernetes.service.source_ranges))
     .read_by(network);
 
 static SERVICE: Settings = section(
@@ -283,10 +283,7 @@ pub(in crate::config) fn read(root: &mut Section<'_>, report: &Report) -> (Kuber
             "gateway_keys",
             "add a key; without this setting, Gateways may set any key",
         );
-        service.reject_empty(
-            "source_ranges",
-            "add a CIDR range, or remove the key to admit all addresses",
-        );
+        service.reject_null(&["source_ranges"]);
     }
     service.finish();
     section.finish();

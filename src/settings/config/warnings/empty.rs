@@ -53,6 +53,7 @@ fn effect_of_empty(path: &str) -> Option<&'static str> {
         "methods" if is_match => Some("the route matches all methods"),
         "headers" | "query" if is_match => Some("the route has no such condition"),
         "copy_headers" => Some("upstreams receive the client's own identity headers"),
+        "source_ranges" => Some("the load balancer admits all addresses"),
         _ => None,
     }
 }

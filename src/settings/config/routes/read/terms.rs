@@ -129,6 +129,13 @@ impl Reader<'_> {
             "allow",
             "add a CIDR range, or remove the key to admit all addresses; `deny: [0.0.0.0/0, \"::/0\"]` admits none",
         );
+        // It would replace the restriction of `all_routes` with none.
+        if !section.has("allow") {
+            section.reject_empty(
+                "deny",
+                "add a CIDR range, or use `allow: [0.0.0.0/0, \"::/0\"]` to admit all addresses",
+            );
+        }
         let allow = section.values("allow", network).map(values).unwrap_or_default();
         let deny = section.values("deny", network).map(values).unwrap_or_default();
         if !section.has("allow") && !section.has("deny") {
