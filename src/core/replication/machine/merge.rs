@@ -50,6 +50,9 @@ impl Replication {
             let Some(merged) = self.merge_row(sender, log, row, now) else {
                 continue;
             };
+            if !merged.raised && self.is_ahead_of_relay(log, row, merged) {
+                self.hold_loose(log, merged);
+            }
             if has_room && row.version > confirmed {
                 waiting.push((row.version, merged));
             } else if merged.raised {
@@ -65,6 +68,18 @@ impl Replication {
         let can_ask = self.origins.are_few() && owner_lives && sender == Some(log);
         self.logs.watch_gap(log, can_ask, now.monotonic);
         is_new && has_room
+    }
+
+    /// Returns whether a relay has a lower count than this node at the newest position of a dead owner's row.
+    ///
+    /// Relays send their current count at old positions, so the higher count may stem from a version that no claim covers. If
+    /// the relay that sent it has died too, only this node can pass it on.
+    fn is_ahead_of_relay(&self, log: OriginIndex, row: &DeltaRow, merged: Waiting) -> bool {
+        if merged.subject != log || self.origins.get(log).is_some_and(Origin::is_live) {
+            return false;
+        }
+        let held = self.rows.get(merged.row).and_then(|state| state.peer(log));
+        held.is_some_and(|held| held.count() > row.count && held.version() <= row.version)
     }
 
     /// Merges one row into the table. `None` when nothing is held of it: refused, or its window is over.
