@@ -187,7 +187,7 @@ impl Config {
     pub(super) fn without_loss(config: &current::Config, layer: &Layer) -> Result<Self, ConfigErrors> {
         let released: Self = config.clone().convert();
         let mut kept = released.current();
-        // Not a setting: the secrets themselves are kept.
+        // Not a setting: the secrets themselves are kept. `weir::cli::args::RunArgs::load` reads them again at each reload.
         kept.secret_files.clone_from(&config.secret_files);
         if kept == *config {
             return Ok(released);
