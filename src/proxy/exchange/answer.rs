@@ -21,6 +21,7 @@ use crate::headers::{
     self, X_REQUEST_ID, X_WEIR_NODE, X_WEIR_PROXY_LATENCY, X_WEIR_UPSTREAM_LATENCY,
     X_WEIR_UPSTREAM_REQUEST_ID, X_WEIR_WINDOW,
 };
+use crate::http1::spare::take_lines;
 use crate::respond::{Refusal, refuse};
 use crate::route::OwnAnswer;
 use crate::upstream::Answer;
@@ -114,8 +115,8 @@ impl Answered {
         }
         let is_dated = has_date(&lines) || headers.contains_key(header::DATE);
         let is_http1 = received.version < Version::HTTP_2;
-        if is_http1 && lines.is_empty() {
-            lines.reserve(ADDED_BYTES);
+        if is_http1 && lines.capacity() == 0 {
+            lines = take_lines(ADDED_BYTES);
         }
         let mut fields = Fields::new(headers, is_http1.then_some(&mut lines));
         if !received.connection.indexes_all_values() {

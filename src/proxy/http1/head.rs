@@ -5,6 +5,7 @@ use bytes::BytesMut;
 use super::fields::{Fields, Framing};
 use super::lines::{Place, TakenHead};
 use super::message::Limits;
+use super::spare::PLACES;
 use super::target;
 use super::violation::Violation;
 
@@ -108,6 +109,11 @@ impl HeadScanner {
         Ok(head.map(|head| TakenHead::new(head, unread, &self.places)))
     }
 
+    /// Gives up the storage for the fields of the last head. No part of the next one may have been scanned.
+    pub(crate) fn release(&mut self) {
+        PLACES.set(std::mem::take(&mut self.places));
+    }
+
     /// The fields of the head that [`Self::scan`] has just returned.
     pub(super) fn into_places(self) -> Vec<Place> {
         self.places
@@ -162,6 +168,9 @@ impl HeadScanner {
         };
         let span = (at, at + line.len());
         (self.progress.start, self.progress.fields) = (Some(StartLine { span, ..start }), fields);
+        if self.places.capacity() == 0 {
+            self.places = PLACES.take();
+        }
         self.places.clear();
         self.places.reserve(USUAL_FIELDS);
         Ok(())

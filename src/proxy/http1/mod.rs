@@ -11,7 +11,7 @@
 //! | `request` | Builds a request from it, or describes a rejected one |
 //! | `body`, `chunk` | Read a body |
 //! | `encode` | Writes a body |
-//! | `unread`, `unsent` | Read and write buffers |
+//! | `unread`, `unsent`, `spare` | Read and write buffers, and their reuse |
 //! | `message`, `decode` | Library API over the same validation; the proxy does not use it |
 //!
 //! The fuzz target `http1_hyper` compiles this directory by itself, so it must not depend on the rest of the crate.
@@ -25,6 +25,7 @@ mod head;
 mod lines;
 mod message;
 mod request;
+pub(crate) mod spare;
 pub(crate) mod target;
 mod unread;
 mod unsent;

@@ -70,13 +70,9 @@ impl RequestReader {
         }
         head.fill(request.headers_mut(), ADDED_FIELDS)?;
         let mut body = head.request_body(&self.limits);
+        self.scanner.release();
         body.ends_within(unread)?;
         Ok(Some(body))
-    }
-
-    /// Frees the memory that an idle connection does not need. No part of a head may have been read.
-    pub(crate) fn release(&mut self) {
-        *self = Self::new(self.limits);
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a connection has said, and nobody has taken.
+//! The read buffer of a connection.
 
 use std::io;
 use std::pin::pin;
@@ -7,56 +7,63 @@ use std::task::{Context, Poll};
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-/// Bytes read at once in the beginning: the head and the body of most messages.
+use super::spare::{REQUESTS, RESPONSES};
+
+/// The initial read size, which covers the headers and the body of most messages.
 const READ_BYTES_MIN: usize = 8 * 1024;
-/// The same while a long body comes. Who takes it slowly holds two or three times as much of it.
+/// The read size during a long body. A slow receiver holds two or three times as much.
 const READ_BYTES_MAX: usize = 64 * 1024;
 
-/// A buffer that is large only while a long body comes.
+/// Received bytes that have not been parsed. It holds no memory while the connection is idle.
 pub(crate) struct Unread {
     pub(crate) bytes: BytesMut,
     read_bytes: usize,
-}
-
-impl Default for Unread {
-    fn default() -> Self {
-        Self {
-            bytes: BytesMut::new(),
-            read_bytes: READ_BYTES_MIN,
-        }
-    }
+    has_responses: bool,
 }
 
 impl Unread {
-    /// A body of so many `bytes` follows.
+    /// Creates the buffer of a client connection.
+    pub(crate) fn for_requests() -> Self {
+        Self {
+            bytes: BytesMut::new(),
+            read_bytes: READ_BYTES_MIN,
+            has_responses: false,
+        }
+    }
+
+    /// Creates the buffer of an upstream connection.
+    pub(crate) fn for_responses() -> Self {
+        Self {
+            has_responses: true,
+            ..Self::for_requests()
+        }
+    }
+
+    /// Prepares for a body of `bytes`.
     pub(crate) fn expect(&mut self, bytes: u64) {
         if bytes > READ_BYTES_MAX as u64 {
             self.read_bytes = READ_BYTES_MAX;
         }
     }
 
-    /// All of a message has been taken: a connection that waits holds no more than it needs.
-    pub(crate) fn rest(&mut self) {
-        if self.read_bytes > READ_BYTES_MIN && self.bytes.is_empty() {
-            *self = Self::default();
+    /// Ends a message. Unless the next one has begun, this releases the memory and resets the read size.
+    pub(crate) fn end_message(&mut self) {
+        if self.bytes.is_empty() {
+            self.release();
+            self.read_bytes = READ_BYTES_MIN;
         }
     }
 
-    /// Reads more of what `stream` says. Zero bytes: it has ended.
+    /// Reads from `stream`. Returns zero at its end.
     pub(crate) fn poll_fill<T: AsyncRead + Unpin>(
         &mut self,
         stream: &mut T,
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<usize>> {
-        // While a head is in use, the room behind it serves: another buffer would be one for each request.
-        let room = self.bytes.capacity() - self.bytes.len();
-        if !self.bytes.try_reclaim(self.read_bytes) && room < self.read_bytes / 2 {
-            self.bytes.reserve(self.read_bytes);
-        }
+        self.make_room();
         let Poll::Ready(read) = pin!(stream.read_buf(&mut self.bytes)).poll(cx)? else {
-            if self.read_bytes > READ_BYTES_MIN && self.bytes.is_empty() {
-                // A stream may be quiet for hours after one large message.
-                self.bytes = BytesMut::new();
+            if self.bytes.is_empty() {
+                self.release();
             }
             return Poll::Pending;
         };
@@ -65,20 +72,78 @@ impl Unread {
         }
         Poll::Ready(Ok(read))
     }
+
+    fn make_room(&mut self) {
+        if self.bytes.capacity() == 0 && self.read_bytes == READ_BYTES_MIN {
+            let spare = if self.has_responses {
+                RESPONSES.take()
+            } else {
+                REQUESTS.take()
+            };
+            self.bytes = spare.unwrap_or_default();
+        }
+        // While earlier messages use the beginning of the buffer, the space after them is enough.
+        let room = self.bytes.capacity() - self.bytes.len();
+        if !self.bytes.try_reclaim(self.read_bytes) && room < self.read_bytes / 2 {
+            self.bytes.reserve(self.read_bytes);
+        }
+    }
+
+    /// Gives up the empty buffer. A large one is freed, because any small message in it would keep all of it alive.
+    fn release(&mut self) {
+        let bytes = std::mem::take(&mut self.bytes);
+        if bytes.capacity() == 0 || self.read_bytes > READ_BYTES_MIN {
+            return;
+        }
+        if self.has_responses {
+            RESPONSES.set(Some(bytes));
+        } else {
+            REQUESTS.set(Some(bytes));
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use std::task::Waker;
 
+    use futures_util::FutureExt as _;
+    use proptest::prelude::*;
     use tokio::io::AsyncWriteExt as _;
 
     use super::*;
 
+    proptest! {
+        #[test]
+        fn connections_that_share_a_buffer_read_only_their_own_bytes(
+            steps in prop::collection::vec((0_usize..3, 0_usize..12_000, 0_usize..20_000, any::<bool>()), 1..40),
+        ) {
+            let mut connections = [0_u8, 1, 2].map(|id| (id, tokio::io::duplex(1 << 20), Unread::for_requests(), 0));
+            let mut cx = Context::from_waker(Waker::noop());
+            let mut in_flight = Vec::new();
+            for (at, sent, parsed, is_kept) in steps {
+                let (id, (near, far), unread, pending) = &mut connections[at];
+                far.write_all(&vec![*id; sent]).now_or_never().unwrap().unwrap();
+                while unread.poll_fill(near, &mut cx).is_ready() {}
+                *pending += sent;
+                prop_assert_eq!(unread.bytes.len(), *pending);
+                let message = unread.bytes.split_to(parsed.min(*pending)).freeze();
+                *pending -= message.len();
+                unread.end_message();
+                prop_assert!(*pending > 0 || unread.bytes.capacity() == 0);
+                in_flight.push((*id, message));
+                for (id, message) in &in_flight {
+                    prop_assert!(**message == *vec![*id; message.len()]);
+                }
+                in_flight.truncate(in_flight.len() - usize::from(!is_kept));
+            }
+        }
+    }
+
     #[tokio::test]
     async fn a_quiet_stream_keeps_no_large_buffer() {
         for piece_bytes in [1000, 100_000] {
-            let ((mut near, mut far), mut unread) = (tokio::io::duplex(1 << 20), Unread::default());
+            let ((mut near, mut far), mut unread) = (tokio::io::duplex(1 << 20), Unread::for_requests());
             let mut fill = |unread: &mut Unread| {
                 while unread
                     .poll_fill(&mut near, &mut Context::from_waker(Waker::noop()))

@@ -1,4 +1,4 @@
-//! What waits to be written to a connection. Small pieces are gathered, so that they leave together; a large one goes as it is.
+//! The write buffer of a connection. Small pieces are copied and written together; a large one is written in place.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -7,31 +7,33 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf as _, Bytes};
 use tokio::io::AsyncWrite;
 
-/// A piece up to this size is copied to the others: that costs less than a list of parts.
+use super::spare::OUTPUT;
+
+/// A piece up to this size is copied, which costs less than a vectored write.
 const COPIED_BYTES_MAX: usize = 4 * 1024;
-/// No more is gathered once there is so much.
+/// The size at which the buffer must be written before it accepts more.
 const GATHERED_BYTES_MAX: usize = 16 * 1024;
 /// Room for a typical head and a small body.
 const INITIAL_BYTES: usize = 1024;
 
-/// What waits to be written.
+/// Bytes that have not been written. It holds no memory while it is empty.
 #[derive(Default)]
 pub(crate) struct Unsent {
     gathered: Vec<u8>,
-    /// Bytes of these that are gone.
-    gone: usize,
-    /// What comes behind them.
+    /// The written part of `gathered`.
+    written: usize,
+    /// Follows `gathered`.
     large: Bytes,
-    /// What comes behind that.
+    /// Follows `large`.
     after: &'static [u8],
 }
 
 impl Unsent {
     pub(crate) fn is_empty(&self) -> bool {
-        self.gone == self.gathered.len() && self.has_only_small()
+        self.written == self.gathered.len() && self.has_only_small()
     }
 
-    /// Whether more may be put behind what there is.
+    /// Returns whether more may be appended.
     pub(crate) fn has_room(&self) -> bool {
         self.has_only_small() && self.gathered.len() < GATHERED_BYTES_MAX
     }
@@ -40,25 +42,27 @@ impl Unsent {
         self.large.is_empty() && self.after.is_empty()
     }
 
-    /// Where heads and framing are written; to be asked for only where there is room.
+    /// Returns the buffer for headers and framing. Requires [`Self::has_room`].
     pub(crate) fn text(&mut self) -> &mut Vec<u8> {
         if self.gathered.capacity() == 0 {
+            self.gathered = OUTPUT.take();
             self.gathered.reserve(INITIAL_BYTES);
         }
         &mut self.gathered
     }
 
-    /// Puts `data` behind the text so far, and `after` behind that.
+    /// Appends `data`, and then `after`.
     pub(crate) fn put(&mut self, data: Bytes, after: &'static [u8]) {
         if data.len() <= COPIED_BYTES_MAX {
-            self.gathered.extend_from_slice(&data);
-            self.gathered.extend_from_slice(after);
+            let text = self.text();
+            text.extend_from_slice(&data);
+            text.extend_from_slice(after);
         } else {
             (self.large, self.after) = (data, after);
         }
     }
 
-    /// Writes all that there is.
+    /// Writes everything.
     pub(crate) fn poll_flush<T: AsyncWrite + Unpin>(
         &mut self,
         stream: &mut T,
@@ -72,30 +76,31 @@ impl Unsent {
         Pin::new(stream).poll_flush(cx)
     }
 
-    /// Writes once, and forgets what went.
+    /// Writes once, and discards the written bytes.
     fn poll_write<T: AsyncWrite>(
         &mut self,
         stream: Pin<&mut T>,
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<usize>> {
-        let text = self.gathered.get(self.gone..).unwrap_or_default();
+        let text = self.gathered.get(self.written..).unwrap_or_default();
         let written = if self.has_only_small() {
             ready!(stream.poll_write(cx, text))?
         } else {
             let parts = [text, &self.large, self.after].map(IoSlice::new);
             ready!(stream.poll_write_vectored(cx, &parts))?
         };
-        self.forget(written);
+        self.advance(written);
         Poll::Ready(Ok(written))
     }
 
-    fn forget(&mut self, written: usize) {
-        let of_text = written.min(self.gathered.len() - self.gone);
-        self.gone += of_text;
-        if self.gone == self.gathered.len() {
+    fn advance(&mut self, written: usize) {
+        let of_text = written.min(self.gathered.len() - self.written);
+        self.written += of_text;
+        if self.written == self.gathered.len() && self.written > 0 {
             self.gathered.clear();
-            self.gone = 0;
+            self.written = 0;
             self.gathered.shrink_to(2 * COPIED_BYTES_MAX);
+            OUTPUT.set(std::mem::take(&mut self.gathered));
         }
         if written == of_text {
             return;
@@ -103,7 +108,7 @@ impl Unsent {
         let of_large = (written - of_text).min(self.large.len());
         self.large.advance(of_large);
         if self.large.is_empty() {
-            // What was written of it holds its memory.
+            // An exhausted `Bytes` still holds its allocation.
             self.large = Bytes::new();
         }
         let of_rest = written - of_text - of_large;
@@ -170,6 +175,7 @@ mod tests {
                 assert!(unsent.poll_write(pin!(&mut narrow), &mut cx).is_ready());
             }
             prop_assert!(narrow.1 == expected);
+            prop_assert_eq!(unsent.gathered.capacity(), 0);
         }
     }
 }

@@ -21,6 +21,7 @@ use crate::body::{Inbound, MessageBody};
 use crate::connection::{Connection, InFlight, Tunnel};
 use crate::exchange::{self, ResponseBody};
 use crate::header_case::Capitals;
+use crate::http1::spare::return_lines;
 use crate::http1::{Encoder, Limits};
 use crate::upstream::asks_to_sign_in;
 use head::Form;
@@ -99,7 +100,7 @@ impl Client<'_> {
         }
         self.flush().await?;
         let is_whole = poll_fn(|cx| self.wires.borrow_mut().poll_request_end(form.goes_on, cx)).await;
-        self.wires.borrow_mut().unread.rest();
+        self.wires.borrow_mut().unread.end_message();
         Ok(form.goes_on && is_whole)
     }
 
@@ -109,11 +110,7 @@ impl Client<'_> {
         if !wires.unread.bytes.is_empty() {
             return Poll::Ready(true);
         }
-        let polled = self.poll_more(&mut wires, cx);
-        if polled.is_pending() {
-            wires.release_buffers();
-        }
-        polled
+        self.poll_more(&mut wires, cx)
     }
 
     /// Reads the next head into `request`. False if the connection ends first.
@@ -149,6 +146,7 @@ impl Client<'_> {
             let start = wires.unsent.text().len();
             let lines = std::mem::take(&mut response.body_mut().lines);
             let encoder = head::write(response, &lines, form, wires.unsent.text());
+            return_lines(lines);
             spell(response, wires.unsent.text(), start);
             encoder
         };

@@ -57,7 +57,7 @@ impl Wires {
         Self {
             connection: Rc::clone(connection),
             stream: Some(stream),
-            unread: Unread::default(),
+            unread: Unread::for_requests(),
             unsent: Unsent::default(),
             requests: RequestReader::new(limits),
             body: BodyReader::Over,
@@ -123,12 +123,6 @@ impl Wires {
     /// Whether the client has sent, or may still send, bytes that will not be read.
     pub(super) fn has_unread_input(&self) -> bool {
         self.failure.is_some() || self.has_body_left() || !self.unread.bytes.is_empty()
-    }
-
-    /// Frees the buffers of a connection that waits for the first byte of a request.
-    pub(super) fn release_buffers(&mut self) {
-        self.requests.release();
-        (self.unread, self.unsent) = Default::default();
     }
 
     /// Waits, after the response, until the request has ended. Returns whether all of its body was read. A body without a
@@ -204,7 +198,7 @@ impl Wires {
         }
         // Of the next request, no more is read than shows that the client is there.
         let enough = if !self.has_body_left() {
-            self.unread.rest();
+            self.unread.end_message();
             1
         } else if is_queued && self.connection.worker().memory().has_waiting_allowance() {
             QUEUED_AHEAD_BYTES_MAX

@@ -42,7 +42,7 @@ impl Body for Content {
         loop {
             let next = body.next(&mut wires.unread.bytes).map_err(io::Error::from)?;
             if body.is_over() {
-                wires.unread.rest();
+                wires.unread.end_message();
             }
             if next.is_some() || body.is_over() {
                 return Poll::Ready(next.map(Ok));

@@ -6,6 +6,7 @@ use hyper::ext::ReasonPhrase;
 
 use super::super::connect::RESPONSE_LIMITS;
 use crate::fields::{ADDED_BYTES, Lines, is_looked_at};
+use crate::http1::spare::take_lines;
 use crate::http1::{BodyReader, HeadScanner, TakenHead, Violation, Way, has_no_content, write_field};
 
 /// Fields that a response gets on its way to the client, so that its map need not grow.
@@ -60,7 +61,9 @@ pub(super) fn take(
         Some(lines) => sort(&head, is_bodiless, response.headers_mut(), lines)?,
         None => head.fill(response.headers_mut(), ADDED_FIELDS)?,
     }
-    Ok(Some((response, head.response_body(is_head, &RESPONSE_LIMITS))))
+    let body = head.response_body(is_head, &RESPONSE_LIMITS);
+    scanner.release();
+    Ok(Some((response, body)))
 }
 
 /// Shares the fields of `head` out to `map` and `lines`. Of most responses, none is left for the map.
@@ -70,7 +73,7 @@ fn sort(
     map: &mut HeaderMap,
     lines: &mut Lines,
 ) -> Result<(), Violation> {
-    lines.reserve(head.bytes() + ADDED_BYTES);
+    *lines = take_lines(head.bytes() + ADDED_BYTES);
     let is_sorted = head.sort(map, lines, |name, value| match name {
         // The client's connection delimits the body anew.
         b"content-length" | b"transfer-encoding" if !is_bodiless => Some(Way::Nowhere),

@@ -180,6 +180,9 @@ impl Exchange {
                 continue;
             }
             wires.heard(&response, &body);
+            if body.is_over() {
+                wires.unread.end_message();
+            }
             if let Some(upload) = self.upload.take() {
                 wires.uploading = Some(tokio::task::spawn_local(upload::finish(
                     upload,

@@ -44,7 +44,7 @@ impl Wires {
             opened: Some((stream, open)),
             heads: HeadScanner::for_responses(),
             delivery,
-            unread: Unread::default(),
+            unread: Unread::for_responses(),
             unsent: Unsent::default(),
             uploading: None,
             reader: None,
