@@ -33,7 +33,7 @@ pub(super) struct Peer {
     /// `address` as a header value.
     pub(super) value: HeaderValue,
     /// `http` or `https`.
-    scheme: HeaderValue,
+    scheme: UrlScheme,
     pub(super) certificate: ClientCertificate,
     /// The header by which proxies name clients.
     pub(super) names_clients: ClientIpHeader,
@@ -47,7 +47,7 @@ impl Peer {
             address,
             trusted: is_trusted(address, &config.trusted_proxies),
             value: HeaderValue::try_from(address.to_string()).expect("an address is visible ASCII"),
-            scheme: HTTP,
+            scheme: UrlScheme::Http,
             certificate: ClientCertificate::default(),
             names_clients: config.client_ip_header,
         }
@@ -64,7 +64,7 @@ impl Peer {
     /// The same client over TLS.
     pub(super) fn over_tls(self, certificate: ClientCertificate) -> Self {
         Self {
-            scheme: HTTPS,
+            scheme: UrlScheme::Https,
             certificate,
             ..self
         }
@@ -77,13 +77,8 @@ pub(super) fn client_scheme(headers: &HeaderMap, peer: &Peer) -> UrlScheme {
         ClientIpHeader::XForwardedFor => first_proto(headers),
         ClientIpHeader::Forwarded => nearest_proto(headers),
     };
-    let of_connection = if peer.scheme == HTTPS {
-        UrlScheme::Https
-    } else {
-        UrlScheme::Http
-    };
     let said = if peer.trusted { said() } else { None };
-    said.and_then(scheme_of).unwrap_or(of_connection)
+    said.and_then(scheme_of).unwrap_or(peer.scheme)
 }
 
 /// The scheme that `proto` stands for. A WebSocket begins as a request of HTTP, and its schemes say over which (RFC 6455 §3).
@@ -179,7 +174,7 @@ fn forward_by_elements(headers: &mut HeaderMap, peer: &Peer, host: Option<&Heade
         &peer.value,
     );
     let host = host.map(HeaderValue::as_bytes);
-    forwarded::append(&mut elements, peer.address, peer.scheme.as_bytes(), host);
+    forwarded::append(&mut elements, peer.address, peer.scheme.as_str().as_bytes(), host);
     let own = HeaderValue::from_static("for=unknown");
     insert(headers, header::FORWARDED, elements, &own);
 }

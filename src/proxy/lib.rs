@@ -21,6 +21,7 @@ mod charge;
 mod connection;
 mod correlation;
 mod date;
+mod deferred;
 mod downstream;
 mod exchange;
 mod executor;

@@ -12,7 +12,7 @@ use rustix::fs::{Access, OFlags, access, fcntl_setfl};
 use tracing_appender::non_blocking::ErrorCounter;
 
 /// Pause after a batch. Lines that arrive meanwhile do not wake the writer thread, and share a system call.
-const BATCH_INTERVAL: Duration = Duration::from_millis(2);
+const BATCH_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Opens a file for appending, and makes its folder where there is none. A pipe without a reader is an error, not something
 /// to wait for.

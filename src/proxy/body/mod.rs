@@ -40,7 +40,7 @@ pub(crate) enum RequestBody {
     #[default]
     Empty,
     /// The client's body, and how far it has been passed on.
-    Streamed(ClientBody, Rc<Progress>),
+    Streamed(Box<ClientBody>, Rc<Progress>),
     /// The same, kept so that it can be sent again.
     Replayed(Replay<ClientBody>, Rc<Progress>),
 }
@@ -125,7 +125,7 @@ impl RequestBody {
             return Self::Empty;
         }
         let body = ClientBody::new(inbound, uploads, bytes_max);
-        Self::Streamed(body, Rc::default())
+        Self::Streamed(Box::new(body), Rc::default())
     }
 
     /// Removes `names` and their underscore variants from the trailers. Must be called before [`Self::keep`].
@@ -144,11 +144,11 @@ impl RequestBody {
 
     /// Has up to `bytes_max` of it kept while it goes upstream; with none, it is as it was.
     pub(crate) fn keep(&mut self, bytes_max: usize) {
-        if bytes_max == 0 {
+        if bytes_max == 0 || !matches!(self, Self::Streamed(..)) {
             return;
         }
         *self = match std::mem::take(self) {
-            Self::Streamed(body, progress) => Self::Replayed(Replay::new(body, bytes_max), progress),
+            Self::Streamed(body, progress) => Self::Replayed(Replay::new(*body, bytes_max), progress),
             other => other,
         };
     }
@@ -196,7 +196,7 @@ impl Body for RequestBody {
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         let (mut polled, progress) = match &mut *self {
             Self::Empty => return Poll::Ready(None),
-            Self::Streamed(body, progress) => (Pin::new(body).poll_frame(cx), progress),
+            Self::Streamed(body, progress) => (Pin::new(&mut **body).poll_frame(cx), progress),
             Self::Replayed(replay, progress) => (Pin::new(replay).poll_frame(cx), progress),
         };
         drop_untrusted(&mut polled);

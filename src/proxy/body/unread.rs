@@ -10,6 +10,7 @@ use http::{Request, Version};
 use hyper::body::Body;
 
 use super::{Inbound, Uploads};
+use crate::deferred::{Deferred, done, later};
 use crate::expectation::waits_for_leave;
 
 /// Most bytes read to keep an HTTP/1 connection for the next request: less than a new connection costs.
@@ -23,18 +24,18 @@ pub(crate) const LAST_PATIENCE: Duration = Duration::from_secs(2);
 /// Leaves the body of a request that Weir answers itself, in a way that the client gets to read the answer; `uploads` are
 /// those of its connection. Over HTTP/1 it is read, if it is short and is coming. Otherwise this returns false: the
 /// connection is to be closed after the response (RFC 9112 §9.3). The client's pace is bounded as for any body.
-pub(crate) fn discard(request: Request<Inbound>, uploads: &Uploads) -> impl Future<Output = bool> {
+pub(crate) fn discard(request: Request<Inbound>, uploads: &Uploads) -> Deferred<'static, bool> {
     let is_http2 = request.version() == Version::HTTP_2;
     let is_worth_it = request.body().is_end_stream() || is_short_and_coming(&request);
     let mut body = request.into_body();
-    async move {
-        if is_http2 {
-            uploads.discard(body);
-            return true;
-        }
-        if !is_worth_it || body.is_end_stream() {
-            return is_worth_it;
-        }
+    if is_http2 {
+        uploads.discard(body);
+        return done(true);
+    }
+    if !is_worth_it || body.is_end_stream() {
+        return done(is_worth_it);
+    }
+    later(async move {
         loop {
             match poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
                 Some(Ok(_)) => {}
@@ -42,7 +43,7 @@ pub(crate) fn discard(request: Request<Inbound>, uploads: &Uploads) -> impl Futu
                 None => return true,
             }
         }
-    }
+    })
 }
 
 fn is_short_and_coming(request: &Request<Inbound>) -> bool {

@@ -98,6 +98,11 @@ impl ConnectionIo {
         self.is_blocked.load(Relaxed)
     }
 
+    /// Returns the bytes written so far.
+    pub(crate) fn written(&self) -> u64 {
+        self.written.load(Relaxed)
+    }
+
     /// Bytes that the client has taken, but for a constant as long as `is_blocked` stays what it is; wraps.
     pub(crate) fn taken(&self) -> u64 {
         self.written

@@ -59,16 +59,16 @@ pub(super) struct Connection {
     /// The socket's other end.
     socket_peer: Peer,
     /// Who it turned out to be, where that took a PROXY header or a handshake.
-    peer: OnceCell<Peer>,
+    peer: OnceCell<Box<Peer>>,
     signal: Cell<Signal>,
     waker: RefCell<Option<Waker>>,
     in_flight: Cell<u32>,
     /// Responses begun.
     responses: Cell<u32>,
-    recent_values: RecentValues,
+    recent_values: OnceCell<Box<RecentValues>>,
     pace: Pace,
     ledger: Arc<ConnectionIo>,
-    tunnel: RefCell<Option<Tunnel>>,
+    tunnel: RefCell<Option<Box<Tunnel>>>,
     /// Request bodies of HTTP/2 that are under way.
     uploads: Rc<Uploads>,
     /// Bytes of those bodies that wait for their upstreams.
@@ -107,7 +107,7 @@ impl Connection {
             waker: RefCell::new(None),
             in_flight: Cell::new(0),
             responses: Cell::new(0),
-            recent_values: RecentValues::default(),
+            recent_values: OnceCell::new(),
             ledger: Arc::default(),
             tunnel: RefCell::new(None),
             uploads: Rc::new(Uploads::new(patience)),
@@ -138,12 +138,12 @@ impl Connection {
     }
 
     pub(super) fn peer(&self) -> &Peer {
-        self.peer.get().unwrap_or(&self.socket_peer)
+        self.peer.get().map_or(&self.socket_peer, |peer| peer)
     }
 
     /// Says who the client turned out to be, now that HTTP can begin: the time for a request head starts anew.
     pub(super) fn establish(&self, peer: Peer) {
-        if self.peer.set(peer).is_ok() {
+        if self.peer.set(Box::new(peer)).is_ok() {
             self.pace.begins(self.worker.ticks.now());
         }
     }
@@ -275,7 +275,9 @@ impl Connection {
     /// Prepares an upstream's response headers for the HPACK table of this connection.
     pub(super) fn prepare_for_hpack(&self, headers: &mut HeaderMap) {
         if !self.indexes_all_values() {
-            self.recent_values.index_only_repeated(headers);
+            self.recent_values
+                .get_or_init(Box::default)
+                .index_only_repeated(headers);
         }
         detach_values(headers);
     }
@@ -300,7 +302,7 @@ impl Connection {
 
     /// Makes the connection a tunnel once its response has switched protocols.
     pub(super) fn become_tunnel(&self, tunnel: Tunnel) {
-        *self.tunnel.borrow_mut() = Some(tunnel);
+        *self.tunnel.borrow_mut() = Some(Box::new(tunnel));
         self.pace.became_tunnel(self.worker.ticks.now());
     }
 
@@ -310,7 +312,7 @@ impl Connection {
     }
 
     /// What it has become a tunnel to, once HTTP has ended.
-    pub(super) fn take_tunnel(&self) -> Option<Tunnel> {
+    pub(super) fn take_tunnel(&self) -> Option<Box<Tunnel>> {
         self.tunnel.take()
     }
 

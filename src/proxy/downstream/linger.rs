@@ -48,6 +48,7 @@ pub(super) async fn await_delivery(connection: &Connection, mut io: Prefixed) {
 }
 
 /// Discards input. Ready when the sender has closed or reset the connection.
+#[inline(never)]
 fn poll_discard<T: AsyncRead + Unpin>(io: &mut T, cx: &mut Context<'_>) -> Poll<()> {
     loop {
         let mut space = [MaybeUninit::uninit(); READ_BYTES];

@@ -1,7 +1,6 @@
 //! How one worker's listeners accept connections.
 
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -76,6 +75,5 @@ fn start(
     let Some(terms) = plan.terms.get(listener.entrance.place()).cloned() else {
         return;
     };
-    let serving: Pin<Box<dyn Future<Output = ()>>> = Box::pin(serve(registered, stream, terms));
-    tokio::task::spawn_local(serving);
+    tokio::task::spawn_local(serve(registered, stream, terms));
 }

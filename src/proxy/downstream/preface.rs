@@ -1,75 +1,75 @@
-//! Which HTTP a client speaks: told by its first bytes, which are then read again.
+//! Detects the HTTP version of a connection from its first bytes.
 
-use std::cell::Cell;
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::io;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
-use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
+use bytes::{Buf as _, BytesMut};
+use tokio::io::{AsyncRead, ReadBuf};
 
 use super::transport::ClientStream;
 use crate::connection::io::ConnectionIo;
 use crate::connection::{Connection, Signal};
+use crate::http1::Unread;
 use crate::write_through::write_through;
 
-/// What a client that speaks HTTP/2 from the start sends first (RFC 9113 §3.4).
+/// The first bytes of an HTTP/2 connection (RFC 9113 §3.4).
 const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// Reads until it is plain whether the client speaks HTTP/2. `None` when the connection ended or was told
-/// to before that.
+/// Reads until the HTTP version is known. Returns `None` if the client or the worker closes the connection first.
 pub(super) async fn read_preface(connection: &Connection, mut stream: ClientStream) -> Option<Prefixed> {
     if poll_fn(|cx| Poll::Ready(connection.attend(cx))).await == Signal::Drain {
-        // Whether a client that was accepted last has sent something, the runtime learns when it looks at its sockets.
+        // The runtime must poll its sockets to find the request of a client that was just accepted.
         tokio::task::yield_now().await;
     }
-    let mut prefix = [0; PREFACE.len()];
-    let length = Cell::new(0);
-    let mut read = pin!(async {
-        let mut filled = 0;
-        while filled < PREFACE.len() && PREFACE.starts_with(prefix.get(..filled)?) {
-            match stream.read(prefix.get_mut(filled..)?).await {
-                Ok(0) | Err(_) => return None,
-                Ok(more) => filled += more,
-            }
-            length.set(filled);
-        }
-        Some((prefix, stream))
-    });
-    let read = poll_fn(|cx| match (read.as_mut().poll(cx), connection.attend(cx)) {
-        (Poll::Ready(read), _) => Poll::Ready(read),
-        (Poll::Pending, Signal::Expire) => Poll::Ready(None),
-        (Poll::Pending, Signal::Drain) if length.get() == 0 => Poll::Ready(None),
-        (Poll::Pending, _) => Poll::Pending,
-    });
-    let (prefix, stream) = read.await?;
-    if !stream.allows(length.get() == PREFACE.len() && prefix == *PREFACE) {
+    let mut unread = Unread::for_requests();
+    let is_read = poll_fn(
+        |cx| match (poll_preface(&mut unread, &mut stream, cx), connection.attend(cx)) {
+            (Poll::Ready(is_read), _) => Poll::Ready(is_read),
+            (Poll::Pending, Signal::Expire) => Poll::Ready(false),
+            (Poll::Pending, Signal::Drain) if unread.bytes.is_empty() => Poll::Ready(false),
+            (Poll::Pending, _) => Poll::Pending,
+        },
+    );
+    if !is_read.await || !stream.allows(unread.bytes.starts_with(PREFACE)) {
         return None;
     }
+    let prefix = Some(Box::new(unread.bytes.split()));
+    unread.end_message();
     let ledger = Arc::clone(connection.ledger());
     Some(Prefixed {
         prefix,
-        length: length.get(),
-        taken: 0,
         stream,
         ledger,
     })
 }
 
-/// A stream, preceded by the bytes that were read to find out what it speaks.
+/// Reads until the bytes contain the preface or differ from it. Returns false if the stream ends first.
+fn poll_preface(unread: &mut Unread, stream: &mut ClientStream, cx: &mut Context<'_>) -> Poll<bool> {
+    while unread.bytes.len() < PREFACE.len() && PREFACE.starts_with(&unread.bytes) {
+        if matches!(ready!(unread.poll_fill(stream, cx)), Ok(0) | Err(_)) {
+            return Poll::Ready(false);
+        }
+    }
+    Poll::Ready(true)
+}
+
+/// A stream, preceded by the bytes that were read to detect its HTTP version.
 pub(super) struct Prefixed {
-    prefix: [u8; PREFACE.len()],
-    length: usize,
-    taken: usize,
+    /// `None` once it has been read again.
+    prefix: Option<Box<BytesMut>>,
     stream: ClientStream,
     ledger: Arc<ConnectionIo>,
 }
 
 impl Prefixed {
-    /// The client speaks HTTP/2.
+    /// Returns whether the client uses HTTP/2. Only valid before the first read.
     pub(super) fn is_http2(&self) -> bool {
-        self.prefix == *PREFACE && self.length == PREFACE.len()
+        self.prefix
+            .as_ref()
+            .is_some_and(|prefix| prefix.starts_with(PREFACE))
     }
 
     /// Bytes written that the client has not acknowledged.
@@ -105,25 +105,18 @@ impl AsyncRead for Prefixed {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let left = self.prefix.get(self.taken..self.length).unwrap_or_default();
-        if left.is_empty() {
+        let Some(prefix) = &mut self.prefix else {
             let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
             if polled.is_ready() {
                 self.ledger.count_read();
             }
             return polled;
-        }
-        let take = left.len().min(buf.remaining());
-        buf.put_slice(left.get(..take).unwrap_or_default());
-        self.taken += take;
-        if buf.remaining() == 0 {
-            return Poll::Ready(Ok(()));
-        }
-        // The rest of the same packet, so that the head is parsed in one go.
-        match Pin::new(&mut self.stream).poll_read(cx, buf) {
-            Poll::Pending => Poll::Ready(Ok(())),
-            ready => ready,
-        }
+        };
+        let taken = prefix.len().min(buf.remaining());
+        buf.put_slice(prefix.get(..taken).unwrap_or_default());
+        prefix.advance(taken);
+        self.prefix.take_if(|prefix| prefix.is_empty());
+        Poll::Ready(Ok(()))
     }
 }
 

@@ -1,62 +1,83 @@
-//! Serves one connection: finds out which HTTP it speaks, and has its requests answered.
+//! Serves one connection: detects its HTTP version, and runs that protocol.
 
 use std::future::poll_fn;
-use std::pin::Pin;
+use std::io;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::Poll;
 
 use tokio::net::TcpStream;
 
-use super::http1;
+use super::http1::Client;
 use super::http2::{Ended, Http2};
 use super::linger::await_delivery;
 use super::passthrough::relay;
 use super::preface::read_preface;
 use super::transport::{Established, establish};
+use crate::connection::slots::ClientSlot;
 use crate::connection::worker::Registered;
 use crate::connection::{Connection, Signal};
+use crate::deferred::boxed;
 use crate::http1::Limits;
 use crate::in_force::Terms;
 use weir_settings::config::ProxyConfig;
 
 /// Serves a connection from its first byte to its last.
-pub(super) async fn serve(registered: Registered, stream: TcpStream, terms: Rc<Terms>) {
-    let connection = &registered.connection;
-    let Some(established) = establish(connection, stream, &terms).await else {
-        return;
-    };
-    let Some(_slot) = connection.slot() else {
+///
+/// The future holds only the state that each HTTP/1 request uses. Everything else is boxed.
+pub(super) fn serve(registered: Registered, stream: TcpStream, terms: Rc<Terms>) -> impl Future<Output = ()> {
+    let opening = Box::pin(open(Rc::clone(&registered.connection), stream, terms));
+    async move {
+        let connection = &registered.connection;
+        let Some((client, _slot)) = opening.await else {
+            return;
+        };
+        let mut http = pin!(client.serve());
+        let ended = poll_fn(|cx| match connection.attend(cx) {
+            Signal::Expire => Poll::Ready(Ok(())),
+            _ => http.as_mut().poll(cx),
+        });
+        if let Err(error) = ended.await {
+            log_failure(&error);
+        }
+    }
+}
+
+#[cold]
+fn log_failure(error: &io::Error) {
+    weir_io::log::debug!(target: "weir::proxy::connection", %error, "connection closed");
+}
+
+/// Establishes a connection, and returns it if it uses HTTP/1. Any other is served here until it ends.
+async fn open(
+    connection: Rc<Connection>,
+    stream: TcpStream,
+    terms: Rc<Terms>,
+) -> Option<(Client, Option<ClientSlot>)> {
+    let established = establish(&connection, stream, &terms).await?;
+    let Some(slot) = connection.slot() else {
         connection.worker().shard().connections_refused.add(1);
-        return;
+        return None;
     };
     let stream = match established {
         Established::Http(stream) => stream,
-        // Boxed, so that other connections carry none of it.
-        Established::Passthrough(passthrough) => return Box::pin(relay(connection, *passthrough)).await,
+        Established::Passthrough(passthrough) => {
+            boxed(relay(&connection, *passthrough)).await;
+            return None;
+        }
     };
-    let Some(io) = read_preface(connection, stream).await else {
-        return;
-    };
-    // Not kept for the life of the connection: what it refers to lives as long.
+    let io = read_preface(&connection, stream).await?;
+    // The plan keeps its configuration alive, so the connection must not hold it.
     let plan = connection.plan();
     let config = &plan.shared.config().proxy;
-    if io.is_http2() {
-        connection.note_http2();
-        let http = Http2::new(connection, io, config);
-        drop(plan);
-        return drive(connection, http).await;
+    if !io.is_http2() {
+        return Some((Client::new(&connection, io, request_limits(config)), slot));
     }
-    let limits = request_limits(config);
+    connection.note_http2();
+    let http = Http2::new(&connection, io, config);
     drop(plan);
-    // Boxed, so that connections of HTTP/2 carry none of it.
-    let mut http = Box::pin(http1::serve(connection, io, limits));
-    let ended = poll_fn(|cx| match connection.attend(cx) {
-        Signal::Expire => Poll::Ready(Ok(())),
-        _ => http.as_mut().poll(cx),
-    });
-    if let Err(error) = ended.await {
-        weir_io::log::debug!(target: "weir::proxy::connection", %error, "connection closed");
-    }
+    drive(&connection, http).await;
+    None
 }
 
 fn request_limits(config: &ProxyConfig) -> Limits {
@@ -92,8 +113,7 @@ async fn drive(connection: &Connection, mut http: Http2) {
     if ended.await == Ended::Gracefully
         && let Some(io) = http.into_transport()
     {
-        // Boxed, so that open connections do not carry its state.
-        Box::pin(await_delivery(connection, io)).await;
+        boxed(await_delivery(connection, io)).await;
         // A shutdown waits for the bodies that were received but not yet forwarded.
         connection.uploads().finished().await;
     }

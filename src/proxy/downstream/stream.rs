@@ -1,7 +1,7 @@
-//! One request over HTTP/2, in a task of its own: has it answered, and sends the response as the client takes it.
+//! The task of one HTTP/2 request, which gets the response and sends it as fast as the client reads it.
 
 use std::collections::VecDeque;
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -17,13 +17,14 @@ use super::send_timeout::SendTimeout;
 use crate::body::{Inbound, StreamBody};
 use crate::connection::reply::Reply;
 use crate::connection::{Connection, Signal};
-use crate::exchange::{self, ResponseBody, ResponseError};
+use crate::deferred::Boxed;
+use crate::exchange::{self, ResponseBody, ResponseError, Served};
 use crate::expectation::waits_for_leave;
 use crate::headers::remove_hop_by_hop;
 use crate::http1::target;
 use crate::http2::{Inflows, Outflow, SendTimer, reset_reason};
 
-/// Longest response that goes whole where its client may stop its upload for it.
+/// The longest error response that is buffered because it may make the client stop its upload.
 const WHOLE_BYTES_MAX: u64 = 64 << 10;
 
 /// Starts a task that answers `request`. Its body is registered with `inflows`.
@@ -42,7 +43,7 @@ pub(super) fn begin(
     }
     let reply = Arc::new(Reply::new(respond));
     let (mut head, frames) = request.into_parts();
-    // Over HTTP/1 the request reader does.
+    // For HTTP/1, the request reader does this.
     target::encode(&mut head.uri);
     let length = head.headers.get(header::CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
@@ -51,7 +52,7 @@ pub(super) fn begin(
     let frames = has_upload.then(|| inflows.receive(frames, length));
     let body = StreamBody::new(frames, &reply, is_awaited);
     let request = Request::from_parts(head, Inbound::Stream(body));
-    // Boxed, since tokio moves a task's future several times before it runs, and this one is large; and made where it stays.
+    // Boxed, because tokio moves the future of a task several times. Allocating first avoids another copy.
     let serving = Box::into_pin(Box::write(
         Box::new_uninit(),
         exchange::serve(Rc::clone(connection), request),
@@ -64,34 +65,47 @@ pub(super) fn begin(
     });
 }
 
-/// Sends what comes of `serving`. When the client gives up before, that is dropped.
-async fn answer<F>(
+/// Sends the result of `serving`, which is dropped if the client resets the stream first.
+async fn answer(
     connection: &Connection,
-    mut serving: Pin<Box<F>>,
+    mut serving: Boxed<'static, Served>,
     reply: &Reply,
     has_upload: bool,
-) -> Result<(), h2::Error>
-where
-    F: Future<Output = Result<Response<ResponseBody>, h2::Error>>,
-{
-    let served = poll_fn(|cx| match serving.as_mut().poll(cx) {
-        Poll::Ready(served) => Poll::Ready(Some(served)),
-        Poll::Pending => reply.poll_reset(cx).map(|()| None),
+) -> Result<(), h2::Error> {
+    let sending = poll_fn(|cx| {
+        let Poll::Ready(served) = serving.as_mut().poll(cx) else {
+            return reply.poll_reset(cx).map(|()| Ok(None));
+        };
+        let response = served.inspect_err(|error| reply.reset(reset_reason(error)))?;
+        // Boxed, so that a task does not hold this state while it waits for the upstream.
+        let sending = Box::write(
+            Box::new_uninit(),
+            respond(connection, response, reply, has_upload),
+        );
+        Poll::Ready(Ok::<_, h2::Error>(Some(Box::into_pin(sending))))
     });
-    let Some(served) = served.await else {
+    let Some(sending) = sending.await? else {
         return Ok(());
     };
-    // A response may go on for hours, and needs none of it.
+    // A response may last for hours.
     drop(serving);
-    let response = served.inspect_err(|error| reply.reset(reset_reason(error)))?;
+    sending.await
+}
+
+async fn respond(
+    connection: &Connection,
+    response: Response<ResponseBody>,
+    reply: &Reply,
+    has_upload: bool,
+) -> Result<(), h2::Error> {
     let (mut head, body) = response.into_parts();
-    // RFC 9113 §8.2.2: no field concerns the connection.
+    // RFC 9113 §8.2.2 forbids connection-specific headers.
     remove_hop_by_hop(&mut head.headers);
     let is_whole = body.is_end_stream();
     let mut body = pin!(body);
     let mut ready = VecDeque::new();
-    // curl stops an upload that has failed, and ends its stream short of the length that it has named. h2 resets such a stream
-    // (RFC 9113 §8.1.1), and with it what was left of the response.
+    // After an error status, curl ends its upload short of the declared length. h2 then resets the stream (RFC 9113 §8.1.1),
+    // which discards the rest of the response.
     let has_failed = head.status.is_client_error() || head.status.is_server_error();
     if has_upload && has_failed && !is_whole {
         let Some(gathered) = gather(body.as_mut(), reply).await else {
@@ -115,7 +129,7 @@ where
 
 type Sent = Result<Frame<Bytes>, ResponseError>;
 
-/// All of a short `body`, and nothing of a long one; `None` if the client gives up.
+/// Returns all frames of a short `body`, and none of a long one. Returns `None` if the client resets the stream.
 async fn gather(mut body: Pin<&mut ResponseBody>, reply: &Reply) -> Option<VecDeque<Sent>> {
     let mut frames = VecDeque::new();
     let is_short = body

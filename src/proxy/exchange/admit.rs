@@ -1,54 +1,122 @@
 //! The admission step: charges a request to its limits.
 
+use std::ops::ControlFlow;
+
 use super::answer::OwnReply;
-use super::bill::{Bill, check};
+use super::bill::{Bill, wait};
+use super::events;
 use super::identify::Identified;
 use super::target::Target;
-use crate::charge::Subject;
+use crate::charge::{Charges, Subject};
+use crate::deferred::{Deferred, done, later};
 use crate::respond::Refusal;
 use crate::route::{Destination, OwnAnswer, Step, host_name};
 use weir_io::clock::wall_clock;
+use weir_node::{Attempt, Pending};
 
-/// Charges a request for `destination` to its limits, which may involve a wait.
-///
-/// # Errors
-/// A limit denies the request, or its route has a fixed response.
-pub(super) async fn admit<'c>(
+/// The target of a request, or the reply that Weir sends instead.
+pub(super) type Admission<'r, 'c> = Deferred<'r, Result<Target<'c>, OwnReply>>;
+
+/// A request whose decision may take time.
+struct Undecided<'c> {
+    charges: Charges,
+    step: Step<'c>,
+    /// `None` if rule options determine the charges, so that there has been no attempt yet.
+    pending: Option<Pending>,
+}
+
+/// Charges a request for `destination` to its limits. It fails if a limit denies the request, or its route has a fixed response.
+pub(super) fn admit<'r, 'c>(
+    identified: Identified<'r, 'c>,
+    destination: &'c Destination,
+    bill: &'r mut Bill<'c>,
+) -> Admission<'r, 'c> {
+    let received = identified.routed.received;
+    let admitted = match attempt(&identified, destination, bill) {
+        Ok(ControlFlow::Continue(undecided)) => {
+            return later(async move {
+                let admitted = finish(&identified, destination, undecided, bill).await;
+                events::limited(received, bill);
+                admitted
+            });
+        }
+        Ok(ControlFlow::Break(step)) => target(&identified, step),
+        Err(reply) => Err(reply),
+    };
+    events::limited(received, bill);
+    done(admitted)
+}
+
+/// Admits the request if that needs no wait.
+fn attempt<'c>(
     identified: &Identified<'_, 'c>,
     destination: &'c Destination,
     bill: &mut Bill<'c>,
-) -> Result<Target<'c>, OwnReply> {
-    let routed = identified.routed;
-    let (received, request, plan) = (routed.received, routed.request, &destination.plan);
+) -> Result<ControlFlow<Step<'c>, Undecided<'c>>, OwnReply> {
+    let (routed, plan) = (&identified.routed, &destination.plan);
     if plan.is_empty() {
-        return target(identified, routed.step(destination)?);
+        return Ok(ControlFlow::Break(routed.step(destination)?));
     }
+    let (received, shared) = (routed.received, routed.received.shared());
     let host = host_name(routed.host);
-    let subject = Subject {
-        caller: identified.caller.clone(),
-        ..routed.subject(destination, &host)
-    };
+    let subject = subject(identified, destination, &host);
     let charges = bill.charges(received, plan, &subject)?;
     if plan.is_quota() {
-        let shared = received.shared();
         let body = plan.quota(&subject, shared.hasher(), shared.limiter(), wall_clock());
         return Err(OwnReply::Route(Box::new(OwnAnswer::private_json(body))));
     }
     if charges.is_empty() {
-        return target(identified, routed.step(destination)?);
+        return Ok(ControlFlow::Break(routed.step(destination)?));
     }
     let now = wall_clock();
-    received.shared().limiter().prefetch(&charges, now);
+    shared.limiter().prefetch(&charges, now);
     // Computed while the counters load. A request that cannot be forwarded is not counted.
     let step = routed.step(destination)?;
-    let decision = if plan.decides_plainly() {
-        check(received, &charges, &mut bill.slots, now).await
-    } else {
-        // Boxed to keep the future of other requests small.
-        Box::pin(bill.decide_by_options(received, &charges, plan, request)).await
+    let mut pending = None;
+    if plan.decides_plainly() {
+        match shared.decider().attempt(&charges, now) {
+            Attempt::Decided(decision) => {
+                bill.decided(received, decision, &charges, plan, &subject)?;
+                return Ok(ControlFlow::Break(step));
+            }
+            Attempt::Pending(attempted) => pending = Some(attempted),
+        }
+    }
+    Ok(ControlFlow::Continue(Undecided {
+        charges,
+        step,
+        pending,
+    }))
+}
+
+async fn finish<'c>(
+    identified: &Identified<'_, 'c>,
+    destination: &'c Destination,
+    undecided: Undecided<'c>,
+    bill: &mut Bill<'c>,
+) -> Result<Target<'c>, OwnReply> {
+    let (routed, plan, charges) = (&identified.routed, &destination.plan, &undecided.charges);
+    let (received, request) = (routed.received, routed.request);
+    let decision = match undecided.pending {
+        Some(pending) => wait(received, charges, pending, &mut bill.slots).await,
+        None => bill.decide_by_options(received, charges, plan, request).await,
     };
-    bill.decided(received, decision, &charges, plan, &subject)?;
-    target(identified, step)
+    let host = host_name(routed.host);
+    let subject = subject(identified, destination, &host);
+    bill.decided(received, decision, charges, plan, &subject)?;
+    target(identified, undecided.step)
+}
+
+/// Returns the request as rules see it.
+fn subject<'a>(
+    identified: &'a Identified<'_, '_>,
+    destination: &'a Destination,
+    host: &'a str,
+) -> Subject<'a> {
+    Subject {
+        caller: identified.caller.clone(),
+        ..identified.routed.subject(destination, host)
+    }
 }
 
 /// Returns the target of an admitted request, or the response of its route.

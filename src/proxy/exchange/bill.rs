@@ -24,7 +24,7 @@ use weir_core::limit::{
 };
 use weir_io::clock::wall_clock;
 use weir_node::admission::Slots;
-use weir_node::{Announcement, Attempt, WaitBudget};
+use weir_node::{Announcement, Attempt, Pending, WaitBudget};
 
 /// The rule name for a list that applies to all rules.
 const ALL_RULES: &str = "*";
@@ -37,7 +37,7 @@ pub(super) struct Bill<'c> {
     /// The rule that rejects the request regardless of its counts, and the reason.
     barred: Option<(&'c str, DenialReason)>,
     /// The reservations of rules that count by the response.
-    held: SmallVec<[Held; 1]>,
+    held: Vec<Held>,
     /// The holds of rules with `hits.usage`, until the response body takes them over.
     pub(super) meter: Option<Box<Meter>>,
     /// The cost under each other rule. Fixed costs are recorded only for a log.
@@ -84,13 +84,22 @@ pub(super) async fn check(
     slots: &mut Slots,
     now: UnixMillis,
 ) -> Decision {
+    match received.shared().decider().attempt(charges, now) {
+        Attempt::Decided(decision) => decision,
+        Attempt::Pending(pending) => wait(received, charges, pending, slots).await,
+    }
+}
+
+/// Completes a [`check`] whose first attempt is `pending`.
+pub(super) async fn wait(
+    received: &Received<'_>,
+    charges: &[Charge],
+    pending: Pending,
+    slots: &mut Slots,
+) -> Decision {
     let decider = received.shared().decider();
-    let pending = match decider.attempt(charges, now) {
-        Attempt::Decided(decision) => return decision,
-        Attempt::Pending(pending) => pending,
-    };
     received.connection.waits_for_limits.set(true);
-    // Boxed to keep the future of other requests small.
+    // Boxed, because most callers do not get here.
     let (decision, held) = Box::pin(decider.finish(charges, pending, WaitBudget::FULL)).await;
     received.connection.waits_for_limits.set(false);
     *slots = held;
@@ -315,11 +324,9 @@ impl<'c> Bill<'c> {
         }
     }
 
-    /// Waits until a due count is sent. Normally it was sent while the upstream answered.
-    pub(super) async fn count_sent(&mut self) {
-        if let Some(announcement) = self.announcement.take() {
-            announcement.sent().await;
-        }
+    /// Returns the due count that the response must wait for. Normally it was sent while the upstream answered.
+    pub(super) fn take_announcement(&mut self) -> Option<Announcement> {
+        self.announcement.take()
     }
 
     /// Without a `response`, each hold counts in full.

@@ -65,7 +65,7 @@ pub(super) async fn check(
     (index, config): &(usize, ExternalAuth),
     report: &mut Report<'_>,
 ) -> Result<Request<Inbound>, OwnReply> {
-    let routed = identified.routed;
+    let routed = &identified.routed;
     let count = |outcome| routed.received.connection.worker().shard().external_auth(outcome);
     let (status, response) = send(identified, *index, config).await.map_err(|_| {
         count(Outcome::Failed);
@@ -180,7 +180,7 @@ async fn send(
 
 /// The client's headers, with the original request described as both ingress-nginx and Traefik do it.
 fn subrequest_headers(identified: &Identified<'_, '_>, config: &ExternalAuth) -> Option<HeaderMap> {
-    let routed = identified.routed;
+    let routed = &identified.routed;
     let (received, request) = (routed.received, routed.request);
     let mut headers = request.headers().clone();
     let client = (received.connection.peer(), received.client_ip(&headers));

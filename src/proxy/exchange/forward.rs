@@ -19,7 +19,7 @@ use super::answer::OwnReply;
 use super::log::Report;
 use super::mirror::mirror;
 use super::receive::Received;
-use super::target::{Admitted, Target};
+use super::target::Target;
 use crate::body::{Inbound, Motion, RequestBody};
 use crate::fields::{ADDED_BYTES, Lines};
 use crate::forwarding::X_FORWARDED_PREFIX;
@@ -57,8 +57,7 @@ pub(super) struct Times {
 
 impl<'r> Outbound<'r> {
     /// Turns a client's request into the upstream's.
-    pub(super) fn new(admitted: &'r Admitted<'r>, request: Request<Inbound>, report: &Report<'r>) -> Self {
-        let Admitted { target, host } = admitted;
+    pub(super) fn new(target: &'r Target<'r>, request: Request<Inbound>, report: &Report<'r>) -> Self {
         let (route, forwarding) = (target.route, target.forwarding);
         let received = report.received();
         let switch = headers::wanted_tunnel(&request);
@@ -90,7 +89,7 @@ impl<'r> Outbound<'r> {
             (&mut parts.headers, lines.as_mut()),
             version,
             (received.connection.peer(), client),
-            host.as_ref(),
+            received.host(),
             &received.request_id,
         );
         if received.shared().config().proxy.request_via {

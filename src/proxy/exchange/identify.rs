@@ -14,34 +14,55 @@ use weir_settings::consumers::{Caller, Rejection, TokenRejection};
 
 /// A request that has passed the authentication of its route.
 pub(super) struct Identified<'r, 'c> {
-    pub(super) routed: &'r Routed<'r, 'c>,
+    pub(super) routed: Routed<'r, 'c>,
     /// `None` if the route does not authenticate this request.
     pub(super) caller: Option<Caller<'c>>,
 }
 
-/// Authenticates a request. It only waits if its token needs a key that is being fetched.
+/// Authenticates a request. Returns `None` if its token needs a key that is being fetched, and [`identify`] has to wait.
+#[inline]
+pub(super) fn try_identify<'c>(
+    routed: &Routed<'_, 'c>,
+    report: &mut Report<'c>,
+) -> Option<Result<Option<Caller<'c>>, Refusal>> {
+    let Some(authentication) = authentication_of(routed) else {
+        return Some(Ok(None));
+    };
+    let verified = verify(routed, authentication);
+    (!needs_keys(&verified)).then(|| authorize(routed, authentication, verified, report))
+}
+
+/// Authenticates a request. Returns its caller, or `None` if the route does not authenticate it.
 ///
 /// # Errors
 /// The request is unauthenticated, or its consumer is not allowed.
-pub(super) async fn identify<'r, 'c>(
-    routed: &'r Routed<'r, 'c>,
+pub(super) async fn identify<'c>(
+    routed: &Routed<'_, 'c>,
     report: &mut Report<'c>,
-) -> Result<Identified<'r, 'c>, Refusal> {
-    let authentication = routed.route.authentication.as_ref();
-    let Some(authentication) = authentication.filter(|auth| !auth.skips(routed.request.method())) else {
-        return Ok(Identified { routed, caller: None });
+) -> Result<Option<Caller<'c>>, Refusal> {
+    let Some(authentication) = authentication_of(routed) else {
+        return Ok(None);
     };
-    let shared = routed.received.shared();
     let mut verified = verify(routed, authentication);
     if needs_keys(&verified) {
-        // Boxed to keep the future of other requests small.
-        verified = Box::pin(
-            shared
-                .key_signals()
-                .retry(|| verify(routed, authentication), needs_keys),
-        )
-        .await;
+        let signals = routed.received.shared().key_signals();
+        verified = signals.retry(|| verify(routed, authentication), needs_keys).await;
     }
+    authorize(routed, authentication, verified, report)
+}
+
+fn authentication_of<'c>(routed: &Routed<'_, 'c>) -> Option<&'c Authentication> {
+    let authentication = routed.route.authentication.as_ref();
+    authentication.filter(|auth| !auth.skips(routed.request.method()))
+}
+
+fn authorize<'c>(
+    routed: &Routed<'_, 'c>,
+    authentication: &'c Authentication,
+    verified: Result<Caller<'c>, Rejection>,
+    report: &mut Report<'c>,
+) -> Result<Option<Caller<'c>>, Refusal> {
+    let shared = routed.received.shared();
     if let Err(Rejection {
         token: Some(reason), ..
     }) = verified
@@ -54,14 +75,14 @@ pub(super) async fn identify<'r, 'c>(
     let found = |caller: &Caller<'_>| events::identified(routed.received, caller);
     let caller = Some(authentication.authorize(&shared.consumers, verified, found)?);
     report.identified(caller.clone());
-    Ok(Identified { routed, caller })
+    Ok(caller)
 }
 
 impl Identified<'_, '_> {
     /// Returns a copy of the request headers in which the identity headers have the values that `destination` will receive.
     /// Otherwise a client could choose its own tier or counter.
     #[cold]
-    pub(super) fn with_identity_headers(&self, destination: &Destination) -> Box<Request<Inbound>> {
+    pub(super) fn with_identity_headers(&self, destination: &Destination) -> Request<Inbound> {
         let (request, caller) = (self.routed.request, self.caller.as_ref());
         let mut forwarded = request.headers().clone();
         announce(caller, &mut forwarded);
@@ -73,7 +94,7 @@ impl Identified<'_, '_> {
                 copy.headers_mut().append(name, value.clone());
             }
         }
-        Box::new(copy)
+        copy
     }
 }
 

@@ -1,41 +1,42 @@
-//! The way of a request, from its head to the head of its response, in the order in which things happen.
+//! Processes a request, from its headers to the headers of its response. Each step has a module:
 //!
-//! | step | what is known from then on |
+//! | Step | Result |
 //! |---|---|
-//! | [`received`](receive) | over which connection it came, under which configuration, and its name |
-//! | [`routed`](route) | which route takes it, and that it meets the terms of that |
-//! | [`attempted`](login) | that its client is under the limits on failed logins, where its route has any |
-//! | [`identified`](identify) | whom it is from, where its route asks |
-//! | [`verified`](basic_auth) | that it has the password of an htpasswd user, where its route has any |
-//! | [`checked`](external_auth) | that its authentication service allows it, where its route has one |
-//! | [`admitted`](admit) | that its limits have room, and where it goes |
-//! | [`forwarded`](forward) | what its upstream says |
-//! | [`answered`](answer) | the response, with all that Weir adds to it |
-//! | [`logged`](log) | nothing more: metrics and the access log have it |
+//! | [`receive`] | Its connection, configuration, ID and host |
+//! | [`route`](mod@route) | Its route, whose conditions it meets |
+//! | [`login`] | A reservation under the limits on failed logins, if the route has any |
+//! | [`identify`](mod@identify) | Its consumer, if the route authenticates |
+//! | [`basic_auth`] | A valid htpasswd user, if the route has any |
+//! | [`external_auth`] | The approval of the authentication service, if the route has one |
+//! | [`admit`](mod@admit) | Its destination, and a charge to its limits |
+//! | [`forward`] | The upstream's response |
+//! | [`answer`] | The response with Weir's headers |
+//! | [`log`] | Metrics and the access log entry |
 //!
-//! Why in this order: what is malformed is refused before anything goes by what it says. What has no route is refused
-//! before it is counted, as Kong has it. Limits go by whom a request is from, so that is asked before, and by its upstream: where
-//! several share the requests of a route, one is chosen, and what was refused before takes nobody's turn. What limits deny
-//! never reaches an upstream. Peers are told of what was admitted before the client gets its response, since it may ask
-//! one of them next.
+//! The order matters. A malformed request is rejected before any of it is used. A request without a route is rejected before it is
+//! counted, as in Kong. Limits can depend on the consumer and the upstream, so both are determined first, and a request that was
+//! rejected earlier does not advance a weighted split. A denied request never reaches an upstream. Peers get the count before the
+//! client gets its response, because its next request may go to one of them.
 //!
-//! Each step makes a value that only it can make, and wants that of the step before. Beside them goes the [`Report`]: steps
-//! tell it what clients and operators are to hear, however the request ends. Should its client go away, the future of
-//! [`serve`] is dropped, and the report with it, which then counts and logs that.
+//! Each step returns a value that only it can construct, and the next step requires. The [`Report`] collects the results for
+//! response headers, metrics and logs. If the client disconnects, the future of [`serve`] is dropped, and the report records that.
 //!
-//! Where something new goes:
-//! - a credential: `Source` in `weir_settings::consumers` says where it stands, and `identify` has it asked for;
-//! - a condition on requests: the terms of a route, in `route::terms`, or `validate`, where it holds for all;
-//! - a header field for upstreams: `headers::prepare_request`, or `forward`, where it depends on more than the request;
-//! - a header field for clients: `answer`;
-//! - a reason to refuse: `respond`, which says it in each form;
-//! - a step: a call here, and a file of its name.
+//! That future holds only the state that outlasts the wait for the upstream. A step that rarely waits returns a [`Deferred`].
+//!
+//! Where to add:
+//! - a credential: `Source` in `weir_settings::consumers`, and `identify`;
+//! - a condition on requests: `route::terms` for one route, or `validate` for all;
+//! - a request header: `headers::prepare_request`, or `forward` if it depends on more than the request;
+//! - a response header: `answer`;
+//! - a reason for a rejection: `respond`;
+//! - a step: a module, and a call here or in [`decide`](mod@decide).
 
 mod admit;
 mod answer;
 mod basic_auth;
 mod bill;
 mod body;
+mod decide;
 mod events;
 mod external_auth;
 mod forward;
@@ -48,6 +49,7 @@ mod route;
 mod target;
 mod validate;
 
+use std::ops::ControlFlow;
 use std::pin::pin;
 use std::rc::Rc;
 
@@ -55,22 +57,21 @@ use http::{Request, Response};
 
 use super::body::{Inbound, discard};
 use super::connection::{Connection, InFlight};
+#[cfg(doc)]
+use super::deferred::Deferred;
+use super::deferred::{Boxed, boxed};
 
-use admit::admit;
 use answer::{Answered, OwnReply};
 pub(super) use body::{ResponseBody, ResponseError};
-use forward::Outbound;
-use identify::{Identified, identify};
+use decide::decide;
+use forward::{Outbound, Passed};
 use log::Report;
 use receive::Received;
-use route::route;
-use target::Admitted;
 
-/// What comes of a request: every failure has become a response, but for HTTP/2 requests so malformed that their stream is
-/// reset.
-type Served = Result<Response<ResponseBody>, h2::Error>;
+/// The result of a request. Every failure becomes a response, except for a malformed HTTP/2 request, whose stream is reset.
+pub(super) type Served = Result<Response<ResponseBody>, h2::Error>;
 
-/// Has one request answered; whatever fails becomes a response.
+/// Answers one request.
 #[expect(
     clippy::manual_async_fn,
     reason = "an async function would hold the request twice, and copy both"
@@ -83,101 +84,57 @@ pub(super) fn serve(
         if validate::is_malformed(&request) {
             return Err(h2::Reason::PROTOCOL_ERROR.into());
         }
-        let mut in_flight = InFlight::new(&connection);
+        let in_flight = InFlight::new(&connection);
         let plan = connection.plan();
         let received = Received::new(&connection, &plan, &mut request);
         events::received(&received, &request);
         let mut report = Report::new(&received, &request);
-        let mut is_read = false;
-        let decided = request
-            .body()
-            .unless_evicted(pin!(decide(&received, &request, &mut report)))
-            .await;
-        let reply = match decided.unwrap_or_else(|| Err(received.reject_for_memory().into())) {
-            Ok(admitted) => {
-                let mut outbound = Outbound::new(&admitted, request, &report);
-                outbound.send(&received).await
-            }
-            Err(own) => {
-                is_read = discard(request, connection.uploads()).await;
-                Err(own)
+        // The block keeps the reply, which is large, out of the future.
+        let announcing = {
+            let decided = request
+                .body()
+                .unless_evicted(pin!(decide(&received, &request, &mut report)))
+                .await;
+            let mut is_read = false;
+            let reply = match decided.unwrap_or_else(|| Err(received.reject_for_memory().into())) {
+                Ok(target) => Outbound::new(&target, request, &report).send(&received).await,
+                Err(own) => {
+                    is_read = discard(request, connection.uploads()).await;
+                    Err(own)
+                }
+            };
+            match conclude(reply, is_read, in_flight, &mut report) {
+                ControlFlow::Break(response) => return Ok(response),
+                ControlFlow::Continue(announcing) => announcing,
             }
         };
-        // What is left of its body stands in the way of the next request.
-        let is_last = received.has_body && reply.is_err() && !is_read;
-        in_flight.slots = std::mem::take(&mut report.bill.slots);
-        let mut answered = Answered::new(reply, &received, in_flight);
-        report.bill.settle(&received, &answered);
-        report.bill.count_sent().await;
-        answered.finish(&received, &report, is_last);
-        report.log(&mut answered);
-        Ok(answered.response)
+        Ok(announcing.await)
     }
 }
 
-/// Decides whether a request goes to an upstream, and to which.
-///
-/// # Errors
-/// What Weir answers in place of one.
-async fn decide<'c>(
-    received: &'c Received<'c>,
-    request: &Request<Inbound>,
-    report: &mut Report<'c>,
-) -> Result<Admitted<'c>, OwnReply> {
-    let host = received.check(request)?;
-    let (approved, with_identity);
-    let mut routed = route(received, request, host.as_ref(), report)?;
-    received.check_memory(request)?;
-    let mut attempt = None;
-    if login::is_limited(&routed) {
-        // Boxed to keep the future of other requests small.
-        attempt = Box::pin(login::Attempt::begin(&routed, &mut report.bill)).await?;
-    }
-    let mut identified = identify(&routed, report).await.inspect_err(|refusal| {
-        if let Some(attempt) = attempt.take() {
-            attempt.reject(refusal.status(), &routed, &mut report.bill);
-        }
-    })?;
-    if let Some(users) = &routed.route.basic_auth {
-        let client = received.client_ip(request.headers());
-        // Boxed to keep the future of other requests small.
-        let checked = Box::pin(basic_auth::check(users, request.headers(), client)).await;
-        checked.inspect_err(|refusal| {
-            if let Some(attempt) = attempt.take() {
-                attempt.reject(refusal.status(), &routed, &mut report.bill);
-            }
-        })?;
-    }
-    if let Some(service) = &routed.route.external_auth {
-        // Boxed to keep the future of other requests small.
-        let checked = Box::pin(external_auth::check(&identified, service, report)).await;
-        approved = Box::new(checked.inspect_err(|reply| {
-            if let Some(attempt) = attempt.take() {
-                attempt.reject(login::status_of(reply), &routed, &mut report.bill);
-            }
-        })?);
-        let caller = identified.caller;
-        routed.request = &approved;
-        identified = Identified {
-            routed: &routed,
-            caller,
-        };
-    }
-    if let Some(attempt) = attempt {
-        attempt.release(received.shared());
-    }
-    let destination = report.bound_for(routed.next_destination());
-    if !destination.plan.identity_headers().is_empty() {
-        with_identity = identified.with_identity_headers(destination);
-        let caller = identified.caller;
-        routed.request = &with_identity;
-        identified = Identified {
-            routed: &routed,
-            caller,
-        };
-    }
-    let target = admit(&identified, destination, &mut report.bill).await;
-    events::limited(received, &report.bill);
-    let target = target?;
-    Ok(Admitted { target, host })
+/// Turns `reply` into the response, or into a future that waits until the request's count is sent. `is_read` states that the
+/// body of a rejected request has been discarded.
+fn conclude<'r>(
+    reply: Result<Passed, OwnReply>,
+    is_read: bool,
+    mut in_flight: InFlight,
+    report: &'r mut Report<'_>,
+) -> ControlFlow<Response<ResponseBody>, Boxed<'r, Response<ResponseBody>>> {
+    let received = report.received();
+    // An unread body would be taken for the next request.
+    let is_last = received.has_body && reply.is_err() && !is_read;
+    in_flight.slots = std::mem::take(&mut report.bill.slots);
+    let mut answered = Answered::new(reply, received, in_flight);
+    report.bill.settle(received, &answered);
+    let Some(announcement) = report.bill.take_announcement() else {
+        answered.finish(received, report, is_last);
+        report.log(&mut answered);
+        return ControlFlow::Break(answered.response);
+    };
+    ControlFlow::Continue(boxed(async move {
+        announcement.sent().await;
+        answered.finish(received, report, is_last);
+        report.log(&mut answered);
+        answered.response
+    }))
 }

@@ -41,6 +41,8 @@ pub(super) struct Received<'c> {
     pub(super) audience: Audience,
     /// The address that it is from, where that takes more than a look at the socket: worked out when somebody asks.
     client: OnceCell<IpAddr>,
+    /// Set by [`Self::check`].
+    host: OnceCell<HeaderValue>,
 }
 
 impl<'c> Received<'c> {
@@ -69,6 +71,7 @@ impl<'c> Received<'c> {
             has_body: request.version() < Version::HTTP_2 && !request.body().is_end_stream(),
             audience: Audience::new(request.headers(), is_head),
             client: OnceCell::new(),
+            host: OnceCell::new(),
         }
     }
 
@@ -76,16 +79,24 @@ impl<'c> Received<'c> {
         &self.plan.shared
     }
 
-    /// Checks what every request has to be. Returns the host that it is for; `None` only for HTTP/1.0, which may name none.
+    /// Validates the request, and records its host.
     ///
     /// # Errors
-    /// What the client is to be told.
-    pub(super) fn check(&self, request: &Request<Inbound>) -> Result<Option<HeaderValue>, Refusal> {
+    /// The request is invalid.
+    pub(super) fn check(&self, request: &Request<Inbound>) -> Result<(), Refusal> {
         // Set by the HTTP/1 connection for a request that it could not parse.
-        match request.extensions().get::<Violation>() {
-            Some(violation) => Err(Refusal::Strict(*violation)),
-            None => validate::check(request, &self.shared().config().proxy),
+        if let Some(violation) = request.extensions().get::<Violation>() {
+            return Err(Refusal::Strict(*violation));
         }
+        if let Some(host) = validate::check(request, &self.shared().config().proxy)? {
+            self.host.get_or_init(|| host);
+        }
+        Ok(())
+    }
+
+    /// Returns the host of a valid request. Only HTTP/1.0 may omit it.
+    pub(super) fn host(&self) -> Option<&HeaderValue> {
+        self.host.get()
     }
 
     /// Applies the memory budget. This precedes rate limiting, so a rejected request uses no quota.

@@ -6,13 +6,6 @@ use http::uri::PathAndQuery;
 use crate::route::{Forwarding, RouteState};
 use weir_settings::consumers::Caller;
 
-/// A request that may go to its upstream.
-pub(super) struct Admitted<'c> {
-    pub(super) target: Target<'c>,
-    /// The requested host.
-    pub(super) host: Option<HeaderValue>,
-}
-
 /// The destination of a request.
 pub(super) struct Target<'c> {
     pub(super) route: &'c RouteState,

@@ -25,13 +25,13 @@ pub(super) struct Terms {
     session_cookie: Option<SessionCookie>,
 }
 
-/// What the response has to know of its request.
+/// The values of a request that its response needs. They are boxed, because most routes have none.
 #[derive(Default)]
 pub(crate) struct Marks {
-    origin: Option<HeaderValue>,
+    origin: Option<Box<HeaderValue>>,
     /// It is a preflight: who answers it says all there is to say to the browser.
     is_preflight: bool,
-    correlation_id: Option<HeaderValue>,
+    correlation_id: Option<Box<HeaderValue>>,
     session: Option<Box<NewSession>>,
 }
 
@@ -91,13 +91,13 @@ impl Terms {
     ) -> Result<Option<OwnAnswer>, Refusal> {
         if let Some(id) = &self.correlation_id {
             let sent = headers.get(&id.header).cloned();
-            marks.correlation_id = Some(sent.unwrap_or_else(|| visitor.new_id(id.generator)));
+            marks.correlation_id = Some(Box::new(sent.unwrap_or_else(|| visitor.new_id(id.generator))));
         }
         if let Some(agents) = &self.user_agents {
             check_agent(agents, headers)?;
         }
         if let Some(cors) = &self.cors {
-            marks.origin = headers.get(ORIGIN).cloned();
+            marks.origin = headers.get(ORIGIN).cloned().map(Box::new);
             marks.is_preflight = is_preflight(method, headers);
             if cors.answers(method, headers) {
                 return Ok(Some(OwnAnswer::fields(cors.preflight(headers))));
@@ -127,7 +127,7 @@ impl Terms {
     /// Gives the request that goes upstream its name.
     pub(super) fn mark_request(&self, marks: &Marks, headers: &mut HeaderMap) {
         if let (Some(id), Some(value)) = (&self.correlation_id, &marks.correlation_id) {
-            headers.insert(id.header.clone(), value.clone());
+            headers.insert(id.header.clone(), HeaderValue::clone(value));
         }
     }
 
@@ -135,12 +135,12 @@ impl Terms {
     /// that say so.
     pub(super) fn mark_response(&self, marks: &Marks, headers: &mut HeaderMap) {
         if let Some(cors) = self.cors.as_ref().filter(|_| !marks.is_preflight) {
-            cors.mark_response(marks.origin.as_ref(), headers);
+            cors.mark_response(marks.origin.as_deref(), headers);
         }
         if let (Some(id), Some(value)) = (&self.correlation_id, &marks.correlation_id)
             && id.echo
         {
-            headers.insert(id.header.clone(), value.clone());
+            headers.insert(id.header.clone(), HeaderValue::clone(value));
         }
         if let Some(session) = &marks.session {
             headers.append(SET_COOKIE, session.set_cookie.clone());

@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use http::{Request, Response, Version};
+use http::{Response, Version};
 use hyper::body::{Body, Frame, SizeHint};
 
 use super::super::body::{Progress, RequestBody};
@@ -61,15 +61,19 @@ pub(super) type Sent = Result<Response<Content>, Unanswered>;
 /// A request that has no response.
 pub(super) enum Unanswered {
     /// Not a byte of it was written.
-    Unsent(Box<Request<RequestBody>>),
+    Unsent(RequestBody),
     Failed(Fault),
 }
 
 /// How one exchange over one connection ended.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a box would cost the common case an allocation"
+)]
 pub(super) enum Exchanged {
     Answered(Answer),
     /// Not a byte of it was written.
-    Unsent(Request<RequestBody>),
+    Unsent(RequestBody),
     /// There is no response; whether the request was lost.
     Failed(UpstreamError, Option<Loss>),
 }
@@ -158,9 +162,10 @@ impl Exchanged {
         }
     }
 
+    #[cold]
     fn of_failure(unanswered: Unanswered, lease: &Lease, progress: Option<&Progress>) -> Self {
         let fault = match unanswered {
-            Unanswered::Unsent(unsent) => return Self::Unsent(*unsent),
+            Unanswered::Unsent(unsent) => return Self::Unsent(unsent),
             Unanswered::Failed(fault) => fault,
         };
         let is_undelivered = fault.is_end() && lease.is_undelivered();

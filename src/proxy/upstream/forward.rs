@@ -35,11 +35,12 @@ use super::exchange::{Answer, Exchanged, Manner, Patience, Sent};
 use super::failure::{Loss, UpstreamError};
 use super::local::{Upstream, Wish};
 use super::personal::{Personal, asks_to_sign_in, signs_in};
-use super::pool::{By, Lease, Pool, Reserved};
-use super::spare::{KeptBody, Spare, copy_of, is_idempotent};
+use super::pool::{By, Lease, Pool, Reserved, Ticket};
+use super::spare::{KeptBody, copy_of, is_idempotent};
 use super::target::Speaks;
 use super::timeouts::Timeouts;
 use super::tried::Tried;
+use crate::deferred::{Deferred, boxed, done, later};
 use weir_settings::config::{UpstreamConfig, UpstreamProtocol};
 
 /// Longest pause before the first retry; it doubles with each, and is drawn between nothing and all of it, so
@@ -71,12 +72,12 @@ pub(crate) struct Journey<'r> {
 pub(crate) struct Tries<'r> {
     upstream: &'r Upstream,
     journey: Journey<'r>,
-    /// What is sent next; gone while it is under way.
-    request: Option<Request<RequestBody>>,
-    /// The Host that it came with. Each endpoint puts its own where there is none.
-    host: Option<HeaderValue>,
-    /// What it takes to send again what is under way.
-    spare: Option<Spare>,
+    /// Each try takes its body, and leaves the headers.
+    request: Request<RequestBody>,
+    /// Whether the client sent a Host. Otherwise each endpoint adds its own.
+    has_host: bool,
+    /// The body of the current try, if it may be sent again.
+    kept: Option<KeptBody>,
     is_idempotent: bool,
     /// Tries that remain, the next one included.
     left: u32,
@@ -127,9 +128,9 @@ impl<'r> Tries<'r> {
             upstream,
             journey,
             is_idempotent,
-            host: request.headers().get(header::HOST).cloned(),
-            request: Some(request),
-            spare: None,
+            has_host: has(request.headers(), &header::HOST),
+            request,
+            kept: None,
             left: config.retries.tries,
             retries: 0,
             tried: Tried::default(),
@@ -164,8 +165,7 @@ impl<'r> Tries<'r> {
             return self.run().await;
         };
         let deadline = self.journey.started + timeout;
-        // Boxed, so that requests without such a bound carry none of it.
-        let answer = Box::pin(tokio::time::timeout_at(deadline.into(), self.run())).await;
+        let answer = boxed(tokio::time::timeout_at(deadline.into(), self.run())).await;
         let mut answer = answer.map_err(|_| UpstreamError::TotalTimeout)??;
         answer.lease.deadline = Some(deadline);
         Ok(answer)
@@ -178,54 +178,74 @@ impl<'r> Tries<'r> {
             let Some(lease) = self.lease(&mut now).await? else {
                 continue;
             };
-            let progress = self
-                .request
-                .as_ref()
-                .and_then(|request| request.body().progress());
+            let progress = self.request.body().progress();
             let patience = Patience {
                 timeout: self.journey.timeouts.response,
                 started: now,
             };
-            let waited = {
-                let sent = pin!(self.send(&lease, now));
-                patience.wait(sent, progress.as_deref()).await
+            // The block keeps the response, which is large, out of the future.
+            let pause = {
+                let waited = {
+                    let sent = pin!(self.send(&lease, now));
+                    patience.wait(sent, progress.as_deref()).await
+                };
+                match self.after(waited, lease, progress) {
+                    Next::Break(result) => return result,
+                    Next::Continue(pause) => pause,
+                }
             };
-            match self.after(waited, lease, progress) {
-                Next::Break(result) => return result,
-                Next::Continue(Duration::ZERO) => {}
-                Next::Continue(pause) => tokio::time::sleep(pause).await,
+            if !pause.is_zero() {
+                boxed(tokio::time::sleep(pause)).await;
             }
             now = Instant::now();
         }
     }
 
-    /// A connection to the next endpoint; `None` when another is to be tried.
-    async fn lease(&mut self, now: &mut Instant) -> Result<Option<Lease>, UpstreamError> {
-        if self.journey.personal.is_kept() && !self.is_fresh {
-            // Boxed, so that all other requests carry none of it.
-            let own = Box::pin(self.journey.personal.lease(self.upstream)).await;
-            if let Some(lease) = &own {
-                events::selected(&self.journey, self.upstream, lease.pool(), true);
-                return Ok(own);
-            }
+    /// Returns a connection to the next endpoint, or `None` if another endpoint must be tried.
+    fn lease<'a>(&'a mut self, now: &'a mut Instant) -> Deferred<'a, Result<Option<Lease>, UpstreamError>> {
+        let is_pinned = self.journey.personal.is_kept() && !self.is_fresh;
+        let reserved = (!is_pinned).then(|| self.upstream.reserve_now(&self.wish(), *now));
+        match reserved.flatten() {
+            Some(Reserved::Lease(lease)) => done(Ok(Some(self.selected(lease)))),
+            Some(Reserved::Ticket(ticket)) => later(self.connect(ticket, now)),
+            None => later(self.wait_for_lease(is_pinned, now)),
         }
-        let wish = Wish {
+    }
+
+    fn wish(&self) -> Wish<'_> {
+        Wish {
             hash: self.journey.hash,
             tried: &self.tried,
             is_fresh: self.is_fresh,
             speaks: self.speaks,
-        };
-        let ticket = match self.upstream.reserve(&wish, now).await? {
-            Reserved::Lease(lease) => {
-                events::selected(&self.journey, self.upstream, lease.pool(), lease.is_reused);
-                return Ok(Some(lease));
-            }
-            Reserved::Ticket(ticket) => ticket,
-        };
+        }
+    }
+
+    fn selected(&self, lease: Lease) -> Lease {
+        events::selected(&self.journey, self.upstream, lease.pool(), lease.is_reused);
+        lease
+    }
+
+    /// Waits for the connection to which the client `is_pinned`, or for room in a pool.
+    async fn wait_for_lease(
+        &mut self,
+        is_pinned: bool,
+        now: &mut Instant,
+    ) -> Result<Option<Lease>, UpstreamError> {
+        if is_pinned && let Some(lease) = self.journey.personal.lease(self.upstream).await {
+            return Ok(Some(self.selected(lease)));
+        }
+        let reserved = self.upstream.reserve(&self.wish(), now).await?;
+        match reserved {
+            Reserved::Lease(lease) => Ok(Some(self.selected(lease))),
+            Reserved::Ticket(ticket) => boxed(self.connect(ticket, now)).await,
+        }
+    }
+
+    async fn connect(&mut self, ticket: Ticket, now: &mut Instant) -> Result<Option<Lease>, UpstreamError> {
         let pool = Rc::clone(&ticket.pool);
         events::selected(&self.journey, self.upstream, &pool, false);
-        // Boxed, so that requests over connections that there are carry none of it.
-        match Box::pin(ticket.connect()).await {
+        match ticket.connect().await {
             Ok(lease) => {
                 self.journey.shard.upstream_connections.add(1);
                 // The server's time to answer begins with the connection.
@@ -259,29 +279,24 @@ impl<'r> Tries<'r> {
 
     /// Sends the request over `lease`, as its endpoint wants it, and keeps what it takes to do so again.
     fn send(&mut self, lease: &Lease, now: Instant) -> impl Future<Output = Sent> + use<> {
-        let request = self.request.take();
-        let mut request = request.expect("whatever has a request sent again restores it");
         if (lease.speaks() == Speaks::Http2 || lease.is_reused) && !self.journey.manner.is_memory_short {
-            request.body_mut().keep(self.config().retries.body_bytes_max);
+            let bytes_max = self.config().retries.body_bytes_max;
+            self.request.body_mut().keep(bytes_max);
         }
-        let kept = self
-            .wants_spare(lease)
-            .then(|| KeptBody::of(request.body()))
-            .flatten();
+        let kept = self.wants_spare(lease).then(|| KeptBody::of(self.request.body()));
+        self.kept = kept.flatten();
         let (target, path, manner) = (lease.pool().target(), &self.journey.path, &self.journey.manner);
         match lease.by() {
             By::Http1(line) => {
-                target.address(&mut request, path, Speaks::Http1);
-                let body = std::mem::take(request.body_mut());
-                let exchange = line.exchange(&request, body, manner);
-                // Its head is written, and can be kept as it is.
-                self.spare = kept.map(|body| Spare::new(request, body));
-                Either::Left(exchange)
+                target.address(&mut self.request, path, Speaks::Http1);
+                let body = std::mem::take(self.request.body_mut());
+                Either::Left(line.exchange(&self.request, body, manner))
             }
             By::Http2(connection, upload) => {
-                self.spare = kept.map(|body| Spare::new(copy_of(&request), body));
+                let mut request = copy_of(&self.request);
+                *request.body_mut() = std::mem::take(self.request.body_mut());
                 target.address(&mut request, path, Speaks::Http2);
-                Either::Right(connection.send(request, manner.hints.clone(), upload, now))
+                Either::Right(boxed(connection.send(request, manner.hints.clone(), upload, now)))
             }
         }
     }
@@ -314,6 +329,7 @@ impl<'r> Tries<'r> {
     }
 
     /// The server's answer was on its way before it had the request, which may be sent again (RFC 9110 §15.5.9).
+    #[cold]
     fn after_idle_timeout(&mut self, answer: Answer, pool: &Rc<Pool>) -> Next {
         if !self.is_fresh && self.restore() && self.replace_connection(pool) {
             events::retrying(&self.journey, pool, &"idle connection timed out (408)");
@@ -333,7 +349,7 @@ impl<'r> Tries<'r> {
         // The last of these breaks off the body that is still on its way.
         if self.is_idempotent
             && self.is_cause(status)
-            && self.spare.is_some()
+            && self.kept.is_some()
             && self.may_retry()
             && self.restore()
         {
@@ -350,25 +366,26 @@ impl<'r> Tries<'r> {
     }
 
     /// The connection went away before a byte of the request went out.
-    fn after_unsent(&mut self, mut unsent: Request<RequestBody>, pool: &Rc<Pool>) -> Next {
+    #[cold]
+    fn after_unsent(&mut self, body: RequestBody, pool: &Rc<Pool>) -> Next {
         if !self.replace_connection(pool) {
             let error = io::Error::from(io::ErrorKind::ConnectionReset);
             return Next::Break(Err(UpstreamError::Connect(error)));
         }
         events::retrying(&self.journey, pool, &"connection closed before sending");
-        self.name_host(&mut unsent);
-        self.request = Some(unsent);
+        self.prepare_retry(body);
         Next::Continue(Duration::ZERO)
     }
 
-    /// Has the request name the host that it came with, whatever an endpoint has made of that.
-    fn name_host(&self, request: &mut Request<RequestBody>) {
-        match &self.host {
-            Some(host) => request.headers_mut().insert(header::HOST, host.clone()),
-            None => request.headers_mut().remove(header::HOST),
-        };
+    /// Gives the request its `body` back, and removes the Host that an endpoint has added.
+    fn prepare_retry(&mut self, body: RequestBody) {
+        *self.request.body_mut() = body;
+        if !self.has_host {
+            self.request.headers_mut().remove(header::HOST);
+        }
     }
 
+    #[cold]
     fn after_failure(
         &mut self,
         (error, loss): (UpstreamError, Option<Loss>),
@@ -398,13 +415,10 @@ impl<'r> Tries<'r> {
     }
 
     /// Makes what was kept of the request under way the next one to send; false if there is nothing.
+    #[cold]
     fn restore(&mut self) -> bool {
-        let mut request = self.spare.take().and_then(Spare::into_request);
-        if let Some(request) = &mut request {
-            self.name_host(request);
-        }
-        self.request = request;
-        self.request.is_some()
+        let body = self.kept.take().and_then(KeptBody::into_body);
+        body.map(|body| self.prepare_retry(body)).is_some()
     }
 
     /// Whether to try again over a new connection, since that of `pool` came to an end before a server began with the
@@ -426,6 +440,7 @@ impl<'r> Tries<'r> {
     }
 
     /// Whether there are tries left, and the budget allows one.
+    #[cold]
     fn may_retry(&mut self) -> bool {
         if self.left == 0 {
             return false;
@@ -442,6 +457,7 @@ impl<'r> Tries<'r> {
     }
 
     /// Notes that `pool` has failed. Returns how long to wait before the next try.
+    #[cold]
     fn retry(&mut self, pool: &Rc<Pool>) -> Duration {
         self.upstream.slot().retries.add(1);
         self.tried.add(pool);

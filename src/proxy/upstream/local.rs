@@ -184,16 +184,18 @@ impl Upstream {
         wish: &Wish<'_>,
         now: &mut Instant,
     ) -> Result<Reserved, UpstreamError> {
-        self.refresh(*now);
-        if self.queue.is_empty()
-            && let Some(reserved) = self.try_reserve(wish)
-        {
+        if let Some(reserved) = self.reserve_now(wish, *now) {
             return Ok(reserved);
         }
-        // Boxed, so that requests that wait for nothing carry none of it.
-        let reserved = Box::pin(self.wait(wish)).await;
+        let reserved = self.wait(wish).await;
         *now = Instant::now();
         reserved
+    }
+
+    /// Like [`Self::reserve`], but returns `None` instead of waiting.
+    pub(super) fn reserve_now(&self, wish: &Wish<'_>, now: Instant) -> Option<Reserved> {
+        self.refresh(now);
+        self.queue.is_empty().then(|| self.try_reserve(wish)).flatten()
     }
 
     /// Opens a TCP connection outside the pools, for TLS passthrough. Nothing is sent yet, so a failure is always safe to retry.

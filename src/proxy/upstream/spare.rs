@@ -1,4 +1,4 @@
-//! A request that may be sent again: what is kept of it, and when that is safe.
+//! The parts of a request that allow it to be sent again, and the methods for which that is safe.
 
 use std::rc::Rc;
 
@@ -6,18 +6,11 @@ use http::{Method, Request};
 
 use super::super::body::{ClientBody, Kept, Progress, RequestBody};
 
-/// A request that can be sent again.
-pub(super) struct Spare {
-    /// Without its body.
-    request: Request<RequestBody>,
-    body: KeptBody,
-}
-
-/// What is kept of a request's body.
+/// A handle on a request body that is being sent.
 pub(super) struct KeptBody(Option<(Rc<Kept<ClientBody>>, Rc<Progress>)>);
 
 impl KeptBody {
-    /// `None` when `body` is not kept.
+    /// Returns `None` if `body` is not kept.
     pub(super) fn of(body: &RequestBody) -> Option<Self> {
         match body {
             RequestBody::Empty => Some(Self(None)),
@@ -25,25 +18,17 @@ impl KeptBody {
             RequestBody::Streamed(..) => None,
         }
     }
-}
 
-impl Spare {
-    /// The head of `request`, with what was kept of its body.
-    pub(super) fn new(request: Request<RequestBody>, body: KeptBody) -> Self {
-        Self { request, body }
-    }
-
-    /// `None` when the body has turned out too large.
-    pub(super) fn into_request(self) -> Option<Request<RequestBody>> {
-        let mut request = self.request;
-        if let KeptBody(Some((kept, progress))) = self.body {
-            *request.body_mut() = RequestBody::Replayed(kept.again()?, progress);
+    /// Returns the body from its beginning, or `None` if it was too large to keep.
+    pub(super) fn into_body(self) -> Option<RequestBody> {
+        match self.0 {
+            Some((kept, progress)) => Some(RequestBody::Replayed(kept.again()?, progress)),
+            None => Some(RequestBody::Empty),
         }
-        Some(request)
     }
 }
 
-/// The head of `request`, without a body.
+/// Copies `request` without its body.
 pub(super) fn copy_of(request: &Request<RequestBody>) -> Request<RequestBody> {
     let mut head = Request::new(RequestBody::Empty);
     *head.method_mut() = request.method().clone();

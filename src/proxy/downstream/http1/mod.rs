@@ -1,5 +1,4 @@
-//! A client's HTTP/1 connection: one request after the other, each read, answered and written by the connection's own task
-//! (docs/internals/adr/0030).
+//! A client's HTTP/1 connection. Its task reads, forwards and answers one request at a time (docs/internals/adr/0030).
 
 mod head;
 mod wires;
@@ -7,7 +6,7 @@ mod wires;
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
@@ -19,7 +18,8 @@ use super::linger::{await_delivery, linger};
 use super::preface::Prefixed;
 use crate::body::{Inbound, MessageBody};
 use crate::connection::{Connection, InFlight, Tunnel};
-use crate::exchange::{self, ResponseBody};
+use crate::deferred::{Boxed, boxed};
+use crate::exchange::{self, ResponseBody, Served};
 use crate::header_case::Capitals;
 use crate::http1::spare::return_lines;
 use crate::http1::{Encoder, Limits};
@@ -31,142 +31,169 @@ use wires::Wires;
 /// closed, where a late byte from the client would destroy it.
 const SENT_AT_ONCE_BYTES: u64 = 16 * 1024;
 
-/// Answers what comes by `io` until the connection ends, and passes a tunnel through if it becomes one.
-///
-/// # Errors
-/// The client has gone, or a response broke off. The connection is closed without a word then, which tells the client so.
-pub(super) async fn serve(connection: &Rc<Connection>, io: Prefixed, limits: Limits) -> io::Result<()> {
-    let client = Client {
-        connection,
-        wires: Rc::new(RefCell::new(Wires::new(connection, io, limits))),
-    };
-    // Boxed, so that an idle connection does not hold the state of a request. Allocating first avoids a copy of that state.
-    let exchange = || Box::into_pin(Box::write(Box::new_uninit(), client.exchange()));
-    while poll_fn(|cx| client.poll_idle(cx)).await && exchange().await? {}
-    let mut stream = client
-        .wires
-        .borrow_mut()
-        .take()
-        .ok_or(io::ErrorKind::NotConnected)?;
-    let Some(tunnel) = connection.take_tunnel() else {
-        if client.wires.borrow().has_unread_input() {
-            return linger(connection, stream).await;
-        }
-        let is_undelivered = stream.untaken() > SENT_AT_ONCE_BYTES;
-        stream.shutdown().await?;
-        if is_undelivered {
-            // Boxed, so that open connections do not carry its state.
-            Box::pin(await_delivery(connection, stream)).await;
-        }
-        return Ok(());
-    };
-    let early = client.wires.borrow().unread.bytes.to_vec();
-    drop(client);
-    // Boxed, so that other connections carry none of it.
-    Box::pin(pass_through(stream, &early, tunnel)).await
-}
-
-/// Dropping it closes the connection, whoever still reads from it.
-struct Client<'c> {
-    connection: &'c Rc<Connection>,
+/// An HTTP/1 connection. Dropping it closes the connection, even if a request body is still being read.
+pub(super) struct Client {
+    connection: Rc<Connection>,
     wires: Rc<RefCell<Wires>>,
 }
 
-impl Client<'_> {
-    /// Answers the next request. Returns whether another may follow.
-    async fn exchange(&self) -> io::Result<bool> {
-        let mut request = Request::new(Inbound::Message(MessageBody::default()));
-        if !poll_fn(|cx| self.poll_request(&mut request, cx)).await {
-            return Ok(false);
+impl Client {
+    pub(super) fn new(connection: &Rc<Connection>, io: Prefixed, limits: Limits) -> Self {
+        Self {
+            connection: Rc::clone(connection),
+            wires: Rc::new(RefCell::new(Wires::new(connection, io, limits))),
         }
-        let mut form = Form::of(&request);
-        {
-            let mut serving = pin!(exchange::serve(Rc::clone(self.connection), request));
-            let mut served = poll_fn(|cx| match serving.as_mut().poll(cx) {
-                Poll::Ready(served) => Poll::Ready(served.map_err(io::Error::other)),
-                Poll::Pending => self.wires.borrow_mut().poll_gone(cx).map(Err),
-            })
-            .await;
-            match &mut served {
-                Ok(response) => self.respond(response, &mut form).await?,
-                Err(error) => return Err(error.kind().into()),
+    }
+
+    /// Serves requests until the connection ends or becomes a tunnel.
+    ///
+    /// # Errors
+    /// The client has disconnected, or a response is incomplete. The connection is then closed abruptly, so that the client notices.
+    pub(super) async fn serve(self) -> io::Result<()> {
+        while let Some((mut serving, mut form)) = poll_fn(|cx| self.poll_request(cx)).await {
+            let rest = poll_fn(|cx| self.poll_response(serving.as_mut(), &mut form, cx)).await?;
+            drop(serving);
+            if let Some(rest) = rest {
+                rest.await?;
+            }
+            if !self.finish(form.goes_on).await? {
+                break;
             }
         }
-        // An upstream may keep reading a request that it has answered.
-        let is_unfinished = self.wires.borrow().has_body_left();
-        let _in_flight = is_unfinished.then(|| InFlight::new(self.connection));
-        if !form.goes_on && !is_unfinished && !self.connection.has_tunnel() {
-            self.wires.borrow().cork_until_shutdown();
-        }
-        self.flush().await?;
-        let is_whole = poll_fn(|cx| self.wires.borrow_mut().poll_request_end(form.goes_on, cx)).await;
-        self.wires.borrow_mut().unread.end_message();
-        Ok(form.goes_on && is_whole)
+        boxed(self.close()).await
     }
 
-    /// Waits for the first byte of a request, without holding buffers. False if none will come.
-    fn poll_idle(&self, cx: &mut Context<'_>) -> Poll<bool> {
+    /// Reads the next head, and returns the future that answers it. Returns `None` if the connection ends first.
+    fn poll_request(&self, cx: &mut Context<'_>) -> Poll<Option<(Boxed<'static, Served>, Form)>> {
         let mut wires = self.wires.borrow_mut();
-        if !wires.unread.bytes.is_empty() {
-            return Poll::Ready(true);
+        if wires.unread.bytes.is_empty() && !ready!(self.poll_more(&mut wires, cx)) {
+            return Poll::Ready(None);
         }
-        self.poll_more(&mut wires, cx)
-    }
-
-    /// Reads the next head into `request`. False if the connection ends first.
-    fn poll_request(&self, request: &mut Request<Inbound>, cx: &mut Context<'_>) -> Poll<bool> {
-        let mut wires = self.wires.borrow_mut();
-        while !wires.read_head(request) {
+        let mut request = Request::new(Inbound::Message(MessageBody::default()));
+        while !wires.read_head(&mut request) {
             if !ready!(self.poll_more(&mut wires, cx)) {
-                return Poll::Ready(false);
+                return Poll::Ready(None);
             }
         }
         if wires.has_body_left() {
             *request.body_mut() = Inbound::Message(MessageBody::new(Rc::clone(&self.wires) as _));
         }
-        Poll::Ready(true)
+        let form = Form::of(&request);
+        // Boxed, so that an idle connection does not hold the state of a request. Allocating first avoids a copy of that state.
+        let serving = Box::write(
+            Box::new_uninit(),
+            exchange::serve(Rc::clone(&self.connection), request),
+        );
+        Poll::Ready(Some((Box::into_pin(serving), form)))
+    }
+
+    /// Waits for the response, and buffers it. If its body is long or incomplete, returns a future that writes it.
+    fn poll_response(
+        &self,
+        serving: Pin<&mut dyn Future<Output = Served>>,
+        form: &mut Form,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<Option<Boxed<'_, io::Result<()>>>>> {
+        let Poll::Ready(served) = serving.poll(cx) else {
+            return self.wires.borrow_mut().poll_gone(cx).map(Err);
+        };
+        let mut response = served.map_err(io::Error::other)?;
+        let mut encoder = self.write_head(&mut response, form);
+        // The head is buffered, so this does not wait.
+        let gathered = match self.poll_gather(&mut response, &mut encoder, cx) {
+            Poll::Ready(gathered) => gathered,
+            Poll::Pending => Ok(()),
+        };
+        if !encoder.is_over() {
+            return Poll::Ready(Ok(Some(boxed(self.stream(response, encoder, gathered)))));
+        }
+        response.body_mut().finish();
+        Poll::Ready(Ok(None))
+    }
+
+    /// Sends the end of the response, and waits for the end of the request. Returns whether another request may follow.
+    async fn finish(&self, is_kept: bool) -> io::Result<bool> {
+        // An upstream may keep reading a request that it has answered.
+        let is_unfinished = self.wires.borrow().has_body_left();
+        let _in_flight = is_unfinished.then(|| InFlight::new(&self.connection));
+        if !is_kept && !is_unfinished && !self.connection.has_tunnel() {
+            self.wires.borrow().cork_until_shutdown();
+        }
+        self.flush().await?;
+        let is_whole = poll_fn(|cx| self.wires.borrow_mut().poll_request_end(is_kept, cx)).await;
+        self.wires.borrow_mut().unread.end_message();
+        Ok(is_kept && is_whole)
+    }
+
+    /// Closes the connection after its last response, or relays its tunnel.
+    async fn close(self) -> io::Result<()> {
+        let stream = self.wires.borrow_mut().take();
+        let mut stream = stream.ok_or(io::ErrorKind::NotConnected)?;
+        if let Some(tunnel) = self.connection.take_tunnel() {
+            let early = self.wires.borrow().unread.bytes.to_vec();
+            drop(self);
+            return boxed(pass_through(stream, &early, tunnel)).await;
+        }
+        if self.wires.borrow().has_unread_input() {
+            return boxed(linger(&self.connection, stream)).await;
+        }
+        // The first condition saves a system call.
+        let is_undelivered =
+            self.connection.ledger().written() > SENT_AT_ONCE_BYTES && stream.untaken() > SENT_AT_ONCE_BYTES;
+        stream.shutdown().await?;
+        if is_undelivered {
+            boxed(await_delivery(&self.connection, stream)).await;
+        }
+        Ok(())
     }
 
     /// Reads more of a head. False if the connection has ended, or is draining and has nothing to read.
     fn poll_more(&self, wires: &mut Wires, cx: &mut Context<'_>) -> Poll<bool> {
-        // Read first: what has come already is a request in flight, not an idle wait.
+        // Read first: a request that has already arrived is in flight.
         match wires.poll_fill(cx) {
             Poll::Pending if self.connection.drains() => Poll::Ready(false),
             polled => polled.map(|read| read.is_ok()),
         }
     }
 
-    /// Writes `response`, as fast as the client takes it. Its last part stays unsent.
-    async fn respond(&self, response: &mut Response<ResponseBody>, form: &mut Form) -> io::Result<()> {
-        let mut encoder = {
-            let mut wires = self.wires.borrow_mut();
-            // NTLM needs the connection for its next step, whatever the size of the body.
-            let is_rejection = response.status().as_u16() >= 300 && !asks_to_sign_in(response.headers());
-            form.goes_on &= !wires.begin_response(is_rejection) && !self.connection.drains();
-            let start = wires.unsent.text().len();
-            let lines = std::mem::take(&mut response.body_mut().lines);
-            let encoder = head::write(response, &lines, form, wires.unsent.text());
-            return_lines(lines);
-            spell(response, wires.unsent.text(), start);
-            encoder
-        };
-        loop {
-            let gathered = poll_fn(|cx| self.poll_gather(response, &mut encoder, cx)).await;
-            if encoder.is_over() {
-                response.body_mut().finish();
-                return Ok(());
-            }
-            // Also before a break: a client that gets nothing at all may take it for a connection that was closed before.
+    /// Buffers the head of `response`, and returns the encoder of its body.
+    fn write_head(&self, response: &mut Response<ResponseBody>, form: &mut Form) -> Encoder {
+        let mut wires = self.wires.borrow_mut();
+        // NTLM needs the connection for its next step, whatever the size of the body.
+        let is_rejection = response.status().as_u16() >= 300 && !asks_to_sign_in(response.headers());
+        form.goes_on &= !wires.begin_response(is_rejection) && !self.connection.drains();
+        let text = wires.unsent.text();
+        let start = text.len();
+        let lines = std::mem::take(&mut response.body_mut().lines);
+        let encoder = head::write(response, &lines, form, text);
+        return_lines(lines);
+        capitalize(response, text, start);
+        encoder
+    }
+
+    /// Writes the body of `response` as fast as the client reads it. `gathered` is the result of buffering its first part. Its
+    /// last part stays in the buffer.
+    async fn stream(
+        &self,
+        mut response: Response<ResponseBody>,
+        mut encoder: Encoder,
+        mut gathered: io::Result<()>,
+    ) -> io::Result<()> {
+        while !encoder.is_over() {
+            // Also before a failure: a client that receives nothing may assume that the connection was closed earlier, and retry.
             self.flush().await?;
             if gathered.is_err() && encoder == Encoder::Rest {
                 // A normal close would mark the body as complete.
                 self.connection.ledger().cut();
             }
             gathered?;
+            gathered = poll_fn(|cx| self.poll_gather(&mut response, &mut encoder, cx)).await;
         }
+        response.body_mut().finish();
+        Ok(())
     }
 
-    /// Takes what has come of the body of `response`. Ready when there is something to write, or it is over.
+    /// Buffers the available part of the body of `response`. Ready when there is something to write, or the body has ended.
     fn poll_gather(
         &self,
         response: &mut Response<ResponseBody>,
@@ -174,7 +201,7 @@ impl Client<'_> {
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
         while !encoder.is_over() && self.wires.borrow().unsent.has_room() {
-            // With nothing borrowed: the body of the request may be dropped by this.
+            // Nothing may be borrowed, because this can drop the request body.
             let polled = Pin::new(response.body_mut()).poll_frame(cx);
             let mut wires = self.wires.borrow_mut();
             let frame = match polled {
@@ -191,7 +218,7 @@ impl Client<'_> {
             let put = encoder.put(frame, response.body().is_end_stream(), &mut wires.unsent);
             put.map_err(|_| io::ErrorKind::UnexpectedEof)?;
             if let Some(start) = trailers {
-                spell(response, wires.unsent.text(), start);
+                capitalize(response, wires.unsent.text(), start);
             }
         }
         Poll::Ready(Ok(()))
@@ -210,23 +237,23 @@ impl Client<'_> {
     }
 }
 
-impl Drop for Client<'_> {
+impl Drop for Client {
     fn drop(&mut self) {
         self.wires.borrow_mut().take();
-        // One that never began would keep the connection, which keeps it.
+        // A tunnel that never started would form a reference cycle with the connection.
         self.connection.take_tunnel();
     }
 }
 
-/// Has the names of the fields in `text` from `start` on spelt as `response` wants them.
-fn spell<B>(response: &Response<B>, text: &mut [u8], start: usize) {
+/// Applies the header case of `response` to the names in `text`, from `start` on.
+fn capitalize<B>(response: &Response<B>, text: &mut [u8], start: usize) {
     if let Some(capitals) = response.extensions().get::<Capitals>() {
         capitals.spell(text.get_mut(start..).unwrap_or_default());
     }
 }
 
-/// Copies bytes both ways until both sides have ended, beginning with what the client has sent `early`.
-async fn pass_through(mut client: Prefixed, early: &[u8], mut tunnel: Tunnel) -> io::Result<()> {
+/// Copies bytes in both directions until both sides have closed, beginning with those that the client sent `early`.
+async fn pass_through(mut client: Prefixed, early: &[u8], mut tunnel: Box<Tunnel>) -> io::Result<()> {
     let upstream = tunnel.upstream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
     upstream.write_all(early).await?;
     upstream.flush().await?;

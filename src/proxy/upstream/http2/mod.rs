@@ -64,7 +64,7 @@ impl Sender {
 
     fn open(&self, request: Request<RequestBody>, upload: &Upload) -> Result<ResponseFuture, Unanswered> {
         if self.is_closed() {
-            return Err(Unanswered::Unsent(Box::new(request)));
+            return Err(Unanswered::Unsent(request.into_body()));
         }
         let (head, body) = request.into_parts();
         let is_empty = body.is_end_stream();

@@ -1,0 +1,95 @@
+//! Decides whether a request goes to an upstream, and to which: routing, authentication and admission in sequence.
+
+use http::Request;
+
+use super::admit::{Admission, admit};
+use super::answer::OwnReply;
+use super::identify::{Identified, identify, try_identify};
+use super::log::Report;
+use super::receive::Received;
+use super::route::{Routed, route};
+use super::target::Target;
+use super::{basic_auth, external_auth, login};
+use crate::body::Inbound;
+use crate::deferred::{done, later};
+
+/// Returns the target of `request`, or the reply that Weir sends instead.
+pub(super) fn decide<'r, 'c>(
+    received: &'c Received<'c>,
+    request: &'r Request<Inbound>,
+    report: &'r mut Report<'c>,
+) -> Admission<'r, 'c> {
+    let routed = match check_and_route(received, request, report) {
+        Ok(routed) => routed,
+        Err(reply) => return done(Err(reply)),
+    };
+    let route = routed.route;
+    let may_wait = route.basic_auth.is_some() || route.external_auth.is_some() || login::is_limited(&routed);
+    match (!may_wait).then(|| try_identify(&routed, report)).flatten() {
+        Some(Ok(caller)) => dispatch(Identified { routed, caller }, report),
+        Some(Err(refusal)) => done(Err(refusal.into())),
+        None => later(authenticate(routed, report)),
+    }
+}
+
+fn check_and_route<'r, 'c>(
+    received: &'c Received<'c>,
+    request: &'r Request<Inbound>,
+    report: &mut Report<'c>,
+) -> Result<Routed<'r, 'c>, OwnReply>
+where
+    'c: 'r,
+{
+    received.check(request)?;
+    let routed = route(received, request, received.host(), report)?;
+    received.check_memory(request)?;
+    Ok(routed)
+}
+
+/// Runs the authentication steps that may wait, and then admits the request.
+async fn authenticate<'c>(routed: Routed<'_, 'c>, report: &mut Report<'c>) -> Result<Target<'c>, OwnReply> {
+    let (received, request, route) = (routed.received, routed.request, routed.route);
+    let mut attempt = None;
+    if login::is_limited(&routed) {
+        attempt = login::Attempt::begin(&routed, &mut report.bill).await?;
+    }
+    let mut reject = |status, routed: &Routed<'_, 'c>, report: &mut Report<'c>| {
+        if let Some(attempt) = attempt.take() {
+            attempt.reject(status, routed, &mut report.bill);
+        }
+    };
+    let caller = identify(&routed, report).await;
+    let caller = caller.inspect_err(|refusal| reject(refusal.status(), &routed, report))?;
+    if let Some(users) = &route.basic_auth {
+        let client = received.client_ip(request.headers());
+        let checked = basic_auth::check(users, request.headers(), client).await;
+        checked.inspect_err(|refusal| reject(refusal.status(), &routed, report))?;
+    }
+    let approved;
+    let mut identified = Identified { routed, caller };
+    if let Some(service) = &route.external_auth {
+        // Boxed to keep the future of other routes small.
+        let checked = Box::pin(external_auth::check(&identified, service, report)).await;
+        approved =
+            checked.inspect_err(|reply| reject(login::status_of(reply), &identified.routed, report))?;
+        identified.routed.request = &approved;
+    }
+    if let Some(attempt) = attempt {
+        attempt.release(received.shared());
+    }
+    dispatch(identified, report).await
+}
+
+/// Chooses the destination of an authenticated request, and admits it.
+fn dispatch<'r, 'c>(identified: Identified<'r, 'c>, report: &'r mut Report<'c>) -> Admission<'r, 'c> {
+    let destination = report.bound_for(identified.routed.next_destination());
+    if destination.plan.identity_headers().is_empty() {
+        return admit(identified, destination, &mut report.bill);
+    }
+    later(async move {
+        let request = identified.with_identity_headers(destination);
+        let mut identified = identified;
+        identified.routed.request = &request;
+        admit(identified, destination, &mut report.bill).await
+    })
+}
