@@ -11,6 +11,7 @@
 mod line;
 mod sink;
 
+use std::cell::RefCell;
 use std::convert::Infallible;
 use std::io::{self, BufWriter, Write};
 use std::net::IpAddr;
@@ -24,7 +25,7 @@ use http::{Method, Request, StatusCode, Version};
 use rand::Rng;
 use tracing_appender::non_blocking::{NonBlocking, NonBlockingBuilder, WorkerGuard};
 
-use line::{Line, clipped};
+use line::{Line, TextBuffers, clipped};
 pub(super) use sink::LostLines;
 use sink::Sink;
 use weir_core::limit::Tokens;
@@ -281,7 +282,7 @@ impl Entry {
         self.complete = true;
     }
 
-    fn line<'e>(&'e self) -> Vec<u8> {
+    fn line<'e>(&'e self) -> Line<'e> {
         let outcome = self.outcome.as_ref();
         let text_bytes = self.log.text_bytes;
         let text = |bytes: &'e [u8]| (text_bytes > 0).then(|| clipped(bytes, text_bytes));
@@ -292,7 +293,7 @@ impl Entry {
             Some(Verdict::Denied(denial)) => (Some("denied"), Some(denial)),
         };
         let usage = outcome.and_then(|outcome| outcome.usage.as_deref());
-        let line = Line {
+        Line {
             time: self.time,
             request_id: outcome.and_then(|outcome| outcome.request_id.to_str().ok()),
             client: self.client,
@@ -327,18 +328,23 @@ impl Entry {
             model: usage.and_then(|usage| usage.model.as_deref()),
             tokens: usage.map(|usage| usage.tokens),
             estimated: usage.and_then(|usage| usage.estimated),
-        };
-        match self.log.format {
-            AccessLogFormat::Json => line.as_json(),
-            AccessLogFormat::Text => line.as_text(),
         }
     }
 }
 
 impl Drop for Entry {
     fn drop(&mut self) {
-        // It counts the lines that it has no room for; only a writer that has ended refuses them.
-        let _ = self.log.writer.clone().write_all(&self.line());
+        thread_local! {
+            static BUFFERS: RefCell<TextBuffers> = RefCell::default();
+        }
+        let (line, mut writer) = (self.line(), self.log.writer.clone());
+        // The writer counts the lines that it has no room for, and fails only after it has stopped.
+        let _ = match self.log.format {
+            AccessLogFormat::Json => writer.write_all(&line.as_json()),
+            AccessLogFormat::Text => {
+                BUFFERS.with_borrow_mut(|buffers| writer.write_all(line.as_text(buffers)))
+            }
+        };
     }
 }
 

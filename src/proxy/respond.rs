@@ -16,6 +16,7 @@ use crate::fields::Fields;
 use crate::http1::Violation;
 use weir_core::limit::DeniedAnswer;
 use weir_core::limit::headers::FieldSink as _;
+use weir_core::number::header_value;
 use weir_io::grpc;
 use weir_io::retry_hint::retry_hint;
 
@@ -266,7 +267,7 @@ pub(super) fn refuse<B>(
             (Some(HeaderValue::from_static(content_type)), text)
         }
     };
-    let length = HeaderValue::from(text.len());
+    let length = header_value(text.len() as u64);
     let text = if audience.head { Bytes::new() } else { text.into() };
     let mut response = Response::new(body(text));
     *response.status_mut() = refusal.status();

@@ -105,7 +105,8 @@ pub(crate) fn drop_with_twins(headers: &mut HeaderMap, name: &str) {
 /// points, where that has hyphens. Names are lower case here.
 fn is_twin(name: &str) -> bool {
     let is_sign = |b: u8| b != b'-' && !b.is_ascii_alphanumeric();
-    if !name.bytes().any(is_sign) {
+    // These begin the vouched names that contain a hyphen.
+    if !name.starts_with(['c', 't', 'x']) || !name.bytes().any(is_sign) {
         return false;
     }
     let same = |(a, b): (u8, u8)| a == b || (b == b'-' && is_sign(a));
@@ -119,6 +120,13 @@ mod tests {
     use http::HeaderName;
 
     use super::*;
+
+    #[test]
+    fn every_vouched_name_with_a_hyphen_has_twins() {
+        for name in VOUCHED.iter().filter(|name| name.contains('-')) {
+            assert!(is_twin(&name.replace('-', "_")), "{name}");
+        }
+    }
 
     fn names(drop: impl Fn(&mut HeaderMap), names: &[&'static str]) -> Vec<String> {
         let pair = |name: &&'static str| (HeaderName::from_static(name), http::HeaderValue::from_static("1"));

@@ -58,6 +58,14 @@ pub(super) struct Line<'a> {
     pub(super) estimated: Option<&'static str>,
 }
 
+/// The buffers that consecutive text lines reuse.
+#[derive(Default)]
+pub(super) struct TextBuffers {
+    line: String,
+    /// The last second of a line, and its text.
+    date: Option<(i64, String)>,
+}
+
 impl Line<'_> {
     /// One JSON object; what is not known is null.
     pub(super) fn as_json(&self) -> Vec<u8> {
@@ -77,19 +85,28 @@ impl Line<'_> {
     /// Apache's combined format, and behind it the request id, how long it and the upstream took in
     /// milliseconds, the route, what the limits said, which rules would have denied it, the upstream, who was counted, and any
     /// token usage with its costs.
-    pub(super) fn as_text(&self) -> Vec<u8> {
-        let mut line = String::with_capacity(LINE_BYTES);
+    pub(super) fn as_text<'b>(&self, buffers: &'b mut TextBuffers) -> &'b [u8] {
+        let (TextBuffers { line, date }, time) = (buffers, timestamp(self.time));
+        line.clear();
+        line.shrink_to(4 * LINE_BYTES);
+        date.take_if(|(second, _)| *second != time.as_second());
+        let new_date = || {
+            (
+                time.as_second(),
+                time.strftime(" [%d/%b/%Y:%T +0000]").to_string(),
+            )
+        };
         // Writing to a string does not fail.
         let _ = write!(line, "{}", self.client);
         let consumer = self.consumer.map(|name| name.replace(' ', "%20"));
-        push_field(&mut line, " - ", consumer.as_deref());
-        let _ = write!(line, " [{}]", timestamp(self.time).strftime("%d/%b/%Y:%T +0000"));
-        push_field(&mut line, " \"", Some(&self.method));
-        push_field(&mut line, " ", self.path.as_deref());
+        push_field(line, " - ", consumer.as_deref());
+        line.push_str(&date.get_or_insert_with(new_date).1);
+        push_field(line, " \"", Some(&self.method));
+        push_field(line, " ", self.path.as_deref());
         let _ = write!(line, " {}\" {} {}", self.protocol, self.status, self.bytes);
-        push_field(&mut line, " \"", self.referer.as_deref());
-        push_field(&mut line, "\" \"", self.user_agent.as_deref());
-        push_field(&mut line, "\" ", self.request_id);
+        push_field(line, " \"", self.referer.as_deref());
+        push_field(line, "\" \"", self.user_agent.as_deref());
+        push_field(line, "\" ", self.request_id);
         let _ = match self.upstream_ms {
             Some(millis) => write!(line, " {} {millis}", self.duration_ms),
             None => write!(line, " {} -", self.duration_ms),
@@ -101,13 +118,13 @@ impl Line<'_> {
             .into_iter()
             .chain([shadowed, self.upstream, self.counted_by])
         {
-            push_field(&mut line, " ", field);
+            push_field(line, " ", field);
         }
-        push_field(&mut line, " \"", self.counted.as_deref());
+        push_field(line, " \"", self.counted.as_deref());
         line.push('"');
-        self.push_costs(&mut line);
+        self.push_costs(line);
         line.push('\n');
-        line.into_bytes()
+        line.as_bytes()
     }
 
     fn push_costs(&self, line: &mut String) {
@@ -235,7 +252,7 @@ mod tests {
     fn a_line_is_one_line_whatever_a_client_sends() {
         let hostile = "a\"b\\c\n192.0.2.9 - - \u{1b}[2J\u{85}\u{202e}";
         assert_eq!(
-            String::from_utf8(line(hostile).as_text()).unwrap(),
+            String::from_utf8(line(hostile).as_text(&mut TextBuffers::default()).to_vec()).unwrap(),
             "192.0.2.1 - bo%20b [24/Nov/2026:19:20:00 +0000] \"GET /x?y=1 HTTP/1.1\" 429 52 \"-\" \
              \"a\\x22b\\x5Cc\\x0A192.0.2.9 - - \\x1B[2J\\x85\\xE2\\x80\\xAE\" id7 1.235 - r denied per-client minute limit - u \
              per-client \"192.0.2.1\"\n"
@@ -246,6 +263,21 @@ mod tests {
         assert_eq!(parsed["user_agent"], hostile);
         assert_eq!(parsed["time"], "2026-11-24T19:20:00.123Z");
         assert!(parsed["referer"].is_null());
+    }
+
+    #[test]
+    fn reused_buffers_give_the_same_lines_as_new_ones() {
+        let mut buffers = TextBuffers::default();
+        for (millis, agent) in [(999, "a"), (1_000, ""), (1_001, &*"b".repeat(9_000)), (0, "c")] {
+            let line = Line {
+                time: SystemTime::UNIX_EPOCH + Duration::from_millis(millis),
+                ..line(agent)
+            };
+            assert_eq!(
+                line.as_text(&mut buffers),
+                line.as_text(&mut TextBuffers::default())
+            );
+        }
     }
 
     #[test]
@@ -262,7 +294,7 @@ mod tests {
             estimated: Some("timeout"),
             ..line("")
         };
-        let text = String::from_utf8(line.as_text()).unwrap();
+        let text = String::from_utf8(line.as_text(&mut TextBuffers::default()).to_vec()).unwrap();
         assert!(
             text.ends_with("\" tokens=8,budget/trial=21 \"a \\x22b\" 1,2,3,4 timeout\n"),
             "{text}"

@@ -9,7 +9,7 @@ use super::chunk::ChunkScanner;
 use super::decode::Decoder;
 use super::fields::Framing;
 use super::head::{Head, HeadScanner};
-use super::{Limits, Violation};
+use super::{Limits, Violation, names};
 
 /// Storage for the field positions of [`TakenHead::take`].
 pub type Places = SmallVec<[Place; 32]>;
@@ -170,7 +170,7 @@ impl<'p> TakenHead<'p> {
     /// Puts one field into `map`; its lines become one (RFC 9112 §5.2).
     #[expect(unsafe_code, reason = "the scanner has validated each byte")]
     fn append(&self, place: &Place, map: &mut HeaderMap) -> Result<(), Violation> {
-        let name = HeaderName::from_bytes(self.name(place)).map_err(|_| Violation::FieldName)?;
+        let name = names::parse(self.name(place)).ok_or(Violation::FieldName)?;
         let value = if place.is_folded {
             let lines = self.value(place).split(|&b| b == b'\n').map(<[u8]>::trim_ascii);
             let lines: Vec<_> = lines.filter(|line| !line.is_empty()).collect();

@@ -7,7 +7,7 @@
 //! | Module | Job |
 //! |---|---|
 //! | `head`, `fields`, `target` | Validate a head and locate its fields |
-//! | `lines` | The validated head, and its conversion to a header map |
+//! | `lines`, `names` | The validated head, and its conversion to a header map |
 //! | `request` | Builds a request from it, or describes a rejected one |
 //! | `body`, `chunk` | Read a body |
 //! | `encode` | Writes a body |
@@ -24,6 +24,7 @@ mod fields;
 mod head;
 mod lines;
 mod message;
+mod names;
 mod request;
 pub(crate) mod spare;
 pub(crate) mod target;
