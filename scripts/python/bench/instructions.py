@@ -6,12 +6,15 @@ Each load runs twice, the second time with twice the requests. The difference ex
 from __future__ import annotations
 
 import argparse
+import itertools
 import json
 import math
 import os
+import re
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
@@ -19,10 +22,21 @@ from pathlib import Path
 from processes import NEVER_DENIES, Address, log_directory, root, stopped_after
 
 from . import callgrind
-from .contestants import HOST, PATH, Contestant, start_haproxy, start_nginx, start_upstream, start_weir, text_of
-from .features import Features
+from .contestants import (
+    HOST,
+    PATH,
+    Contestant,
+    scratch,
+    start_haproxy,
+    start_nginx,
+    start_upstream,
+    start_weir,
+    text_of,
+)
+from .features import DENYING, Features, access_log
 from .load import LoadError
 from .options import CONTESTANTS, names, raise_file_limit
+from .workloads import BROWSER_HEADERS, headers
 
 WINDOWS = [NEVER_DENIES, "100000000000/hour"]
 # These run on a timer and once per window, so their cost per request would depend on the speed of the machine.
@@ -36,13 +50,26 @@ class Load:
     title: str
     connections: int = 1
     http2: bool = False
+    options: tuple[str, ...] = ()
+    """More for h2load."""
+    upload_bytes: int = 0
+    features: Callable[[], Features] = Features
+    status: str = "2xx"
 
 
 CASES = {
     "h1": Load("HTTP/1.1, 1 connection"),
     "h2": Load("HTTP/2 over TLS 1.3, 1 connection", http2=True),
-    # The state of one connection fits in the cache, so only this case shows the size of the working set.
+    # The state of one connection fits in the cache, so only the following cases show the size of the working set.
     "h1-64": Load("HTTP/1.1, 64 connections", connections=64),
+    "browser": Load(
+        "15 browser headers, access log on, 64 connections",
+        connections=64,
+        options=headers(*BROWSER_HEADERS),
+        features=lambda: access_log(scratch()),
+    ),
+    "post": Load("4 KiB POST, 64 connections", connections=64, upload_bytes=4096),
+    "denied": Load("Denied requests, 64 connections", connections=64, features=lambda: DENYING, status="4xx"),
 }
 
 # For each metric, the cost of each function per request.
@@ -68,25 +95,24 @@ def main() -> int:
     upstream, address = start_upstream(cpu)
     totals: dict[str, dict[str, dict[str, int]]] = {}
     with stopped_after(upstream):
-        for name in args.contestants:
+        for name, case in itertools.product(args.contestants, args.cases):
             directory = Path(tempfile.mkdtemp(prefix=f"callgrind.{name}.", dir=log_directory()))
             with ExitStack() as stack:
-                contestant = start(stack, name, address, cpu, callgrind.command(directory))
-                for case in args.cases:
-                    costs = count(contestant, CASES[case], args.requests, directory)
-                    if args.functions:
-                        print(costliest(costs, args.functions), flush=True)
-                    sums = {metric: round(sum(functions.values())) for metric, functions in costs.items()}
-                    totals.setdefault(case, {})[contestant.name] = sums
+                contestant = start(stack, name, address, cpu, CASES[case].features(), callgrind.command(directory))
+                costs = count(contestant, CASES[case], args.requests, directory)
+            if args.functions:
+                print(costliest(costs, args.functions), flush=True)
+            sums = {metric: round(sum(functions.values())) for metric, functions in costs.items()}
+            totals.setdefault(case, {})[contestant.name] = sums
     print(table(totals), json.dumps(totals), sep="\n\n")
     return 0
 
 
-def start(stack: ExitStack, name: str, upstream: Address, cpu: int, tool: list[str]) -> Contestant:
+def start(stack: ExitStack, name: str, upstream: Address, cpu: int, features: Features, tool: list[str]) -> Contestant:
     if name != "weir":
-        return (start_nginx if name == "nginx" else start_haproxy)(stack, upstream, cpu, Features(), tool)
+        return (start_nginx if name == "nginx" else start_haproxy)(stack, upstream, cpu, features, tool)
     excluded = [f"--toggle-collect=*{function}" for function in PERIODIC_FUNCTIONS]
-    weir = start_weir(upstream, cpu, WINDOWS, [*tool, *excluded, "--collect-atstart=yes"])
+    weir = start_weir(upstream, cpu, WINDOWS, [*tool, *excluded, "--collect-atstart=yes"], **features.weir)
     stack.enter_context(weir.process)
     return weir
 
@@ -111,9 +137,15 @@ def send(contestant: Contestant, load: Load, requests: int) -> None:
     """Each connection has one request in flight."""
     address, scheme, protocol = (contestant.tls, "https", []) if load.http2 else (contestant.plain, "http", ["--h1"])
     options = [f"--requests={requests}", f"--clients={load.connections}", "--max-concurrent-streams=1"]
+    if load.upload_bytes:
+        body = scratch() / "body"
+        body.write_bytes(b"x" * load.upload_bytes)
+        options.append(f"--data={body}")
     target = [f"--connect-to={text_of(address)}", f"{scheme}://{HOST}{PATH}/small"]
-    output = subprocess.check_output(["h2load", *protocol, *options, *target], text=True)
-    if f" {requests} 2xx" not in output:
+    output = subprocess.check_output(["h2load", *protocol, *options, *load.options, *target], text=True)
+    found = re.search(rf"(\d+) {load.status}", output)
+    # A limit of one request per minute still admits that one.
+    if not found or int(found[1]) < requests - (load.status != "2xx"):
         raise LoadError(f"{contestant.name}: {output}")
 
 
