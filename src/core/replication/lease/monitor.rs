@@ -18,6 +18,8 @@ const LONG_STALL: Duration = Duration::from_secs(2);
 const READING_MAX: Duration = Duration::from_millis(500);
 /// A node whose socket has not been empty for this long is lagging.
 const BACKLOG_MAX: Duration = Duration::from_millis(150);
+/// The most that the time before a backlog counts toward it: one period of a CPU quota. A single short stall is no backlog.
+const ONSET_MAX: Duration = Duration::from_millis(100);
 /// How long each condition outlasts its cause. Every change of the second can move keys to another arbiter.
 const LAGGING_LASTS: Duration = Duration::from_secs(1);
 const RECOVERING_LASTS: Duration = Duration::from_secs(5);
@@ -64,6 +66,8 @@ impl Monitor {
         let is_emptied = is_socket_empty && gap <= STALL;
         if is_emptied || last.is_none() {
             self.emptied_at = now;
+        } else if last == Some(self.emptied_at) {
+            self.emptied_at = self.emptied_at.max(now.saturating_sub(ONSET_MAX));
         } else if now > self.emptied_at + BACKLOG_MAX {
             (self.lagging_until, self.recovering_until) = (now + LAGGING_LASTS, now + RECOVERING_LASTS);
         }
@@ -176,10 +180,23 @@ mod tests {
     }
 
     #[test]
+    fn a_short_stall_makes_a_node_lag_only_if_the_backlog_outlasts_it() {
+        for (drained_at, expected) in [(220, Condition::Ready), (222, Condition::Lagging)] {
+            let mut monitor = Monitor::default();
+            monitor.handle_turn(true, || MS, Duration::ZERO);
+            for millis in 170..=drained_at {
+                monitor.handle_turn(millis == drained_at, || MS, millis * MS);
+            }
+            assert_eq!(monitor.condition(drained_at * MS), expected);
+        }
+    }
+
+    #[test]
     fn a_node_with_a_lasting_backlog_is_lagging_and_keeps_its_leases() {
         let mut monitor = Monitor::default();
         for (millis, condition) in [
             (0, Condition::Ready),
+            (1, Condition::Ready),
             (150, Condition::Ready),
             (151, Condition::Lagging),
         ] {
