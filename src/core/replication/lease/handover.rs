@@ -20,6 +20,9 @@ impl Leases {
     /// The gossip thread has read its socket, or a part of it.
     pub(in crate::replication) fn handle_turn(&mut self, known: Known<'_>, is_socket_empty: bool, now: Now) {
         let was_lagging = self.monitor.condition(now.monotonic) == Condition::Lagging;
+        let peers = &self.peers;
+        self.monitor
+            .await_rejoin(|| peers.have_confirmed(), || peers.settling_time(), now.monotonic);
         if self.support == Support::None || self.peers.nodes() < 2 {
             self.monitor = Monitor::default();
         } else if self
@@ -52,6 +55,7 @@ impl Leases {
     /// Peers may have given this node's leases to others during a stall, and have used another arbiter.
     fn give_up_leases(&mut self, counters: &Counters, now: Now) {
         (self.stalls, self.last_stall) = (self.stalls + 1, Some(now.wall));
+        self.peers.await_confirmations(now.monotonic);
         counters.revoke_leases();
         self.void_accounts();
         self.ledgers.retain(|_| false);

@@ -108,6 +108,10 @@ impl Link {
         self.unconfirmed_since = Some(now);
     }
 
+    pub(super) fn has_confirmed(&self) -> bool {
+        self.unconfirmed_since.is_none()
+    }
+
     /// Returns whether it needs an echo that no outstanding probe will bring.
     pub(super) fn needs_probe(&self) -> bool {
         self.silence.is_none() && (self.unconfirmed_since.is_some() || !self.has_background_room())

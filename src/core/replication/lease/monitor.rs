@@ -14,6 +14,8 @@ use crate::replication::log::OriginIndex;
 const MISSED_PROBES: u32 = 3;
 /// After a stall of this length, membership may have declared this node dead without any probe.
 const LONG_STALL: Duration = Duration::from_secs(2);
+/// After a long stall, requests wait at most this long for peers to accept this node's frames again.
+const REJOIN_MAX: Duration = Duration::from_secs(1);
 /// A node that cannot empty its socket in this time after a stall continues regardless.
 const READING_MAX: Duration = Duration::from_millis(500);
 /// A node whose socket has not been empty for this long is lagging.
@@ -34,6 +36,7 @@ pub(super) struct Monitor {
     probes: BTreeMap<OriginIndex, u32>,
     /// Peers may have written off this node's leases during the stall.
     was_missed: bool,
+    rejoining_until: Duration,
     lagging_until: Duration,
     recovering_until: Duration,
 }
@@ -75,6 +78,9 @@ impl Monitor {
             Phase::Reading { since } => {
                 // A full socket drops probes.
                 self.was_missed |= !is_socket_empty || gap > LONG_STALL;
+                if gap > LONG_STALL {
+                    self.rejoining_until = now + REJOIN_MAX;
+                }
                 (is_emptied || now >= since + READING_MAX) && self.end_reading(settling(), now)
             }
             Phase::Settling { until } if now >= until => {
@@ -94,6 +100,22 @@ impl Monitor {
             (self.phase, self.recovering_until) = (Phase::Settling { until }, now + RECOVERING_LASTS);
         }
         was_missed
+    }
+
+    /// Restarts the `settling` time after a long stall unless `has_rejoined`. Peers ignore a node that they consider dead, and
+    /// it would serve alone like one side of a partition.
+    pub(super) fn await_rejoin(
+        &mut self,
+        has_rejoined: impl FnOnce() -> bool,
+        settling: impl FnOnce() -> Duration,
+        now: Duration,
+    ) {
+        if let Phase::Settling { until } = &mut self.phase
+            && now < self.rejoining_until
+            && !has_rejoined()
+        {
+            *until = now + settling();
+        }
     }
 
     pub(super) fn handle_probe(&mut self, peer: OriginIndex, now: Duration) {
@@ -177,6 +199,20 @@ mod tests {
         assert!(monitor.is_running());
         let conditions = [5_400, 5_401].map(|millis| monitor.condition(millis * MS));
         assert_eq!(conditions, [Condition::Recovering, Condition::Ready]);
+    }
+
+    #[test]
+    fn after_a_long_stall_requests_wait_until_peers_answer_but_at_most_a_second() {
+        for (stall, answered_at, expected) in [(400, 900, 411), (5_000, 5_300, 5_309), (5_000, 9_000, 6_009)]
+        {
+            let (mut monitor, _) = after_stall(stall, 6);
+            let runs_at = (stall + 2..).find(|millis| {
+                monitor.await_rejoin(|| *millis >= answered_at, || 10 * MS, *millis * MS);
+                monitor.handle_turn(true, || 10 * MS, *millis * MS);
+                monitor.is_running()
+            });
+            assert_eq!(runs_at, Some(expected));
+        }
     }
 
     #[test]

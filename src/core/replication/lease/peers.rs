@@ -189,9 +189,7 @@ impl Peers {
         let has_changed = std::mem::replace(&mut self.condition, condition) != condition;
         if has_changed {
             self.changed_at = wall;
-            self.links
-                .values_mut()
-                .for_each(|link| link.await_confirmation(now));
+            self.await_confirmations(now);
             self.choose_arbiters(origins);
         }
         if has_changed || condition == Condition::Lagging && now >= self.announced_at + LAGGING_INTERVAL {
@@ -201,6 +199,18 @@ impl Peers {
             }
         }
         has_changed
+    }
+
+    /// Probes each peer until it echoes a frame that was sent after `now`.
+    pub(super) fn await_confirmations(&mut self, now: Duration) {
+        self.links
+            .values_mut()
+            .for_each(|link| link.await_confirmation(now));
+    }
+
+    /// Returns whether all peers have done so.
+    pub(super) fn have_confirmed(&self) -> bool {
+        self.links.values().all(Link::has_confirmed)
     }
 
     /// Returns the peers that requests do not wait for. A lagging arbiter waits for all, because no node is faster.

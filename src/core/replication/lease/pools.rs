@@ -25,6 +25,8 @@ const IMPLICIT_PAUSE: Duration = Duration::from_secs(1);
 const SUCCESSION_LASTS: Duration = Duration::from_secs(5);
 /// The slots of a silent node are written off after this time, even if other nodes still hear from it.
 const WRITE_OFF_AFTER: Duration = Duration::from_secs(4);
+/// A lagging node drops grants, and repeats its request late. Ledgers last this much longer, so that they can repeat the grant.
+const LAGGING_PATIENCE: Duration = Duration::from_secs(3);
 /// A standby forgets a report that has not been repeated for this long.
 const PREDECESSOR_IDLE: Duration = Duration::from_secs(90);
 /// A refund is replicated once it shortens the refill by this much.
@@ -200,7 +202,10 @@ impl Leases {
         for key in counters.pools().take_unreported(true) {
             self.review_pool(counters, key, Trigger::Tick, now);
         }
-        let cutoff = now.monotonic.saturating_sub(SAVED_FROM + self.peers.timeout());
+        let patience = LAGGING_PATIENCE * u32::from(!self.peers.lagging().is_empty());
+        let cutoff = now
+            .monotonic
+            .saturating_sub(SAVED_FROM + self.peers.timeout() + patience);
         while self.pools.ledgers.pop_idle(cutoff).is_some() {}
         let cutoff = now.monotonic.saturating_sub(PREDECESSOR_IDLE);
         while self.pools.predecessors.pop_idle(cutoff).is_some() {}
