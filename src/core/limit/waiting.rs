@@ -252,6 +252,11 @@ impl WaitingRoom {
         hits.max().unwrap_or(0)
     }
 
+    /// Returns whether a request waits for a lease of `row`.
+    pub(crate) fn is_awaited(&self, row: RowRef) -> bool {
+        self.briefly_inside.load(Relaxed) > 0 && waiters(&self.shard(row), row).next().is_some()
+    }
+
     /// `gained` more hits may be spent in `row`: wakes as many of those who wait for it as that may serve, and
     /// at least one, first come first.
     pub fn rights_came(&self, row: RowRef, gained: u64) {

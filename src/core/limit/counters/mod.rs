@@ -96,10 +96,11 @@ fn last_hit_unit(window: Window) -> u64 {
 impl Counters {
     /// A table of `rows` rows, at least 64 so that one decision's rows never crowd each other out.
     pub(super) fn new(rows: u32) -> Self {
+        let rights = Rights::default();
         Self {
-            rows: Rows::new(rows),
+            rows: Rows::new(rows, Arc::clone(rights.waiting())),
             policies: Policies::default(),
-            rights: Rights::default(),
+            rights,
             told: AtomicU64::new(0),
             pulse: Pulse::default(),
             audits_local: AtomicBool::new(false),

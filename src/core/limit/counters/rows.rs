@@ -30,6 +30,7 @@
 
 mod eviction;
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicU32, AtomicU64};
 
@@ -44,6 +45,7 @@ use super::slots::Slots;
 use super::view::RowRef;
 use crate::limit::key::KeyHash;
 use crate::limit::time::UnixMillis;
+use crate::limit::waiting::WaitingRoom;
 use crate::limit::window::Window;
 
 /// Every row of the table.
@@ -53,6 +55,7 @@ pub(super) struct Rows {
     groups: Groups,
     changed: Changed,
     resets: Resets,
+    waiting: Arc<WaitingRoom>,
     /// Rows that live or are being made.
     live: AtomicU32,
     rows_max: u32,
@@ -91,7 +94,7 @@ const ROWS_MAX: u32 = 1 << 29;
 
 impl Rows {
     /// Room for `rows` rows, at least 64 so that one decision's rows never crowd each other out.
-    pub(super) fn new(rows: u32) -> Self {
+    pub(super) fn new(rows: u32, waiting: Arc<WaitingRoom>) -> Self {
         let rows = rows.clamp(64, ROWS_MAX);
         Self {
             slots: Slots::new(rows),
@@ -99,6 +102,7 @@ impl Rows {
             groups: Groups::new(),
             changed: Changed::new(),
             resets: Resets::new(rows),
+            waiting,
             live: AtomicU32::new(0),
             rows_max: rows,
             rights_end: AtomicU64::new(0),

@@ -115,6 +115,14 @@ impl Leases {
 
     /// The timer of `row` has expired.
     pub(super) fn retry(&mut self, counters: &Counters, row: RowRef, now: Now) {
+        if counters
+            .view(row)
+            .is_some_and(|view| view.key.window.end <= now.wall)
+        {
+            // Its requests belong to the next window. They would not use a lease for this one, so the arbiter would have to
+            // grant and recall the same hits node by node.
+            counters.waiting().rights_came(row, u64::MAX);
+        }
         let asked = self
             .holdings
             .get(&row)
@@ -310,6 +318,11 @@ impl Leases {
         let request = asks.then(|| (arbiter, account.report(&usage, true, serials)));
         holding.attempts += u32::from(trigger == Trigger::Retry);
         let retry_at = now.monotonic + backoff(self.peers.retry_interval(arbiter), holding.attempts);
+        let window_left = key.window.end.since(now.wall);
+        let retry_at = match window_left {
+            Duration::ZERO => retry_at,
+            left => retry_at.min(now.monotonic + left),
+        };
         let is_active = holding.account.has_request() || usage.demand.covered > 0 || lacks;
         let running = self
             .holdings

@@ -38,6 +38,8 @@ struct Candidate {
     is_pinned: bool,
     /// It has just replaced another row. Its count may be unsent, and its first request may still wait for a lease.
     is_new: bool,
+    /// A request is known to wait for its lease, which an eviction would void.
+    is_awaited: bool,
     worth: u64,
 }
 
@@ -59,7 +61,7 @@ impl Rows {
             if candidates.iter().all(|row| row.is_current) {
                 candidates.extend(self.candidates(self.sample(), now));
             }
-            let victim = self.choose(&candidates, group);
+            let victim = self.choose_unawaited(&mut candidates, group);
             if victim.is_none_or(|victim| victim.is_protected) && self.draw_on_reserve(group) {
                 return true;
             }
@@ -79,7 +81,7 @@ impl Rows {
 
     /// Evicts a row of the index buckets of `place`, which are full. Returns false if none may be evicted.
     pub(super) fn make_room_in_index(&self, group: &Group, place: Place, now: UnixMillis) -> bool {
-        let victim = self.choose(&self.candidates(self.in_buckets(place), now), group);
+        let victim = self.choose_unawaited(&mut self.candidates(self.in_buckets(place), now), group);
         if let Some(victim) = victim
             && self.evict(victim.slot, now)
         {
@@ -94,6 +96,21 @@ impl Rows {
         let most = self.rows_max + self.rows_max / 8;
         let one_more = |live: u32| (live + group.len() <= most).then_some(live + 1);
         self.live.fetch_update(Relaxed, Relaxed, one_more).is_ok()
+    }
+
+    /// Looks up the waiting requests only for a victim, because that takes a lock.
+    fn choose_unawaited(&self, candidates: &mut [Candidate], newcomer: &Group) -> Option<Victim> {
+        loop {
+            let victim = self.choose(candidates, newcomer)?;
+            let row = self.reference(victim.slot, self.slots[victim.slot].state());
+            let unmarked = candidates
+                .iter_mut()
+                .find(|one| one.slot == victim.slot && !one.is_awaited);
+            match unmarked.filter(|_| row.is_some_and(|row| self.waiting.is_awaited(row))) {
+                Some(candidate) => candidate.is_awaited = true,
+                None => return Some(victim),
+            }
+        }
     }
 
     fn choose(&self, candidates: &[Candidate], newcomer: &Group) -> Option<Victim> {
@@ -112,6 +129,7 @@ impl Rows {
                 is_ban,
                 is_protected(row),
                 is_foreign,
+                row.is_awaited,
                 row.is_new,
                 row.worth,
             )
@@ -152,6 +170,7 @@ impl Rows {
                 is_current,
                 is_pinned: is_current && group.is_bounded(),
                 is_new: age.is_some_and(|age| age < group_rows / 4),
+                is_awaited: false,
                 worth: group.worth(counts, now),
             })
         };
