@@ -10,7 +10,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::limit::pool::{Level, PoolGrant, PoolRecall, PoolReport, Shape};
+use crate::limit::pool::{Level, PoolGrant, PoolRecall, PoolReport, SAVED_FROM, Shape};
 use crate::limit::{Now, UnixMillis, lease};
 use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
@@ -61,6 +61,8 @@ struct Entry {
     /// See [`PoolGrant::denied_before`]; zero once it has been sent.
     denied_before: u64,
     needs_answer: bool,
+    /// When the bucket is full, according to the last grant.
+    full_at: UnixMillis,
     /// The node may have returned to its implicit lease.
     is_closed: bool,
     /// The node may have used another arbiter since its report.
@@ -222,6 +224,7 @@ impl PoolLedger {
         if wants_round && now.monotonic >= self.next_round_at {
             self.start_round(view.cluster, now.monotonic, messages);
         }
+        self.correct_levels();
         self.answer(free, is_contended, view.cluster, messages);
         self.next_timeout(wants_round, view, now.monotonic)
     }
@@ -434,6 +437,18 @@ impl PoolLedger {
         round.attempts += 1;
     }
 
+    /// Tells the nodes about a refund that has outdated their level. A successor would adopt that level, and lose the tokens.
+    fn correct_levels(&mut self) {
+        if self.shape.is_bucket() {
+            let outdated_from = self.level.full_at(self.shape).plus(SAVED_FROM);
+            let open = self
+                .entries
+                .iter_mut()
+                .filter(|entry| !entry.is_closed && entry.report.term > 0);
+            open.for_each(|entry| entry.needs_answer |= entry.full_at > outdated_from);
+        }
+    }
+
     /// Answers the reports, and tops up the leases of those nodes while the pool has plenty.
     fn answer(&mut self, mut free: u64, is_contended: bool, cluster: Cluster<'_>, messages: &mut Messages) {
         let (shape, available) = (self.shape, free);
@@ -448,6 +463,9 @@ impl PoolLedger {
                 entry.grant(lacking, &mut self.level, shape);
             }
             entry.needs_answer = false;
+            if shape.is_bucket() {
+                entry.full_at = self.level.full_at(shape);
+            }
             entry.is_closed =
                 entry.report.is_closing && (implicit == 0 || may_keep && entry.unused() >= implicit);
             let grant = PoolGrant {
@@ -518,6 +536,7 @@ impl Entry {
             overdue_serial: 0,
             denied_before: 0,
             needs_answer: false,
+            full_at: UnixMillis(0),
             is_closed: false,
             is_stale: true,
         }

@@ -15,8 +15,18 @@ use self::scenario::Scenario;
 
 /// The seeds of an ordinary test run.
 const SEEDS: Range<u64> = 0..56;
-/// Further seeds of that run, for faults that are rare: late grants on a slow node, a timeout in a new window, and partial grants.
-const RARE_SEEDS: [u64; 3] = [1_290, 2_088, 11_154];
+/// Further seeds of that run, for faults that are rare.
+const RARE_SEEDS: [u64; 9] = [
+    1_290,  // late grants on a slow node
+    2_088,  // a timeout in a new window
+    11_154, // partial grants
+    20_700, // a backlog after a short stall
+    30_032, // a grant that a slow node drops
+    30_549, // a node that returns after it was declared dead
+    40_312, // eviction of the rows that requests wait for
+    40_898, // requests that wait at the end of a window
+    50_488, // a refund before a change of units
+];
 
 fn seeds() -> Range<u64> {
     std::env::var("WEIR_SCENARIOS").map_or(SEEDS, |text| {
