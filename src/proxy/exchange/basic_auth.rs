@@ -66,7 +66,8 @@ pub(super) async fn check(config: &BasicAuth, headers: &HeaderMap, client: IpAdd
         },
     };
     is_valid.then_some(()).ok_or_else(|| Refusal::Unauthenticated {
-        has_credential: headers.contains_key(AUTHORIZATION),
+        // Otherwise the message would ask for an API key.
+        has_credential: true,
         challenges: vec![config.challenge()],
     })
 }
