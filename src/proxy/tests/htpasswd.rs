@@ -47,6 +47,7 @@ async fn only_the_password_of_a_listed_user_passes_and_the_upstream_does_not_see
         (anonymous.status(), anonymous.field("www-authenticate").unwrap()),
         (401, r#"Basic realm="The \"lab\"""#.to_owned())
     );
+    assert_eq!(anonymous.json()["message"], "Unauthorized");
 }
 
 #[tokio::test]
