@@ -133,6 +133,12 @@ impl PoolLedger {
         }
     }
 
+    /// Returns whether this ledger must wait for the `lagging` nodes, because one may hold slots from another arbiter. A single
+    /// one is normally that arbiter, whose standby knows its slots.
+    pub(super) fn must_poll(&self, lagging: &[OriginIndex]) -> bool {
+        !self.shape.is_bucket() && lagging.len() > 1 && lagging.iter().any(|node| self.is_unknown(*node))
+    }
+
     pub(super) fn handle_report(&mut self, node: OriginIndex, report: &PoolReport, now: Now) {
         let (is_deciding, queued) = (self.is_deciding(), self.queued());
         let at = self.position(node).unwrap_or_else(|at| {

@@ -280,9 +280,14 @@ impl Leases {
             let Some(arbitrated) = self.pools.ledgers.get_mut(&key) else {
                 continue;
             };
+            let lagging = self.peers.lagging();
             let cluster = Cluster {
                 reachable: self.peers.reachable(),
-                lagging: self.peers.lagging(),
+                lagging: if arbitrated.ledger.must_poll(lagging) {
+                    &[]
+                } else {
+                    lagging
+                },
                 nodes: self.peers.nodes(),
                 timeout: self.peers.timeout(),
                 retry_interval: &|node| self.peers.retry_interval(node),
