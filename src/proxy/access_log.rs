@@ -1,7 +1,7 @@
-//! The access log: one line for each request, written by a thread of its own.
+//! The access log: one line for each request, written by a dedicated thread.
 //!
-//! A request costs its line's formatting on its worker, after its response; it never waits for a disk or a
-//! pipe. What the writer cannot keep up with is dropped, and counted.
+//! The worker formats the line after the response, and never waits for a disk or a pipe. If the writer cannot keep up,
+//! lines are dropped and counted.
 
 #![expect(
     clippy::disallowed_methods,
@@ -31,35 +31,35 @@ use sink::Sink;
 use weir_core::limit::Tokens;
 use weir_settings::config::{AccessLogConfig, AccessLogFormat, AccessLogPath};
 
-/// Most lines that wait for the writer: some tens of megabytes at worst, and seconds of a busy node.
-const LINES_WAITING_MAX: usize = 65_536;
+/// The capacity of the writer's queue: at most some tens of megabytes, and seconds of traffic on a busy node.
+const QUEUED_LINES_MAX: usize = 65_536;
 
 /// Whole lines are written together up to this size, for which a write to a pipe is atomic (`PIPE_BUF`, pipe(7)).
 const BATCH_BYTES: usize = 4096;
 
-/// Longest method that a line repeats: twice as long as those that are in use.
+/// The maximum length of a logged method: twice that of the methods in use.
 const METHOD_BYTES_MAX: usize = 32;
 
-/// Longest wait for the last lines of a node that stops: its guard gives up a writer after 1.1 s.
-const LAST_LINES_MAX: Duration = Duration::from_secs(2);
+/// The maximum wait for the last lines at shutdown. The guard stops waiting for the writer after 1.1 s.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Where lines go. What waits when it is dropped is still written, and whoever drops it does not wait for that: it may be a
-/// worker, when its last request of before a reload ends.
+/// An open access log. Dropping it does not block, and queued lines are still written. A worker may drop it, when its last
+/// request from before a reload ends.
 pub struct AccessLog {
     format: AccessLogFormat,
     sample_permille: u32,
     text_bytes: usize,
     writer: NonBlocking,
     lost: LostLines,
-    /// Ends the writer, and waits for it; `None` once that is under way.
+    /// Stops the writer and waits for it when dropped. `None` once the shutdown has begun.
     guard: Mutex<Option<WorkerGuard>>,
 }
 
 impl AccessLog {
-    /// Opens the log that `config` asks for; `None` where it asks for none.
+    /// Opens the log in `config`. Returns `None` if access logging is disabled.
     ///
     /// # Errors
-    /// The file cannot be opened for appending, or the writer's thread not be started.
+    /// The file cannot be opened for appending, or the writer thread cannot be started.
     pub fn open(config: &AccessLogConfig) -> io::Result<Option<Self>> {
         let Some(format) = config.format else {
             return Ok(None);
@@ -69,13 +69,13 @@ impl AccessLog {
             AccessLogPath::Stderr => Box::new(io::stderr()),
             AccessLogPath::File(path) => Box::new(sink::open(path)?),
         };
-        Ok(Some(Self::writing(sink, format, config, LINES_WAITING_MAX)))
+        Ok(Some(Self::writing(sink, format, config, QUEUED_LINES_MAX)))
     }
 
-    /// Whether what `config` asks for could be opened. Changes nothing.
+    /// Checks that the log in `config` can be opened, without side effects.
     ///
     /// # Errors
-    /// Why not.
+    /// The log file cannot be opened.
     pub fn check(config: &AccessLogConfig) -> io::Result<()> {
         match &config.path {
             AccessLogPath::File(path) if config.format.is_some() => sink::check(path),
@@ -83,17 +83,17 @@ impl AccessLog {
         }
     }
 
-    /// A log that writes to `sink`, for which so many lines may wait, what else `config` says.
+    /// Creates a log that writes to `sink` and queues up to `queued_lines_max` lines. Other settings come from `config`.
     pub(super) fn writing(
         sink: impl Write + Send + 'static,
         format: AccessLogFormat,
         config: &AccessLogConfig,
-        lines_waiting_max: usize,
+        queued_lines_max: usize,
     ) -> Self {
         let (sink, unwritten) = Sink::new(sink);
         let (writer, guard) = NonBlockingBuilder::default()
             .lossy(true)
-            .buffered_lines_limit(lines_waiting_max)
+            .buffered_lines_limit(queued_lines_max)
             .thread_name("weir-access-log")
             .finish(BufWriter::with_capacity(BATCH_BYTES, sink));
         let lost = LostLines::new(writer.error_counter(), unwritten);
@@ -112,13 +112,13 @@ impl AccessLog {
         &self.lost
     }
 
-    /// Writes what waits, and takes nothing more; blocks, but not for long.
+    /// Writes the queued lines, and accepts no more. Blocks for a bounded time.
     pub(super) fn finish(&self) {
-        // An error tells that it is done, or takes too long.
-        let _ = self.end().recv_timeout(LAST_LINES_MAX);
+        // An error means that the writer has stopped, or the wait has timed out.
+        let _ = self.end().recv_timeout(FLUSH_TIMEOUT);
     }
 
-    /// Has a thread of its own end the writer. What this gives is closed when that is done.
+    /// Stops the writer from a separate thread. The returned channel is closed when that is done.
     fn end(&self) -> Receiver<Infallible> {
         let (ending, ended) = channel();
         let guard = self.guard.lock().unwrap_or_else(PoisonError::into_inner).take();
@@ -127,7 +127,7 @@ impl AccessLog {
                 drop(guard);
                 drop(ending);
             };
-            // Without a thread it ends here, as the closure is dropped.
+            // If the thread cannot be started, dropping the closure stops the writer here.
             let _ = std::thread::Builder::new()
                 .name("weir-log-end".to_owned())
                 .spawn(end);
@@ -135,7 +135,7 @@ impl AccessLog {
         ended
     }
 
-    /// Begins the entry of a request, if it is one of the sample.
+    /// Creates the entry of a request, if the request is sampled.
     pub(super) fn begin<B>(
         self: &Arc<Self>,
         request: &Request<B>,
@@ -175,29 +175,29 @@ impl Drop for AccessLog {
     }
 }
 
-/// What a request came to, known with the head of its response.
+/// The outcome of a request, which is known once its response headers are.
 pub(super) struct Outcome {
     pub(super) request_id: HeaderValue,
     pub(super) status: StatusCode,
-    /// Name of the consumer that it is from, if its route asked.
+    /// Name of the consumer, if the route authenticates.
     pub(super) consumer: Option<String>,
     /// Name of the route, if there was one.
     pub(super) route: Option<String>,
-    /// Name of the upstream that it was for, if there was one.
+    /// Name of the selected upstream, if there was one.
     pub(super) upstream: Option<String>,
-    /// How long the upstream took to the head of its response, if one answered.
+    /// The time until the upstream's response headers, if it answered.
     pub(super) upstream_time: Option<Duration>,
-    /// What the limits said, if any applied.
+    /// The rate limit decision, if any rule applied.
     pub(super) limit: Option<Verdict>,
-    /// Who was counted.
+    /// The counted client.
     pub(super) counted: Option<Counted>,
     /// Its cost under each rule that counted it.
     pub(super) costs: Vec<(String, u64)>,
     /// Its token usage, under a rule with `hits.usage`.
     pub(super) usage: Option<Box<Usage>>,
-    /// The rules that would have denied it, but only shadow.
+    /// The shadow rules that would have denied it.
     pub(super) shadowed: Vec<String>,
-    /// Why Weir answered itself, in the words that the client got.
+    /// The reason for a response from Weir itself, as sent to the client.
     pub(super) refusal: Option<String>,
     /// Why its JWT was rejected.
     pub(super) token_rejection: Option<&'static str>,
@@ -211,32 +211,32 @@ pub(super) struct Usage {
     pub(super) estimated: Option<&'static str>,
 }
 
-/// What the limits said of a request.
+/// The rate limit decision for a request.
 pub(super) enum Verdict {
     Admitted,
     Denied(Denial),
 }
 
-/// Who was counted: by the rule that denied the request, or else has the least left.
+/// The client as counted by the rule that denied the request, or else by the rule with the least remaining.
 #[derive(Clone)]
 pub(super) struct Counted {
     /// Name of the rule.
     pub(super) rule: String,
-    /// An address, a header's value, a path.
+    /// The client's identity, such as an address, a header value or a path.
     pub(super) value: String,
 }
 
-/// What denied a request, and why.
+/// The rule that denied a request, and the reason.
 pub(super) struct Denial {
-    /// Name of the rule; `*` for a list that holds for all.
+    /// Name of the rule, or `*` for a list that applies to all rules.
     pub(super) rule: String,
-    /// The period of the window that stopped it, if one did.
+    /// The period of the window that denied the request, if any.
     pub(super) window: Option<String>,
     pub(super) reason: &'static str,
 }
 
-/// The entry of one request. Written when it is dropped: with the last byte of the response, or when the
-/// client went away.
+/// The entry of one request. It is written when dropped: after the last byte of the response, or when the client
+/// disconnects.
 pub(super) struct Entry {
     log: Arc<AccessLog>,
     time: SystemTime,
@@ -254,12 +254,12 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// Names another target than was sent: one without secrets.
+    /// Replaces the logged request target with one that contains no secrets.
     pub(super) fn retarget(&mut self, target: PathAndQuery) {
         self.target = Some(target);
     }
 
-    /// Notes what came of the request.
+    /// Records the outcome of the request.
     pub(super) fn conclude(&mut self, outcome: Outcome) {
         self.outcome = Some(outcome);
     }
@@ -277,7 +277,7 @@ impl Entry {
         self.bytes += bytes as u64;
     }
 
-    /// Notes that the whole body was handed over.
+    /// Records that the whole body was passed to the connection.
     pub(super) fn complete(&mut self) {
         self.complete = true;
     }
@@ -301,7 +301,7 @@ impl Entry {
             host: field(&self.host),
             path: text(self.target.as_ref().map_or("", PathAndQuery::as_str).as_bytes()),
             protocol: line::protocol(self.version),
-            // No head went to a client that broke off before; nginx calls that 499.
+            // The client disconnected before the response headers. nginx logs that as 499.
             status: outcome.map_or(499, |outcome| outcome.status.as_u16()),
             bytes: self.bytes,
             complete: self.complete,

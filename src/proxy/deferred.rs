@@ -8,7 +8,7 @@ use std::pin::Pin;
 
 use futures_util::future::Either;
 
-/// A future whose state and code stay out of its caller.
+/// A boxed future, whose state and code are not inlined into its caller.
 pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// A future that is usually ready.

@@ -1,4 +1,4 @@
-//! How one line of the access log looks. Pure.
+//! Formats one line of the access log. Pure.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -14,7 +14,7 @@ use weir_core::text::{is_plain, plain_json};
 /// Capacity for a typical line, so that it needs one allocation.
 const LINE_BYTES: usize = 768;
 
-/// What a line says.
+/// The fields of a log line.
 #[derive(Serialize)]
 pub(super) struct Line<'a> {
     #[serde(serialize_with = "rfc3339")]
@@ -27,7 +27,7 @@ pub(super) struct Line<'a> {
     pub(super) protocol: &'static str,
     pub(super) status: u16,
     pub(super) bytes: u64,
-    /// The client was handed all of it.
+    /// Whether the whole response was passed to the connection.
     pub(super) complete: bool,
     pub(super) duration_ms: f64,
     pub(super) upstream_ms: Option<f64>,
@@ -38,10 +38,10 @@ pub(super) struct Line<'a> {
     pub(super) rule: Option<&'a str>,
     pub(super) window: Option<&'a str>,
     pub(super) reason: Option<&'static str>,
-    /// The rule that denied it, or else has the least left, and whom that counts.
+    /// The rule that denied the request, or else has the least remaining. `counted` is the client as this rule counts it.
     pub(super) counted_by: Option<&'a str>,
     pub(super) counted: Option<Cow<'a, str>>,
-    /// Rules that would have denied it, but only shadow.
+    /// The shadow rules that would have denied the request.
     pub(super) shadowed: &'a [String],
     pub(super) refusal: Option<&'a str>,
     pub(super) user_agent: Option<Cow<'a, str>>,
@@ -62,12 +62,12 @@ pub(super) struct Line<'a> {
 #[derive(Default)]
 pub(super) struct TextBuffers {
     line: String,
-    /// The last second of a line, and its text.
+    /// The timestamp of the previous line in seconds, and its formatted text.
     date: Option<(i64, String)>,
 }
 
 impl Line<'_> {
-    /// One JSON object; what is not known is null.
+    /// Formats the line as one JSON object. Unknown values are null.
     pub(super) fn as_json(&self) -> Vec<u8> {
         let mut line = Vec::with_capacity(LINE_BYTES);
         // Serializing strings and numbers into memory does not fail, and the result is UTF-8.
@@ -82,9 +82,9 @@ impl Line<'_> {
         line.into_bytes()
     }
 
-    /// Apache's combined format, and behind it the request id, how long it and the upstream took in
-    /// milliseconds, the route, what the limits said, which rules would have denied it, the upstream, who was counted, and any
-    /// token usage with its costs.
+    /// Formats the line in Apache's combined format, followed by the request ID, the total and upstream durations in
+    /// milliseconds, the route, the rate limit decision, the shadow rules that would have denied the request, the upstream,
+    /// the counted client, and any token usage with its costs.
     pub(super) fn as_text<'b>(&self, buffers: &'b mut TextBuffers) -> &'b [u8] {
         let (TextBuffers { line, date }, time) = (buffers, timestamp(self.time));
         line.clear();
@@ -128,7 +128,7 @@ impl Line<'_> {
     }
 
     fn push_costs(&self, line: &mut String) {
-        // Parsers rely on the end of all other lines.
+        // Lines without token usage get no extra fields, because parsers rely on their last field.
         let Some(tokens) = self.tokens else { return };
         if self.cost.is_empty() {
             line.push_str(" -");
@@ -148,7 +148,7 @@ impl Line<'_> {
     }
 }
 
-/// Text of a client as a line may repeat it: at most `bytes_max` of it, in UTF-8. What is longer is cut, and marked.
+/// Converts at most `bytes_max` bytes of client input to UTF-8. Longer input is truncated and marked with an ellipsis.
 pub(super) fn clipped(bytes: &[u8], bytes_max: usize) -> Cow<'_, str> {
     let kept = &bytes[..bytes.len().min(bytes_max)];
     // The strict conversion is several times faster for ASCII.
@@ -173,7 +173,7 @@ pub(super) fn millis(span: Duration) -> f64 {
     (span.as_secs_f64() * 1e6).round() / 1e3
 }
 
-/// The protocol of a request as logs name it.
+/// Returns the name of an HTTP version in the log.
 pub(super) fn protocol(version: Version) -> &'static str {
     match version {
         Version::HTTP_10 => "HTTP/1.0",
@@ -182,7 +182,7 @@ pub(super) fn protocol(version: Version) -> &'static str {
     }
 }
 
-/// Beyond what jiff can name no clock stands.
+/// Converts `time`. No real clock is outside the range of jiff.
 fn timestamp(time: SystemTime) -> Timestamp {
     Timestamp::try_from(time).unwrap_or(Timestamp::UNIX_EPOCH)
 }
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_one_line_whatever_a_client_sends() {
+    fn client_input_cannot_split_a_line() {
         let hostile = "a\"b\\c\n192.0.2.9 - - \u{1b}[2J\u{85}\u{202e}";
         assert_eq!(
             String::from_utf8(line(hostile).as_text(&mut TextBuffers::default()).to_vec()).unwrap(),

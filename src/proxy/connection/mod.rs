@@ -1,4 +1,4 @@
-//! One client connection, as its requests and its worker see it: how it moves, what it is told, what becomes of it.
+//! The state of a client connection that its requests and its worker share: progress, signals and lifecycle.
 
 pub(crate) mod entrance;
 pub(crate) mod io;
@@ -36,40 +36,40 @@ const BLOCKED_BODY_BYTES: u64 = 128 << 10;
 const PARTIAL_HEAD_BYTES: u64 = 64 << 10;
 const IDLE_BYTES: u64 = 16 << 10;
 /// One in this many HTTP/2 responses of a connection has all its values indexed.
-const NAMES_EVERY: u32 = 256;
+const FULL_INDEXING_INTERVAL: u32 = 256;
 
-/// What the worker tells a connection. Later ones override.
+/// A command from the worker to a connection. Later variants override earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Signal {
-    /// Nothing.
+    /// Continue serving.
     Serve,
-    /// Ask the client to go elsewhere with what follows, at a cost to nobody: HTTP/2 by a GOAWAY, HTTP/1 with the next
-    /// response.
+    /// Ask the client to use another connection for further requests, without failing any: with a GOAWAY in HTTP/2, and with
+    /// the next response in HTTP/1.
     WindDown,
-    /// Finish what is in flight, then close.
+    /// Finish the requests in flight, then close.
     Drain,
-    /// Close now: no whole request for too long.
+    /// Close now, because no complete request arrived in time.
     Expire,
 }
 
-/// A client connection, as its requests and its worker see it.
+/// The state of a client connection, shared by its requests and its worker.
 pub(super) struct Connection {
     worker: Rc<Worker>,
     entrance: Rc<Entrance>,
-    /// The socket's other end.
+    /// The remote end of the socket.
     socket_peer: Peer,
-    /// Who it turned out to be, where that took a PROXY header or a handshake.
+    /// The client, if a PROXY header or a handshake was needed to identify it.
     peer: OnceCell<Box<Peer>>,
     signal: Cell<Signal>,
     waker: RefCell<Option<Waker>>,
     in_flight: Cell<u32>,
-    /// Responses begun.
+    /// The number of responses started.
     responses: Cell<u32>,
     recent_values: OnceCell<Box<RecentValues>>,
     pace: Pace,
     ledger: Arc<ConnectionIo>,
     tunnel: RefCell<Option<Box<Tunnel>>>,
-    /// Request bodies of HTTP/2 that are under way.
+    /// The HTTP/2 request bodies in progress.
     uploads: Rc<Uploads>,
     /// Bytes of those bodies that wait for their upstreams.
     upload_bytes: Cell<usize>,
@@ -78,24 +78,24 @@ pub(super) struct Connection {
     waiting_bytes: Cell<usize>,
     /// Whether all requests so far may have come from an untrusted proxy.
     pub(super) may_be_untrusted_proxy: Cell<bool>,
-    /// What it has to upstreams for itself.
+    /// The upstream connection that is pinned to this client, if any.
     personal: Rc<Personal>,
 }
 
-/// What a connection leads to that has switched protocols.
+/// The upstream side of a connection that has switched protocols.
 pub(super) struct Tunnel {
-    /// `None` where nothing comes of it.
+    /// `None` if there is no upstream connection to take over.
     pub(super) upstream: Option<FarEnd>,
     pub(super) _in_flight: InFlight,
 }
 
 impl Connection {
-    /// A connection of `worker` to `peer`, which came by `entrance`. What nobody wants of a request over it is taken for as
-    /// long as `patience`.
+    /// Creates a connection of `worker` to `peer`, accepted on `entrance`. Unused request bodies are discarded for up to
+    /// `discard_timeout`.
     pub(super) fn new(
         (worker, entrance): (Rc<Worker>, Rc<Entrance>),
         peer: Peer,
-        patience: Duration,
+        discard_timeout: Duration,
     ) -> Self {
         Self {
             pace: Pace::new(worker.ticks.now()),
@@ -110,7 +110,7 @@ impl Connection {
             recent_values: OnceCell::new(),
             ledger: Arc::default(),
             tunnel: RefCell::new(None),
-            uploads: Rc::new(Uploads::new(patience)),
+            uploads: Rc::new(Uploads::new(discard_timeout)),
             upload_bytes: Cell::new(0),
             waits_for_limits: Cell::new(false),
             waiting_bytes: Cell::new(0),
@@ -131,7 +131,7 @@ impl Connection {
         &self.entrance
     }
 
-    /// What a request goes by that begins now: what is in force, or was last for its listener.
+    /// Returns the plan for a new request: the current one, or the last one that included this connection's listener.
     pub(super) fn plan(&self) -> Rc<Plan> {
         let plan = self.worker.plan();
         self.entrance.last_plan().cloned().unwrap_or(plan)
@@ -141,14 +141,14 @@ impl Connection {
         self.peer.get().map_or(&self.socket_peer, |peer| peer)
     }
 
-    /// Says who the client turned out to be, now that HTTP can begin: the time for a request head starts anew.
+    /// Records the identified client once HTTP can begin, and restarts the timeout for request headers.
     pub(super) fn establish(&self, peer: Peer) {
         if self.peer.set(Box::new(peer)).is_ok() {
             self.pace.begins(self.worker.ticks.now());
         }
     }
 
-    /// Tells the connection's task.
+    /// Sends `signal` to the connection's task.
     pub(super) fn signal(&self, signal: Signal) {
         if signal > self.signal.get() {
             self.signal.set(signal);
@@ -164,7 +164,7 @@ impl Connection {
         self.in_flight.get()
     }
 
-    /// Whether it is to end once what is in flight has.
+    /// Whether the connection closes after its requests in flight.
     pub(super) fn drains(&self) -> bool {
         self.signal.get() >= Signal::Drain
     }
@@ -183,8 +183,8 @@ impl Connection {
         self.waker.borrow().iter().for_each(Waker::wake_by_ref);
     }
 
-    /// Counts this among its client's connections; `None` when it has too many. A trusted proxy speaks for
-    /// many clients, and has no limit.
+    /// Counts this connection toward its client's limit. Returns `None` if the client has too many. A trusted proxy
+    /// represents many clients, and has no limit.
     pub(super) fn slot(&self) -> Option<Option<ClientSlot>> {
         let slots = self.worker.client_slots().filter(|_| !self.peer().trusted);
         match slots {
@@ -193,7 +193,7 @@ impl Connection {
         }
     }
 
-    /// Ends the connection if it does not move as `allowed`; to be called at each tick.
+    /// Closes the connection if it makes less progress than `allowed` requires. Must be called at each tick.
     pub(super) fn check(&self, allowed: &Allowed) {
         let now = self.worker.ticks.now();
         self.uploads.check(allowed.body, allowed.body_bytes);
@@ -206,7 +206,7 @@ impl Connection {
             allowed.discard = allowed.discard_last;
         }
         match self.pace.check(&self.ledger, self.in_flight.get(), now, &allowed) {
-            // Polled while it waits, the connection notes what the client has taken.
+            // Polling a blocked connection records how much the client has received.
             Finding::Fine if self.ledger.is_blocked() => self.wake(),
             // Its upload window may grow again.
             Finding::Fine if self.upload_bytes.get() > 0 => self.wake(),
@@ -220,7 +220,7 @@ impl Connection {
         }
     }
 
-    /// Ends the connection now, whatever is in flight.
+    /// Closes the connection now, even with requests in flight.
     pub(super) fn cut(&self) {
         self.ledger.cut();
         self.signal(Signal::Expire);
@@ -257,7 +257,7 @@ impl Connection {
         }
     }
 
-    /// The client speaks HTTP/2.
+    /// Records that the client uses HTTP/2.
     pub(super) fn note_http2(&self) {
         self.pace.note_http2();
     }
@@ -265,7 +265,7 @@ impl Connection {
     /// Whether the next HTTP/2 response adds even its unique values to the HPACK table, so that later ones can refer to their
     /// header names.
     pub(super) fn indexes_all_values(&self) -> bool {
-        self.responses.get().is_multiple_of(NAMES_EVERY)
+        self.responses.get().is_multiple_of(FULL_INDEXING_INTERVAL)
     }
 
     pub(super) fn count_response(&self) {
@@ -282,17 +282,17 @@ impl Connection {
         detach_values(headers);
     }
 
-    /// A part of a response body waits for the client, or waits no more.
+    /// Records that a part of a response body starts or stops waiting for the client.
     pub(super) fn body_waits(&self, waits: bool) {
         self.pace.body_waits(waits);
     }
 
-    /// Request bodies of HTTP/2 that are under way.
+    /// The HTTP/2 request bodies in progress.
     pub(super) fn uploads(&self) -> &Rc<Uploads> {
         &self.uploads
     }
 
-    /// The response to a request begins; `upload` is its body, if that has a stream of HTTP/2.
+    /// Records the start of a response. `upload` is the request body, if that is an HTTP/2 stream.
     pub(super) fn response_began(&self, upload: Option<&Motion>) {
         match upload {
             Some(upload) => upload.response_began(),
@@ -311,7 +311,7 @@ impl Connection {
         self.tunnel.borrow().is_some()
     }
 
-    /// What it has become a tunnel to, once HTTP has ended.
+    /// Takes the tunnel, once HTTP processing has ended.
     pub(super) fn take_tunnel(&self) -> Option<Box<Tunnel>> {
         self.tunnel.take()
     }
@@ -321,7 +321,7 @@ impl Connection {
         &self.ledger
     }
 
-    /// What the worker has signalled; the task that asks is woken by the next signal.
+    /// Returns the worker's current signal, and registers the calling task to be woken by the next one.
     pub(super) fn attend(&self, cx: &Context<'_>) -> Signal {
         self.worker.count_step();
         let mut waker = self.waker.borrow_mut();
@@ -364,7 +364,7 @@ impl InFlight {
         }
     }
 
-    /// Over which it came.
+    /// Returns the connection of the request.
     pub(super) fn connection(&self) -> &Connection {
         &self.connection
     }

@@ -25,7 +25,7 @@ use crate::http1::target;
 use crate::http2::{Inflows, Outflow, SendTimer, reset_reason};
 
 /// The longest error response that is buffered because it may make the client stop its upload.
-const WHOLE_BYTES_MAX: u64 = 64 << 10;
+const BUFFERED_ERROR_BYTES_MAX: u64 = 64 << 10;
 
 /// Starts a task that answers `request`. Its body is registered with `inflows`.
 pub(super) fn begin(
@@ -135,7 +135,7 @@ async fn gather(mut body: Pin<&mut ResponseBody>, reply: &Reply) -> Option<VecDe
     let is_short = body
         .size_hint()
         .exact()
-        .is_some_and(|bytes| bytes <= WHOLE_BYTES_MAX);
+        .is_some_and(|bytes| bytes <= BUFFERED_ERROR_BYTES_MAX);
     while is_short && !body.is_end_stream() {
         let next = poll_fn(|cx| match body.as_mut().poll_frame(cx) {
             Poll::Ready(next) => Poll::Ready(Some(next)),

@@ -107,7 +107,7 @@ async fn finish<'c>(
     target(identified, undecided.step)
 }
 
-/// Returns the request as rules see it.
+/// Returns the request attributes that rules use.
 fn subject<'a>(
     identified: &'a Identified<'_, '_>,
     destination: &'a Destination,

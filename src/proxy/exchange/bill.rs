@@ -1,7 +1,8 @@
 //! The rate limit state of one request: its decision, and the costs that depend on its response.
 //!
-//! Such a cost is reserved at admission, and corrected before the response is sent, so that the client's next request finds the
-//! count on any node. A cost in the response body is left to a [`Meter`]. Shadow rules are decided last and separately, and count only admitted requests.
+//! Such a cost is reserved at admission, and corrected before the response is sent, so that the client's next request finds
+//! the count on any node. A [`Meter`] handles a cost in the response body. Shadow rules are decided last and separately, and
+//! count only admitted requests.
 
 use std::sync::Arc;
 
@@ -38,16 +39,16 @@ pub(super) struct Bill<'c> {
     barred: Option<(&'c str, DenialReason)>,
     /// The reservations of rules that count by the response.
     held: Vec<Held>,
-    /// The holds of rules with `hits.usage`, until the response body takes them over.
+    /// The reservations of rules with `hits.usage`, until the response body takes them over.
     pub(super) meter: Option<Box<Meter>>,
     /// The cost under each other rule. Fixed costs are recorded only for a log.
     costs: SmallVec<[Cost; 2]>,
-    /// The places of the shadow rules that would have denied the request.
+    /// The indices of the shadow rules that would have denied the request.
     shadowed: SmallVec<[usize; 2]>,
-    /// The due count that the response waits for.
+    /// The count update that must be sent to peers before the response.
     announcement: Option<Announcement>,
     /// Whether a log or a trace needs the counted client.
-    names_counted: bool,
+    records_client: bool,
     counted: Option<Box<Counted>>,
     /// Its concurrency slots, until the response takes them over.
     pub(super) slots: Slots,
@@ -60,7 +61,7 @@ struct Held {
     is_enforced: bool,
 }
 
-/// The cost of an admitted request under the rule at the place `rule`.
+/// The cost of an admitted request under the rule at index `rule`.
 struct Cost {
     rule: usize,
     held: Hits,
@@ -107,10 +108,10 @@ pub(super) async fn wait(
 }
 
 impl<'c> Bill<'c> {
-    /// Creates the state of a request. With `names_counted`, it records the counted client.
-    pub(super) fn new(names_counted: bool) -> Self {
+    /// Creates the state of a request. With `records_client`, it records the counted client.
+    pub(super) fn new(records_client: bool) -> Self {
         Self {
-            names_counted,
+            records_client,
             ..Self::default()
         }
     }
@@ -129,7 +130,7 @@ impl<'c> Bill<'c> {
         let mut shadowed = SmallVec::new();
         let charges = plan.charges(subject, shared.hasher(), &mut shadowed);
         let charges = charges.map_err(|(barred, rule)| {
-            let rule = rule.and_then(|place| shared.rules.get(place));
+            let rule = rule.and_then(|index| shared.rules.get(index));
             let rule = rule.map_or(ALL_RULES, |rule| rule.name.as_str());
             shared.counters.rejected(rule, barred.reason());
             self.barred = Some((rule, barred.reason()));
@@ -175,7 +176,7 @@ impl<'c> Bill<'c> {
         decision
     }
 
-    /// Records the `charges` that `decision` has admitted, and keeps those open whose cost depends on the response.
+    /// Records the `charges` that `decision` has admitted, and reserves those whose cost depends on the response.
     fn hold(&mut self, received: &Received<'c>, charges: &[Charge], decision: &Decision, is_enforced: bool) {
         let shared = received.shared();
         let reserve = |charges: &[Charge]| {
@@ -225,7 +226,7 @@ impl<'c> Bill<'c> {
         decision.created
     }
 
-    /// Records that the shadow rule at the place `rule` would have denied the request.
+    /// Records that the shadow rule at index `rule` would have denied the request.
     pub(super) fn note_shadowed(&mut self, shared: &ProxyShared, rule: usize) {
         self.shadowed.push(rule);
         shared.counters.shadowed(rule);
@@ -274,8 +275,8 @@ impl<'c> Bill<'c> {
         }
         let worker = received.connection.worker().index();
         let decision = &*self.decision.insert(decision);
-        if self.names_counted {
-            self.counted = name_counted(shared, decision, charges, plan, subject);
+        if self.records_client {
+            self.counted = counted_client(shared, decision, charges, plan, subject);
             if plan.decides_plainly() && decision.outcome == Outcome::Admitted {
                 self.costs.extend(charges.iter().map(Cost::of));
             }
@@ -324,12 +325,12 @@ impl<'c> Bill<'c> {
         }
     }
 
-    /// Returns the due count that the response must wait for. Normally it was sent while the upstream answered.
+    /// Returns the count update that the response must wait for. Normally it was sent during the wait for the upstream.
     pub(super) fn take_announcement(&mut self) -> Option<Announcement> {
         self.announcement.take()
     }
 
-    /// Without a `response`, each hold counts in full.
+    /// Without a `response`, each reservation is charged in full.
     fn settle_held(&mut self, received: &Received<'c>, response: Option<(StatusCode, &HeaderMap)>) {
         let (shared, worker) = (received.shared(), received.connection.worker().index());
         for cost in &mut self.costs {
@@ -407,7 +408,7 @@ impl<'c> Bill<'c> {
 
     /// Returns the shadow rules that would have denied the request.
     pub(super) fn shadowed(&self, shared: &ProxyShared) -> Vec<String> {
-        let names = self.shadowed.iter().map(|place| rule_name(shared, *place));
+        let names = self.shadowed.iter().map(|index| rule_name(shared, *index));
         names.collect()
     }
 }
@@ -437,7 +438,7 @@ fn begin_response(meter: &mut Meter, answered: &Answered) {
 
 /// Computes the value of [`Bill::counted`].
 #[cold]
-fn name_counted(
+fn counted_client(
     shared: &ProxyShared,
     decision: &Decision,
     charges: &[Charge],
@@ -453,19 +454,19 @@ fn name_counted(
             decision.windows.iter().min_by_key(left)
         }
     };
-    let place = tightest?.rule;
+    let index = tightest?.rule;
     let bytes_max = shared.config().limits.name_bytes;
     let mut value = None;
     plan.identities(charges, subject, |charge, identity| {
-        if charge.rule == place && bytes_max > 0 {
+        if charge.rule == index && bytes_max > 0 {
             value = Some(identity.printable(bytes_max));
         }
     });
-    let rule = rule_name(shared, place);
+    let rule = rule_name(shared, index);
     value.map(|value| Box::new(Counted { rule, value }))
 }
 
-fn rule_name(shared: &ProxyShared, place: usize) -> String {
-    let rule = shared.rules.get(place);
+fn rule_name(shared: &ProxyShared, index: usize) -> String {
+    let rule = shared.rules.get(index);
     rule.map(|rule| rule.name.clone()).unwrap_or_default()
 }

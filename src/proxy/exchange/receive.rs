@@ -1,4 +1,4 @@
-//! Received: what is known of a request with its head, and holds to its end.
+//! The request state that is known from the headers, and stays valid until the request ends.
 
 #![expect(
     clippy::disallowed_methods,
@@ -25,28 +25,28 @@ use crate::in_force::Plan;
 use crate::respond::{Audience, Refusal};
 use crate::untrusted::drop_untrusted;
 
-/// A request whose head has come.
+/// A request whose headers have been received.
 pub(super) struct Received<'c> {
     pub(super) connection: &'c Rc<Connection>,
-    /// What it goes by, to its end.
+    /// The plan that applies for the whole request.
     pub(super) plan: &'c Plan,
-    /// The place of its listener among those of the plan.
+    /// The index of its listener in the plan.
     pub(super) listener: usize,
     pub(super) request_id: HeaderValue,
     pub(super) started: Instant,
     pub(super) version: Version,
     pub(super) is_head: bool,
-    /// It has a body that its connection has to be rid of before the next request can come.
+    /// Whether it has a body that must be consumed before the connection can read the next request.
     pub(super) has_body: bool,
     pub(super) audience: Audience,
-    /// The address that it is from, where that takes more than a look at the socket: worked out when somebody asks.
+    /// The client address, if the socket alone does not determine it. Computed on first use.
     client: OnceCell<IpAddr>,
     /// Set by [`Self::check`].
     host: OnceCell<HeaderValue>,
 }
 
 impl<'c> Received<'c> {
-    /// Takes from `request` what nobody may say for Weir. `plan` is that of the connection now.
+    /// Removes untrusted headers from `request`, and records its state. `plan` is the connection's current plan.
     pub(super) fn new(
         connection: &'c Rc<Connection>,
         plan: &'c Plan,
@@ -116,7 +116,7 @@ impl<'c> Received<'c> {
         Refusal::Overloaded
     }
 
-    /// The address of the client that a request with `headers` is from.
+    /// Returns the client address of a request with `headers`.
     pub(super) fn client_ip(&self, headers: &HeaderMap) -> IpAddr {
         let peer = self.connection.peer();
         if !peer.trusted {

@@ -11,7 +11,7 @@ use bytes::BytesMut;
 use super::lines::Place;
 
 thread_local! {
-    /// The unused rest of a buffer whose beginning may belong to requests in flight.
+    /// The unused remainder of a buffer whose beginning may belong to requests in flight.
     pub(super) static REQUESTS: Cell<Option<BytesMut>> = const { Cell::new(None) };
     /// Separate from requests, because most responses are released at once and the buffer can start over.
     pub(super) static RESPONSES: Cell<Option<BytesMut>> = const { Cell::new(None) };

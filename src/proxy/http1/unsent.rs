@@ -124,10 +124,10 @@ mod tests {
 
     use super::*;
 
-    /// Takes so many bytes at once.
-    struct Narrow(usize, Vec<u8>);
+    /// A writer that accepts at most the given number of bytes per write.
+    struct ShortWriter(usize, Vec<u8>);
 
-    impl AsyncWrite for Narrow {
+    impl AsyncWrite for ShortWriter {
         fn poll_write(mut self: Pin<&mut Self>, _: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
             let taken = buf.len().min(self.0);
             self.1.extend_from_slice(&buf[..taken]);
@@ -154,17 +154,17 @@ mod tests {
 
     proptest! {
         #[test]
-        fn all_that_is_put_leaves_in_its_order_however_little_is_taken_at_once(
+        fn short_writes_preserve_all_bytes_in_order(
             sizes in prop::collection::vec(0_usize..10_000, 1..6),
             at_once in 1_usize..9_000,
         ) {
             let mut unsent = Unsent::default();
-            let mut narrow = Narrow(at_once, Vec::new());
+            let mut writer = ShortWriter(at_once, Vec::new());
             let mut expected = Vec::new();
             let mut cx = Context::from_waker(std::task::Waker::noop());
             for (number, size) in sizes.into_iter().enumerate() {
                 while !unsent.has_room() {
-                    assert!(unsent.poll_write(pin!(&mut narrow), &mut cx).is_ready());
+                    assert!(unsent.poll_write(pin!(&mut writer), &mut cx).is_ready());
                 }
                 let data = vec![number as u8; size];
                 unsent.text().extend_from_slice(b"<");
@@ -172,9 +172,9 @@ mod tests {
                 unsent.put(data.into(), b"\r\n");
             }
             while !unsent.is_empty() {
-                assert!(unsent.poll_write(pin!(&mut narrow), &mut cx).is_ready());
+                assert!(unsent.poll_write(pin!(&mut writer), &mut cx).is_ready());
             }
-            prop_assert!(narrow.1 == expected);
+            prop_assert!(writer.1 == expected);
             prop_assert_eq!(unsent.gathered.capacity(), 0);
         }
     }

@@ -1,12 +1,11 @@
-//! One request to an upstream: over an idle connection or a new one, again when that is safe.
+//! Sends one request to an upstream over an idle or a new connection, and retries it when that is safe.
 //!
-//! A connection that cannot be made is always tried elsewhere: nothing was sent. Beyond that, safe means that
-//! the effect of twice is that of once: the request was never written, or the server says that it did not begin
-//! with it (RFC 9113 §6.8, §8.7) or had none of it (RFC 9110 §15.5.9, `wire`), or it is idempotent (RFC 9110 §9.2.2,
-//! RFC 9112 §9.3.1); and its body was kept, if it has one. Retries are bounded by tries and by the upstream's budget;
-//! only refused connections and the replacement of one dead connection from the pool are free.
-//! Once the head of a response has been passed on,
-//! nothing is tried again.
+//! A failed connection attempt is always retried on another endpoint, because nothing was sent. Any other retry is safe only
+//! if sending the request twice has the effect of sending it once: the request was never written, or the server reports that
+//! it did not process it (RFC 9113 §6.8, §8.7) or received none of it (RFC 9110 §15.5.9, `wire`), or it is idempotent
+//! (RFC 9110 §9.2.2, RFC 9112 §9.3.1). Its body, if any, must also have been kept. Retries are bounded by the number of
+//! tries and by the upstream's budget. Only refused connections and the replacement of one closed pooled connection are not
+//! counted. There is no retry after the response headers have been forwarded.
 
 #![expect(
     clippy::disallowed_methods,
@@ -43,32 +42,32 @@ use super::tried::Tried;
 use crate::deferred::{Deferred, boxed, done, later};
 use weir_settings::config::{UpstreamConfig, UpstreamProtocol};
 
-/// Longest pause before the first retry; it doubles with each, and is drawn between nothing and all of it, so
-/// that requests that failed together do not come back together.
+/// The maximum delay before the first retry, which doubles with each retry. The actual delay is random between zero and the
+/// maximum, so that requests that failed together are not retried together.
 const BACKOFF: Duration = Duration::from_millis(25);
 
-/// How a request goes upstream.
+/// The parameters for forwarding a request.
 pub(crate) struct Journey<'r> {
     /// The ID of the client's request, for debug events.
     pub(crate) request_id: &'r HeaderValue,
     /// Whether this is a mirrored copy of the client's request.
     pub(crate) is_mirror: bool,
-    /// Path and query, to be put below the target's base path.
+    /// The path and query, which are appended to the target's base path.
     pub(crate) path: Cow<'r, PathAndQuery>,
-    /// What sorts it, by [`Upstream::hash`].
+    /// The load balancing hash, from [`Upstream::hash`].
     pub(crate) hash: Option<u64>,
     pub(crate) shard: &'r Shard,
-    /// The connection that the client has for itself, if it has one.
+    /// The upstream connection that is pinned to the client, if any.
     pub(crate) personal: &'r Rc<Personal>,
-    /// When it began.
+    /// The time at which forwarding began.
     pub(crate) started: Instant,
     pub(crate) timeouts: Timeouts,
     pub(crate) manner: Manner,
 }
 
-/// A request, and the tries to have it answered by one of the endpoints of an upstream.
+/// A request, and the state of its tries on the endpoints of an upstream.
 ///
-/// It has the request for itself, so that the futures below are small: each is copied as a whole before it runs.
+/// It owns the request to keep the futures below small, because each is copied as a whole before it runs.
 pub(crate) struct Tries<'r> {
     upstream: &'r Upstream,
     journey: Journey<'r>,
@@ -81,18 +80,18 @@ pub(crate) struct Tries<'r> {
     is_idempotent: bool,
     /// Tries that remain, the next one included.
     left: u32,
-    /// Retries that were made, beside those of connecting.
+    /// The number of retries so far, excluding those of connection attempts.
     retries: u32,
     tried: Tried,
-    /// A connection from the pool was dead, and was replaced; from then on each has to be new.
+    /// Whether a closed pooled connection was replaced. All further tries then need a new connection.
     is_fresh: bool,
-    /// The HTTP that it has to be sent over, where that matters.
+    /// The required HTTP version, if any.
     speaks: Option<Speaks>,
-    /// It signs its connection in, which nobody else may use from then on.
+    /// Whether the request authenticates its connection, which no other client may use afterward.
     signs_in: bool,
-    /// Leave for the retry under way.
+    /// The budget permit for the current retry.
     permit: Option<RetryPermit<'r>>,
-    /// The answer has taken over what is in flight.
+    /// Whether the response has taken over the request's in-flight count.
     has_answered: bool,
 }
 
@@ -103,11 +102,11 @@ impl Drop for Tries<'_> {
     }
 }
 
-/// What follows a try: what came of the request, or a pause before what has become the next is sent.
+/// The result of a try: the final result of the request, or the delay before the next try.
 type Next = ControlFlow<Result<Answer, UpstreamError>, Duration>;
 
 impl<'r> Tries<'r> {
-    /// `request` is in flight to `upstream` from now on.
+    /// Counts `request` as in flight to `upstream` from now on.
     pub(crate) fn new(
         upstream: &'r Upstream,
         journey: Journey<'r>,
@@ -121,9 +120,9 @@ impl<'r> Tries<'r> {
         }
         // HTTP/2 has no upgrades (RFC 9113 §8.6).
         let is_upgrade = has(request.headers(), &header::UPGRADE);
-        // Nor connections that are one user's.
+        // It has no connection-based authentication either.
         let signs_in = signs_in(request.headers());
-        let is_open = config.protocol == UpstreamProtocol::Auto;
+        let is_auto_protocol = config.protocol == UpstreamProtocol::Auto;
         Self {
             upstream,
             journey,
@@ -135,19 +134,19 @@ impl<'r> Tries<'r> {
             retries: 0,
             tried: Tried::default(),
             is_fresh: false,
-            speaks: ((is_upgrade || signs_in) && is_open).then_some(Speaks::Http1),
+            speaks: ((is_upgrade || signs_in) && is_auto_protocol).then_some(Speaks::Http1),
             signs_in,
             permit: None,
             has_answered: false,
         }
     }
 
-    /// When the request was ready to go.
+    /// Returns the time at which the request was ready to be sent.
     pub(crate) fn started(&self) -> Instant {
         self.journey.started
     }
 
-    /// Notes for operators why it failed.
+    /// Records the cause of the failure for operators.
     pub(crate) fn note_failure(&self, error: &UpstreamError) {
         self.upstream.note_failure(error);
     }
@@ -159,7 +158,7 @@ impl<'r> Tries<'r> {
     /// Sends the request, and waits for the head of the response.
     ///
     /// # Errors
-    /// [`UpstreamError`] when no endpoint gave one in time.
+    /// [`UpstreamError`] if no endpoint responded in time.
     pub(crate) async fn answer(&mut self) -> Result<Answer, UpstreamError> {
         let Some(timeout) = self.journey.timeouts.total else {
             return self.run().await;
@@ -248,12 +247,12 @@ impl<'r> Tries<'r> {
         match ticket.connect().await {
             Ok(lease) => {
                 self.journey.shard.upstream_connections.add(1);
-                // The server's time to answer begins with the connection.
+                // The response timeout starts once the connection is established.
                 *now = Instant::now();
                 Ok(Some(lease))
             }
-            // It may speak HTTP/2 alone. Then the request goes there without an upgrade, as any server may have it (RFC 9110
-            // §7.8).
+            // The endpoint may support only HTTP/2. The request is then sent without the upgrade, which any server may
+            // ignore (RFC 9110 §7.8).
             Err(error @ UpstreamError::TlsHandshake(_)) if self.speaks.take().is_some() => {
                 events::retrying(&self.journey, &pool, &error);
                 self.left = self.left.saturating_add(1);
@@ -277,13 +276,15 @@ impl<'r> Tries<'r> {
         }
     }
 
-    /// Sends the request over `lease`, as its endpoint wants it, and keeps what it takes to do so again.
+    /// Addresses the request to the endpoint of `lease`, sends it, and keeps the body for a retry.
     fn send(&mut self, lease: &Lease, now: Instant) -> impl Future<Output = Sent> + use<> {
         if (lease.speaks() == Speaks::Http2 || lease.is_reused) && !self.journey.manner.is_memory_short {
             let bytes_max = self.config().retries.body_bytes_max;
             self.request.body_mut().keep(bytes_max);
         }
-        let kept = self.wants_spare(lease).then(|| KeptBody::of(self.request.body()));
+        let kept = self
+            .should_keep_body(lease)
+            .then(|| KeptBody::of(self.request.body()));
         self.kept = kept.flatten();
         let (target, path, manner) = (lease.pool().target(), &self.journey.path, &self.journey.manner);
         match lease.by() {
@@ -301,7 +302,7 @@ impl<'r> Tries<'r> {
         }
     }
 
-    /// What follows from what was `waited` for.
+    /// Decides the next step from the result of a try.
     fn after(
         &mut self,
         waited: Result<Sent, UpstreamError>,
@@ -319,7 +320,7 @@ impl<'r> Tries<'r> {
             }
         }
         match exchanged {
-            Exchanged::Answered(answer) if is_reused && is_of_idle_connection(&answer) => {
+            Exchanged::Answered(answer) if is_reused && is_idle_timeout(&answer) => {
                 self.after_idle_timeout(answer, &pool)
             }
             Exchanged::Answered(answer) => self.after_answer(answer, &pool),
@@ -328,7 +329,7 @@ impl<'r> Tries<'r> {
         }
     }
 
-    /// The server's answer was on its way before it had the request, which may be sent again (RFC 9110 §15.5.9).
+    /// Handles a response that the server sent before it received the request, which may be retried (RFC 9110 §15.5.9).
     #[cold]
     fn after_idle_timeout(&mut self, answer: Answer, pool: &Rc<Pool>) -> Next {
         if !self.is_fresh && self.restore() && self.replace_connection(pool) {
@@ -346,9 +347,9 @@ impl<'r> Tries<'r> {
             pool.endpoint.succeeded();
             self.tried.succeeded_at(pool);
         }
-        // The last of these breaks off the body that is still on its way.
+        // `restore` comes last, because it aborts an upload that is still in progress.
         if self.is_idempotent
-            && self.is_cause(status)
+            && self.is_retry_status(status)
             && self.kept.is_some()
             && self.may_retry()
             && self.restore()
@@ -365,7 +366,7 @@ impl<'r> Tries<'r> {
         Next::Break(Ok(answer))
     }
 
-    /// The connection went away before a byte of the request went out.
+    /// Handles a connection that closed before any byte of the request was sent.
     #[cold]
     fn after_unsent(&mut self, body: RequestBody, pool: &Rc<Pool>) -> Next {
         if !self.replace_connection(pool) {
@@ -377,7 +378,7 @@ impl<'r> Tries<'r> {
         Next::Continue(Duration::ZERO)
     }
 
-    /// Gives the request its `body` back, and removes the Host that an endpoint has added.
+    /// Restores the `body` of the request, and removes the Host that an endpoint has added.
     fn prepare_retry(&mut self, body: RequestBody) {
         *self.request.body_mut() = body;
         if !self.has_host {
@@ -414,15 +415,15 @@ impl<'r> Tries<'r> {
         Next::Break(Err(error))
     }
 
-    /// Makes what was kept of the request under way the next one to send; false if there is nothing.
+    /// Restores the kept body for the next try. Returns false if there is none.
     #[cold]
     fn restore(&mut self) -> bool {
         let body = self.kept.take().and_then(KeptBody::into_body);
         body.map(|body| self.prepare_retry(body)).is_some()
     }
 
-    /// Whether to try again over a new connection, since that of `pool` came to an end before a server began with the
-    /// request: once for nothing, then as often as a connection may fail to be made.
+    /// Returns whether to retry over a new connection, after that of `pool` closed before the server processed the request.
+    /// The first replacement is not counted. Later ones have the same limit as failed connection attempts.
     fn replace_connection(&mut self, pool: &Rc<Pool>) -> bool {
         if !self.is_fresh {
             self.is_fresh = true;
@@ -435,7 +436,7 @@ impl<'r> Tries<'r> {
         self.left > 0
     }
 
-    fn is_cause(&self, status: StatusCode) -> bool {
+    fn is_retry_status(&self, status: StatusCode) -> bool {
         self.config().retries.on_statuses.contains(&status)
     }
 
@@ -456,7 +457,7 @@ impl<'r> Tries<'r> {
         self.permit.is_some()
     }
 
-    /// Notes that `pool` has failed. Returns how long to wait before the next try.
+    /// Records that `pool` has failed. Returns the delay before the next try.
     #[cold]
     fn retry(&mut self, pool: &Rc<Pool>) -> Duration {
         self.upstream.slot().retries.add(1);
@@ -466,20 +467,20 @@ impl<'r> Tries<'r> {
         self.upstream.by_chance(longest)
     }
 
-    /// Whether to keep what it takes to send the request again over another connection than `lease`: that may turn out to be
-    /// safe, and come to be done.
-    fn wants_spare(&self, lease: &Lease) -> bool {
-        let is_worth_it = self.left > 0 && retries_responses(self.config());
-        // Over HTTP/2 a server may say that it did not begin with a request, and a connection that was idle may have ended
-        // before it came.
+    /// Whether to keep the body for a retry over another connection than `lease`, because a retry may be both safe and
+    /// allowed.
+    fn should_keep_body(&self, lease: &Lease) -> bool {
+        let has_retries = self.left > 0 && retries_responses(self.config());
+        // An HTTP/2 server may report that it did not process a request, and an idle connection may have closed before the
+        // request arrived.
         let may_be_lost = lease.speaks() == Speaks::Http2 || lease.is_reused;
-        may_be_lost || self.is_idempotent && is_worth_it
+        may_be_lost || self.is_idempotent && has_retries
     }
 }
 
-/// Whether an answer says that the server did not wait for a request any longer, and closes the connection. Without the
-/// latter it may be an application's, which has begun with the request.
-fn is_of_idle_connection(Answer { response, lease }: &Answer) -> bool {
+/// Whether a response reports that the server timed out waiting for a request, and closes the connection. Without the close,
+/// it may come from an application that has started to process the request.
+fn is_idle_timeout(Answer { response, lease }: &Answer) -> bool {
     let waits_for_client = lease.request().is_some_and(Progress::waits_for_client);
     response.status() == StatusCode::REQUEST_TIMEOUT && says_close(response.headers()) && !waits_for_client
 }

@@ -38,8 +38,8 @@ pub(super) fn copy_of(request: &Request<RequestBody>) -> Request<RequestBody> {
     head
 }
 
-/// Whether sending a request twice has the effect of sending it once (RFC 9110 §9.2.2). The last four read, as GET does, what
-/// their body asks for.
+/// Whether sending a request twice has the effect of sending it once (RFC 9110 §9.2.2). The last four are read-only like
+/// GET, with the query in the body.
 pub(super) fn is_idempotent(method: &Method) -> bool {
     matches!(
         method.as_str(),

@@ -27,9 +27,9 @@ use crate::upstream::asks_to_sign_in;
 use head::Form;
 use wires::Wires;
 
-/// About the initial congestion window (RFC 6928). A longer rest of a response may stay in the kernel after the connection is
-/// closed, where a late byte from the client would destroy it.
-const SENT_AT_ONCE_BYTES: u64 = 16 * 1024;
+/// About the initial congestion window (RFC 6928). If more of a response is undelivered, it may stay in the kernel after the
+/// connection is closed, and a late byte from the client would cause it to be discarded.
+const INITIAL_WINDOW_BYTES: u64 = 16 * 1024;
 
 /// An HTTP/1 connection. Dropping it closes the connection, even if a request body is still being read.
 pub(super) struct Client {
@@ -138,8 +138,8 @@ impl Client {
             return boxed(linger(&self.connection, stream)).await;
         }
         // The first condition saves a system call.
-        let is_undelivered =
-            self.connection.ledger().written() > SENT_AT_ONCE_BYTES && stream.untaken() > SENT_AT_ONCE_BYTES;
+        let is_undelivered = self.connection.ledger().written() > INITIAL_WINDOW_BYTES
+            && stream.untaken() > INITIAL_WINDOW_BYTES;
         stream.shutdown().await?;
         if is_undelivered {
             boxed(await_delivery(&self.connection, stream)).await;
