@@ -72,6 +72,12 @@ impl Reading {
         self.lease.ceiling.saturating_sub(self.view.own)
     }
 
+    /// Returns the lease, lowered to the bound that an arbiter without a ledger derives from the count.
+    fn ceiling_without_ledger(&self, nodes: u64) -> u64 {
+        let most = lease::upper_bound(self.view.own, self.room, nodes);
+        self.lease.ceiling.min(most)
+    }
+
     fn usage(&self, counters: &Counters, row: RowRef) -> Usage {
         Usage {
             room: self.room,
@@ -141,6 +147,29 @@ impl Leases {
         for row in self.holdings.keys() {
             if let Some(holding) = self.holdings.get_mut(&row) {
                 holding.account = Account::open(0, &mut self.serials);
+            }
+        }
+    }
+
+    /// Moves the accounts whose arbiter has changed. The new one does not know the hits that were granted to requests which
+    /// still wait for another limit, so these ask again.
+    pub(super) fn move_accounts(&mut self, counters: &Counters, now: Now) {
+        let nodes = self.peers.nodes();
+        for row in self.holdings.keys() {
+            let Some(reading) = Reading::of(counters, row, nodes, now) else {
+                continue;
+            };
+            let arbiter = self.peers.arbiter(reading.view.key.key);
+            if let Some(holding) = self.holdings.get_mut(&row)
+                && holding.arbiter != arbiter
+            {
+                let (ceiling, others) = (reading.ceiling_without_ledger(nodes), reading.lease.others);
+                counters.set_lease(row, Lease { ceiling, others });
+                *holding = Holding {
+                    account: Account::open(ceiling, &mut self.serials),
+                    arbiter,
+                    attempts: 0,
+                };
             }
         }
     }
@@ -346,14 +375,8 @@ impl Leases {
         );
         while let Some((row, _)) = self.holdings.pop_idle(cutoff) {
             if let Some(reading) = Reading::of(counters, row, nodes, now) {
-                let most = lease::upper_bound(reading.view.own, reading.room, nodes);
-                counters.set_lease(
-                    row,
-                    Lease {
-                        ceiling: reading.lease.ceiling.min(most),
-                        others: 0,
-                    },
-                );
+                let ceiling = reading.ceiling_without_ledger(nodes);
+                counters.set_lease(row, Lease { ceiling, others: 0 });
             }
         }
     }

@@ -349,6 +349,9 @@ impl Leases {
     fn review_all(&mut self, counters: &Counters, now: Now) {
         self.needs_review = false;
         let has_other_arbiters = self.review_arbiters(now);
+        if has_other_arbiters {
+            self.move_accounts(counters, now);
+        }
         for row in self.holdings.due(Duration::MAX) {
             self.review(counters, row, Trigger::Demand, now);
         }

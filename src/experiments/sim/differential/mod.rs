@@ -16,7 +16,7 @@ use self::scenario::Scenario;
 /// The seeds of an ordinary test run.
 const SEEDS: Range<u64> = 0..56;
 /// Further seeds of that run, for faults that are rare.
-const RARE_SEEDS: [u64; 11] = [
+const RARE_SEEDS: [u64; 12] = [
     1_290,  // late grants on a slow node
     2_088,  // a timeout in a new window
     11_154, // partial grants
@@ -28,6 +28,7 @@ const RARE_SEEDS: [u64; 11] = [
     50_488, // a refund before a change of units
     62_028, // tokens spent under a stalled arbiter
     62_191, // slots on one of several lagging nodes
+    74_384, // a previous arbiter's lease for a request that waits for another limit
 ];
 
 fn seeds() -> Range<u64> {
