@@ -91,8 +91,8 @@ def configuration(upstream: Address) -> dict[str, Any]:
     """A limit that bursts exceed, one that nobody has shares of, and an upstream that is down."""
     return {
         "limits": {"max_keys": 1024},
-        # Windows are judged soon after their end.
-        "sync": {"max_clock_skew": "5s"},
+        # Windows are judged soon after their end. Without leases, a burst on two nodes exceeds the limit.
+        "sync": {"max_clock_skew": "5s", "confirmation_wait": "0s"},
         "bounded": {"min_roster": 5},
         "upstreams": [
             {"name": "app", "targets": [url(upstream)]},
@@ -185,7 +185,7 @@ def trouble(nodes: list[Node], stop: threading.Event) -> None:
     first.config.write_text("rules: nonsense")
     stranger = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     # The second node has windows of its own.
-    burst = [HTTPConnection(*node.listen, timeout=10) for node in (first, nodes[2]) for _ in range(20)]
+    burst = [HTTPConnection(*node.listen, timeout=10) for _ in range(20) for node in (first, nodes[2])]
     client = 0
     while not stop.is_set():
         first.signal(signal.SIGHUP)
