@@ -198,7 +198,8 @@ impl Node {
 
     fn judge(&mut self) {
         let counters = self.limiter.counters();
-        assert!(counters.live_rows() <= counters.capacity());
+        // A full table has a reserve of an eighth for small rules (docs/internals/adr/0048).
+        assert!(counters.live_rows() <= counters.capacity() + counters.capacity() / 8);
         let before = std::mem::take(&mut self.counts);
         counters.for_each_live(|row, view| {
             if let Some((own, peers, published)) = before.get(&row) {
