@@ -321,7 +321,9 @@ impl Checker<'_> {
                 }
                 (Role::Burst, Fault::Stall) => whole.saturating_sub(self.implicit_slots()),
                 (Role::Burst, _) => whole,
-                (Role::Heavy, Fault::None | Fault::Rewrite | Fault::LowerRate) => on_one_node / 2,
+                (Role::Heavy, Fault::None | Fault::Rewrite | Fault::LowerRate) => {
+                    self.least_under_overload(on_one_node, request.lasts)
+                }
                 _ => 0,
             };
             let admitted = answers.iter().filter(|answer| answer.is_admitted()).count() as u64;
@@ -332,6 +334,16 @@ impl Checker<'_> {
                 );
             }
         }
+    }
+
+    /// Returns the fewest admitted requests of a heavy client: half of those on one node, or fewer if its slots are idle for longer
+    /// than an exchange `lasts`. A slot is idle for one round trip per rule, and half of one more covers the start of the run.
+    fn least_under_overload(&self, on_one_node: u64, lasts: Duration) -> u64 {
+        let stages = u32::try_from(self.scenario.rules.len()).unwrap();
+        let idle = self.scenario.round_trip * (2 * stages + 1) / 2;
+        let has_slots = self.scenario.has(|kind| kind == LimitKind::Concurrency);
+        let cycle = lasts + if has_slots { idle.max(lasts) } else { lasts };
+        u64::try_from(u128::from(on_one_node) * lasts.as_micros() / cycle.as_micros()).unwrap()
     }
 
     /// Returns the slots of a client that each node holds without asking. They stay taken while it stalls.
