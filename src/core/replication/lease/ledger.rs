@@ -59,6 +59,8 @@ struct Entry {
     covered: u64,
     /// Until then `covered` counts as spent. Afterwards it has been replicated, or the clients have gone.
     is_spent_until: Duration,
+    /// The room when it began to wait, or last received hits. The room of a sliding window grows meanwhile.
+    initial_room: u64,
     /// It was unreachable, and may have obtained a lease from another arbiter.
     is_stale: bool,
 }
@@ -78,6 +80,8 @@ struct Balance {
     leased: u64,
     /// Admitted, or certain to be.
     spent: u64,
+    /// Also those of requests that another limit may still deny.
+    claimed: u64,
 }
 
 impl Ledger {
@@ -126,6 +130,7 @@ impl Ledger {
         self.room = report.room;
         if self.queue.iter().all(|(queued, _)| *queued != node) {
             self.queue.push((node, now));
+            entry.initial_room = report.room;
         }
     }
 
@@ -249,10 +254,13 @@ impl Ledger {
         }
         if entry.unmet() > 0 {
             let others = total.spent - self.balance(node, cluster, now).spent;
-            return if total.spent.saturating_add(report.next_cost) > room {
+            let exceeds = |hits: u64, room| hits.saturating_add(report.next_cost) > room;
+            // Its room has been spent, and other requests take the growth. In a fixed order of nodes, it could wait indefinitely.
+            let is_overtaken = exceeds(total.spent, entry.initial_room) && exceeds(total.claimed, room);
+            return if exceeds(total.spent, room) {
                 let most = room.saturating_sub(others).max(entry.covered);
                 Verdict::Exhausted { most }
-            } else if outlook.may_wait {
+            } else if outlook.may_wait && !is_overtaken {
                 Verdict::Partial
             } else {
                 // Reachable nodes hold the rest for requests that wait for other limits.
@@ -302,11 +310,12 @@ impl Ledger {
         let entry = &mut self.entries[at];
         let has_gained = change(entry, most);
         if has_gained {
-            entry.is_spent_until = now + cluster.timeout;
+            (entry.is_spent_until, entry.initial_room) = (now + cluster.timeout, self.room);
         }
         let after = self.balance(node, cluster, now);
         total.leased += after.leased - before.leased;
         total.spent += after.spent - before.spent;
+        total.claimed += after.claimed - before.claimed;
         has_gained
     }
 
@@ -387,6 +396,7 @@ impl Ledger {
         balances.fold(Balance::default(), |total, one| Balance {
             leased: total.leased + one.leased,
             spent: total.spent + one.spent,
+            claimed: total.claimed + one.claimed,
         })
     }
 
@@ -415,7 +425,12 @@ impl Ledger {
         } else {
             spent
         };
-        Balance { leased, spent }
+        let claimed = spent.max(entry.map_or(0, |entry| entry.claimed(now)));
+        Balance {
+            leased,
+            spent,
+            claimed,
+        }
     }
 
     fn position(&self, node: OriginIndex) -> Result<usize, usize> {
@@ -446,6 +461,7 @@ impl Entry {
             lease: 0,
             covered: 0,
             is_spent_until: Duration::ZERO,
+            initial_room: 0,
             is_stale: false,
         }
     }
@@ -455,10 +471,18 @@ impl Entry {
     }
 
     fn spent(&self, now: Duration) -> u64 {
-        if self.report.val.is_conditional || now >= self.is_spent_until {
+        if self.report.val.is_conditional {
             0
         } else {
+            self.claimed(now)
+        }
+    }
+
+    fn claimed(&self, now: Duration) -> u64 {
+        if now < self.is_spent_until {
             self.covered
+        } else {
+            0
         }
     }
 

@@ -16,19 +16,20 @@ use self::scenario::Scenario;
 /// The seeds of an ordinary test run.
 const SEEDS: Range<u64> = 0..56;
 /// Further seeds of that run, for faults that are rare.
-const RARE_SEEDS: [u64; 12] = [
-    1_290,  // late grants on a slow node
-    2_088,  // a timeout in a new window
-    11_154, // partial grants
-    20_700, // a backlog after a short stall
-    30_032, // a grant that a slow node drops
-    30_549, // a node that returns after it was declared dead
-    40_312, // eviction of the rows that requests wait for
-    40_898, // requests that wait at the end of a window
-    50_488, // a refund before a change of units
-    62_028, // tokens spent under a stalled arbiter
-    62_191, // slots on one of several lagging nodes
-    74_384, // a previous arbiter's lease for a request that waits for another limit
+const RARE_SEEDS: [u64; 13] = [
+    1_290,   // late grants on a slow node
+    2_088,   // a timeout in a new window
+    11_154,  // partial grants
+    20_700,  // a backlog after a short stall
+    30_032,  // a grant that a slow node drops
+    30_549,  // a node that returns after it was declared dead
+    40_312,  // eviction of the rows that requests wait for
+    40_898,  // requests that wait at the end of a window
+    50_488,  // a refund before a change of units
+    62_028,  // tokens spent under a stalled arbiter
+    62_191,  // slots on one of several lagging nodes
+    74_384,  // a previous arbiter's lease for a request that waits for another limit
+    111_273, // a request that others overtake in a sliding window
 ];
 
 fn seeds() -> Range<u64> {
