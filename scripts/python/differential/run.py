@@ -81,7 +81,7 @@ class Player:
         await asyncio.sleep(self.started + at - time.monotonic())
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        with suppress(asyncio.IncompleteReadError, ConnectionError):
+        with suppress(asyncio.IncompleteReadError, asyncio.CancelledError, ConnectionError):
             while True:
                 lines = (await reader.readuntil(b"\r\n\r\n")).decode().lower().splitlines()
                 headers = dict(line.split(": ", 1) for line in lines if ": " in line)
