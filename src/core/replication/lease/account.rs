@@ -87,11 +87,6 @@ impl Account {
             .get_or_insert_with(|| (serials.next(), usage.wanted()));
     }
 
-    /// Voids the outstanding request and every grant in transit.
-    pub(super) fn restart(&mut self, serials: &mut Serials) {
-        *self = Self::open(self.lease, serials);
-    }
-
     /// Gives back the hits that waiting requests cannot use, except for `keep`. The caller must apply the lower lease
     /// before it reads the count for its next report.
     pub(super) fn release(&mut self, usage: &Usage, keep: u64, serials: &mut Serials) {

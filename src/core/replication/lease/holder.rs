@@ -7,7 +7,7 @@ use crate::limit::{Counters, Demand, Now, RowKey, RowRef, RowView, SyncMode};
 use crate::replication::codec::{LeaseGrant, LeaseMessage, Verdict};
 use crate::replication::log::OriginIndex;
 
-use super::account::{Account, Usage};
+use super::account::{Account, Serials, Usage};
 use super::{Leases, backoff};
 
 /// An account, and the state of its request.
@@ -16,6 +16,22 @@ pub(super) struct Holding {
     arbiter: OriginIndex,
     /// Retransmissions since the last answer.
     attempts: u32,
+}
+
+impl Holding {
+    /// Follows a change of the arbiter, and returns whether there is one. That voids the outstanding request and the grants in
+    /// transit. The new arbiter has no ledger, so the caller must apply the lower lease of the account.
+    fn follow(&mut self, arbiter: OriginIndex, reading: &Reading, nodes: u64, serials: &mut Serials) -> bool {
+        let has_changed = self.arbiter != arbiter;
+        if has_changed {
+            *self = Self {
+                account: Account::open(reading.ceiling_without_ledger(nodes), serials),
+                arbiter,
+                attempts: 0,
+            };
+        }
+        has_changed
+    }
 }
 
 /// The reason for looking at a row.
@@ -161,15 +177,10 @@ impl Leases {
             };
             let arbiter = self.peers.arbiter(reading.view.key.key);
             if let Some(holding) = self.holdings.get_mut(&row)
-                && holding.arbiter != arbiter
+                && holding.follow(arbiter, &reading, nodes, &mut self.serials)
             {
-                let (ceiling, others) = (reading.ceiling_without_ledger(nodes), reading.lease.others);
+                let (ceiling, others) = (holding.account.lease(), reading.lease.others);
                 counters.set_lease(row, Lease { ceiling, others });
-                *holding = Holding {
-                    account: Account::open(ceiling, &mut self.serials),
-                    arbiter,
-                    attempts: 0,
-                };
             }
         }
     }
@@ -296,11 +307,8 @@ impl Leases {
             arbiter,
             attempts: 0,
         });
+        holding.follow(arbiter, &reading, self.peers.nodes(), serials);
         let account = &mut holding.account;
-        if std::mem::replace(&mut holding.arbiter, arbiter) != arbiter {
-            account.restart(serials);
-            holding.attempts = 0;
-        }
         if reading.lease.ceiling.max(usage.count + usage.demand.covered) < account.lease()
             && counters.lease(row).is_some()
         {

@@ -59,6 +59,14 @@ struct Node {
     offered: u64,
 }
 
+impl Node {
+    /// Starts a term with the lease that an arbiter without a ledger assumes.
+    fn lower_lease(&mut self, me: usize, limit: u64) {
+        let most = lease::upper_bound(self.counts[me], limit, NODES as u64);
+        self.account = Account::open(self.account.lease().min(most), &mut self.serials);
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
     nodes: [Node; NODES],
@@ -316,21 +324,15 @@ impl Model for Leasing {
                 (state.has_forgotten, state.nodes[0].ledger) = (true, Ledger::default());
                 state.network.clear();
                 for me in 0..NODES {
-                    let count = state.nodes[me].counts[me];
-                    state.nodes[0].counts[me] = count;
-                    let node = &mut state.nodes[me];
-                    let lease = node
-                        .account
-                        .lease()
-                        .min(lease::upper_bound(count, self.limit, NODES as u64));
-                    node.account = Account::open(lease, &mut node.serials);
+                    state.nodes[0].counts[me] = state.nodes[me].counts[me];
+                    state.nodes[me].lower_lease(me, self.limit);
                 }
             }
             Action::Crash => state.unknown = Some(self.unknown_to_successor(&state)),
             Action::Suspect(me) => {
                 let node = &mut state.nodes[me];
                 node.arbiter = 1;
-                node.account.restart(&mut node.serials);
+                node.lower_lease(me, self.limit);
             }
         }
         (state != *before).then_some(state)
