@@ -1,7 +1,10 @@
-//! Watches the gossip thread of this node for stalls and for a backlog. Pure.
+//! Watches the gossip thread of this node for stalls, a backlog and CPU throttling. Pure.
 //!
 //! Peers write off the leases of a node that does not answer for 200 ms, so the node must notice a stall sooner. It then reads
 //! its socket. If peers have probed it in vain, it gives up its leases and ledgers before it decides another request.
+//!
+//! A throttled node can empty its socket in each period of its CPU quota, and still delay every round trip by that period. Such
+//! a pause looks like idle time, so after a probe the node sets a timer and measures how late it fires.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,6 +25,13 @@ const READING_MAX: Duration = Duration::from_millis(500);
 const BACKLOG_MAX: Duration = Duration::from_millis(150);
 /// The most that the time before a backlog counts toward it: one period of a CPU quota. A single short stall is no backlog.
 const ONSET_MAX: Duration = Duration::from_millis(100);
+/// The timer that tells a pause from idle time.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// A decision can wait for an arbiter five times, so shorter pauses delay it by less than 300 ms.
+const PAUSE_MIN: Duration = Duration::from_millis(60);
+/// A node is throttled after this many pauses in a row, each of which ends within this time of the last.
+const THROTTLED_PAUSES: u32 = 4;
+const PAUSE_INTERVAL_MAX: Duration = Duration::from_millis(150);
 /// How long each condition outlasts its cause. Every change of the second can move keys to another arbiter.
 const LAGGING_LASTS: Duration = Duration::from_secs(1);
 const RECOVERING_LASTS: Duration = Duration::from_secs(5);
@@ -36,6 +46,12 @@ pub(super) struct Monitor {
     probes: BTreeMap<OriginIndex, u32>,
     /// Peers may have written off this node's leases during the stall.
     was_missed: bool,
+    /// The next turn is due then, at the latest.
+    check_at: Option<Duration>,
+    has_new_probe: bool,
+    /// The number of pauses in a row, and the end of the last.
+    pauses: u32,
+    paused_until: Duration,
     rejoining_until: Duration,
     lagging_until: Duration,
     recovering_until: Duration,
@@ -72,8 +88,9 @@ impl Monitor {
         } else if last == Some(self.emptied_at) {
             self.emptied_at = self.emptied_at.max(now.saturating_sub(ONSET_MAX));
         } else if now > self.emptied_at + BACKLOG_MAX {
-            (self.lagging_until, self.recovering_until) = (now + LAGGING_LASTS, now + RECOVERING_LASTS);
+            self.lag(now);
         }
+        self.count_pauses(gap, now);
         match self.phase {
             Phase::Reading { since } => {
                 // A full socket drops probes.
@@ -88,6 +105,27 @@ impl Monitor {
                 false
             }
             _ => false,
+        }
+    }
+
+    fn lag(&mut self, now: Duration) {
+        (self.lagging_until, self.recovering_until) = (now + LAGGING_LASTS, now + RECOVERING_LASTS);
+    }
+
+    /// Counts the `gap` before this turn if a timer was due in it, and sets the next timer.
+    fn count_pauses(&mut self, gap: Duration, now: Duration) {
+        if now > self.paused_until + PAUSE_INTERVAL_MAX {
+            self.pauses = 0;
+        }
+        if self.check_at.is_some() && gap >= PAUSE_MIN {
+            (self.pauses, self.paused_until) = (self.pauses.saturating_add(1), now);
+            if self.pauses >= THROTTLED_PAUSES {
+                self.lag(now);
+            }
+        }
+        self.check_at.take_if(|at| *at <= now);
+        if std::mem::take(&mut self.has_new_probe) || self.pauses > 0 {
+            self.check_at = Some(now + CHECK_INTERVAL);
         }
     }
 
@@ -119,6 +157,7 @@ impl Monitor {
     }
 
     pub(super) fn handle_probe(&mut self, peer: OriginIndex, now: Duration) {
+        self.has_new_probe = true;
         if self.is_reading(now) {
             let probes = self.probes.entry(peer).or_default();
             *probes += 1;
@@ -153,9 +192,9 @@ impl Monitor {
 
     pub(super) fn poll_timeout(&self) -> Option<Duration> {
         match self.phase {
-            Phase::Running => None,
+            Phase::Running => self.check_at,
             Phase::Reading { .. } => Some(Duration::ZERO),
-            Phase::Settling { until } => Some(until),
+            Phase::Settling { until } => Some(self.check_at.map_or(until, |at| at.min(until))),
         }
     }
 }
@@ -224,6 +263,38 @@ mod tests {
                 monitor.handle_turn(millis == drained_at, || MS, millis * MS);
             }
             assert_eq!(monitor.condition(drained_at * MS), expected);
+        }
+    }
+
+    /// Returns when a node first lags. It runs for the first `quota` ms of every 100, and gets a probe at each of `probes`.
+    fn lags_at(quota: u32, probes: impl Iterator<Item = u32>) -> Option<u32> {
+        let (mut monitor, mut probes) = (Monitor::default(), probes.peekable());
+        (0..3_000).filter(|millis| millis % 100 < quota).find(|millis| {
+            let now = *millis * MS;
+            let mut is_due = millis % 100 == 0 || monitor.poll_timeout().is_some_and(|at| at <= now);
+            while probes.next_if(|at| at <= millis).is_some() {
+                monitor.handle_probe(OriginIndex(1), now);
+                is_due = true;
+            }
+            assert!(!(is_due && monitor.handle_turn(true, || MS, now)));
+            monitor.condition(now) == Condition::Lagging
+        })
+    }
+
+    #[test]
+    fn a_throttled_node_is_lagging_even_if_it_empties_its_socket() {
+        for quota in [1, 5, 20, 40] {
+            assert_eq!(lags_at(quota, 0..), Some(400), "{quota} ms");
+        }
+        assert_eq!(lags_at(5, [950].into_iter()), Some(1_400));
+    }
+
+    #[test]
+    fn idle_time_and_short_pauses_do_not_make_a_node_lag() {
+        for interval in [1, 7, 30, 65, 100, 1_000] {
+            for quota in [65, 100] {
+                assert_eq!(lags_at(quota, (0..).step_by(interval)), None);
+            }
         }
     }
 
