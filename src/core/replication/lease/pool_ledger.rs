@@ -150,6 +150,8 @@ impl PoolLedger {
             return;
         }
         let is_new_term = report.term != entry.report.term || report.term == 0;
+        // A node that has only answered recalls so far has reported its uncharged tokens as a lease.
+        let is_first_term = is_new_term && (entry.is_stale || entry.report.term == 0);
         if is_new_term {
             (entry.granted, entry.charged, entry.overdue) = (0, report.charged, 0);
         }
@@ -169,12 +171,13 @@ impl PoolLedger {
         if std::mem::take(&mut entry.is_stale) && self.is_successor {
             self.level.refill_for(self.shape, queued, now.wall);
             let mut reported = Level::full_in(self.shape, report.nanos_to_full, now.wall);
-            reported.spend(self.shape, self.unseen);
+            // Within a term the level derives from this ledger, which has charged the unseen tokens.
+            reported.spend(self.shape, if is_new_term { self.unseen } else { 0 });
             self.level.lower_to(reported);
-            if is_new_term && self.shape.is_bucket() {
-                let uncharged = report.used.wrapping_sub(report.charged).max(0);
-                self.unseen = self.unseen.saturating_add(uncharged);
-            }
+        }
+        if is_first_term && self.is_successor && self.shape.is_bucket() {
+            let uncharged = report.used.wrapping_sub(report.charged).max(0);
+            self.unseen = self.unseen.saturating_add(uncharged);
         }
         if entry.unmet() > 0 && !self.queue.contains(&node) {
             self.queue.push_back(node);

@@ -92,6 +92,13 @@ impl Checker<'_> {
         answer.request.node == self.scenario.faulty_node && answer.at >= answer.request.at + LEASE_WAIT
     }
 
+    /// Returns whether a stalled node has denied a request that it could not read before it resumed.
+    fn is_denied_after_stall(&self, answer: &Answer) -> bool {
+        let (scenario, request) = (self.scenario, answer.request);
+        let is_unread = request.node == scenario.faulty_node && scenario.during.contains(&request.at);
+        scenario.fault == Fault::Stall && is_unread && !answer.is_admitted()
+    }
+
     /// Returns whether a bucket can have counted tokens of `client` twice, or missed their refund.
     fn may_have_lost_tokens(&self, run: &Run, client: u64) -> bool {
         let has_holds = self
@@ -105,7 +112,9 @@ impl Checker<'_> {
             } else {
                 Duration::ZERO
             };
-            answer.request.client == client && self.meets_change(answer.request.at..=answer.at + held)
+            answer.request.client == client
+                && !self.is_denied_after_stall(answer)
+                && self.meets_change(answer.request.at..=answer.at + held)
         };
         self.scenario.has(is_bucket) && run.answers.iter().any(is_in_transit)
     }
@@ -393,16 +402,7 @@ impl Checker<'_> {
                 Fault::None | Fault::Rewrite | Fault::LowerRate => healthy + HANDOVER,
                 Fault::Stall | Fault::SlowNode if request.node == *faulty_node => continue,
                 Fault::SlowNode if request.at >= during.start + SECOND => {
-                    if self
-                        .changes
-                        .iter()
-                        .any(|at| (during.start..request.at).contains(at))
-                    {
-                        healthy.max(300 * MS + *round_trip) + queued
-                    } else {
-                        // An arbiter that keeps up within its CPU quota is not replaced, and answers once per period.
-                        healthy + stages * 5 * QUOTA_PERIOD
-                    }
+                    healthy.max(300 * MS + *round_trip) + queued
                 }
                 Fault::Stall | Fault::SlowNode | Fault::FullTable => healthy + timeouts,
                 Fault::SlowCluster => healthy + stages * 4 * SECOND,

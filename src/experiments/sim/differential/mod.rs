@@ -11,7 +11,7 @@ mod scenario;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use self::scenario::Scenario;
+use self::scenario::{Fault, MS, SECOND, Scenario};
 
 /// The seeds of an ordinary test run.
 const SEEDS: Range<u64> = 0..56;
@@ -39,19 +39,45 @@ fn seeds() -> Range<u64> {
     })
 }
 
-#[test]
-fn a_cluster_limits_like_one_node() {
-    let (mut failed, mut faults) = (Vec::new(), BTreeSet::new());
-    for seed in seeds().chain(RARE_SEEDS.into_iter().filter(|_| seeds() == SEEDS)) {
-        let scenario = Scenario::generate(seed);
+/// Plays the `scenarios`, and fails after the last one if any differs from one node.
+fn assert_like_one_node(scenarios: impl Iterator<Item = Scenario>) {
+    let mut failed = Vec::new();
+    for scenario in scenarios {
         let (single, cluster) = (run::play(&scenario, 1), run::play(&scenario, scenario.nodes));
-        let findings = check::compare(&scenario, &single, &cluster);
+        let (seed, findings) = (scenario.seed, check::compare(&scenario, &single, &cluster));
         for (kind, first) in &findings {
             println!("seed {seed}: {kind}: {first}\n    {scenario}");
         }
         failed.extend((!findings.is_empty()).then_some(seed));
-        faults.insert(scenario.fault);
     }
     assert!(failed.is_empty(), "seeds {failed:?} differ from one node");
+}
+
+#[test]
+fn a_cluster_limits_like_one_node() {
+    let mut faults = BTreeSet::new();
+    let all = seeds().chain(RARE_SEEDS.into_iter().filter(|_| seeds() == SEEDS));
+    assert_like_one_node(all.map(Scenario::generate).inspect(|scenario| {
+        faults.insert(scenario.fault);
+    }));
     assert!(seeds() != SEEDS || faults.len() == scenario::FAULTS.len());
+}
+
+#[test]
+fn nodes_that_replace_a_stalled_arbiter_at_different_times_charge_each_token_once() {
+    assert_like_one_node(
+        seeds().map(|seed| Scenario::of_arbiter(seed, Fault::Stall, "10/hour burst 20", &[50 * MS])),
+    );
+}
+
+#[test]
+fn a_throttled_arbiter_is_replaced_even_if_it_keeps_up_with_its_messages() {
+    let bursts = [10, 1_010, 1_330, 1_660].map(|millis| millis * MS);
+    let scenarios = seeds().map(|seed| Scenario::of_arbiter(seed, Fault::SlowNode, "12 concurrent", &bursts));
+    assert_like_one_node(scenarios.inspect(|scenario| {
+        let cluster = run::play(scenario, scenario.nodes);
+        let first_second = scenario.during.start..scenario.during.start + SECOND;
+        let is_replaced = cluster.changes.iter().any(|at| first_second.contains(at));
+        assert!(is_replaced && cluster.is_reported, "{scenario}");
+    }));
 }

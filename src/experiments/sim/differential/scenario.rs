@@ -119,9 +119,43 @@ impl Scenario {
             during: from..from + lasts * MS,
         };
         scenario.add_clients(rng);
+        if fault == Fault::Stall {
+            scenario.stagger(&mut SmallRng::seed_from_u64(!seed));
+        }
         if rng.random_bool(0.5) {
             scenario.add_shared_rule(rng);
         }
+        scenario
+    }
+
+    /// Returns a scenario without a crowd, in which the arbiter of a few nodes has a `fault` for two seconds. It has one `limit`,
+    /// and a burst at each of `bursts`, which count from the start of the fault.
+    pub(super) fn of_arbiter(seed: u64, fault: Fault, limit: &str, bursts: &[Duration]) -> Self {
+        let rng = &mut SmallRng::seed_from_u64(seed);
+        let from = START + rng.random_range(0..100) * MS;
+        let mut scenario = Self {
+            seed,
+            nodes: rng.random_range(3..=5),
+            round_trip: pick(rng, &[1, 4, 10]) * MS,
+            rules: vec![named(rng, &[limit.to_owned()])],
+            arrivals: Vec::new(),
+            fault,
+            faulty_node: 0,
+            during: from..from + 2 * SECOND,
+        };
+        for (client, after) in (0..).zip(bursts) {
+            let burst = Arrival {
+                at: from + *after,
+                node: 0,
+                client,
+                role: Role::Burst,
+                cost: 1,
+                lasts: 2 * SECOND,
+                fails: true,
+            };
+            scenario.add(rng, burst, 3 * scenario.allowance(1), None);
+        }
+        scenario.stagger(rng);
         scenario
     }
 
@@ -218,6 +252,16 @@ impl Scenario {
             let node = (self.faulty_node + rng.random_range(1..self.nodes)) % self.nodes;
             let one = client(Role::Crowd, MS);
             self.add(rng, Arrival { at, ..one }, 1, Some(node));
+        }
+    }
+
+    /// Delays the requests of each node by its own amount, in half of the scenarios. Nodes then probe a stalled arbiter, and
+    /// replace it, at different times.
+    fn stagger(&mut self, rng: &mut SmallRng) {
+        let most = pick(rng, &[0, 0, 30, 100]);
+        let delays = Vec::from_iter((0..self.nodes).map(|_| rng.random_range(0..=most) * MS));
+        for arrival in &mut self.arrivals {
+            arrival.at += delays[arrival.node];
         }
     }
 

@@ -153,19 +153,21 @@ impl Pool {
 
     /// Returns the answer to a recall from a node that is not this node's arbiter.
     pub(crate) fn report_to_other(&self, serial: u64, round: u64, now: UnixMillis) -> PoolReport {
+        // This node's arbiter may never charge these tokens. They are reported as a lease and not in the level, so they are
+        // neither granted again nor charged twice when this node changes to the recalling arbiter.
+        let uncharged = u64::try_from(self.used.wrapping_sub(self.charged))
+            .ok()
+            .filter(|_| self.shape.is_bucket() && self.account.is_some())
+            .map_or(0, |tokens| tokens.min(self.shape.capacity));
         let mut level = self.own_level().unwrap_or_default();
         level.refill(self.shape, now);
-        // This node's arbiter may never charge these tokens. As a lease, they are not granted again, and not charged twice when
-        // this node changes to the recalling arbiter.
-        let uncharged = u64::try_from(self.used.wrapping_sub(self.charged)).ok();
+        level.spend(self.shape, -uncharged.cast_signed());
         PoolReport {
             nanos_to_full: level.nanos_to_full(self.shape),
             shape: self.shape,
             serial,
             round,
-            unused: uncharged
-                .filter(|_| self.shape.is_bucket() && self.account.is_some())
-                .map_or(0, |tokens| tokens.min(self.shape.capacity)),
+            unused: uncharged,
             used: self.held().cast_signed(),
             ..PoolReport::default()
         }
