@@ -36,6 +36,21 @@ async fn a_node_that_stood_still_hears_what_its_peers_admitted_before_it_decides
     }
 }
 
+#[tokio::test]
+async fn a_node_reports_a_stall_after_which_its_peers_seem_dead() {
+    let cluster = Cluster::with_limit(20).start().await;
+    let stalled = &cluster.nodes[0];
+    stalled.pause();
+    // Longer than the silence that membership tolerates.
+    at(now() + 5 * PAUSE).await;
+    stalled.resume();
+    wait_until("the stall is counted", DEADLINE, async || {
+        let stalls = stalled.metric("weir_lease_stalls_total", "").await?;
+        (stalls > 0.0).then_some(()).ok_or_else(|| stalled.log())
+    })
+    .await;
+}
+
 /// Waits until `node` has said `what` in its log.
 async fn says(node: &Node, what: &str) {
     wait_until(what, DEADLINE, async || {

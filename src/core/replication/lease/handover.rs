@@ -21,9 +21,12 @@ impl Leases {
     pub(in crate::replication) fn handle_turn(&mut self, known: Known<'_>, is_socket_empty: bool, now: Now) {
         let was_lagging = self.monitor.condition(now.monotonic) == Condition::Lagging;
         let peers = &self.peers;
+        let has_rejoined = || peers.nodes() > 1 && peers.have_confirmed();
         self.monitor
-            .await_rejoin(|| peers.have_confirmed(), || peers.settling_time(), now.monotonic);
-        if self.support == Support::None || self.peers.nodes() < 2 {
+            .await_rejoin(has_rejoined, || peers.settling_time(), now.monotonic);
+        // After a long stall, this node's membership can declare all peers dead until it has read their heartbeats.
+        let is_alone = self.peers.nodes() < 2 && !self.monitor.is_resuming(now.monotonic);
+        if self.support == Support::None || is_alone {
             self.monitor = Monitor::default();
         } else if self
             .monitor
@@ -35,6 +38,7 @@ impl Leases {
         if condition == Condition::Lagging {
             (self.lags, self.last_lag) = (self.lags + u64::from(!was_lagging), Some(now.wall));
         }
+        let condition = self.peers.delay_return(condition, now.monotonic);
         self.needs_review |= self.peers.set_condition(condition, known.origins, now);
     }
 

@@ -29,9 +29,9 @@ const ONSET_MAX: Duration = Duration::from_millis(100);
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// A decision can wait for an arbiter five times, so shorter pauses delay it by less than 300 ms.
 const PAUSE_MIN: Duration = Duration::from_millis(60);
-/// A node is throttled after this many pauses in a row, each of which ends within this time of the last.
+/// A node is throttled after this many pauses, if it has run for at most this long between them.
 const THROTTLED_PAUSES: u32 = 4;
-const PAUSE_INTERVAL_MAX: Duration = Duration::from_millis(150);
+const QUOTA_MAX: Duration = Duration::from_millis(90);
 /// How long each condition outlasts its cause. Every change of the second can move keys to another arbiter.
 const LAGGING_LASTS: Duration = Duration::from_secs(1);
 const RECOVERING_LASTS: Duration = Duration::from_secs(5);
@@ -114,7 +114,7 @@ impl Monitor {
 
     /// Counts the `gap` before this turn if a timer was due in it, and sets the next timer.
     fn count_pauses(&mut self, gap: Duration, now: Duration) {
-        if now > self.paused_until + PAUSE_INTERVAL_MAX {
+        if now > self.paused_until + QUOTA_MAX + gap {
             self.pauses = 0;
         }
         if self.check_at.is_some() && gap >= PAUSE_MIN {
@@ -168,6 +168,11 @@ impl Monitor {
     /// Returns whether a stall has just ended, and its consequences are not known yet.
     pub(super) fn is_reading(&self, now: Duration) -> bool {
         matches!(self.phase, Phase::Reading { .. }) || self.last_turn.is_some_and(|last| now > last + STALL)
+    }
+
+    /// Returns whether a stall has just ended, and requests still wait.
+    pub(super) fn is_resuming(&self, now: Duration) -> bool {
+        self.is_reading(now) || !self.is_running()
     }
 
     /// Returns whether requests could use leases at the last turn.
@@ -266,34 +271,37 @@ mod tests {
         }
     }
 
-    /// Returns when a node first lags. It runs for the first `quota` ms of every 100, and gets a probe at each of `probes`.
-    fn lags_at(quota: u32, probes: impl Iterator<Item = u32>) -> Option<u32> {
+    /// Returns when a node first lags. It runs for the first `quota` ms of each `period`, and gets a probe at each of `probes`.
+    fn lags_at((quota, period): (u32, u32), probes: impl Iterator<Item = u32>) -> Option<u32> {
         let (mut monitor, mut probes) = (Monitor::default(), probes.peekable());
-        (0..3_000).filter(|millis| millis % 100 < quota).find(|millis| {
-            let now = *millis * MS;
-            let mut is_due = millis % 100 == 0 || monitor.poll_timeout().is_some_and(|at| at <= now);
-            while probes.next_if(|at| at <= millis).is_some() {
-                monitor.handle_probe(OriginIndex(1), now);
-                is_due = true;
-            }
-            assert!(!(is_due && monitor.handle_turn(true, || MS, now)));
-            monitor.condition(now) == Condition::Lagging
-        })
+        (0..3_000)
+            .filter(|millis| millis % period < quota)
+            .find(|millis| {
+                let now = *millis * MS;
+                let mut is_due = millis % 100 == 0 || monitor.poll_timeout().is_some_and(|at| at <= now);
+                while probes.next_if(|at| at <= millis).is_some() {
+                    monitor.handle_probe(OriginIndex(1), now);
+                    is_due = true;
+                }
+                assert!(!(is_due && monitor.handle_turn(true, || MS, now)));
+                monitor.condition(now) == Condition::Lagging
+            })
     }
 
     #[test]
     fn a_throttled_node_is_lagging_even_if_it_empties_its_socket() {
         for quota in [1, 5, 20, 40] {
-            assert_eq!(lags_at(quota, 0..), Some(400), "{quota} ms");
+            assert_eq!(lags_at((quota, 100), 0..), Some(400), "{quota} ms");
         }
-        assert_eq!(lags_at(5, [950].into_iter()), Some(1_400));
+        assert_eq!(lags_at((5, 100), [950].into_iter()), Some(1_400));
+        assert_eq!(lags_at((40, 200), 0..), Some(800));
     }
 
     #[test]
     fn idle_time_and_short_pauses_do_not_make_a_node_lag() {
         for interval in [1, 7, 30, 65, 100, 1_000] {
             for quota in [65, 100] {
-                assert_eq!(lags_at(quota, (0..).step_by(interval)), None);
+                assert_eq!(lags_at((quota, 100), (0..).step_by(interval)), None);
             }
         }
     }

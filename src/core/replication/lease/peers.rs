@@ -14,6 +14,7 @@ use crate::replication::outbox::{LeaseBatch, Outbox};
 use crate::replication::pacing::Pacer;
 
 use super::link::Link;
+use super::pools::WRITE_OFF_AFTER;
 
 /// A cluster has one arbiter for this many nodes. With few arbiters the requests of a node share datagrams, and an arbiter
 /// does little more per key than every node does to merge its count: docs/internals/adr/0024.
@@ -49,6 +50,8 @@ pub(super) struct Peers {
     condition: Condition,
     announced_at: Duration,
     changed_at: UnixMillis,
+    /// This node has recovered, and has waited since then for the echoes of its peers.
+    returning_since: Option<Duration>,
     /// Some peer does not know conditions.
     has_legacy: bool,
     slowest: Duration,
@@ -82,6 +85,7 @@ impl Default for Peers {
             condition: Condition::Ready,
             announced_at: Duration::ZERO,
             changed_at: UnixMillis(0),
+            returning_since: None,
             has_legacy: false,
             slowest: Duration::ZERO,
             outgoing: BTreeMap::new(),
@@ -107,7 +111,13 @@ impl Peers {
         self.probed.retain(|peer| members.contains(peer));
         self.outgoing.retain(|peer, _| members.contains(peer));
         for peer in members {
-            self.links.entry(*peer).or_default();
+            self.links.entry(*peer).or_insert_with(|| {
+                let mut link = Link::default();
+                if self.condition != Condition::Ready {
+                    link.await_confirmation(Duration::ZERO);
+                }
+                link
+            });
         }
         self.choose_arbiters(origins);
         gone
@@ -175,6 +185,24 @@ impl Peers {
     /// Returns whether this node has left a client to another arbiter, which all peers learn with its next frame.
     pub(super) fn has_declined(&self, key: KeyHash) -> bool {
         self.condition != Condition::Ready && self.arbiter(key) != OWN
+    }
+
+    /// Returns the condition to announce. A node that has recovered takes its keys back only when all peers answer, because
+    /// it could not learn the slots of one that stalls.
+    pub(super) fn delay_return(&mut self, condition: Condition, now: Duration) -> Condition {
+        if condition != Condition::Ready || self.condition == Condition::Ready {
+            self.returning_since = None;
+            return condition;
+        }
+        if self.returning_since.is_none() {
+            self.await_confirmations(now);
+        }
+        let since = *self.returning_since.get_or_insert(now);
+        if self.have_confirmed() || now >= since + WRITE_OFF_AFTER {
+            Condition::Ready
+        } else {
+            Condition::Recovering
+        }
     }
 
     /// Announces the condition of this node. Returns whether it has changed.

@@ -81,3 +81,8 @@ fn a_throttled_arbiter_is_replaced_even_if_it_keeps_up_with_its_messages() {
         assert!(is_replaced && cluster.is_reported, "{scenario}");
     }));
 }
+
+#[test]
+fn a_recovered_arbiter_does_not_grant_the_slots_of_a_stalled_node() {
+    assert_like_one_node(seeds().map(Scenario::of_returning_arbiter));
+}

@@ -84,6 +84,8 @@ pub(super) struct Scenario {
     pub(super) fault: Fault,
     pub(super) faulty_node: usize,
     pub(super) during: Range<Duration>,
+    /// A stall of node 0 before the first request, if that is not the faulty node.
+    pub(super) earlier_stall: Range<Duration>,
 }
 
 impl Role {
@@ -117,6 +119,7 @@ impl Scenario {
             // Node 0 is an arbiter.
             faulty_node: pick(rng, &[0, 0, 1, nodes - 1]),
             during: from..from + lasts * MS,
+            earlier_stall: Range::default(),
         };
         scenario.add_clients(rng);
         if fault == Fault::Stall {
@@ -142,6 +145,7 @@ impl Scenario {
             fault,
             faulty_node: 0,
             during: from..from + 2 * SECOND,
+            earlier_stall: Range::default(),
         };
         for (client, after) in (0..).zip(bursts) {
             let burst = Arrival {
@@ -156,6 +160,30 @@ impl Scenario {
             scenario.add(rng, burst, 3 * scenario.allowance(1), None);
         }
         scenario.stagger(rng);
+        scenario
+    }
+
+    /// Returns a scenario in which a node holds all slots of a client, and stalls while node 0 recovers from an earlier stall.
+    pub(super) fn of_returning_arbiter(seed: u64) -> Self {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let mut scenario = Self::of_arbiter(seed, Fault::Stall, "12 concurrent", &[]);
+        let resumed_at = START + 2_100 * MS;
+        let from = resumed_at + rng.random_range(3_500..4_900) * MS;
+        (scenario.earlier_stall, scenario.during) = (START..resumed_at, from..from + 2 * SECOND);
+        scenario.faulty_node = rng.random_range(1..scenario.nodes);
+        let request = |at| Arrival {
+            at,
+            node: 0,
+            client: 0,
+            role: Role::Returning,
+            cost: 1,
+            lasts: 6 * SECOND,
+            fails: true,
+        };
+        scenario.add(rng, request(from - SECOND), 12, Some(scenario.faulty_node));
+        for step in 1..10 {
+            scenario.add(rng, request(from + step * 200 * MS), 6, None);
+        }
         scenario
     }
 
