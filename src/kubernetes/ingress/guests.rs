@@ -137,6 +137,8 @@ pub(super) fn confine(
                 route.tiers.insert(host, tier);
                 continue;
             }
+            // The guest that would take all requests loses its routes.
+            Change::Replace if tenancy.is_exclusive => continue,
             Change::Replace => {
                 route.hostnames.retain(|other| *other != host);
                 continue;

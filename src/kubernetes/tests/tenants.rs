@@ -182,7 +182,9 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
                 let is_silent = !events(&cluster).contains("of another namespace matches too");
                 // No Event is due for the requests that no Ingress of the host had a backend for.
                 let name = text(&before["route"]["name"]);
-                let has_backend = older.iter().any(|one| one.contains("defaultBackend"));
+                // The default backend of a canary serves no requests.
+                let serves_rest = |one: &String| one.contains("defaultBackend") && !one.contains("/canary");
+                let has_backend = older.iter().any(serves_rest);
                 let is_default = name.contains("_default") || (name.contains("-default") && !has_backend);
                 assert!(
                     !is_silent || is_default,
@@ -205,6 +207,21 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
         }
     }
     assert!(guarded > 50 && added > 5, "{guarded} {added}");
+}
+
+#[test]
+fn an_excluded_guest_does_not_replace_the_404_or_the_root_redirect_of_a_host() {
+    let mut cluster = cluster(&[ingress("web", "app-root: /admin", "a.test/admin one", "")]);
+    cluster.options.has_exclusive_hosts = true;
+    let [before, after] = [String::new(), guest("", "a.test/")].map(|objects| {
+        if !objects.is_empty() {
+            cluster.put(&objects);
+        }
+        cluster.settle();
+        ["a.test/", "a.test/other"].map(|request| handling(&cluster, request).unwrap())
+    });
+    assert_eq!(before[0]["route"]["redirect"]["path"], "/admin");
+    assert_eq!(before, after);
 }
 
 #[test]
