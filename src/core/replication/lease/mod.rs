@@ -4,8 +4,8 @@
 //!
 //! In reading order: `account` and `ledger` (the rules of a holder and of an arbiter, which `model` checks), `holder`
 //! (accounts applied to rows and waiting requests), `link` and `peers` (probes, arbiters and batching), `monitor` and
-//! `handover` (stalls, and changes of arbiters), `health` (reports for operators), `pools`, `pool_holder`, `pool_ledger`
-//! and `saved_levels` (token buckets and concurrency limits, which `pool_model` checks).
+//! `handover` (stalls, and changes of arbiters), `health` (reports for operators), `pools`, `pool_holder`, `pool_ledger`,
+//! `pool_entry` and `saved_levels` (token buckets and concurrency limits, which `pool_model` checks).
 //! The sizes of leases are in `limit/lease.rs`.
 
 mod account;
@@ -18,6 +18,7 @@ mod link;
 mod model;
 mod monitor;
 mod peers;
+mod pool_entry;
 mod pool_holder;
 mod pool_ledger;
 #[cfg(test)]

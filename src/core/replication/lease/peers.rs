@@ -14,7 +14,6 @@ use crate::replication::outbox::{LeaseBatch, Outbox};
 use crate::replication::pacing::Pacer;
 
 use super::link::Link;
-use super::pools::WRITE_OFF_AFTER;
 
 /// A cluster has one arbiter for this many nodes. With few arbiters the requests of a node share datagrams, and an arbiter
 /// does little more per key than every node does to merge its count: docs/internals/adr/0024.
@@ -33,6 +32,8 @@ const OVERLAP_LASTS: Duration = Duration::from_millis(100);
 const LAGGING_INTERVAL: Duration = Duration::from_millis(50);
 /// Added to the time in which counts settle, for the scheduling delays of the nodes.
 const SETTLING_MARGIN: Duration = Duration::from_millis(10);
+/// The slots of a silent node are written off after this time, even if other nodes still hear from it.
+pub(super) const WRITE_OFF_AFTER: Duration = Duration::from_secs(4);
 
 /// See the module.
 pub(super) struct Peers {

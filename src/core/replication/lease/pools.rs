@@ -14,6 +14,7 @@ use crate::replication::pacing::Pacer;
 
 use super::Leases;
 use super::ledger::Cluster;
+use super::peers::WRITE_OFF_AFTER;
 use super::pool_holder::{PoolHolder, Trigger};
 use super::pool_ledger::{PoolCluster, PoolLedger};
 use super::saved_levels::{Saved, SavedLevels, registers};
@@ -23,8 +24,6 @@ use super::table::Table;
 const IMPLICIT_PAUSE: Duration = Duration::from_secs(1);
 /// All holders have reported to a new arbiter after this time: membership declares a crashed node dead in about 3 s.
 const SUCCESSION_LASTS: Duration = Duration::from_secs(5);
-/// The slots of a silent node are written off after this time, even if other nodes still hear from it.
-pub(super) const WRITE_OFF_AFTER: Duration = Duration::from_secs(4);
 /// A lagging node drops grants, and repeats its request late. Ledgers last this much longer, so that they can repeat the grant.
 const LAGGING_PATIENCE: Duration = Duration::from_secs(3);
 /// A standby forgets a report that has not been repeated for this long.

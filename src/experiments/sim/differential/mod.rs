@@ -11,6 +11,7 @@ mod scenario;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use self::run::Run;
 use self::scenario::{Fault, MS, SECOND, Scenario};
 
 /// The seeds of an ordinary test run.
@@ -41,6 +42,11 @@ fn seeds() -> Range<u64> {
 
 /// Plays the `scenarios`, and fails after the last one if any differs from one node.
 fn assert_like_one_node(scenarios: impl Iterator<Item = Scenario>) {
+    assert_like_one_node_and(scenarios, |_, _| {});
+}
+
+/// Also hands each run of a cluster to `check`.
+fn assert_like_one_node_and(scenarios: impl Iterator<Item = Scenario>, check: impl Fn(&Scenario, &Run)) {
     let mut failed = Vec::new();
     for scenario in scenarios {
         let (single, cluster) = (run::play(&scenario, 1), run::play(&scenario, scenario.nodes));
@@ -48,6 +54,7 @@ fn assert_like_one_node(scenarios: impl Iterator<Item = Scenario>) {
         for (kind, first) in &findings {
             println!("seed {seed}: {kind}: {first}\n    {scenario}");
         }
+        check(&scenario, &cluster);
         failed.extend((!findings.is_empty()).then_some(seed));
     }
     assert!(failed.is_empty(), "seeds {failed:?} differ from one node");
@@ -74,12 +81,11 @@ fn nodes_that_replace_a_stalled_arbiter_at_different_times_charge_each_token_onc
 fn a_throttled_arbiter_is_replaced_even_if_it_keeps_up_with_its_messages() {
     let bursts = [10, 1_010, 1_330, 1_660].map(|millis| millis * MS);
     let scenarios = seeds().map(|seed| Scenario::of_arbiter(seed, Fault::SlowNode, "12 concurrent", &bursts));
-    assert_like_one_node(scenarios.inspect(|scenario| {
-        let cluster = run::play(scenario, scenario.nodes);
+    assert_like_one_node_and(scenarios, |scenario, cluster| {
         let first_second = scenario.during.start..scenario.during.start + SECOND;
         let is_replaced = cluster.changes.iter().any(|at| first_second.contains(at));
         assert!(is_replaced && cluster.is_reported, "{scenario}");
-    }));
+    });
 }
 
 #[test]
