@@ -19,6 +19,8 @@ use crate::counting::{Action, Demand};
 const CALLS: usize = 30;
 /// The number of replicas, the limit, and the cost of a call.
 const CASES: [(usize, u64, u64); 5] = [(3, 2, 1), (3, 20, 1), (3, 100, 7), (10, 5, 1), (10, 10, 3)];
+/// With these seeds, a timeout on one of ten replicas exhausts the limit while two others have yet to use their leases.
+const MUTUAL_DENIAL_SEEDS: [u64; 3] = [379, 438, 2_284];
 const KEY: KeyHash = KeyHash(7);
 
 /// A replica with its own runtime, so that its calls run only when the test lets them.
@@ -219,7 +221,7 @@ fn a_burst_gets_exactly_the_limit_and_all_its_hits_are_counted() {
 fn lease_timeouts_add_at_most_one_call_each_and_never_reduce_the_limit() {
     let mut all_timeouts = 0;
     for (count, limit, cost) in CASES {
-        for seed in 0..30 {
+        for seed in (0..30).chain(MUTUAL_DENIAL_SEEDS) {
             let mut replicas = Replicas::new(count, limit);
             let admitted = replicas.burst(cost, true, &mut StdRng::seed_from_u64(seed));
             let overdue = |replica: &Replica| replica.judge.metrics().confirmations().overdue();

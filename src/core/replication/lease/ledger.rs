@@ -370,11 +370,14 @@ impl Ledger {
     ) -> LeaseGrant {
         let entry = self.entry(node);
         let report = entry.map(|entry| entry.report.val).unwrap_or_default();
+        // After a timeout the spent hits can exceed the room. Two nodes would then deny their covered requests because of each other.
+        let spent = total.spent.min(self.room);
+        let others = spent.saturating_sub(self.balance(node, cluster, now).spent);
         LeaseGrant {
             serial: report.serial,
             term: report.term,
             lease: entry.map_or(0, |entry| entry.lease),
-            others: (total.spent - self.balance(node, cluster, now).spent).min(COUNT_MAX),
+            others: others.min(COUNT_MAX),
             verdict,
         }
     }
