@@ -127,6 +127,12 @@ impl Counters {
             .for_live_in(0, u32::MAX, |row| self.rows.slot(row.slot).revoke_lease());
     }
 
+    /// Lowers every explicit lease to [`lease::lagging_bound`].
+    pub(crate) fn shorten_leases(&self) {
+        self.rows
+            .for_live_in(0, u32::MAX, |row| self.rows.slot(row.slot).shorten_lease());
+    }
+
     /// Raises the lease of `row` to `own` hits and this node's part of the remaining ones.
     #[deprecated(note = "`Replication` obtains leases from the arbiter of each key")]
     pub fn confirm(&self, row: RowRef, own: u64) {

@@ -512,6 +512,18 @@ impl Slot {
         });
     }
 
+    /// Lowers an explicit lease to the bound of a lagging node.
+    pub(super) fn shorten_lease(&self) {
+        let (epoch, most) = (self.epoch(), lease::lagging_bound(self.state().own()));
+        update(&self.allowance, epoch, |word| {
+            if word & LEASED == 0 {
+                word
+            } else {
+                word & !OWN_MAX | most.min(word & OWN_MAX)
+            }
+        });
+    }
+
     /// Replaces the lease of the tenant of `epoch`.
     pub(super) fn set_lease(&self, epoch: u32, lease: Lease) {
         let word = LEASED | lease.others.min(OTHERS_MAX) << OTHERS_SHIFT | lease.ceiling.min(OWN_MAX);

@@ -39,7 +39,13 @@ impl Leases {
             (self.lags, self.last_lag) = (self.lags + u64::from(!was_lagging), Some(now.wall));
         }
         let condition = self.peers.delay_return(condition, now.monotonic);
-        self.needs_review |= self.peers.set_condition(condition, known.origins, now);
+        let has_changed = self.peers.set_condition(condition, known.origins, now);
+        if has_changed && self.peers.states_lag(OWN) {
+            // Arbiters now derive a smaller lease from this node's counts.
+            known.counters.shorten_leases();
+            self.are_counts_due = true;
+        }
+        self.needs_review |= has_changed;
     }
 
     /// Returns whether requests may use leases: not right after a stall.
@@ -47,9 +53,9 @@ impl Leases {
         self.monitor.is_running()
     }
 
-    /// Returns whether the arbiters have changed, and resets that. The new ones need all counts at once.
-    pub(in crate::replication) fn take_handover(&mut self) -> bool {
-        std::mem::take(&mut self.has_handed_over)
+    /// Returns whether the arbiters need all counts at once, and resets that: they have changed, or this node has begun to lag.
+    pub(in crate::replication) fn take_counts_due(&mut self) -> bool {
+        std::mem::take(&mut self.are_counts_due)
     }
 
     pub(in crate::replication) fn handovers(&self) -> u64 {
@@ -76,8 +82,9 @@ impl Leases {
         if arbiters.contains(&OWN) && !self.arbiters.is_empty() {
             self.allocates_from = now.monotonic + self.peers.settling_time();
         }
-        self.has_handed_over = !self.arbiters.is_empty();
-        self.handovers += u64::from(self.has_handed_over);
+        let is_handover = !self.arbiters.is_empty();
+        self.are_counts_due |= is_handover;
+        self.handovers += u64::from(is_handover);
         self.arbiters = arbiters;
         self.ledgers.retain(|row| self.peers.arbiter(row.key) == OWN);
         self.ledgers.values_mut().for_each(super::Ledger::distrust_all);

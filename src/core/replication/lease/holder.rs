@@ -6,8 +6,10 @@ use crate::limit::lease::{self, Lease};
 use crate::limit::{Counters, Demand, Now, RowKey, RowRef, RowView, SyncMode};
 use crate::replication::codec::{LeaseGrant, LeaseMessage, Verdict};
 use crate::replication::log::OriginIndex;
+use crate::replication::origin::OWN;
 
 use super::account::{Account, Serials, Usage};
+use super::peers::Peers;
 use super::{Leases, backoff};
 
 /// An account, and the state of its request.
@@ -21,11 +23,17 @@ pub(super) struct Holding {
 impl Holding {
     /// Follows a change of the arbiter, and returns whether there is one. That voids the outstanding request and the grants in
     /// transit. The new arbiter has no ledger, so the caller must apply the lower lease of the account.
-    fn follow(&mut self, arbiter: OriginIndex, reading: &Reading, nodes: u64, serials: &mut Serials) -> bool {
+    fn follow(
+        &mut self,
+        arbiter: OriginIndex,
+        reading: &Reading,
+        peers: &Peers,
+        serials: &mut Serials,
+    ) -> bool {
         let has_changed = self.arbiter != arbiter;
         if has_changed {
             *self = Self {
-                account: Account::open(reading.ceiling_without_ledger(nodes), serials),
+                account: Account::open(reading.ceiling_without_ledger(peers), serials),
                 arbiter,
                 attempts: 0,
             };
@@ -89,8 +97,8 @@ impl Reading {
     }
 
     /// Returns the lease, lowered to the bound that an arbiter without a ledger derives from the count.
-    fn ceiling_without_ledger(&self, nodes: u64) -> u64 {
-        let most = lease::upper_bound(self.view.own, self.room, nodes);
+    fn ceiling_without_ledger(&self, peers: &Peers) -> u64 {
+        let most = lease::upper_bound(self.view.own, self.room, peers.nodes(), peers.states_lag(OWN));
         self.lease.ceiling.min(most)
     }
 
@@ -177,7 +185,7 @@ impl Leases {
             };
             let arbiter = self.peers.arbiter(reading.view.key.key);
             if let Some(holding) = self.holdings.get_mut(&row)
-                && holding.follow(arbiter, &reading, nodes, &mut self.serials)
+                && holding.follow(arbiter, &reading, &self.peers, &mut self.serials)
             {
                 let (ceiling, others) = (holding.account.lease(), reading.lease.others);
                 counters.set_lease(row, Lease { ceiling, others });
@@ -307,12 +315,12 @@ impl Leases {
             arbiter,
             attempts: 0,
         });
-        holding.follow(arbiter, &reading, self.peers.nodes(), serials);
+        holding.follow(arbiter, &reading, &self.peers, serials);
         let account = &mut holding.account;
         if reading.lease.ceiling.max(usage.count + usage.demand.covered) < account.lease()
             && counters.lease(row).is_some()
         {
-            // A change of the rules has revoked the lease.
+            // A change of the rules, or the start of a lag, has lowered the lease.
             *account = Account::open(reading.lease.ceiling.max(usage.count), serials);
         }
         let had_request = account.has_request();
@@ -383,7 +391,7 @@ impl Leases {
         );
         while let Some((row, _)) = self.holdings.pop_idle(cutoff) {
             if let Some(reading) = Reading::of(counters, row, nodes, now) {
-                let ceiling = reading.ceiling_without_ledger(nodes);
+                let ceiling = reading.ceiling_without_ledger(&self.peers);
                 counters.set_lease(row, Lease { ceiling, others: 0 });
             }
         }

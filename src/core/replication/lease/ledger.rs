@@ -20,6 +20,8 @@ pub(super) struct Cluster<'a> {
     pub(super) reachable: &'a [OriginIndex],
     /// Those of them that answer late. No request waits for their leases, which count as spent.
     pub(super) lagging: &'a [OriginIndex],
+    /// Returns whether a node states that it lags, and so keeps a smaller lease. Unlike `lagging`, it also covers the arbiter.
+    pub(super) states_lag: &'a dyn Fn(OriginIndex) -> bool,
     /// The number of nodes that hold implicit leases, reachable or not.
     pub(super) nodes: u64,
     /// The longest that a reachable node takes to answer.
@@ -271,7 +273,8 @@ impl Ledger {
             + report
                 .wanted
                 .saturating_sub(self.balance(node, cluster, now).spent);
-        let spare = lease::spare(report.wanted, spent, room, cluster.nodes);
+        let is_lagging = (cluster.states_lag)(node);
+        let spare = lease::spare(report.wanted, spent, room, cluster.nodes, is_lagging);
         if outlook.has_spare {
             // Only waiting requests get the implicit leases of silent nodes, which use them again when they return.
             let silent = cluster.nodes.saturating_sub(cluster.reachable.len() as u64);
@@ -407,7 +410,7 @@ impl Ledger {
         let count = self.counts.get(&node);
         let entry = self.entry(node);
         let spent = count.max(entry.map_or(0, |entry| entry.spent(now)));
-        let assumed = || lease::upper_bound(count, self.room, cluster.nodes);
+        let assumed = || lease::upper_bound(count, self.room, cluster.nodes, (cluster.states_lag)(node));
         let leased = match entry {
             // The lease of a node that has just asked is not written off, or it could be granted again and again.
             Some(entry) if cluster.reachable.binary_search(&node).is_err() => {

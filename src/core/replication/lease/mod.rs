@@ -80,7 +80,7 @@ pub(super) struct Leases {
     monitor: Monitor,
     /// As of the last review.
     arbiters: Vec<OriginIndex>,
-    has_handed_over: bool,
+    are_counts_due: bool,
     handovers: u64,
     foreign_report_at: Option<Duration>,
     /// Ledgers collect reports until then, and grant nothing.
@@ -116,7 +116,7 @@ impl Leases {
             peers: Peers::default(),
             monitor: Monitor::default(),
             arbiters: Vec::new(),
-            has_handed_over: false,
+            are_counts_due: false,
             handovers: 0,
             foreign_report_at: None,
             allocates_from: Duration::ZERO,
@@ -266,6 +266,7 @@ impl Leases {
         let cluster = Cluster {
             reachable: self.peers.reachable(),
             lagging: self.peers.lagging(),
+            states_lag: &|node| self.peers.states_lag(node),
             nodes: self.peers.nodes(),
             timeout: self.peers.timeout(),
             retry_interval: &|node| self.peers.retry_interval(node),

@@ -251,6 +251,15 @@ impl Peers {
         }
     }
 
+    /// Returns whether `node`, which can be this one, has announced that it lags.
+    pub(super) fn states_lag(&self, node: OriginIndex) -> bool {
+        if node == OWN {
+            self.condition == Condition::Lagging
+        } else {
+            self.lagging.binary_search(&node).is_ok()
+        }
+    }
+
     /// Returns whether this node is lagging, and its arbiters are not.
     pub(super) fn is_lagging_alone(&self) -> bool {
         let is_prompt = |node| {

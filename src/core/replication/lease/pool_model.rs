@@ -116,6 +116,7 @@ impl Pooling {
                     cluster: Cluster {
                         reachable: &reachable,
                         lagging: &[],
+                        states_lag: &|_| false,
                         nodes: self.nodes as u64,
                         timeout: Duration::from_secs(1),
                         retry_interval: &|_| Duration::from_secs(1),

@@ -287,6 +287,7 @@ impl Leases {
                 } else {
                     lagging
                 },
+                states_lag: &|node| self.peers.states_lag(node),
                 nodes: self.peers.nodes(),
                 timeout: self.peers.timeout(),
                 retry_interval: &|node| self.peers.retry_interval(node),

@@ -103,7 +103,7 @@ impl Replication {
             origins: &self.origins,
         };
         self.leases.flush(known, &mut self.outbox, now);
-        if self.leases.take_handover() {
+        if self.leases.take_counts_due() {
             self.next_tick = now.monotonic;
         }
         if self.leases.take_urgent_levels(now) {

@@ -17,7 +17,7 @@ use self::scenario::{Fault, MS, SECOND, Scenario};
 /// The seeds of an ordinary test run.
 const SEEDS: Range<u64> = 0..56;
 /// Further seeds of that run, for faults that are rare.
-const RARE_SEEDS: [u64; 13] = [
+const RARE_SEEDS: [u64; 14] = [
     1_290,   // late grants on a slow node
     2_088,   // a timeout in a new window
     11_154,  // partial grants
@@ -31,6 +31,7 @@ const RARE_SEEDS: [u64; 13] = [
     62_191,  // slots on one of several lagging nodes
     74_384,  // a previous arbiter's lease for a request that waits for another limit
     111_273, // a request that others overtake in a sliding window
+    406_674, // the lease that an arbiter assumes for a lagging node
 ];
 
 fn seeds() -> Range<u64> {
@@ -91,4 +92,12 @@ fn a_throttled_arbiter_is_replaced_even_if_it_keeps_up_with_its_messages() {
 #[test]
 fn a_recovered_arbiter_does_not_grant_the_slots_of_a_stalled_node() {
     assert_like_one_node(seeds().map(Scenario::of_returning_arbiter));
+}
+
+#[test]
+fn a_lagging_node_withholds_at_most_a_quarter_of_its_hits_from_a_client() {
+    assert_like_one_node_and(seeds().map(Scenario::of_idle_lease), |scenario, cluster| {
+        let admitted = cluster.answers.iter().filter(|answer| answer.is_admitted());
+        assert!((90..=100).contains(&admitted.count()), "{scenario}");
+    });
 }

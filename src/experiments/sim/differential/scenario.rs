@@ -187,6 +187,28 @@ impl Scenario {
         scenario
     }
 
+    /// Returns a scenario in which a client uses 40 of its 100 hits on the arbiter, and the rest on other nodes while that one lags.
+    pub(super) fn of_idle_lease(seed: u64) -> Self {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let mut scenario = Self::of_arbiter(seed, Fault::SlowNode, "100/hour", &[]);
+        let request = |at| Arrival {
+            at,
+            node: 0,
+            client: 0,
+            role: Role::Returning,
+            cost: 1,
+            lasts: MS,
+            fails: true,
+        };
+        let from = scenario.during.start;
+        scenario.add(rng, request(from - 500 * MS), 40, Some(0));
+        let at = from + rng.random_range(10..1_500) * MS;
+        for node in 1..scenario.nodes {
+            scenario.add(rng, request(at), 60, Some(node));
+        }
+        scenario
+    }
+
     /// Returns the rules after [`Fault::Rewrite`] or [`Fault::LowerRate`].
     pub(super) fn changed_rules(&self) -> Vec<Rule> {
         let mut rules = self.rules.clone();
