@@ -5,7 +5,7 @@
 //! In reading order: `account` and `ledger` (the rules of a holder and of an arbiter, which `model` checks), `holder`
 //! (accounts applied to rows and waiting requests), `link` and `peers` (probes, arbiters and batching), `monitor` and
 //! `handover` (stalls, and changes of arbiters), `health` (reports for operators), `pools`, `pool_holder`, `pool_ledger`,
-//! `pool_entry` and `saved_levels` (token buckets and concurrency limits, which `pool_model` checks).
+//! `pool_entry`, `standby` and `saved_levels` (token buckets and concurrency limits, which `pool_model` checks).
 //! The sizes of leases are in `limit/lease.rs`.
 
 mod account;
@@ -25,6 +25,7 @@ mod pool_ledger;
 mod pool_model;
 mod pools;
 mod saved_levels;
+mod standby;
 mod table;
 
 use std::collections::BTreeSet;

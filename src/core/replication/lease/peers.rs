@@ -47,6 +47,8 @@ pub(super) struct Peers {
     /// The arbiters with their hashes, and those that peers would choose without this node.
     arbiters: Vec<(OriginIndex, u64)>,
     standbys: Vec<(OriginIndex, u64)>,
+    /// The next two peers that would arbitrate.
+    reserves: Vec<OriginIndex>,
     /// Of this node, as it was last announced.
     condition: Condition,
     announced_at: Duration,
@@ -83,6 +85,7 @@ impl Default for Peers {
             lagging: Vec::new(),
             arbiters: Vec::new(),
             standbys: Vec::new(),
+            reserves: Vec::new(),
             condition: Condition::Ready,
             announced_at: Duration::ZERO,
             changed_at: UnixMillis(0),
@@ -156,6 +159,11 @@ impl Peers {
         };
         let arbiters = appoint(&candidates);
         candidates.retain(|(node, _)| *node != OWN);
+        let reserves = candidates.iter().map(|(node, _)| *node);
+        self.reserves = reserves
+            .filter(|node| !self.has_legacy && arbiters.iter().all(|(arbiter, _)| arbiter != node))
+            .take(2)
+            .collect();
         (self.arbiters, self.standbys) = (arbiters, appoint(&candidates));
         let lagging = self
             .links
@@ -181,6 +189,13 @@ impl Peers {
     /// Returns the arbiter of a client if this node fails.
     pub(super) fn standby(&self, key: KeyHash) -> Option<OriginIndex> {
         choose(&self.standbys, key)
+    }
+
+    /// Returns the arbiter of a client if its standby fails as well. On a node that does not arbitrate the client, the standby
+    /// is the current arbiter.
+    pub(super) fn second_standby(&self, key: KeyHash) -> Option<OriginIndex> {
+        let first = self.standby(key);
+        self.reserves.iter().copied().find(|node| Some(*node) != first)
     }
 
     /// Returns whether this node has left a client to another arbiter, which all peers learn with its next frame.
@@ -321,7 +336,8 @@ impl Peers {
     }
 
     pub(super) fn standbys(&self) -> Vec<OriginIndex> {
-        self.standbys.iter().map(|(node, _)| *node).collect()
+        let first = self.standbys.iter().map(|(node, _)| node);
+        first.chain(&self.reserves).copied().collect()
     }
 
     pub(super) fn link(&self, peer: OriginIndex) -> Option<&Link> {

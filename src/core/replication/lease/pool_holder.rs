@@ -1,7 +1,7 @@
 //! This node as a holder of token buckets and concurrency limits: when it reports, and to whom.
 //!
 //! Reports that no request waits for are in the background. An arbiter gets only a window of those at a time, so they cannot
-//! delay the others for long. An arbiter also reports its own slots to its standby, which cannot poll it during a stall.
+//! delay the others for long.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -10,7 +10,6 @@ use crate::limit::pool::{Pool, PoolGrant, PoolKey, PoolRecall, PoolReport, Shape
 use crate::limit::{Counters, Now};
 use crate::replication::codec::{Condition, LeaseMessage};
 use crate::replication::log::OriginIndex;
-use crate::replication::origin::OWN;
 
 use super::table::Table;
 use super::{Leases, backoff};
@@ -18,8 +17,6 @@ use super::{Leases, backoff};
 /// Queued requests repeat their report this often, in case a grant was lost or the arbiter has failed. Background reports are
 /// repeated no sooner.
 const PARKED_INTERVAL: Duration = Duration::from_millis(250);
-/// A report to the standby is repeated after this time, with the arbiter's next poll of idle holders.
-const STANDBY_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The state of [`Leases`] as a holder of pools.
 #[derive(Default)]
@@ -35,16 +32,6 @@ struct Holding {
     /// Reports since the last grant.
     attempts: u32,
     is_deferred: bool,
-    standby: Option<Box<StandbyReport>>,
-}
-
-/// The last report to a standby.
-#[derive(Clone, Copy)]
-struct StandbyReport {
-    node: OriginIndex,
-    shape: Shape,
-    slots: u64,
-    at: Duration,
 }
 
 /// The reason for looking at a pool.
@@ -123,7 +110,7 @@ impl Leases {
             has_account.then(|| self.review_account(counters, (key, pool, sharing), trigger, now))
         });
         let Some(Review { report, timer, slots }) = review.flatten() else {
-            self.report_to_standby(counters, key, None, now);
+            self.report_to_standbys(counters, key, None, now);
             return self.pools.holder.holdings.remove(&key);
         };
         let timer = timer.map(|after| now.monotonic.saturating_add(after));
@@ -132,7 +119,7 @@ impl Leases {
         if let Some(report) = report {
             self.send_pool(arbiter, key, LeaseMessage::PoolReport(report), now);
         }
-        self.report_to_standby(counters, key, slots.filter(|_| arbiter == OWN), now);
+        self.report_to_standbys(counters, key, slots, now);
     }
 
     fn review_account(
@@ -151,7 +138,6 @@ impl Leases {
             arbiter,
             attempts: 0,
             is_deferred: false,
-            standby: None,
         });
         if std::mem::replace(&mut holding.arbiter, arbiter) != arbiter {
             (holding.attempts, holding.is_deferred) = (0, false);
@@ -195,52 +181,6 @@ impl Leases {
         };
         let slots = pool.slots_beyond_implicit(sharing);
         Review { report, timer, slots }
-    }
-
-    /// Tells the standby of `key` the `slots` that this node has leased to itself, or that there are none any more.
-    fn report_to_standby(
-        &mut self,
-        counters: &Counters,
-        key: PoolKey,
-        slots: Option<(Shape, u64)>,
-        now: Now,
-    ) {
-        let Some(holding) = self.pools.holder.holdings.get_mut(&key) else {
-            return;
-        };
-        let at = now.monotonic;
-        let next = slots.and_then(|(shape, slots)| {
-            let node = self.peers.standby(key.key)?;
-            Some(StandbyReport {
-                node,
-                shape,
-                slots,
-                at,
-            })
-        });
-        let last = holding.standby.as_deref().copied();
-        let is_known = |(last, next): (StandbyReport, StandbyReport)| {
-            (last.node, last.slots) == (next.node, next.slots) && at < last.at + STANDBY_INTERVAL
-        };
-        if last.zip(next).is_some_and(is_known) {
-            return;
-        }
-        holding.standby = next.map(Box::new);
-        let is_replaced = |last: &StandbyReport| next.is_some_and(|next| next.node == last.node);
-        let withdrawn = last.filter(|last| !is_replaced(last) && self.peers.link(last.node).is_some());
-        for sent in withdrawn
-            .map(|last| StandbyReport { slots: 0, ..last })
-            .into_iter()
-            .chain(next)
-        {
-            let report = PoolReport {
-                shape: sent.shape,
-                serial: counters.pools().next_serial(),
-                used: sent.slots.cast_signed(),
-                ..PoolReport::default()
-            };
-            self.send_pool(sent.node, key, LeaseMessage::PoolReport(report), now);
-        }
     }
 
     pub(super) fn handle_pool_grant(

@@ -64,8 +64,8 @@ pub(super) struct PoolCluster<'a> {
     pub(super) cluster: Cluster<'a>,
     /// The nodes that do not answer, but whose requests may still hold slots.
     pub(super) suspects: &'a [OriginIndex],
-    /// A previous arbiter, and the slots that it last leased to itself.
-    pub(super) predecessor: Option<(OriginIndex, u64)>,
+    /// Returns the slots that a node has reported to this one as its standby.
+    pub(super) standby_slots: &'a dyn Fn(OriginIndex) -> u64,
 }
 
 impl PoolLedger {
@@ -260,11 +260,11 @@ impl PoolLedger {
         };
         let nodes = view.cluster.reachable.iter().chain(suspects);
         nodes.fold(0, |sum: u64, node| {
-            let is_unreported = |(previous, _): &(_, u64)| previous == node && !self.has_reported(*node);
-            let inherited = view
-                .predecessor
-                .filter(is_unreported)
-                .map_or(0, |(_, slots)| slots);
+            let inherited = if self.is_unknown(*node) {
+                (view.standby_slots)(*node)
+            } else {
+                0
+            };
             sum.saturating_add(self.lease_of(*node, view.cluster).max(inherited))
         })
     }

@@ -122,7 +122,7 @@ impl Pooling {
                         retry_interval: &|_| Duration::from_secs(1),
                     },
                     suspects: &[index(0)][..to],
-                    predecessor: standby.map(|(_, slots)| (index(0), slots)),
+                    standby_slots: &|node| standby.filter(|_| node == index(0)).map_or(0, |(_, slots)| slots),
                 };
                 let mut messages = Vec::new();
                 node.ledger.handle_report(index(from), &report, Now::default());

@@ -18,6 +18,7 @@ use super::peers::WRITE_OFF_AFTER;
 use super::pool_holder::{PoolHolder, Trigger};
 use super::pool_ledger::{PoolCluster, PoolLedger};
 use super::saved_levels::{Saved, SavedLevels, registers};
+use super::standby::Standby;
 use super::table::Table;
 
 /// Nodes use no implicit lease for this long after a change of membership, while arbiters recall those that do not fit.
@@ -26,8 +27,6 @@ const IMPLICIT_PAUSE: Duration = Duration::from_secs(1);
 const SUCCESSION_LASTS: Duration = Duration::from_secs(5);
 /// A lagging node drops grants, and repeats its request late. Ledgers last this much longer, so that they can repeat the grant.
 const LAGGING_PATIENCE: Duration = Duration::from_secs(3);
-/// A standby forgets a report that has not been repeated for this long.
-const PREDECESSOR_IDLE: Duration = Duration::from_secs(90);
 /// A refund is replicated once it shortens the refill by this much.
 const SAVED_STEP: Duration = Duration::from_millis(100);
 
@@ -49,8 +48,7 @@ pub(super) struct PoolLeases {
     levels: SavedLevels,
     /// Ledgers that have changed since their last allocation.
     unallocated: BTreeSet<PoolKey>,
-    /// The slots that the arbiters, for which this node is the standby, have leased to themselves.
-    predecessors: Table<PoolKey, Predecessor>,
+    pub(super) standby: Standby,
     /// As of the last review.
     nodes: u64,
     standbys: Vec<OriginIndex>,
@@ -72,13 +70,6 @@ struct Arbitrated {
     has_holds: bool,
 }
 
-#[derive(Clone, Copy)]
-struct Predecessor {
-    node: OriginIndex,
-    serial: u64,
-    slots: u64,
-}
-
 impl PoolLeases {
     pub(super) fn poll_holder_timeout(&self) -> Option<Duration> {
         self.holder.poll_timeout()
@@ -91,9 +82,7 @@ impl PoolLeases {
     /// `node` is gone, and its index may be reused.
     pub(super) fn forget(&mut self, node: OriginIndex) {
         self.ledgers.values_mut().for_each(|one| one.ledger.forget(node));
-        for gone in self.predecessors.values_mut().filter(|one| one.node == node) {
-            (gone.serial, gone.slots) = (0, 0);
-        }
+        self.standby.forget(node);
     }
 
     fn pause_implicit(&mut self, counters: &Counters, now: Now) {
@@ -107,33 +96,6 @@ impl PoolLeases {
             one.ledger.take_over();
         }
     }
-
-    fn note_predecessor(
-        &mut self,
-        counters: &Counters,
-        node: OriginIndex,
-        key: PoolKey,
-        report: &PoolReport,
-        now: Now,
-    ) {
-        let (serial, slots) = (report.serial, report.used.cast_unsigned());
-        if self.predecessors.len() >= counters.pools().capacity() {
-            // Most old entries are of slots that have been returned.
-            self.predecessors.pop_idle(now.monotonic);
-        }
-        if self.predecessors.len() < counters.pools().capacity() || self.predecessors.get(&key).is_some() {
-            let new = Predecessor { node, serial, slots };
-            let known = self.predecessors.touch(key, now.monotonic, || new);
-            let is_newer = if known.node == node {
-                serial > known.serial
-            } else {
-                slots > 0
-            };
-            if is_newer {
-                *known = new;
-            }
-        }
-    }
 }
 
 impl Leases {
@@ -144,7 +106,7 @@ impl Leases {
         if has_other_nodes {
             self.pools.pause_implicit(counters, now);
         }
-        let has_other_standbys = self.pools.standbys != standbys && self.arbiters.contains(&OWN);
+        let has_other_standbys = self.pools.standbys != standbys;
         self.pools.standbys = standbys;
         let is_succession = has_other_arbiters || has_other_nodes && nodes == 2;
         if is_succession {
@@ -206,8 +168,7 @@ impl Leases {
             .monotonic
             .saturating_sub(SAVED_FROM + self.peers.timeout() + patience);
         while self.pools.ledgers.pop_idle(cutoff).is_some() {}
-        let cutoff = now.monotonic.saturating_sub(PREDECESSOR_IDLE);
-        while self.pools.predecessors.pop_idle(cutoff).is_some() {}
+        self.handle_standby_tick(counters, now);
     }
 
     pub(super) fn handle_pool_report(
@@ -219,7 +180,11 @@ impl Leases {
         now: Now,
     ) {
         if (report.term, report.round) == (0, 0) && !report.shape.is_bucket() {
-            return self.pools.note_predecessor(counters, from, key, report, now);
+            let keys_max = counters.pools().capacity();
+            return self
+                .pools
+                .standby
+                .handle_report(from, key, report, keys_max, now.monotonic);
         }
         if !self.accepts_report(key.key, now) {
             return;
@@ -293,11 +258,10 @@ impl Leases {
                 retry_interval: &|node| self.peers.retry_interval(node),
             };
             let (suspects, mut messages) = (&suspects[..], Vec::new());
-            let predecessor = self.pools.predecessors.get(&key).map(|one| (one.node, one.slots));
             let view = PoolCluster {
                 cluster,
                 suspects,
-                predecessor,
+                standby_slots: &|node| self.pools.standby.slots_of(node, key),
             };
             if arbitrated.is_early && self.pools.levels.has_bucket(key) {
                 let shape = arbitrated.ledger.shape();

@@ -184,6 +184,7 @@ impl Checker<'_> {
             nodes,
             during,
             faulty_node,
+            arbiter_stall,
             ..
         } = self.scenario;
         let fault = admitted.iter().map(|answer| self.fault_of(answer)).max();
@@ -210,6 +211,12 @@ impl Checker<'_> {
             Fault::Rewrite if during.is_empty() => 0,
             Fault::Rewrite => size,
             Fault::Stall if during.start + DEAD_AFTER < during.end => size,
+            // Finding two silent nodes can outlast the wait for a lease, after which a node admits its first request.
+            Fault::Stall if during.start < arbiter_stall.end => {
+                let is_late = |answer: &&Answer| answer.at >= answer.request.at + LEASE_WAIT;
+                let late = admitted.iter().copied().filter(is_late);
+                grouped(late, |answer| answer.request.node).len() as u64
+            }
             Fault::Stall => {
                 let unsent = during.start - UNSENT_FOR..during.start;
                 let is_unsent =
@@ -377,6 +384,7 @@ impl Checker<'_> {
             round_trip,
             during,
             faulty_node,
+            arbiter_stall,
             ..
         } = self.scenario;
         if rules.iter().any(|rule| rule.options.hits.is_known_later()) {
@@ -392,6 +400,12 @@ impl Checker<'_> {
         for answer in &cluster.answers {
             let (request, waited) = (answer.request, answer.at - answer.request.at);
             let longest = match self.fault_of(answer) {
+                _ if request.node == 0
+                    && arbiter_stall.start <= answer.at
+                    && request.at < arbiter_stall.end =>
+                {
+                    continue;
+                }
                 Fault::None if self.scenario.fault == Fault::None => healthy,
                 // The nodes of a cluster recover one after the other.
                 Fault::None if self.meets_change(request.at..=answer.at) => healthy + timeouts,

@@ -101,3 +101,8 @@ fn a_lagging_node_withholds_at_most_a_quarter_of_its_hits_from_a_client() {
         assert!((90..=100).contains(&admitted.count()), "{scenario}");
     });
 }
+
+#[test]
+fn the_slots_of_a_stalled_node_stay_taken_if_the_arbiter_stalls_too() {
+    assert_like_one_node(seeds().map(Scenario::of_two_stalls));
+}

@@ -84,8 +84,8 @@ pub(super) struct Scenario {
     pub(super) fault: Fault,
     pub(super) faulty_node: usize,
     pub(super) during: Range<Duration>,
-    /// A stall of node 0 before the first request, if that is not the faulty node.
-    pub(super) earlier_stall: Range<Duration>,
+    /// A stall of node 0, if that is not the faulty node.
+    pub(super) arbiter_stall: Range<Duration>,
 }
 
 impl Role {
@@ -119,7 +119,7 @@ impl Scenario {
             // Node 0 is an arbiter.
             faulty_node: pick(rng, &[0, 0, 1, nodes - 1]),
             during: from..from + lasts * MS,
-            earlier_stall: Range::default(),
+            arbiter_stall: Range::default(),
         };
         scenario.add_clients(rng);
         if fault == Fault::Stall {
@@ -145,7 +145,7 @@ impl Scenario {
             fault,
             faulty_node: 0,
             during: from..from + 2 * SECOND,
-            earlier_stall: Range::default(),
+            arbiter_stall: Range::default(),
         };
         for (client, after) in (0..).zip(bursts) {
             let burst = Arrival {
@@ -166,10 +166,27 @@ impl Scenario {
     /// Returns a scenario in which a node holds all slots of a client, and stalls while node 0 recovers from an earlier stall.
     pub(super) fn of_returning_arbiter(seed: u64) -> Self {
         let rng = &mut SmallRng::seed_from_u64(!seed);
-        let mut scenario = Self::of_arbiter(seed, Fault::Stall, "12 concurrent", &[]);
         let resumed_at = START + 2_100 * MS;
         let from = resumed_at + rng.random_range(3_500..4_900) * MS;
-        (scenario.earlier_stall, scenario.during) = (START..resumed_at, from..from + 2 * SECOND);
+        Self::of_stalled_holder(seed, rng, START..resumed_at, from)
+    }
+
+    /// Returns a scenario in which a node holds all slots of a client, and stalls shortly before, with or shortly after node 0.
+    pub(super) fn of_two_stalls(seed: u64) -> Self {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let from = START + rng.random_range(2_000..2_100) * MS;
+        let at = from - 500 * MS + pick(rng, &[0, 250, 400, 500, 600, 750, 1_000]) * MS;
+        Self::of_stalled_holder(seed, rng, at..at + 2 * SECOND, from)
+    }
+
+    fn of_stalled_holder(
+        seed: u64,
+        rng: &mut SmallRng,
+        arbiter_stall: Range<Duration>,
+        from: Duration,
+    ) -> Self {
+        let mut scenario = Self::of_arbiter(seed, Fault::Stall, "12 concurrent", &[]);
+        (scenario.arbiter_stall, scenario.during) = (arbiter_stall, from..from + 2 * SECOND);
         scenario.faulty_node = rng.random_range(1..scenario.nodes);
         let request = |at| Arrival {
             at,
