@@ -1,8 +1,8 @@
 //! Copies of the slots that a node holds, for a new arbiter that cannot poll it during a stall.
 //!
 //! Two other nodes know the slots beyond a node's implicit lease. The first is the arbiter or, on the arbiter itself, its
-//! standby, and learns of each change at once. The second would arbitrate if the first failed too. It learns with the tick, so
-//! most short requests cause no message.
+//! standby, and learns of each change at once. The second would arbitrate if the first failed too. It learns of new slots with the
+//! tick, so most short requests cause no message.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -19,7 +19,7 @@ use crate::replication::origin::OWN;
 use super::Leases;
 use super::table::Table;
 
-/// A report is repeated after this time, with the arbiter's next poll of idle holders.
+/// A report is repeated after this time, for as long as its slots are held.
 const REPEAT_AFTER: Duration = Duration::from_secs(20);
 /// A standby forgets the reports for a key if none has arrived for this long.
 const FORGET_AFTER: Duration = Duration::from_secs(90);
@@ -32,25 +32,24 @@ type Slots = Option<(Shape, u64)>;
 /// Both sides of the reports to standbys.
 #[derive(Default)]
 pub(super) struct Standby {
-    sent: BTreeMap<(PoolKey, Rank), Sent>,
+    sent: Table<(PoolKey, Rank), Sent>,
     /// The slots that second standbys have yet to learn, and the key at which the last tick stopped.
-    unsent: BTreeMap<PoolKey, Slots>,
+    unsent: BTreeMap<PoolKey, (Shape, u64)>,
     cursor: Option<PoolKey>,
     received: Table<PoolKey, SmallVec<[Received; 1]>>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Rank {
     First,
     Second,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 struct Sent {
     node: OriginIndex,
     shape: Shape,
     slots: u64,
-    at: Duration,
 }
 
 struct Received {
@@ -94,14 +93,18 @@ impl Standby {
 
     /// `node` is gone, and its index may be reused.
     pub(super) fn forget(&mut self, node: OriginIndex) {
-        self.sent.retain(|_, sent| sent.node != node);
+        for id in self.sent.keys() {
+            if self.sent.get(&id).is_some_and(|sent| sent.node == node) {
+                self.sent.remove(&id);
+            }
+        }
         for nodes in self.received.values_mut() {
             nodes.retain(|known| known.node != node);
         }
     }
 
     /// Removes the next keys of `unsent`, in turn.
-    fn take_unsent(&mut self) -> Vec<(PoolKey, Slots)> {
+    fn take_unsent(&mut self) -> Vec<(PoolKey, (Shape, u64))> {
         let from = self.cursor.map_or(Bound::Unbounded, Bound::Excluded);
         let keys = self.unsent.range((from, Bound::Unbounded)).chain(&self.unsent);
         let keys = keys.take(REPORTS_PER_TICK.min(self.unsent.len()));
@@ -117,74 +120,70 @@ impl Standby {
 impl Leases {
     /// This node now holds `slots` of `key`.
     pub(super) fn report_to_standbys(&mut self, counters: &Counters, key: PoolKey, slots: Slots, now: Now) {
-        let standby = &mut self.pools.standby;
-        if slots.is_some() || standby.sent.contains_key(&(key, Rank::Second)) {
-            standby.unsent.insert(key, slots);
+        if let Some(slots) = slots {
+            self.pools.standby.unsent.insert(key, slots);
         } else {
-            standby.unsent.remove(&key);
+            self.pools.standby.unsent.remove(&key);
+            self.update_standby(counters, (key, Rank::Second), None, now);
         }
         let slots = slots.filter(|_| self.peers.arbiter(key.key) == OWN);
-        self.report_to_standby(counters, (key, Rank::First), slots, now);
+        self.update_standby(counters, (key, Rank::First), slots, now);
     }
 
-    /// Reports to the second standbys, and drops old reports.
+    /// Reports to the second standbys, repeats old reports, and drops those that peers have not repeated.
     pub(super) fn handle_standby_tick(&mut self, counters: &Counters, now: Now) {
         for (key, slots) in self.pools.standby.take_unsent() {
-            self.report_to_standby(counters, (key, Rank::Second), slots, now);
+            self.update_standby(counters, (key, Rank::Second), Some(slots), now);
+        }
+        for id in self.pools.standby.sent.due(now.monotonic) {
+            if let Some(&sent) = self.pools.standby.sent.get(&id) {
+                self.record_and_send(counters, id, sent, now);
+            }
         }
         let cutoff = now.monotonic.saturating_sub(FORGET_AFTER);
         while self.pools.standby.received.pop_idle(cutoff).is_some() {}
     }
 
     /// Sends the `slots` if they are new to the standby, and withdraws them from its predecessor.
-    fn report_to_standby(
-        &mut self,
-        counters: &Counters,
-        (key, rank): (PoolKey, Rank),
-        slots: Slots,
-        now: Now,
-    ) {
-        let (sent, at) = (&mut self.pools.standby.sent, now.monotonic);
+    fn update_standby(&mut self, counters: &Counters, id: (PoolKey, Rank), slots: Slots, now: Now) {
+        let (key, rank) = id;
         let next = slots.and_then(|(shape, slots)| {
             let node = match rank {
                 Rank::First => self.peers.standby(key.key)?,
                 Rank::Second => self.peers.second_standby(key.key)?,
             };
-            Some(Sent {
-                node,
-                shape,
-                slots,
-                at,
-            })
+            Some(Sent { node, shape, slots })
         });
-        let is_known = |(last, next): (&Sent, Sent)| {
-            (last.node, last.slots) == (next.node, next.slots) && at < last.at + REPEAT_AFTER
-        };
-        if sent.get(&(key, rank)).zip(next).is_some_and(is_known) {
+        let last = self.pools.standby.sent.get(&id).copied();
+        if last == next {
             return;
         }
-        let last = match next {
-            Some(next) => sent.insert((key, rank), next),
-            None => sent.remove(&(key, rank)),
-        };
-        // A node can change its rank.
-        let is_standby = |node| {
-            let mut both = sent.range((key, Rank::First)..=(key, Rank::Second));
-            both.any(|(_, sent)| sent.node == node)
-        };
-        let withdrawn = last.filter(|last| !is_standby(last.node));
-        for sent in withdrawn
-            .map(|last| Sent { slots: 0, ..last })
-            .into_iter()
-            .chain(next)
-        {
-            let report = PoolReport {
-                shape: sent.shape,
-                serial: counters.pools().next_serial(),
-                used: sent.slots.cast_signed(),
-                ..PoolReport::default()
-            };
-            self.send_pool(sent.node, key, LeaseMessage::PoolReport(report), now);
+        match next {
+            Some(next) => self.record_and_send(counters, id, next, now),
+            None => self.pools.standby.sent.remove(&id),
         }
+        // A node can change its rank.
+        let current = [Rank::First, Rank::Second].map(|rank| self.pools.standby.sent.get(&(key, rank)));
+        let is_former = |last: &Sent| current.iter().flatten().all(|sent| sent.node != last.node);
+        if let Some(last) = last.filter(is_former) {
+            self.send_slots(counters, key, Sent { slots: 0, ..last }, now);
+        }
+    }
+
+    fn record_and_send(&mut self, counters: &Counters, id: (PoolKey, Rank), sent: Sent, now: Now) {
+        let table = &mut self.pools.standby.sent;
+        *table.get_or_insert(id, || sent) = sent;
+        table.set_timer(id, Some(now.monotonic + REPEAT_AFTER));
+        self.send_slots(counters, id.0, sent, now);
+    }
+
+    fn send_slots(&mut self, counters: &Counters, key: PoolKey, sent: Sent, now: Now) {
+        let report = PoolReport {
+            shape: sent.shape,
+            serial: counters.pools().next_serial(),
+            used: sent.slots.cast_signed(),
+            ..PoolReport::default()
+        };
+        self.send_pool(sent.node, key, LeaseMessage::PoolReport(report), now);
     }
 }

@@ -211,11 +211,12 @@ impl Checker<'_> {
             Fault::Rewrite if during.is_empty() => 0,
             Fault::Rewrite => size,
             Fault::Stall if during.start + DEAD_AFTER < during.end => size,
-            // Finding two silent nodes can outlast the wait for a lease, after which a node admits its first request.
+            // Finding two silent nodes can outlast the wait for a lease, after which a node admits its overdraft.
             Fault::Stall if during.start < arbiter_stall.end => {
                 let is_late = |answer: &&Answer| answer.at >= answer.request.at + LEASE_WAIT;
                 let late = admitted.iter().copied().filter(is_late);
-                grouped(late, |answer| answer.request.node).len() as u64
+                let overdraft = (size / (4 * *nodes as u64)).max(1);
+                grouped(late, |answer| answer.request.node).len() as u64 * overdraft
             }
             Fault::Stall => {
                 let unsent = during.start - UNSENT_FOR..during.start;

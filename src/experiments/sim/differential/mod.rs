@@ -106,3 +106,8 @@ fn a_lagging_node_withholds_at_most_a_quarter_of_its_hits_from_a_client() {
 fn the_slots_of_a_stalled_node_stay_taken_if_the_arbiter_stalls_too() {
     assert_like_one_node(seeds().map(Scenario::of_two_stalls));
 }
+
+#[test]
+fn standbys_know_the_slots_of_long_requests() {
+    assert_like_one_node((0..6).map(Scenario::of_long_requests));
+}

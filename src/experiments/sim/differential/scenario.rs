@@ -179,6 +179,31 @@ impl Scenario {
         Self::of_stalled_holder(seed, rng, at..at + 2 * SECOND, from)
     }
 
+    /// Returns a scenario in which a node has held all slots of a client for 100 s when it stalls, with node 0 or as node 0.
+    pub(super) fn of_long_requests(seed: u64) -> Self {
+        let (rng, held) = (&mut SmallRng::seed_from_u64(!seed), 100 * SECOND);
+        let from = START + SECOND + held;
+        let mut scenario = Self::of_stalled_holder(seed, rng, from..from + 2 * SECOND, from);
+        if seed.is_multiple_of(2) {
+            (scenario.faulty_node, scenario.arbiter_stall) = (0, Range::default());
+        }
+        for first in scenario.arrivals.iter_mut().filter(|arrival| arrival.at < from) {
+            (first.node, first.at, first.lasts) = (scenario.faulty_node, first.at - held, first.lasts + held);
+        }
+        // A denied request makes every node open an account.
+        let last = *scenario.arrivals.last().unwrap();
+        scenario.add(
+            rng,
+            Arrival {
+                at: START + SECOND,
+                ..last
+            },
+            12,
+            None,
+        );
+        scenario
+    }
+
     fn of_stalled_holder(
         seed: u64,
         rng: &mut SmallRng,
