@@ -165,7 +165,8 @@ def bursts(report: Report, replicas: list[Replica], rule: str, cost: int, fittin
     late = lease_timeouts(replicas) - before
     is_exact = min(passed) >= fitting and sum(passed) <= fitting * len(passed) + late
     name = f"a burst with cost {cost} gets the limit, and more only after lease timeouts"
-    report.check(name, is_exact, f"{passed}, {late} timeouts")
+    lags = int(sum(metric(replica.admin, "weir_gossip_lags_total") for replica in replicas))
+    report.check(name, is_exact, f"{passed}, {late} timeouts, {lags} lags")
 
 
 def lease_timeouts(replicas: list[Replica]) -> int:
