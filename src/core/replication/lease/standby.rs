@@ -4,8 +4,7 @@
 //! standby, and learns of each change at once. The second would arbitrate if the first failed too. It learns of new slots with the
 //! tick, so most short requests cause no message.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use smallvec::SmallVec;
@@ -32,14 +31,15 @@ type Slots = Option<(Shape, u64)>;
 /// Both sides of the reports to standbys.
 #[derive(Default)]
 pub(super) struct Standby {
-    sent: Table<(PoolKey, Rank), Sent>,
-    /// The slots that second standbys have yet to learn, and the key at which the last tick stopped.
-    unsent: BTreeMap<PoolKey, (Shape, u64)>,
+    /// By [`Rank`].
+    sent: [Table<PoolKey, Sent>; 2],
+    /// The keys whose slots the second standby has yet to learn, and the one at which the last tick stopped.
+    unsent: BTreeSet<PoolKey>,
     cursor: Option<PoolKey>,
     received: Table<PoolKey, SmallVec<[Received; 1]>>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy)]
 enum Rank {
     First,
     Second,
@@ -93,9 +93,11 @@ impl Standby {
 
     /// `node` is gone, and its index may be reused.
     pub(super) fn forget(&mut self, node: OriginIndex) {
-        for id in self.sent.keys() {
-            if self.sent.get(&id).is_some_and(|sent| sent.node == node) {
-                self.sent.remove(&id);
+        for table in &mut self.sent {
+            for key in table.keys() {
+                if table.get(&key).is_some_and(|sent| sent.node == node) {
+                    table.remove(&key);
+                }
             }
         }
         for nodes in self.received.values_mut() {
@@ -103,25 +105,25 @@ impl Standby {
         }
     }
 
-    /// Removes the next keys of `unsent`, in turn.
-    fn take_unsent(&mut self) -> Vec<(PoolKey, (Shape, u64))> {
-        let from = self.cursor.map_or(Bound::Unbounded, Bound::Excluded);
-        let keys = self.unsent.range((from, Bound::Unbounded)).chain(&self.unsent);
-        let keys = keys.take(REPORTS_PER_TICK.min(self.unsent.len()));
-        let taken = Vec::from_iter(keys.map(|(key, slots)| (*key, *slots)));
-        for (key, _) in &taken {
-            self.unsent.remove(key);
-            self.cursor = Some(*key);
-        }
-        taken
+    /// Removes the next key of `unsent`, in turn.
+    fn take_unsent(&mut self) -> Option<PoolKey> {
+        let next = self.cursor.and_then(|cursor| self.unsent.range(cursor..).next());
+        let key = *next.or(self.unsent.first())?;
+        self.unsent.remove(&key);
+        self.cursor = Some(key);
+        Some(key)
+    }
+
+    fn sent_to(&mut self, rank: Rank) -> &mut Table<PoolKey, Sent> {
+        &mut self.sent[rank as usize]
     }
 }
 
 impl Leases {
     /// This node now holds `slots` of `key`.
     pub(super) fn report_to_standbys(&mut self, counters: &Counters, key: PoolKey, slots: Slots, now: Now) {
-        if let Some(slots) = slots {
-            self.pools.standby.unsent.insert(key, slots);
+        if slots.is_some() {
+            self.pools.standby.unsent.insert(key);
         } else {
             self.pools.standby.unsent.remove(&key);
             self.update_standby(counters, (key, Rank::Second), None, now);
@@ -132,12 +134,20 @@ impl Leases {
 
     /// Reports to the second standbys, repeats old reports, and drops those that peers have not repeated.
     pub(super) fn handle_standby_tick(&mut self, counters: &Counters, now: Now) {
-        for (key, slots) in self.pools.standby.take_unsent() {
-            self.update_standby(counters, (key, Rank::Second), Some(slots), now);
+        for _ in 0..REPORTS_PER_TICK {
+            let Some(key) = self.pools.standby.take_unsent() else {
+                break;
+            };
+            let slots = counters
+                .pools()
+                .with(key, None, |pool, sharing| pool.slots_beyond_implicit(sharing));
+            self.update_standby(counters, (key, Rank::Second), slots.flatten(), now);
         }
-        for id in self.pools.standby.sent.due(now.monotonic) {
-            if let Some(&sent) = self.pools.standby.sent.get(&id) {
-                self.record_and_send(counters, id, sent, now);
+        for rank in [Rank::First, Rank::Second] {
+            for key in self.pools.standby.sent_to(rank).due(now.monotonic) {
+                if let Some(&sent) = self.pools.standby.sent_to(rank).get(&key) {
+                    self.record_and_send(counters, (key, rank), sent, now);
+                }
             }
         }
         let cutoff = now.monotonic.saturating_sub(FORGET_AFTER);
@@ -154,27 +164,27 @@ impl Leases {
             };
             Some(Sent { node, shape, slots })
         });
-        let last = self.pools.standby.sent.get(&id).copied();
+        let last = self.pools.standby.sent_to(rank).get(&key).copied();
         if last == next {
             return;
         }
         match next {
             Some(next) => self.record_and_send(counters, id, next, now),
-            None => self.pools.standby.sent.remove(&id),
+            None => self.pools.standby.sent_to(rank).remove(&key),
         }
         // A node can change its rank.
-        let current = [Rank::First, Rank::Second].map(|rank| self.pools.standby.sent.get(&(key, rank)));
+        let current = self.pools.standby.sent.each_ref().map(|table| table.get(&key));
         let is_former = |last: &Sent| current.iter().flatten().all(|sent| sent.node != last.node);
         if let Some(last) = last.filter(is_former) {
             self.send_slots(counters, key, Sent { slots: 0, ..last }, now);
         }
     }
 
-    fn record_and_send(&mut self, counters: &Counters, id: (PoolKey, Rank), sent: Sent, now: Now) {
-        let table = &mut self.pools.standby.sent;
-        *table.get_or_insert(id, || sent) = sent;
-        table.set_timer(id, Some(now.monotonic + REPEAT_AFTER));
-        self.send_slots(counters, id.0, sent, now);
+    fn record_and_send(&mut self, counters: &Counters, (key, rank): (PoolKey, Rank), sent: Sent, now: Now) {
+        let table = self.pools.standby.sent_to(rank);
+        *table.get_or_insert(key, || sent) = sent;
+        table.set_timer(key, Some(now.monotonic + REPEAT_AFTER));
+        self.send_slots(counters, key, sent, now);
     }
 
     fn send_slots(&mut self, counters: &Counters, key: PoolKey, sent: Sent, now: Now) {
