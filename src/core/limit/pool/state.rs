@@ -28,8 +28,8 @@ pub(crate) struct Sharing {
     /// False shortly after a change of membership, until the arbiter has accounted for the new implicit leases.
     pub(crate) has_implicit: bool,
     pub(crate) round_trip: Duration,
-    /// This node reads its grants late.
-    pub(crate) is_lagging: bool,
+    /// The bucket can have refilled while the current grant was unread.
+    pub(crate) is_grant_late: bool,
 }
 
 impl Sharing {

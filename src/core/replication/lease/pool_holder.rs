@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::limit::pool::{Pool, PoolGrant, PoolKey, PoolRecall, PoolReport, Shape, Sharing};
 use crate::limit::{Counters, Now};
-use crate::replication::codec::{Condition, LeaseMessage};
+use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
 
 use super::table::Table;
@@ -190,12 +190,13 @@ impl Leases {
         grant: &PoolGrant,
         now: Now,
     ) {
-        let is_lagging = self.monitor.condition(now.monotonic) == Condition::Lagging;
+        let until_full = Duration::from_nanos(grant.nanos_to_full);
+        let is_grant_late = self.monitor.may_have_delayed(until_full, now.monotonic);
         let apply = |pool: &mut Pool, sharing| {
             pool.handle_grant(
                 grant,
                 Sharing {
-                    is_lagging,
+                    is_grant_late,
                     ..sharing
                 },
                 now.wall,

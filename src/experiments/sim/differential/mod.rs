@@ -17,7 +17,7 @@ use self::scenario::{Fault, MS, SECOND, Scenario};
 /// The seeds of an ordinary test run.
 const SEEDS: Range<u64> = 0..56;
 /// Further seeds of that run, for faults that are rare.
-const RARE_SEEDS: [u64; 14] = [
+const RARE_SEEDS: [u64; 15] = [
     1_290,   // late grants on a slow node
     2_088,   // a timeout in a new window
     11_154,  // partial grants
@@ -32,6 +32,7 @@ const RARE_SEEDS: [u64; 14] = [
     74_384,  // a previous arbiter's lease for a request that waits for another limit
     111_273, // a request that others overtake in a sliding window
     406_674, // the lease that an arbiter assumes for a lagging node
+    621_147, // a late grant on a node that does not lag yet
 ];
 
 fn seeds() -> Range<u64> {

@@ -195,7 +195,7 @@ impl Pool {
             self.shape.is_bucket() && lease::implicit(self.shape.capacity, sharing.nodes) == 0;
         let is_closed = (grant.is_closed || needs_no_lease) && grant.serial == account.sent;
         let unreported = self.unreported;
-        if sharing.is_lagging && self.shape.is_bucket() {
+        if sharing.is_grant_late && self.shape.is_bucket() {
             self.serve_before(grant.serial, sharing, now);
             self.discard_prepaid(grant.charged, sharing);
         }
