@@ -81,6 +81,10 @@ impl Level {
         u64::try_from(self.missing.max(0) * 1_000_000 / i128::from(shape.rate.max(1))).unwrap_or(u64::MAX)
     }
 
+    pub(super) fn refilled_at(self) -> UnixMillis {
+        self.at
+    }
+
     pub(crate) fn full_at(self, shape: Shape) -> UnixMillis {
         self.at.plus(shape.time_for(self.missing))
     }

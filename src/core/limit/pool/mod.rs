@@ -188,7 +188,8 @@ impl Pools {
         (!Arc::ptr_eq(&buckets, known)).then(|| Arc::clone(&buckets))
     }
 
-    /// Prepares for a change of a bucket `from` one ID and shape `to` another. Under a new ID, its levels are copied.
+    /// Prepares for a change of a bucket `from` one ID and shape `to` another. Under a new ID, its levels are copied, and
+    /// the tokens that the arbiter has yet to charge are moved.
     pub(super) fn convert(&self, from: (RuleId, Shape), to: (RuleId, Shape), now: UnixMillis) {
         self.has_implicit.store(false, Relaxed);
         self.has_new_id.fetch_or(from.0 != to.0, SeqCst);
@@ -211,22 +212,26 @@ impl Pools {
                 match shard.pools.get_mut(key) {
                     Some(entry) if key.rule == from.0 => {
                         entry.pool.refill_until(now);
-                        levels.extend(
-                            entry
-                                .pool
-                                .own_level()
-                                .map(|level| (key.key, level.converted(from.1, to.1))),
-                        );
+                        let level = entry.pool.own_level().unwrap_or_default();
+                        levels.push((
+                            key.key,
+                            level.converted(from.1, to.1),
+                            entry.pool.take_uncharged(),
+                        ));
                     }
                     Some(entry) => entry.pool.clear_level(to.1),
                     None => {}
                 }
             }
-            for (key, level) in levels.into_iter().filter(|(_, level)| level.full_at(to.1) > now) {
+            levels.retain(|(_, level, uncharged)| level.full_at(to.1) > now || *uncharged > 0);
+            for (key, level, uncharged) in levels {
                 let key = PoolKey { rule: to.0, key };
                 if let Some(entry) = self.entry(shard, key, now, || Pool::new(to.1, level)) {
-                    entry.pool.refill_until(now);
+                    // `now` is the time of the last tick, which a level in use has passed.
+                    entry.pool.refill_until(now.max(level.refilled_at()));
                     entry.pool.lower_level(level);
+                    entry.pool.add_uncharged(uncharged, self.sharing(entry.is_gossip));
+                    self.list(key, entry);
                 }
             }
         }
@@ -248,7 +253,7 @@ impl Pools {
     }
 
     /// Returns the IDs that the bucket `rule` had before it was rewritten in other units.
-    pub(super) fn former_ids(&self, rule: RuleId) -> Vec<RuleId> {
+    pub(crate) fn former_ids(&self, rule: RuleId) -> Vec<RuleId> {
         let conversions = self.conversions.read().unwrap_or_else(PoisonError::into_inner);
         let former = conversions
             .iter()

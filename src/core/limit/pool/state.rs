@@ -169,6 +169,21 @@ impl Pool {
         (!self.is_level_saved).then_some(self.level)
     }
 
+    /// Removes and returns the spent tokens that the arbiter has not charged.
+    pub(super) fn take_uncharged(&mut self) -> i64 {
+        let uncharged = self.used.wrapping_sub(self.charged).max(0);
+        self.used = self.used.wrapping_sub(uncharged);
+        uncharged
+    }
+
+    /// Reports `tokens` that were spent under another ID. The level already lacks them.
+    pub(super) fn add_uncharged(&mut self, tokens: i64, sharing: Sharing) {
+        if tokens > 0 && sharing.is_shared() {
+            self.used = self.used.wrapping_add(tokens);
+            self.report_demand(sharing);
+        }
+    }
+
     pub(super) fn lower_level(&mut self, level: Level) {
         self.level.lower_to(level);
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::limit::companion::Companion;
-use crate::limit::pool::{PoolKey, PoolReport, SAVED_FROM};
+use crate::limit::pool::{Level, PoolKey, PoolReport, SAVED_FROM, Shape};
 use crate::limit::{Counters, Now, RowKey, UnixMillis, Window};
 use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
@@ -208,6 +208,8 @@ impl Leases {
             .succeeded_at
             .is_some_and(|at| now.monotonic < at + lasts)
             || self.peers.arbiter(key.key) != OWN;
+        let is_new_bucket = report.shape.is_bucket() && ledgers.get(&key).is_none();
+        let former = is_new_bucket.then(|| former_level(ledgers, counters, key, report.shape, now.wall));
         let arbitrated = ledgers.touch(key, now.monotonic, || {
             let shape = report.shape;
             let saved = shape
@@ -230,6 +232,9 @@ impl Leases {
                 is_early: shape.is_bucket() && !levels.has_bucket(key),
             }
         });
+        if let Some(level) = former.flatten() {
+            arbitrated.ledger.lower_to(level, now.wall);
+        }
         arbitrated.ledger.handle_report(from, report, now);
         self.pools.unallocated.insert(key);
     }
@@ -296,6 +301,26 @@ impl Leases {
         let window = NO_WINDOW;
         self.send(to, RowKey { rule, window, key }, message, now);
     }
+}
+
+/// Returns the level of a bucket that has been rewritten as `key` and `shape`, if it still has a ledger under its former ID.
+/// Registers and holders know only earlier levels.
+fn former_level(
+    ledgers: &Table<PoolKey, Arbitrated>,
+    counters: &Counters,
+    key: PoolKey,
+    shape: Shape,
+    now: UnixMillis,
+) -> Option<Level> {
+    let level_under = |rule| {
+        let ledger = &ledgers.get(&PoolKey { rule, ..key })?.ledger;
+        let mut level = ledger.level();
+        level.refill(ledger.shape(), now);
+        Some(level.converted(ledger.shape(), shape))
+    };
+    let ids = counters.pools().former_ids(key.rule);
+    let levels = ids.into_iter().filter_map(level_under);
+    levels.max_by_key(|level| level.nanos_to_full(shape))
 }
 
 impl Arbitrated {

@@ -17,7 +17,7 @@ use self::scenario::{Fault, MS, SECOND, Scenario};
 /// The seeds of an ordinary test run.
 const SEEDS: Range<u64> = 0..56;
 /// Further seeds of that run, for faults that are rare.
-const RARE_SEEDS: [u64; 15] = [
+const RARE_SEEDS: [u64; 16] = [
     1_290,   // late grants on a slow node
     2_088,   // a timeout in a new window
     11_154,  // partial grants
@@ -33,6 +33,7 @@ const RARE_SEEDS: [u64; 15] = [
     111_273, // a request that others overtake in a sliding window
     406_674, // the lease that an arbiter assumes for a lagging node
     621_147, // a late grant on a node that does not lag yet
+    642_324, // unreported tokens at a change of units
 ];
 
 fn seeds() -> Range<u64> {
@@ -111,4 +112,9 @@ fn the_slots_of_a_stalled_node_stay_taken_if_the_arbiter_stalls_too() {
 #[test]
 fn standbys_know_the_slots_of_long_requests() {
     assert_like_one_node((0..6).map(Scenario::of_long_requests));
+}
+
+#[test]
+fn a_bucket_that_is_rewritten_in_other_units_keeps_its_unreported_tokens() {
+    assert_like_one_node(seeds().map(Scenario::of_rewritten_bucket));
 }

@@ -204,6 +204,31 @@ impl Scenario {
         scenario
     }
 
+    /// Returns a scenario in which a client drains its bucket on all nodes in turn, while that is rewritten in other units.
+    pub(super) fn of_rewritten_bucket(seed: u64) -> Self {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let limit = pick(
+            rng,
+            &["50/second burst 60", "4/second burst 60", "10/hour burst 60"],
+        );
+        let mut scenario = Self::of_arbiter(seed, Fault::Rewrite, limit, &[]);
+        scenario.during.end = scenario.during.start;
+        let (from, period) = (scenario.during.start - 300 * MS, rng.random_range(8..16) * MS);
+        for step in 0..400 {
+            let request = Arrival {
+                at: from + period * step,
+                node: 0,
+                client: 0,
+                role: Role::Heavy,
+                cost: 1,
+                lasts: MS,
+                fails: true,
+            };
+            scenario.add(rng, request, 1, Some(step as usize % scenario.nodes));
+        }
+        scenario
+    }
+
     fn of_stalled_holder(
         seed: u64,
         rng: &mut SmallRng,
