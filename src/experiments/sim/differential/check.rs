@@ -65,7 +65,7 @@ impl Checker<'_> {
     }
 
     /// Returns whether the arbiters or the rules changed during `span`, or while a message about it was in transit. A stalled
-    /// arbiter has no messages in transit when it is replaced.
+    /// arbiter has no messages in transit when it is replaced. Once it is declared dead, keys can move between running arbiters.
     fn meets_change(&self, span: RangeInclusive<Duration>) -> bool {
         let Scenario {
             fault,
@@ -83,7 +83,7 @@ impl Checker<'_> {
                 } else {
                     Duration::ZERO
                 };
-            let is_stalled = *fault == Fault::Stall && during.contains(at);
+            let is_stalled = *fault == Fault::Stall && during.contains(at) && *at < during.start + DEAD_AFTER;
             !is_stalled && (*span.start() - transit..=*span.end() + transit).contains(at)
         })
     }
