@@ -76,16 +76,16 @@ impl Leases {
     /// Applies a change of the arbiters, if there is one. Returns whether there is.
     pub(super) fn review_arbiters(&mut self, now: Now) -> bool {
         let arbiters = self.peers.arbiters();
-        if arbiters == self.arbiters {
+        if *arbiters == self.arbiters {
             return false;
         }
-        if arbiters.contains(&OWN) && !self.arbiters.is_empty() {
+        if arbiters.nodes().any(|node| node == OWN) && !self.arbiters.is_empty() {
             self.allocates_from = now.monotonic + self.peers.settling_time();
         }
         let is_handover = !self.arbiters.is_empty();
         self.are_counts_due |= is_handover;
         self.handovers += u64::from(is_handover);
-        self.arbiters = arbiters;
+        self.arbiters.clone_from(arbiters);
         self.ledgers.retain(|row| self.peers.arbiter(row.key) == OWN);
         self.ledgers.values_mut().for_each(super::Ledger::distrust_all);
         true

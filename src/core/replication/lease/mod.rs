@@ -3,12 +3,13 @@
 //! Counts stay the only durable state. Leases decide which node may spend the rest of a limit while counts are in transit.
 //!
 //! In reading order: `account` and `ledger` (the rules of a holder and of an arbiter, which `model` checks), `holder`
-//! (accounts applied to rows and waiting requests), `link` and `peers` (probes, arbiters and batching), `monitor` and
-//! `handover` (stalls, and changes of arbiters), `health` (reports for operators), `pools`, `pool_holder`, `pool_ledger`,
+//! (accounts applied to rows and waiting requests), `link`, `peers` and `arbiters` (probes, batching and arbiters),
+//! `monitor` and `handover` (stalls, and changes of arbiters), `health` (reports for operators), `pools`, `pool_holder`, `pool_ledger`,
 //! `pool_entry`, `standby` and `saved_levels` (token buckets and concurrency limits, which `pool_model` checks).
 //! The sizes of leases are in `limit/lease.rs`.
 
 mod account;
+mod arbiters;
 mod handover;
 mod health;
 mod holder;
@@ -36,6 +37,7 @@ use crate::limit::{Counters, Lead, Now, RowKey, RowRef, UnixMillis};
 use crate::replica::ReplicaId;
 
 use self::account::Serials;
+use self::arbiters::Arbiters;
 pub use self::health::{LeaseHealth, LinkHealth, LinkState};
 use self::holder::{Holding, Trigger};
 use self::ledger::{Cluster, Ledger};
@@ -80,7 +82,7 @@ pub(super) struct Leases {
     peers: Peers,
     monitor: Monitor,
     /// As of the last review.
-    arbiters: Vec<OriginIndex>,
+    arbiters: Arbiters,
     are_counts_due: bool,
     handovers: u64,
     foreign_report_at: Option<Duration>,
@@ -116,7 +118,7 @@ impl Leases {
             wait_max: Duration::ZERO,
             peers: Peers::default(),
             monitor: Monitor::default(),
-            arbiters: Vec::new(),
+            arbiters: Arbiters::default(),
             are_counts_due: false,
             handovers: 0,
             foreign_report_at: None,

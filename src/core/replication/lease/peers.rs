@@ -1,9 +1,7 @@
-//! The nodes that take part in leases: their links, the choice of arbiters, and the frames that wait for each. Pure.
+//! The nodes that take part in leases: their links, the current arbiters, and the frames that wait for each. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-
-use siphasher::sip::SipHasher13;
 
 use crate::limit::lease::peer_timeout;
 use crate::limit::{KeyHash, Now, RowKey, UnixMillis};
@@ -13,11 +11,9 @@ use crate::replication::origin::{OWN, Origin, Origins};
 use crate::replication::outbox::{LeaseBatch, Outbox};
 use crate::replication::pacing::Pacer;
 
+use super::arbiters::{Arbiters, Candidate};
 use super::link::Link;
 
-/// A cluster has one arbiter for this many nodes. With few arbiters the requests of a node share datagrams, and an arbiter
-/// does little more per key than every node does to merge its count: docs/internals/adr/0024.
-const NODES_PER_ARBITER: usize = 16;
 /// One peer per interval gets a full-size probe, in turn.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// New peers that are probed per tick.
@@ -44,11 +40,9 @@ pub(super) struct Peers {
     reachable: Vec<OriginIndex>,
     /// The peers that are lagging, in ascending order.
     lagging: Vec<OriginIndex>,
-    /// The arbiters with their hashes, and those that peers would choose without this node.
-    arbiters: Vec<(OriginIndex, u64)>,
-    standbys: Vec<(OriginIndex, u64)>,
-    /// The next two peers that would arbitrate.
-    reserves: Vec<OriginIndex>,
+    arbiters: Arbiters,
+    /// The arbiters that peers would choose without this node, and their successors.
+    standbys: [Arbiters; 2],
     /// Of this node, as it was last announced.
     condition: Condition,
     announced_at: Duration,
@@ -83,9 +77,8 @@ impl Default for Peers {
             probed: BTreeSet::new(),
             reachable: vec![OWN],
             lagging: Vec::new(),
-            arbiters: Vec::new(),
-            standbys: Vec::new(),
-            reserves: Vec::new(),
+            arbiters: Arbiters::default(),
+            standbys: Default::default(),
             condition: Condition::Ready,
             announced_at: Duration::ZERO,
             changed_at: UnixMillis(0),
@@ -134,37 +127,22 @@ impl Peers {
             .chain(answering.map(|(peer, _)| *peer))
             .collect();
         self.has_legacy = self.links.values().any(Link::is_legacy);
-        let members = std::iter::once(OWN).chain(self.links.keys().copied());
-        let mut by_age: Vec<(OriginIndex, &Origin)> = members
-            .filter_map(|node| Some((node, origins.get(node)?)))
+        let mut by_age: Vec<(OriginIndex, &Origin)> = self
+            .reachable
+            .iter()
+            .filter_map(|node| Some((*node, origins.get(*node)?)))
             .collect();
         by_age.sort_unstable_by_key(|(_, origin)| (origin.id().generation, origin.id()));
-        let by_age: Vec<_> = by_age
-            .into_iter()
-            .map(|(node, origin)| (node, origin.hash()))
-            .collect();
-        let mut candidates = by_age.clone();
-        candidates.retain(|(node, _)| self.reachable.binary_search(node).is_ok());
-        let condition = |node| self.link(node).map_or(self.condition, Link::condition);
-        candidates.sort_by_key(|(node, _)| condition(*node) != Condition::Ready);
-        let count = (self.links.len() + 1).div_ceil(NODES_PER_ARBITER);
-        let oldest = &by_age[..count.min(by_age.len())];
-        let appoint = |candidates: &[(OriginIndex, u64)]| {
-            let chosen = &candidates[..count.min(candidates.len())];
-            if self.has_legacy {
-                chosen.to_vec()
-            } else {
-                substitute(oldest, chosen)
-            }
+        let candidate = |(node, origin): (OriginIndex, &Origin)| Candidate {
+            node,
+            hash: origin.hash(),
+            is_ready: self.link(node).map_or(self.condition, Link::condition) == Condition::Ready,
         };
-        let arbiters = appoint(&candidates);
-        candidates.retain(|(node, _)| *node != OWN);
-        let reserves = candidates.iter().map(|(node, _)| *node);
-        self.reserves = reserves
-            .filter(|node| !self.has_legacy && arbiters.iter().all(|(arbiter, _)| arbiter != node))
-            .take(2)
-            .collect();
-        (self.arbiters, self.standbys) = (arbiters, appoint(&candidates));
+        let mut candidates = Vec::from_iter(by_age.into_iter().map(candidate));
+        let (nodes, has_legacy) = (self.links.len() + 1, self.has_legacy);
+        self.arbiters = Arbiters::choose(&candidates, nodes, 0, has_legacy);
+        candidates.retain(|candidate| candidate.node != OWN);
+        self.standbys = [0, 1].map(|rank| Arbiters::choose(&candidates, nodes, rank, has_legacy));
         let lagging = self
             .links
             .iter()
@@ -183,19 +161,18 @@ impl Peers {
 
     /// Returns the arbiter of all rows of a client.
     pub(super) fn arbiter(&self, key: KeyHash) -> OriginIndex {
-        choose(&self.arbiters, key).unwrap_or(OWN)
+        self.arbiters.of(key).unwrap_or(OWN)
     }
 
     /// Returns the arbiter of a client if this node fails.
     pub(super) fn standby(&self, key: KeyHash) -> Option<OriginIndex> {
-        choose(&self.standbys, key)
+        self.standbys[0].of(key)
     }
 
     /// Returns the arbiter of a client if its standby fails as well. On a node that does not arbitrate the client, the standby
     /// is the current arbiter.
     pub(super) fn second_standby(&self, key: KeyHash) -> Option<OriginIndex> {
-        let first = self.standby(key);
-        self.reserves.iter().copied().find(|node| Some(*node) != first)
+        self.standbys[1].of(key).filter(|_| !self.has_legacy)
     }
 
     /// Returns whether this node has left a client to another arbiter, which all peers learn with its next frame.
@@ -281,7 +258,7 @@ impl Peers {
             self.link(node)
                 .is_some_and(|link| link.condition() != Condition::Lagging)
         };
-        self.condition == Condition::Lagging && self.arbiters.iter().all(|(node, _)| is_prompt(*node))
+        self.condition == Condition::Lagging && self.arbiters.nodes().all(is_prompt)
     }
 
     /// Returns the time in which a change of this node reaches the others, and the counts that they admit until then return.
@@ -331,13 +308,12 @@ impl Peers {
         recent.map(|(peer, _)| *peer).collect()
     }
 
-    pub(super) fn arbiters(&self) -> Vec<OriginIndex> {
-        self.arbiters.iter().map(|(node, _)| *node).collect()
+    pub(super) fn arbiters(&self) -> &Arbiters {
+        &self.arbiters
     }
 
-    pub(super) fn standbys(&self) -> Vec<OriginIndex> {
-        let first = self.standbys.iter().map(|(node, _)| node);
-        first.chain(&self.reserves).copied().collect()
+    pub(super) fn standbys(&self) -> &[Arbiters; 2] {
+        &self.standbys
     }
 
     pub(super) fn link(&self, peer: OriginIndex) -> Option<&Link> {
@@ -521,30 +497,4 @@ impl Peers {
             outbox.send_leases(LeaseBatch { condition, ..batch }, probe, address, now);
         }
     }
-}
-
-/// Gives each `chosen` node that is not among the `oldest` the hash, and so the keys, of one that is not chosen. The keys of
-/// the other arbiters stay with the ledgers that know a stalled node's slots.
-fn substitute(oldest: &[(OriginIndex, u64)], chosen: &[(OriginIndex, u64)]) -> Vec<(OriginIndex, u64)> {
-    let mut substitutes = chosen.iter().filter(|node| !oldest.contains(node));
-    let fill = |node: &(OriginIndex, u64)| {
-        if chosen.contains(node) {
-            Some(*node)
-        } else {
-            Some((substitutes.next()?.0, node.1))
-        }
-    };
-    oldest.iter().filter_map(fill).collect()
-}
-
-/// Returns the node for `key` among `nodes` with their hashes, by rendezvous hashing.
-fn choose(nodes: &[(OriginIndex, u64)], key: KeyHash) -> Option<OriginIndex> {
-    if let [(only, _)] = nodes {
-        return Some(*only);
-    }
-    let weight = |hash: u64| SipHasher13::new_with_keys(hash, 0).hash(&key.0.to_le_bytes());
-    nodes
-        .iter()
-        .max_by_key(|(_, hash)| weight(*hash))
-        .map(|(node, _)| *node)
 }

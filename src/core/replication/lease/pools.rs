@@ -13,6 +13,7 @@ use crate::replication::origin::OWN;
 use crate::replication::pacing::Pacer;
 
 use super::Leases;
+use super::arbiters::Arbiters;
 use super::ledger::Cluster;
 use super::peers::WRITE_OFF_AFTER;
 use super::pool_holder::{PoolHolder, Trigger};
@@ -51,7 +52,7 @@ pub(super) struct PoolLeases {
     pub(super) standby: Standby,
     /// As of the last review.
     nodes: u64,
-    standbys: Vec<OriginIndex>,
+    standbys: [Arbiters; 2],
     implicit_from: Duration,
     /// When keys may last have come from another ledger.
     succeeded_at: Option<Duration>,
@@ -106,8 +107,8 @@ impl Leases {
         if has_other_nodes {
             self.pools.pause_implicit(counters, now);
         }
-        let has_other_standbys = self.pools.standbys != standbys;
-        self.pools.standbys = standbys;
+        let has_other_standbys = self.pools.standbys != *standbys;
+        self.pools.standbys.clone_from(standbys);
         let is_succession = has_other_arbiters || has_other_nodes && nodes == 2;
         if is_succession {
             self.pools

@@ -1,0 +1,152 @@
+//! The choice of the arbiter of each key. Pure.
+//!
+//! Keys and nodes are hashed into groups, and the first candidate of a group arbitrates its keys. When an arbiter is suspected,
+//! declared dead or replaced, only its own keys move, and always to the same node. Nodes learn of these events at different
+//! times, so any other move would give a key two arbiters meanwhile.
+
+use siphasher::sip::SipHasher13;
+
+use crate::limit::KeyHash;
+use crate::replication::log::OriginIndex;
+
+/// A cluster has one arbiter for this many nodes. With few arbiters the requests of a node share datagrams, and an arbiter
+/// does little more per key than every node does to merge its count: docs/internals/adr/0024.
+const NODES_PER_ARBITER: usize = 16;
+
+/// A node that is not suspected.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Candidate {
+    pub(super) node: OriginIndex,
+    /// The hash of its replica ID.
+    pub(super) hash: u64,
+    pub(super) is_ready: bool,
+}
+
+/// One node for each key. The default has none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Arbiters {
+    /// By group, each with its hash.
+    nodes: Vec<(OriginIndex, u64)>,
+    /// As in version 0.3.0, they are the first candidates, and share the keys by rendezvous hashing.
+    is_legacy: bool,
+}
+
+impl Arbiters {
+    /// Chooses among the `candidates`, oldest first, for a cluster of `nodes`. It skips the first `rank` choices of each group,
+    /// so a rank of 1 gives the successors of the arbiters.
+    pub(super) fn choose(candidates: &[Candidate], nodes: usize, rank: usize, is_legacy: bool) -> Self {
+        let groups = nodes.div_ceil(NODES_PER_ARBITER);
+        let (ready, others): (Vec<_>, Vec<_>) = candidates
+            .iter()
+            .map(|candidate| (candidate, group_of(candidate.hash, groups)))
+            .partition(|(candidate, _)| candidate.is_ready);
+        let entry = |(candidate, _): &(&Candidate, usize)| (candidate.node, candidate.hash);
+        if is_legacy && groups > 1 {
+            let first = ready
+                .iter()
+                .chain(&others)
+                .take(if rank == 0 { groups } else { 0 });
+            let nodes = first.map(entry).collect();
+            return Self { nodes, is_legacy };
+        }
+        let choose = |group| {
+            let classes = [(&ready, true), (&ready, false), (&others, true), (&others, false)];
+            let mut order = classes.into_iter().flat_map(|(nodes, is_member)| {
+                nodes.iter().filter(move |(_, own)| (*own == group) == is_member)
+            });
+            order.nth(rank).map(entry)
+        };
+        Self {
+            nodes: (0..groups).filter_map(choose).collect(),
+            is_legacy: false,
+        }
+    }
+
+    pub(super) fn of(&self, key: KeyHash) -> Option<OriginIndex> {
+        let weight = |hash: u64| SipHasher13::new_with_keys(hash, 0).hash(&key.0.to_le_bytes());
+        let chosen = match *self.nodes {
+            [ref only] => Some(only),
+            _ if self.is_legacy => self.nodes.iter().max_by_key(|(_, hash)| weight(*hash)),
+            _ => self.nodes.get(group_of(weight(0), self.nodes.len())),
+        };
+        chosen.map(|(node, _)| *node)
+    }
+
+    pub(super) fn nodes(&self) -> impl Iterator<Item = OriginIndex> {
+        self.nodes.iter().map(|(node, _)| *node)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.nodes.is_empty()
+    }
+}
+
+/// Returns the group of `hash` by jump consistent hashing (Lamping and Veach, 2014), in integers. A further group takes an
+/// equal part from each of the others.
+fn group_of(mut hash: u64, groups: usize) -> usize {
+    let (mut group, mut next) = (0, 0_u64);
+    while next < groups as u64 {
+        group = next;
+        hash = hash.wrapping_mul(2_862_933_555_777_941_757).wrapping_add(1);
+        next = ((group + 1) << 31) / ((hash >> 33) + 1);
+    }
+    usize::try_from(group).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn candidates(hashes: &[u64]) -> Vec<Candidate> {
+        let candidate = |(index, hash): (u16, &u64)| Candidate {
+            node: OriginIndex(index),
+            hash: *hash,
+            is_ready: hash % 5 > 0,
+        };
+        (0..).zip(hashes).map(candidate).collect()
+    }
+
+    proptest! {
+        #[test]
+        fn a_failure_moves_only_the_keys_of_that_node_and_only_to_their_successor(
+            hashes in proptest::collection::vec(any::<u64>(), 2..100), failed in 0..4_u16, key: u128,
+        ) {
+            let (mut all, nodes, key) = (candidates(&hashes), hashes.len(), KeyHash(key));
+            let [arbiter, successor] = [0, 1].map(|rank| Arbiters::choose(&all, nodes, rank, false).of(key));
+            let expected = if arbiter == Some(OriginIndex(failed)) { successor } else { arbiter };
+            all.retain(|candidate| candidate.node != OriginIndex(failed));
+            prop_assert_eq!(Arbiters::choose(&all, nodes, 0, false).of(key), expected, "suspected");
+            if nodes % NODES_PER_ARBITER != 1 {
+                prop_assert_eq!(Arbiters::choose(&all, nodes - 1, 0, false).of(key), expected, "dead");
+            }
+        }
+
+        #[test]
+        fn with_old_nodes_the_oldest_share_the_keys_by_rendezvous_hashing(
+            hashes in proptest::collection::vec(any::<u64>(), 2..100), key: u128,
+        ) {
+            let mut all = candidates(&hashes);
+            for candidate in &mut all {
+                candidate.is_ready = true;
+            }
+            let weight = |one: &&Candidate| SipHasher13::new_with_keys(one.hash, 0).hash(&key.to_le_bytes());
+            let expected = all[..all.len().div_ceil(16)].iter().max_by_key(weight).map(|one| one.node);
+            prop_assert_eq!(Arbiters::choose(&all, all.len(), 0, true).of(KeyHash(key)), expected);
+        }
+    }
+
+    #[test]
+    fn groups_have_equal_parts_of_the_keys() {
+        let all = candidates(&Vec::from_iter(
+            (0..64_u64).map(|index| SipHasher13::new().hash(&index.to_le_bytes())),
+        ));
+        let arbiters = Arbiters::choose(&all, all.len(), 0, false);
+        assert_eq!(arbiters.nodes().count(), 4);
+        for node in arbiters.nodes() {
+            let keys = (0..4_000).filter(|key| arbiters.of(KeyHash(*key)) == Some(node));
+            assert!((900..1_100).contains(&keys.count()));
+        }
+    }
+}
