@@ -170,7 +170,9 @@ impl Ledger {
         let mut progress = SmallVec::<[bool; 8]>::new();
         for (node, since) in &mut queue {
             let has_gained = self.change(*node, &mut total, cluster, now, Entry::cover);
-            *since = if has_gained { now } else { *since };
+            if has_gained && cluster.lagging.is_empty() {
+                *since = now;
+            }
             progress.push(has_gained);
         }
         let free = self.room.saturating_sub(total.spent);
@@ -538,7 +540,12 @@ impl Entry {
     }
 }
 
-/// Returns how long a request waits for a recall: long enough for a silent holder to be suspected first.
+/// Returns how long a request waits for a recall: long enough for a silent holder to be suspected first. While a node lags,
+/// the holders' requests can wait for other limits that it blocks. The wait is then shorter, and progress does not extend it.
 fn patience(cluster: Cluster<'_>) -> Duration {
-    cluster.timeout * 3 / 2
+    if cluster.lagging.is_empty() {
+        cluster.timeout * 3 / 2
+    } else {
+        cluster.timeout
+    }
 }

@@ -17,7 +17,7 @@ use self::scenario::{Fault, MS, SECOND, Scenario};
 /// The seeds of an ordinary test run.
 const SEEDS: Range<u64> = 0..56;
 /// Further seeds of that run, for faults that are rare.
-const RARE_SEEDS: [u64; 17] = [
+const RARE_SEEDS: [u64; 18] = [
     1_290,   // late grants on a slow node
     2_088,   // a timeout in a new window
     11_154,  // partial grants
@@ -35,6 +35,7 @@ const RARE_SEEDS: [u64; 17] = [
     621_147, // a late grant on a node that does not lag yet
     642_324, // unreported tokens at a change of units
     671_700, // keys that move when a stalled arbiter is declared dead
+    693_296, // leases of requests that wait for the slots of a lagging node
 ];
 
 fn seeds() -> Range<u64> {
