@@ -225,7 +225,10 @@ impl World {
             let peers = at.replication.peers(at.now(self.now));
             let hostile = peers.into_iter().filter(|peer| self.is_hostile(&peer.replica));
             for peer in hostile {
-                if counters.live_rows() > counters.capacity() || peer.refused + evicted == 0 && moved == 0 {
+                // The full socket of a paused node can drop the whole flood.
+                let has_seen_flood = moved == 0 && (peer.last_heard.is_some() || faults.pauses == 0);
+                if counters.live_rows() > counters.capacity() || peer.refused + evicted == 0 && has_seen_flood
+                {
                     let what =
                         format!("n{node} exceeds its capacity or counts no loss from a flood: {peer:?}");
                     return Err(self.violation(what));
