@@ -297,18 +297,25 @@ impl Checker<'_> {
         }
     }
 
-    /// Returns whether the request before `retry` was denied while the count of the one before that was still in transit.
+    /// Returns whether the request before `retry` was denied while the count of the one before that was still in transit, or
+    /// unread in the socket of an overloaded node.
     fn has_overtaken_count(&self, run: &Run, retry: &Answer) -> bool {
         let own = run
             .answers
             .iter()
             .filter(|answer| answer.request.client == retry.request.client);
         let mut earlier = own.rev().filter(|answer| answer.at < retry.request.at);
-        let one_way = self.scenario.round_trip / 2 + MS;
+        let one_way = |denied: &Answer| {
+            let has_backlog = match self.fault_of(denied) {
+                Fault::SlowNode => denied.request.node == self.scenario.faulty_node,
+                fault => fault == Fault::SlowCluster,
+            };
+            self.scenario.round_trip / 2 + if has_backlog { LEASE_WAIT } else { MS }
+        };
         earlier
             .next()
             .zip(earlier.next())
-            .is_some_and(|(denied, last)| last.is_admitted() && denied.at < last.at + one_way)
+            .is_some_and(|(denied, last)| last.is_admitted() && denied.at < last.at + one_way(denied))
     }
 
     /// Clients over their limits still get them.
