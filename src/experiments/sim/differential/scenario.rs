@@ -88,6 +88,21 @@ pub(super) struct Scenario {
     pub(super) arbiter_stall: Range<Duration>,
 }
 
+impl Arrival {
+    /// Returns a failing request of client 0 on node 0, with a cost of 1.
+    fn new(at: Duration, role: Role, lasts: Duration) -> Self {
+        Self {
+            at,
+            node: 0,
+            client: 0,
+            role,
+            cost: 1,
+            lasts,
+            fails: true,
+        }
+    }
+}
+
 impl Role {
     /// Returns whether `rule` applies to its requests. Only the heavy and the innocent clients share a limit.
     pub(super) fn is_under(self, rule: &Rule) -> bool {
@@ -149,13 +164,8 @@ impl Scenario {
         };
         for (client, after) in (0..).zip(bursts) {
             let burst = Arrival {
-                at: from + *after,
-                node: 0,
                 client,
-                role: Role::Burst,
-                cost: 1,
-                lasts: 2 * SECOND,
-                fails: true,
+                ..Arrival::new(from + *after, Role::Burst, 2 * SECOND)
             };
             scenario.add(rng, burst, 3 * scenario.allowance(1), None);
         }
@@ -215,15 +225,7 @@ impl Scenario {
         scenario.during.end = scenario.during.start;
         let (from, period) = (scenario.during.start - 300 * MS, rng.random_range(8..16) * MS);
         for step in 0..400 {
-            let request = Arrival {
-                at: from + period * step,
-                node: 0,
-                client: 0,
-                role: Role::Heavy,
-                cost: 1,
-                lasts: MS,
-                fails: true,
-            };
+            let request = Arrival::new(from + period * step, Role::Heavy, MS);
             scenario.add(rng, request, 1, Some(step as usize % scenario.nodes));
         }
         scenario
@@ -238,15 +240,7 @@ impl Scenario {
         let mut scenario = Self::of_arbiter(seed, Fault::Stall, "12 concurrent", &[]);
         (scenario.arbiter_stall, scenario.during) = (arbiter_stall, from..from + 2 * SECOND);
         scenario.faulty_node = rng.random_range(1..scenario.nodes);
-        let request = |at| Arrival {
-            at,
-            node: 0,
-            client: 0,
-            role: Role::Returning,
-            cost: 1,
-            lasts: 6 * SECOND,
-            fails: true,
-        };
+        let request = |at| Arrival::new(at, Role::Returning, 6 * SECOND);
         scenario.add(rng, request(from - SECOND), 12, Some(scenario.faulty_node));
         for step in 1..10 {
             scenario.add(rng, request(from + step * 200 * MS), 6, None);
@@ -258,15 +252,7 @@ impl Scenario {
     pub(super) fn of_idle_lease(seed: u64) -> Self {
         let rng = &mut SmallRng::seed_from_u64(!seed);
         let mut scenario = Self::of_arbiter(seed, Fault::SlowNode, "100/hour", &[]);
-        let request = |at| Arrival {
-            at,
-            node: 0,
-            client: 0,
-            role: Role::Returning,
-            cost: 1,
-            lasts: MS,
-            fails: true,
-        };
+        let request = |at| Arrival::new(at, Role::Returning, MS);
         let from = scenario.during.start;
         scenario.add(rng, request(from - 500 * MS), 40, Some(0));
         let at = from + rng.random_range(10..1_500) * MS;
