@@ -123,14 +123,23 @@ impl Counters {
 
     /// Gives up the unused part of every explicit lease.
     pub(crate) fn revoke_leases(&self) {
-        self.rows
-            .for_live_in(0, u32::MAX, |row| self.rows.slot(row.slot).revoke_lease());
+        self.lower_leases(|_, own| Lease {
+            ceiling: own,
+            others: 0,
+        });
     }
 
     /// Lowers every explicit lease to [`lease::lagging_bound`].
     pub(crate) fn shorten_leases(&self) {
+        self.lower_leases(|held, own| Lease {
+            ceiling: lease::lagging_bound(own),
+            ..held
+        });
+    }
+
+    fn lower_leases(&self, lower: impl Fn(Lease, u64) -> Lease) {
         self.rows
-            .for_live_in(0, u32::MAX, |row| self.rows.slot(row.slot).shorten_lease());
+            .for_live_in(0, u32::MAX, |row| self.rows.slot(row.slot).lower_lease(&lower));
     }
 
     /// Raises the lease of `row` to `own` hits and this node's part of the remaining ones.

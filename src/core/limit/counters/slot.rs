@@ -129,6 +129,18 @@ const OTHERS_SHIFT: u32 = 64 - OWN_SHIFT;
 /// The arbiter's total matters for small limits. Larger totals are capped, and the replicated counts are close enough.
 const OTHERS_MAX: u64 = (LEASED - 1) >> OTHERS_SHIFT;
 
+fn pack_lease(lease: Lease) -> u64 {
+    LEASED | lease.others.min(OTHERS_MAX) << OTHERS_SHIFT | lease.ceiling.min(OWN_MAX)
+}
+
+#[inline]
+fn unpack_lease(word: u64) -> Lease {
+    Lease {
+        ceiling: word & OWN_MAX,
+        others: word >> OTHERS_SHIFT & OTHERS_MAX,
+    }
+}
+
 /// Returns the allowance in an `allowance` word: none if it holds a lease.
 #[inline]
 fn allowance_in(word: u64) -> u64 {
@@ -139,10 +151,7 @@ impl Counts {
     /// The explicit lease.
     #[inline]
     pub(in crate::limit) fn lease(self) -> Option<Lease> {
-        (self.lease != 0).then_some(Lease {
-            ceiling: self.lease & OWN_MAX,
-            others: self.lease >> OTHERS_SHIFT & OTHERS_MAX,
-        })
+        (self.lease != 0).then_some(unpack_lease(self.lease))
     }
 
     /// These counts with the hits that the arbiter has reported of other nodes, if those are more.
@@ -500,34 +509,25 @@ impl Slot {
         });
     }
 
-    /// Lowers an explicit lease to the own count.
-    pub(super) fn revoke_lease(&self) {
+    /// Replaces an explicit lease with the result of `lower`, which also gets the own count. The ceiling cannot rise.
+    pub(super) fn lower_lease(&self, lower: impl Fn(Lease, u64) -> Lease) {
         let (epoch, own) = (self.epoch(), self.state().own());
         update(&self.allowance, epoch, |word| {
             if word & LEASED == 0 {
-                word
-            } else {
-                LEASED | own.min(word & OWN_MAX)
+                return word;
             }
-        });
-    }
-
-    /// Lowers an explicit lease to the bound of a lagging node.
-    pub(super) fn shorten_lease(&self) {
-        let (epoch, most) = (self.epoch(), lease::lagging_bound(self.state().own()));
-        update(&self.allowance, epoch, |word| {
-            if word & LEASED == 0 {
-                word
-            } else {
-                word & !OWN_MAX | most.min(word & OWN_MAX)
-            }
+            let held = unpack_lease(word);
+            let lowered = lower(held, own);
+            pack_lease(Lease {
+                ceiling: lowered.ceiling.min(held.ceiling),
+                ..lowered
+            })
         });
     }
 
     /// Replaces the lease of the tenant of `epoch`.
     pub(super) fn set_lease(&self, epoch: u32, lease: Lease) {
-        let word = LEASED | lease.others.min(OTHERS_MAX) << OTHERS_SHIFT | lease.ceiling.min(OWN_MAX);
-        update(&self.allowance, epoch, |_| word);
+        update(&self.allowance, epoch, |_| pack_lease(lease));
     }
 
     /// Replaces the peers' sum of the tenant of `epoch`, be it lower.
