@@ -169,9 +169,14 @@ impl Pool {
         (!self.is_level_saved).then_some(self.level)
     }
 
+    /// Returns the spent tokens that the arbiter has not charged. Refunds can make them negative.
+    fn uncharged(&self) -> i64 {
+        self.used.wrapping_sub(self.charged)
+    }
+
     /// Removes and returns the spent tokens that the arbiter has not charged.
     pub(super) fn take_uncharged(&mut self) -> i64 {
-        let uncharged = self.used.wrapping_sub(self.charged).max(0);
+        let uncharged = self.uncharged().max(0);
         self.used = self.used.wrapping_sub(uncharged);
         uncharged
     }

@@ -155,7 +155,7 @@ impl Pool {
     pub(crate) fn report_to_other(&self, serial: u64, round: u64, now: UnixMillis) -> PoolReport {
         // This node's arbiter may never charge these tokens. They are reported as a lease and not in the level, so they are
         // neither granted again nor charged twice when this node changes to the recalling arbiter.
-        let uncharged = u64::try_from(self.used.wrapping_sub(self.charged))
+        let uncharged = u64::try_from(self.uncharged())
             .ok()
             .filter(|_| self.shape.is_bucket() && self.account.is_some())
             .map_or(0, |tokens| tokens.min(self.shape.capacity));
@@ -209,9 +209,9 @@ impl Pool {
         if is_newest {
             self.is_level_saved = false;
             self.level = Level::full_in(self.shape, grant.nanos_to_full, now);
-            self.level.spend(self.shape, self.used.wrapping_sub(self.charged));
+            self.level.spend(self.shape, self.uncharged());
         }
-        if self.shape.is_bucket() && self.used != self.charged {
+        if self.shape.is_bucket() && self.uncharged() != 0 {
             self.report_by(Urgency::NextTick);
         }
         let has_new_head = gained > 0 && self.waiters.has_mixed_costs();
