@@ -33,8 +33,11 @@ pub(super) struct Arbiters {
 
 impl Arbiters {
     /// Chooses among the `candidates`, oldest first, for a cluster of `nodes`. It skips the first `rank` choices of each group,
-    /// so a rank of 1 gives the successors of the arbiters.
+    /// so a rank of 1 gives the successors of the arbiters. Version 0.3.0 has no such successors.
     pub(super) fn choose(candidates: &[Candidate], nodes: usize, rank: usize, is_legacy: bool) -> Self {
+        if is_legacy && rank > 0 {
+            return Self::default();
+        }
         let groups = nodes.div_ceil(NODES_PER_ARBITER);
         let (ready, others): (Vec<_>, Vec<_>) = candidates
             .iter()
@@ -42,11 +45,7 @@ impl Arbiters {
             .partition(|(candidate, _)| candidate.is_ready);
         let entry = |(candidate, _): &(&Candidate, usize)| (candidate.node, candidate.hash);
         if is_legacy && groups > 1 {
-            let first = ready
-                .iter()
-                .chain(&others)
-                .take(if rank == 0 { groups } else { 0 });
-            let nodes = first.map(entry).collect();
+            let nodes = ready.iter().chain(&others).take(groups).map(entry).collect();
             return Self { nodes, is_legacy };
         }
         let choose = |group| {

@@ -172,7 +172,7 @@ impl Peers {
     /// Returns the arbiter of a client if its standby fails as well. On a node that does not arbitrate the client, the standby
     /// is the current arbiter.
     pub(super) fn second_standby(&self, key: KeyHash) -> Option<OriginIndex> {
-        self.standbys[1].of(key).filter(|_| !self.has_legacy)
+        self.standbys[1].of(key)
     }
 
     /// Returns whether this node has left a client to another arbiter, which all peers learn with its next frame.
