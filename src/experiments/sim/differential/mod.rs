@@ -1,10 +1,11 @@
 //! The differential test: generated scenarios run on a cluster and on one node, and the results are compared.
 //!
-//! `scenario` generates rules, requests and a fault from a seed. `run` plays them. `check` has the bounds of the fault table
-//! in docs/reliability.md. `WEIR_SCENARIOS=FROM..TO` selects the seeds, and `WEIR_SCENARIO_CLIENT=N` prints the decisions and
-//! lease messages of one client.
+//! `scenario` generates rules, requests and a fault from a seed, and `directed` builds rare conditions. `run` plays them.
+//! `check` has the bounds of the fault table in docs/reliability.md. `WEIR_SCENARIOS=FROM..TO` selects the seeds, and
+//! `WEIR_SCENARIO_CLIENT=N` prints the decisions and lease messages of one client.
 
 mod check;
+mod directed;
 mod run;
 mod scenario;
 

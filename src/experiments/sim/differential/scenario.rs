@@ -15,7 +15,7 @@ use super::run;
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 /// The cluster has formed by then.
-const START: Duration = Duration::from_secs(6);
+pub(super) const START: Duration = Duration::from_secs(6);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fault {
@@ -88,21 +88,6 @@ pub(super) struct Scenario {
     pub(super) arbiter_stall: Range<Duration>,
 }
 
-impl Arrival {
-    /// Returns a failing request of client 0 on node 0, with a cost of 1.
-    fn new(at: Duration, role: Role, lasts: Duration) -> Self {
-        Self {
-            at,
-            node: 0,
-            client: 0,
-            role,
-            cost: 1,
-            lasts,
-            fails: true,
-        }
-    }
-}
-
 impl Role {
     /// Returns whether `rule` applies to its requests. Only the heavy and the innocent clients share a limit.
     pub(super) fn is_under(self, rule: &Rule) -> bool {
@@ -142,122 +127,6 @@ impl Scenario {
         }
         if rng.random_bool(0.5) {
             scenario.add_shared_rule(rng);
-        }
-        scenario
-    }
-
-    /// Returns a scenario without a crowd, in which the arbiter of a few nodes has a `fault` for two seconds. It has one `limit`,
-    /// and a burst at each of `bursts`, which count from the start of the fault.
-    pub(super) fn of_arbiter(seed: u64, fault: Fault, limit: &str, bursts: &[Duration]) -> Self {
-        let rng = &mut SmallRng::seed_from_u64(seed);
-        let from = START + rng.random_range(0..100) * MS;
-        let mut scenario = Self {
-            seed,
-            nodes: rng.random_range(3..=5),
-            round_trip: pick(rng, &[1, 4, 10]) * MS,
-            rules: vec![named(rng, &[limit.to_owned()])],
-            arrivals: Vec::new(),
-            fault,
-            faulty_node: 0,
-            during: from..from + 2 * SECOND,
-            arbiter_stall: Range::default(),
-        };
-        for (client, after) in (0..).zip(bursts) {
-            let burst = Arrival {
-                client,
-                ..Arrival::new(from + *after, Role::Burst, 2 * SECOND)
-            };
-            scenario.add(rng, burst, 3 * scenario.allowance(1), None);
-        }
-        scenario.stagger(rng);
-        scenario
-    }
-
-    /// Returns a scenario in which a node holds all slots of a client, and stalls while node 0 recovers from an earlier stall.
-    pub(super) fn of_returning_arbiter(seed: u64) -> Self {
-        let rng = &mut SmallRng::seed_from_u64(!seed);
-        let resumed_at = START + 2_100 * MS;
-        let from = resumed_at + rng.random_range(3_500..4_900) * MS;
-        Self::of_stalled_holder(seed, rng, START..resumed_at, from)
-    }
-
-    /// Returns a scenario in which a node holds all slots of a client, and stalls shortly before, with or shortly after node 0.
-    pub(super) fn of_two_stalls(seed: u64) -> Self {
-        let rng = &mut SmallRng::seed_from_u64(!seed);
-        let from = START + rng.random_range(2_000..2_100) * MS;
-        let at = from - 500 * MS + pick(rng, &[0, 250, 400, 500, 600, 750, 1_000]) * MS;
-        Self::of_stalled_holder(seed, rng, at..at + 2 * SECOND, from)
-    }
-
-    /// Returns a scenario in which a node has held all slots of a client for 100 s when it stalls, with node 0 or as node 0.
-    pub(super) fn of_long_requests(seed: u64) -> Self {
-        let (rng, held) = (&mut SmallRng::seed_from_u64(!seed), 100 * SECOND);
-        let from = START + SECOND + held;
-        let mut scenario = Self::of_stalled_holder(seed, rng, from..from + 2 * SECOND, from);
-        if seed.is_multiple_of(2) {
-            (scenario.faulty_node, scenario.arbiter_stall) = (0, Range::default());
-        }
-        for first in scenario.arrivals.iter_mut().filter(|arrival| arrival.at < from) {
-            (first.node, first.at, first.lasts) = (scenario.faulty_node, first.at - held, first.lasts + held);
-        }
-        // A denied request makes every node open an account.
-        let last = *scenario.arrivals.last().unwrap();
-        scenario.add(
-            rng,
-            Arrival {
-                at: START + SECOND,
-                ..last
-            },
-            12,
-            None,
-        );
-        scenario
-    }
-
-    /// Returns a scenario in which a client drains its bucket on all nodes in turn, while that is rewritten in other units.
-    pub(super) fn of_rewritten_bucket(seed: u64) -> Self {
-        let rng = &mut SmallRng::seed_from_u64(!seed);
-        let limit = pick(
-            rng,
-            &["50/second burst 60", "4/second burst 60", "10/hour burst 60"],
-        );
-        let mut scenario = Self::of_arbiter(seed, Fault::Rewrite, limit, &[]);
-        scenario.during.end = scenario.during.start;
-        let (from, period) = (scenario.during.start - 300 * MS, rng.random_range(8..16) * MS);
-        for step in 0..400 {
-            let request = Arrival::new(from + period * step, Role::Heavy, MS);
-            scenario.add(rng, request, 1, Some(step as usize % scenario.nodes));
-        }
-        scenario
-    }
-
-    fn of_stalled_holder(
-        seed: u64,
-        rng: &mut SmallRng,
-        arbiter_stall: Range<Duration>,
-        from: Duration,
-    ) -> Self {
-        let mut scenario = Self::of_arbiter(seed, Fault::Stall, "12 concurrent", &[]);
-        (scenario.arbiter_stall, scenario.during) = (arbiter_stall, from..from + 2 * SECOND);
-        scenario.faulty_node = rng.random_range(1..scenario.nodes);
-        let request = |at| Arrival::new(at, Role::Returning, 6 * SECOND);
-        scenario.add(rng, request(from - SECOND), 12, Some(scenario.faulty_node));
-        for step in 1..10 {
-            scenario.add(rng, request(from + step * 200 * MS), 6, None);
-        }
-        scenario
-    }
-
-    /// Returns a scenario in which a client uses 40 of its 100 hits on the arbiter, and the rest on other nodes while that one lags.
-    pub(super) fn of_idle_lease(seed: u64) -> Self {
-        let rng = &mut SmallRng::seed_from_u64(!seed);
-        let mut scenario = Self::of_arbiter(seed, Fault::SlowNode, "100/hour", &[]);
-        let request = |at| Arrival::new(at, Role::Returning, MS);
-        let from = scenario.during.start;
-        scenario.add(rng, request(from - 500 * MS), 40, Some(0));
-        let at = from + rng.random_range(10..1_500) * MS;
-        for node in 1..scenario.nodes {
-            scenario.add(rng, request(at), 60, Some(node));
         }
         scenario
     }
@@ -360,7 +229,7 @@ impl Scenario {
 
     /// Delays the requests of each node by its own amount, in half of the scenarios. Nodes then probe a stalled arbiter, and
     /// replace it, at different times.
-    fn stagger(&mut self, rng: &mut SmallRng) {
+    pub(super) fn stagger(&mut self, rng: &mut SmallRng) {
         let most = pick(rng, &[0, 0, 30, 100]);
         let delays = Vec::from_iter((0..self.nodes).map(|_| rng.random_range(0..=most) * MS));
         for arrival in &mut self.arrivals {
@@ -369,7 +238,7 @@ impl Scenario {
     }
 
     /// Adds `copies` of a request, on `node` or on random nodes.
-    fn add(&mut self, rng: &mut SmallRng, arrival: Arrival, copies: u64, node: Option<usize>) {
+    pub(super) fn add(&mut self, rng: &mut SmallRng, arrival: Arrival, copies: u64, node: Option<usize>) {
         for _ in 0..copies {
             let node = node.unwrap_or_else(|| rng.random_range(0..self.nodes));
             self.arrivals.push(Arrival { node, ..arrival });
@@ -408,12 +277,12 @@ impl Scenario {
     }
 }
 
-fn pick<T: Copy>(rng: &mut SmallRng, values: &[T]) -> T {
+pub(super) fn pick<T: Copy>(rng: &mut SmallRng, values: &[T]) -> T {
     *values.choose(rng).unwrap()
 }
 
 /// Returns a rule with a random name, because IDs are hashes of names.
-fn named(rng: &mut SmallRng, limits: &[String]) -> Rule {
+pub(super) fn named(rng: &mut SmallRng, limits: &[String]) -> Rule {
     let limits = limits.iter().map(|text| text.parse().unwrap());
     Rule::new(format!("r{}", rng.random::<u32>()), limits)
 }
