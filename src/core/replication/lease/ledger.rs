@@ -170,7 +170,8 @@ impl Ledger {
         let mut progress = SmallVec::<[bool; 8]>::new();
         for (node, since) in &mut queue {
             let has_gained = self.change(*node, &mut total, cluster, now, Entry::cover);
-            if has_gained && cluster.lagging.is_empty() {
+            // Without any claim, only late answers to recalls are in the way. The node's own timeout admits its first request.
+            if has_gained && cluster.lagging.is_empty() || total.claimed == 0 {
                 *since = now;
             }
             progress.push(has_gained);

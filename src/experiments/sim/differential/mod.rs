@@ -18,7 +18,7 @@ use self::scenario::{Fault, MS, SECOND, Scenario};
 /// The seeds of an ordinary test run.
 const SEEDS: Range<u64> = 0..56;
 /// Further seeds of that run, for faults that are rare.
-const RARE_SEEDS: [u64; 18] = [
+const RARE_SEEDS: [u64; 19] = [
     1_290,   // late grants on a slow node
     2_088,   // a timeout in a new window
     11_154,  // partial grants
