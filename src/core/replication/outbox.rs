@@ -10,8 +10,8 @@ use crate::replica::ReplicaId;
 
 use super::codec::{
     self, Body, CONFIRMATION_BYTES_MAX, Condition, Confirmation, ConfirmationFrame, Delta, Digest,
-    FRAME_VERSION, FRAME_VERSION_MIN, FRAME_VERSION_RIGHTS, Frame, LEASE_HEADER_BYTES_MAX, LeaseFrame,
-    LeaseMessage, Transfer,
+    FRAME_VERSION, FRAME_VERSION_MIN, FRAME_VERSION_RIGHTS, Frame, LEASE_HEADER_BYTES_MAX, Layout,
+    LeaseFrame, LeaseMessage, Transfer,
 };
 use super::config::ReplicationConfig;
 use super::pacing::Pacer;
@@ -37,6 +37,7 @@ pub(super) struct LeaseBatch {
     pub(super) echo: Option<u64>,
     pub(super) wants_echo: bool,
     pub(super) condition: Condition,
+    pub(super) layout: Layout,
     /// The probe fills a datagram.
     pub(super) is_padded: bool,
 }
@@ -193,6 +194,7 @@ impl Outbox {
             echo: None,
             messages: Vec::new(),
             condition: Some(batch.condition),
+            layout: batch.layout,
             padding: if batch.is_padded { room } else { 0 },
         };
         let mut send = |frame: &mut LeaseFrame| {

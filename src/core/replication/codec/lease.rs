@@ -13,7 +13,7 @@ use super::{COUNT_MAX, FrameError, WINDOW_MILLIS_MAX};
 pub const FRAME_VERSION_LEASES: u8 = 5;
 
 /// The most bytes that a frame needs besides its messages and [`super::frame_bytes`]: two timestamps, and the padding's
-/// length or a condition.
+/// length or a condition with its layout.
 pub(in crate::replication) const LEASE_HEADER_BYTES_MAX: usize = 2 * 10 + 3;
 
 /// The state of one row on a node, sent to an arbiter. All counts are cumulative for the window.
@@ -111,6 +111,30 @@ pub(in crate::replication) enum Condition {
     Lagging = 3,
 }
 
+/// The rule by which the sender's members imply the arbiters, stated in the second byte of the padding. Zero, or no byte, is the
+/// default: one group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::replication) struct Layout(u8);
+
+impl Layout {
+    const LEGACY: u8 = 0x80;
+
+    /// The bound on members keeps `groups` below the 128 that it can state. A legacy layout is greater than all others.
+    pub(in crate::replication) fn new(groups: usize, is_legacy: bool) -> Self {
+        let further = u8::try_from(groups.saturating_sub(1)).unwrap_or(u8::MAX);
+        Self(further.min(!Self::LEGACY) | if is_legacy { Self::LEGACY } else { 0 })
+    }
+
+    pub(in crate::replication) fn groups(self) -> usize {
+        usize::from(self.0 & !Self::LEGACY) + 1
+    }
+
+    /// Returns whether arbiters are chosen as in version 0.3.0.
+    pub(in crate::replication) fn is_legacy(self) -> bool {
+        self.0 & Self::LEGACY != 0
+    }
+}
+
 /// The contents of a datagram of version 5.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::replication) struct LeaseFrame {
@@ -122,6 +146,8 @@ pub(in crate::replication) struct LeaseFrame {
     pub(in crate::replication) echo: Option<u64>,
     pub(in crate::replication) messages: Vec<(RowKey, LeaseMessage)>,
     pub(in crate::replication) condition: Option<Condition>,
+    /// Only with a condition.
+    pub(in crate::replication) layout: Layout,
     /// Bytes that test whether the path carries large datagrams.
     pub(in crate::replication) padding: usize,
 }
@@ -254,6 +280,9 @@ pub(in crate::replication) fn lease_message_bytes(row: &RowKey, message: LeaseMe
 pub(in crate::replication) fn encode_leases(frame: &LeaseFrame) -> Vec<u8> {
     let messages = frame.messages.iter();
     let mut padding = Vec::from_iter(frame.condition.map(|condition| condition as u8));
+    if frame.condition.is_some() && frame.layout != Layout::default() {
+        padding.push(frame.layout.0);
+    }
     padding.resize(frame.padding.max(padding.len()), 0);
     let frame = Wire {
         sender: wire::replica_to_wire(&frame.sender),
@@ -292,6 +321,7 @@ pub(in crate::replication) fn decode_leases(bytes: &[u8]) -> Result<LeaseFrame, 
             Some(3) => Some(Condition::Lagging),
             _ => None,
         },
+        layout: Layout(frame.padding.get(1).copied().unwrap_or(0)),
         padding: frame.padding.len(),
     })
 }
@@ -325,6 +355,7 @@ mod tests {
             echo: None,
             messages,
             condition: None,
+            layout: Layout::default(),
             padding: 0,
         }
     }
@@ -414,16 +445,24 @@ mod tests {
     }
 
     #[test]
-    fn the_condition_is_the_first_byte_of_the_padding() {
-        for (padding, tail) in [(0, &[1, 3][..]), (3, &[3, 3, 0, 0])] {
+    fn the_condition_and_the_layout_are_the_first_bytes_of_the_padding() {
+        for (padding, layout, tail) in [
+            (0, Layout::new(1, false), &[1, 3][..]),
+            (3, Layout::new(1, false), &[3, 3, 0, 0]),
+            (0, Layout::new(2, false), &[2, 3, 1]),
+            (3, Layout::new(500, false), &[3, 3, 0x7f, 0]),
+            (0, Layout::new(3, true), &[2, 3, 0x82]),
+        ] {
             let condition = Some(Condition::Lagging);
             let bytes = encode_leases(&LeaseFrame {
                 condition,
+                layout,
                 padding,
                 ..frame(Vec::new())
             });
             assert!(bytes.ends_with(tail));
-            assert_eq!(decode_leases(&bytes).unwrap().condition, condition);
+            let decoded = decode_leases(&bytes).unwrap();
+            assert_eq!((decoded.condition, decoded.layout), (condition, layout));
         }
     }
 

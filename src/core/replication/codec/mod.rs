@@ -26,8 +26,8 @@ pub use confirmation::{
     decode_confirmations, encode_confirmations, has_confirmations,
 };
 pub(super) use lease::{
-    Condition, LEASE_HEADER_BYTES_MAX, LeaseFrame, LeaseGrant, LeaseMessage, Report, Verdict, decode_leases,
-    encode_leases, lease_message_bytes,
+    Condition, LEASE_HEADER_BYTES_MAX, Layout, LeaseFrame, LeaseGrant, LeaseMessage, Report, Verdict,
+    decode_leases, encode_leases, lease_message_bytes,
 };
 pub use lease::{FRAME_VERSION_LEASES, describe_leases, has_leases};
 pub use size::{

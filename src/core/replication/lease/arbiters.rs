@@ -3,10 +3,14 @@
 //! Keys and nodes are hashed into groups, and the first candidate of a group arbitrates its keys. When an arbiter is suspected,
 //! declared dead or replaced, only its own keys move, and always to the same node. Nodes learn of these events at different
 //! times, so any other move would give a key two arbiters meanwhile.
+//!
+//! A change of the number of groups does move keys between running arbiters. Nodes therefore state their [`Layout`], and all use
+//! the greatest one, which changes on every node with the same announcement.
 
 use siphasher::sip::SipHasher13;
 
 use crate::limit::KeyHash;
+use crate::replication::codec::Layout;
 use crate::replication::log::OriginIndex;
 
 /// A cluster has one arbiter for this many nodes. With few arbiters the requests of a node share datagrams, and an arbiter
@@ -31,14 +35,29 @@ pub(super) struct Arbiters {
     is_legacy: bool,
 }
 
+/// Returns the layout of a node that knows of this many `nodes`.
+pub(super) fn layout_of(nodes: usize, has_legacy: bool) -> Layout {
+    Layout::new(nodes.div_ceil(NODES_PER_ARBITER), has_legacy)
+}
+
+/// Returns the layout to use, given this node's and those that peers have `stated`. Version 0.3.0 follows only its own members,
+/// so a node that has such a peer does the same.
+pub(super) fn common_layout(own: Layout, stated: impl Iterator<Item = Layout>) -> Layout {
+    if own.is_legacy() {
+        own
+    } else {
+        stated.fold(own, Layout::max)
+    }
+}
+
 impl Arbiters {
-    /// Chooses among the `candidates`, oldest first, for a cluster of `nodes`. It skips the first `rank` choices of each group,
-    /// so a rank of 1 gives the successors of the arbiters. Version 0.3.0 has no such successors.
-    pub(super) fn choose(candidates: &[Candidate], nodes: usize, rank: usize, is_legacy: bool) -> Self {
+    /// Chooses among the `candidates`, oldest first. It skips the first `rank` choices of each group, so a rank of 1 gives the
+    /// successors of the arbiters. Version 0.3.0 has no such successors.
+    pub(super) fn choose(candidates: &[Candidate], layout: Layout, rank: usize) -> Self {
+        let (groups, is_legacy) = (layout.groups(), layout.is_legacy());
         if is_legacy && rank > 0 {
             return Self::default();
         }
-        let groups = nodes.div_ceil(NODES_PER_ARBITER);
         let (ready, others): (Vec<_>, Vec<_>) = candidates
             .iter()
             .map(|candidate| (candidate, group_of(candidate.hash, groups)))
@@ -113,13 +132,24 @@ mod tests {
             hashes in proptest::collection::vec(any::<u64>(), 2..100), failed in 0..4_u16, key: u128,
         ) {
             let (mut all, nodes, key) = (candidates(&hashes), hashes.len(), KeyHash(key));
-            let [arbiter, successor] = [0, 1].map(|rank| Arbiters::choose(&all, nodes, rank, false).of(key));
+            let [arbiter, successor] = [0, 1].map(|rank| Arbiters::choose(&all, layout_of(nodes, false), rank).of(key));
             let expected = if arbiter == Some(OriginIndex(failed)) { successor } else { arbiter };
             all.retain(|candidate| candidate.node != OriginIndex(failed));
-            prop_assert_eq!(Arbiters::choose(&all, nodes, 0, false).of(key), expected, "suspected");
+            prop_assert_eq!(Arbiters::choose(&all, layout_of(nodes, false), 0).of(key), expected, "suspected");
             if nodes % NODES_PER_ARBITER != 1 {
-                prop_assert_eq!(Arbiters::choose(&all, nodes - 1, 0, false).of(key), expected, "dead");
+                prop_assert_eq!(Arbiters::choose(&all, layout_of(nodes - 1, false), 0).of(key), expected, "dead");
             }
+        }
+
+        #[test]
+        fn nodes_with_different_members_use_one_layout_unless_they_have_an_old_peer(
+            views in proptest::collection::vec((1..100_usize, proptest::bool::weighted(0.2)), 1..6),
+        ) {
+            let stated = Vec::from_iter(views.iter().map(|(nodes, has_legacy)| layout_of(*nodes, *has_legacy)));
+            let used = |own: &Layout| common_layout(*own, stated.iter().copied());
+            let (old, new): (Vec<&Layout>, Vec<_>) = stated.iter().partition(|own| own.is_legacy());
+            prop_assert!(old.iter().all(|own| used(own) == **own));
+            prop_assert!(new.iter().all(|own| used(own) == used(new[0]) && used(own).is_legacy() != old.is_empty()));
         }
 
         #[test]
@@ -132,7 +162,7 @@ mod tests {
             }
             let weight = |one: &&Candidate| SipHasher13::new_with_keys(one.hash, 0).hash(&key.to_le_bytes());
             let expected = all[..all.len().div_ceil(16)].iter().max_by_key(weight).map(|one| one.node);
-            prop_assert_eq!(Arbiters::choose(&all, all.len(), 0, true).of(KeyHash(key)), expected);
+            prop_assert_eq!(Arbiters::choose(&all, layout_of(all.len(), true), 0).of(KeyHash(key)), expected);
         }
     }
 
@@ -141,7 +171,7 @@ mod tests {
         let all = candidates(&Vec::from_iter(
             (0..64_u64).map(|index| SipHasher13::new().hash(&index.to_le_bytes())),
         ));
-        let arbiters = Arbiters::choose(&all, all.len(), 0, false);
+        let arbiters = Arbiters::choose(&all, layout_of(all.len(), false), 0);
         assert_eq!(arbiters.nodes().count(), 4);
         for node in arbiters.nodes() {
             let keys = (0..4_000).filter(|key| arbiters.of(KeyHash(*key)) == Some(node));

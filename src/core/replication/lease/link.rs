@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::limit::UnixMillis;
 use crate::limit::lease::peer_timeout;
-use crate::replication::codec::Condition;
+use crate::replication::codec::{Condition, Layout};
 use crate::replication::pacing::Pacer;
 
 /// Assumed until the first echo: between two continents.
@@ -45,10 +45,11 @@ pub(super) struct Link {
     large_unanswered: u32,
     fastest: Option<Duration>,
     condition: Condition,
+    layout: Layout,
     stated_at: UnixMillis,
     /// Its frames state no condition.
     is_legacy: bool,
-    /// The time of a change of this node's condition, until an echo shows that the peer knows of it.
+    /// The time of a change of this node's condition or layout, until an echo shows that the peer knows of it.
     unconfirmed_since: Option<Duration>,
     requests_saved: u32,
     retries: Option<Pacer>,
@@ -87,15 +88,24 @@ impl Link {
         self.condition
     }
 
+    pub(super) fn layout(&self) -> Layout {
+        self.layout
+    }
+
     pub(super) fn is_legacy(&self) -> bool {
         self.is_legacy
     }
 
-    /// Applies the condition in a frame, unless a later frame has overtaken it.
-    pub(super) fn handle_condition(&mut self, condition: Option<Condition>, sent_at: UnixMillis) {
+    /// Applies the condition and the layout in a frame, unless a later frame has overtaken it.
+    pub(super) fn handle_condition(
+        &mut self,
+        condition: Option<Condition>,
+        layout: Layout,
+        sent_at: UnixMillis,
+    ) {
         if sent_at >= self.stated_at || self.stated_at.since(sent_at) > REORDERING_MAX {
             (self.condition, self.stated_at) = (condition.unwrap_or_default(), sent_at);
-            self.is_legacy = condition.is_none();
+            (self.layout, self.is_legacy) = (layout, condition.is_none());
         }
         if self.condition == Condition::Lagging {
             // Its echoes are late or lost, and it still uses its leases.
@@ -103,7 +113,7 @@ impl Link {
         }
     }
 
-    /// The condition of this node has changed.
+    /// The condition or the layout of this node has changed.
     pub(super) fn await_confirmation(&mut self, now: Duration) {
         self.unconfirmed_since = Some(now);
     }
@@ -305,11 +315,11 @@ mod tests {
 
     #[test]
     fn an_overtaken_frame_does_not_change_the_condition() {
-        let mut link = Link::default();
-        link.handle_condition(Some(Condition::Recovering), UnixMillis(5_000));
-        link.handle_condition(Some(Condition::Ready), UnixMillis(4_999));
-        assert_eq!(link.condition(), Condition::Recovering);
-        link.handle_condition(None, UnixMillis(3_000));
+        let (mut link, layout) = (Link::default(), Layout::new(2, false));
+        link.handle_condition(Some(Condition::Recovering), layout, UnixMillis(5_000));
+        link.handle_condition(Some(Condition::Ready), Layout::default(), UnixMillis(4_999));
+        assert_eq!((link.condition(), link.layout()), (Condition::Recovering, layout));
+        link.handle_condition(None, Layout::default(), UnixMillis(3_000));
         assert!(link.condition() == Condition::Ready && link.is_legacy());
     }
 

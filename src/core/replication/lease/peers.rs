@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use crate::limit::lease::peer_timeout;
 use crate::limit::{KeyHash, Now, RowKey, UnixMillis};
-use crate::replication::codec::{Condition, LeaseFrame, LeaseMessage};
+use crate::replication::codec::{Condition, Layout, LeaseFrame, LeaseMessage};
 use crate::replication::log::OriginIndex;
 use crate::replication::origin::{OWN, Origin, Origins};
 use crate::replication::outbox::{LeaseBatch, Outbox};
 use crate::replication::pacing::Pacer;
 
-use super::arbiters::{Arbiters, Candidate};
+use super::arbiters::{Arbiters, Candidate, common_layout, layout_of};
 use super::link::Link;
 
 /// One peer per interval gets a full-size probe, in turn.
@@ -45,6 +45,9 @@ pub(super) struct Peers {
     standbys: [Arbiters; 2],
     /// Of this node, as it was last announced.
     condition: Condition,
+    /// By this node's members, and whether peers have yet to be told.
+    layout: Layout,
+    is_layout_new: bool,
     announced_at: Duration,
     changed_at: UnixMillis,
     /// This node has recovered, and has waited since then for the echoes of its peers.
@@ -67,6 +70,7 @@ pub(super) struct Peers {
 pub(super) enum LinkChange {
     /// It was suspected, and no longer is.
     Returned,
+    /// It states another condition or layout.
     Condition,
 }
 
@@ -80,6 +84,8 @@ impl Default for Peers {
             arbiters: Arbiters::default(),
             standbys: Default::default(),
             condition: Condition::Ready,
+            layout: Layout::default(),
+            is_layout_new: false,
             announced_at: Duration::ZERO,
             changed_at: UnixMillis(0),
             returning_since: None,
@@ -139,10 +145,13 @@ impl Peers {
             is_ready: self.link(node).map_or(self.condition, Link::condition) == Condition::Ready,
         };
         let mut candidates = Vec::from_iter(by_age.into_iter().map(candidate));
-        let (nodes, has_legacy) = (self.links.len() + 1, self.has_legacy);
-        self.arbiters = Arbiters::choose(&candidates, nodes, 0, has_legacy);
+        let own = layout_of(self.links.len() + 1, self.has_legacy);
+        self.is_layout_new |= std::mem::replace(&mut self.layout, own) != own;
+        let stated = self.reachable.iter().filter_map(|node| self.link(*node));
+        let layout = common_layout(own, stated.map(Link::layout));
+        self.arbiters = Arbiters::choose(&candidates, layout, 0);
         candidates.retain(|candidate| candidate.node != OWN);
-        self.standbys = [0, 1].map(|rank| Arbiters::choose(&candidates, nodes, rank, has_legacy));
+        self.standbys = [0, 1].map(|rank| Arbiters::choose(&candidates, layout, rank));
         let lagging = self
             .links
             .iter()
@@ -200,7 +209,6 @@ impl Peers {
 
     /// Announces the condition of this node. Returns whether it has changed.
     pub(super) fn set_condition(&mut self, condition: Condition, origins: &Origins, now: Now) -> bool {
-        let (wall, now) = (now.wall, now.monotonic);
         // All nodes must choose the same arbiter.
         let condition = if self.has_legacy {
             Condition::Ready
@@ -209,17 +217,26 @@ impl Peers {
         };
         let has_changed = std::mem::replace(&mut self.condition, condition) != condition;
         if has_changed {
-            self.changed_at = wall;
-            self.await_confirmations(now);
             self.choose_arbiters(origins);
-        }
-        if has_changed || condition == Condition::Lagging && now >= self.announced_at + LAGGING_INTERVAL {
-            self.announced_at = now;
-            for peer in Vec::from_iter(self.links.keys().copied()) {
-                self.probe(peer, false);
-            }
+            self.announce_change(now);
+        } else if condition == Condition::Lagging && now.monotonic >= self.announced_at + LAGGING_INTERVAL {
+            self.announce(now.monotonic);
         }
         has_changed
+    }
+
+    /// Tells all peers of a new condition or layout, until each has confirmed it.
+    fn announce_change(&mut self, now: Now) {
+        self.changed_at = now.wall;
+        self.await_confirmations(now.monotonic);
+        self.announce(now.monotonic);
+    }
+
+    fn announce(&mut self, now: Duration) {
+        self.announced_at = now;
+        for peer in Vec::from_iter(self.links.keys().copied()) {
+            self.probe(peer, false);
+        }
     }
 
     /// Probes each peer until it echoes a frame that was sent after `now`.
@@ -360,7 +377,7 @@ impl Peers {
         self.is_urgent = true;
     }
 
-    /// Handles the timestamps and the condition in a frame. If this node `is_behind`, the frame has waited in its socket.
+    /// Handles the timestamps, the condition and the layout in a frame. If this node `is_behind`, the frame has waited in its socket.
     pub(super) fn handle_header(
         &mut self,
         peer: OriginIndex,
@@ -374,8 +391,9 @@ impl Peers {
             self.is_urgent = true;
         }
         let link = self.links.get_mut(&peer)?;
-        let (was_suspected, before) = (link.is_suspected(), (link.condition(), link.is_legacy()));
-        link.handle_condition(frame.condition, frame.sent_at);
+        let stated = |link: &Link| (link.condition(), link.layout(), link.is_legacy());
+        let (was_suspected, before) = (link.is_suspected(), stated(link));
+        link.handle_condition(frame.condition, frame.layout, frame.sent_at);
         if let Some(stamp) = frame.echo {
             let is_late = match link.condition() {
                 Condition::Ready => is_behind,
@@ -390,7 +408,7 @@ impl Peers {
         }
         let change = if was_suspected && !link.is_suspected() {
             LinkChange::Returned
-        } else if before != (link.condition(), link.is_legacy()) {
+        } else if before != stated(link) {
             LinkChange::Condition
         } else {
             return None;
@@ -476,6 +494,9 @@ impl Peers {
 
     /// Moves the queued messages into frames, unless they wait for a batch.
     pub(super) fn flush(&mut self, outbox: &mut Outbox, origins: &Origins, now: Now) {
+        if std::mem::take(&mut self.is_layout_new) {
+            self.announce_change(now);
+        }
         let is_batching = !self.is_urgent && now.monotonic < self.overlaps_until;
         if self.outgoing.is_empty() || is_batching && !self.batches.take(now.monotonic) {
             return;
@@ -493,8 +514,12 @@ impl Peers {
             if probe.is_some() {
                 self.probed.insert(peer);
             }
-            let condition = self.condition;
-            outbox.send_leases(LeaseBatch { condition, ..batch }, probe, address, now);
+            let batch = LeaseBatch {
+                condition: self.condition,
+                layout: self.layout,
+                ..batch
+            };
+            outbox.send_leases(batch, probe, address, now);
         }
     }
 }

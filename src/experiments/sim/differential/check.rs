@@ -206,7 +206,7 @@ impl Checker<'_> {
                 let by_node = grouped(in_crowd, |answer| answer.request.node);
                 hits(by_node.into_values().map(|answers| answers[0])).min(size / 2)
             }
-            Fault::None | Fault::LowerRate | Fault::FullTable => 0,
+            Fault::None | Fault::LowerRate | Fault::FullTable | Fault::Join | Fault::Leave => 0,
             // Nodes with different units have a bucket each.
             Fault::Rewrite if during.is_empty() => 0,
             Fault::Rewrite => size,
@@ -343,7 +343,7 @@ impl Checker<'_> {
                     let unread = answers.iter().filter(is_on_slow_node).count() as u64;
                     (whole / 2).min(whole.saturating_sub(unread)).max(whole.min(1))
                 }
-                (Role::Burst, Fault::Stall) => whole.saturating_sub(self.implicit_slots()),
+                (Role::Burst, Fault::Stall | Fault::Leave) => whole.saturating_sub(self.implicit_slots()),
                 (Role::Burst, _) => whole,
                 (Role::Heavy, Fault::None | Fault::Rewrite | Fault::LowerRate) => {
                     self.least_under_overload(on_one_node, request.lasts)
@@ -426,7 +426,9 @@ impl Checker<'_> {
                 Fault::SlowNode if request.at >= during.start + SECOND => {
                     healthy.max(300 * MS + *round_trip) + queued
                 }
-                Fault::Stall | Fault::SlowNode | Fault::FullTable => healthy + timeouts,
+                Fault::Stall | Fault::SlowNode | Fault::FullTable | Fault::Join | Fault::Leave => {
+                    healthy + timeouts
+                }
                 Fault::SlowCluster => healthy + stages * 4 * SECOND,
             };
             if waited > longest {

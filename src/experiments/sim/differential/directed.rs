@@ -109,6 +109,27 @@ impl Scenario {
         scenario
     }
 
+    /// Returns a scenario with bursts of new clients while a node joins or leaves, which changes the number of arbiters.
+    pub(super) fn of_resized_cluster(seed: u64) -> Self {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let limit = pick(rng, &["20/hour", "10/hour burst 20", "20 concurrent"]);
+        let mut scenario = Self::of_arbiter(seed, pick(rng, &[Fault::Join, Fault::Leave]), limit, &[]);
+        let serving = pick(rng, &[16, 16, 32]);
+        scenario.nodes = serving;
+        for client in 0..20 {
+            let at = scenario.during.start - 50 * MS + rng.random_range(0..500) * MS;
+            let burst = Arrival {
+                client,
+                ..Arrival::new(at, Role::Burst, 2 * SECOND)
+            };
+            scenario.add(rng, burst, 40, None);
+        }
+        if scenario.fault == Fault::Leave {
+            (scenario.faulty_node, scenario.nodes) = (serving, serving + 1);
+        }
+        scenario
+    }
+
     fn of_stalled_holder(
         seed: u64,
         rng: &mut SmallRng,

@@ -37,6 +37,7 @@ const RARE_SEEDS: [u64; 19] = [
     642_324, // unreported tokens at a change of units
     671_700, // keys that move when a stalled arbiter is declared dead
     693_296, // leases of requests that wait for the slots of a lagging node
+    775_141, // a first request whose recalls no overloaded node answers in time
 ];
 
 fn seeds() -> Range<u64> {
@@ -120,4 +121,9 @@ fn standbys_know_the_slots_of_long_requests() {
 #[test]
 fn a_bucket_that_is_rewritten_in_other_units_keeps_its_unreported_tokens() {
     assert_like_one_node(seeds().map(Scenario::of_rewritten_bucket));
+}
+
+#[test]
+fn all_nodes_change_the_number_of_arbiters_together() {
+    assert_like_one_node(seeds().map(Scenario::of_resized_cluster));
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use weir_core::limit::{Charge, CountBy, Hits, KeyHash, SyncMode, WaitLimits, WindowState};
 
 use super::scenario::{Arrival, Fault, MS, Role, SECOND, Scenario};
+use crate::sim;
 use crate::sim::cpu::{Cpu, DEAD_AFTER};
 use crate::sim::network::Link;
 use crate::sim::waits::{Exchange, Request};
@@ -43,6 +44,7 @@ enum Step {
     Request(usize),
     ChangeRules(usize),
     Membership,
+    Inject(sim::Fault),
 }
 
 struct Player<'s> {
@@ -178,6 +180,12 @@ impl Player<'_> {
                 self.plan(during.start + DEAD_AFTER, Step::Membership);
                 self.plan(during.end, Step::Membership);
             }
+            _ if self.world.nodes.len() == 1 => {}
+            Fault::Join => self.plan(during.start, Step::Inject(sim::Fault::Join)),
+            Fault::Leave => {
+                let node = self.scenario.faulty_node;
+                self.plan(during.start, Step::Inject(sim::Fault::Crash { node }));
+            }
             _ => {}
         }
     }
@@ -211,6 +219,7 @@ impl Player<'_> {
                 self.world.serve().unwrap();
             }
             Some(Step::Membership) => self.world.membership_changed(),
+            Some(Step::Inject(fault)) => self.world.inject(&fault),
             None => {}
         }
         for (id, at, decision) in std::mem::take(&mut self.world.waits.answers) {

@@ -32,6 +32,10 @@ pub(super) enum Fault {
     LowerRate,
     /// A crowd overflows the counter table.
     FullTable,
+    /// A node joins. Only directed scenarios have this and the next.
+    Join,
+    /// The faulty node, which has no requests, stops.
+    Leave,
 }
 
 pub(super) const FAULTS: [Fault; 7] = [
@@ -102,7 +106,7 @@ impl Scenario {
         let nodes = pick(rng, &[3, 3, 3, 4, 4, 5, 5, 8, 10, 10, 17, 40]);
         let from = START + rng.random_range(1_000..2_000) * MS;
         let lasts = match fault {
-            Fault::None => 0,
+            Fault::None | Fault::Join | Fault::Leave => 0,
             Fault::Stall => pick(rng, &[100, 190, 250, 400, 600, 1_500, 2_800, 5_000]),
             // The nodes apply a change at different times.
             Fault::Rewrite | Fault::LowerRate => pick(rng, &[0, 20]),
