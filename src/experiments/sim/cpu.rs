@@ -28,6 +28,8 @@ pub(super) struct Cpu {
     pub(super) per_byte_in_throttle: Duration,
     /// The process does not run at all.
     pub(super) stall: Range<Duration>,
+    /// The first turn after the stall finds the socket empty, as when the runtime has not polled it yet.
+    pub(super) runs_timers_first: bool,
     /// The process runs only for `quota` in each period.
     pub(super) throttle: Range<Duration>,
     pub(super) quota: Duration,
@@ -123,8 +125,10 @@ impl World {
             return;
         };
         let mut cost = Duration::ZERO;
+        let skips_socket = self.now >= cpu.stall.end && std::mem::take(&mut cpu.runs_timers_first);
         for _ in 0..DATAGRAMS_PER_TURN_MAX {
-            let Some((frame, arrived_at)) = cpu.socket.pop_front_if(|_| cost < TURN_TIME_MAX) else {
+            let may_read = !skips_socket && cost < TURN_TIME_MAX;
+            let Some((frame, arrived_at)) = cpu.socket.pop_front_if(|_| may_read) else {
                 break;
             };
             cpu.socket_bytes -= frame.len() + DATAGRAM_OVERHEAD;
@@ -135,7 +139,7 @@ impl World {
         }
         let replication = &mut self.nodes[node].replication;
         let has_backlog = !cpu.socket.is_empty();
-        replication.handle_turn(!has_backlog, now);
+        replication.handle_turn(!has_backlog || skips_socket, now);
         if std::mem::take(&mut cpu.is_woken) {
             replication.handle_local_change(now);
         }

@@ -90,6 +90,8 @@ pub(super) struct Leases {
     allocates_from: Duration,
     /// The last flush has left ledgers unallocated for that reason, or because of a stall.
     is_allocation_paused: bool,
+    /// The last flush has sent nothing, because this node was reading its socket after a stall.
+    was_reading: bool,
     serials: Serials,
     holdings: Table<RowRef, Holding>,
     ledgers: Table<RowKey, Ledger>,
@@ -124,6 +126,7 @@ impl Leases {
             foreign_report_at: None,
             allocates_from: Duration::ZERO,
             is_allocation_paused: false,
+            was_reading: false,
             serials: Serials::default(),
             holdings: Table::default(),
             ledgers: Table::default(),
@@ -368,10 +371,14 @@ impl Leases {
     pub(super) fn flush(&mut self, known: Known<'_>, outbox: &mut Outbox, now: Now) {
         if self.monitor.is_reading(now.monotonic) {
             // The first frame after a stall must state the resulting condition.
+            self.was_reading = true;
             return;
         }
         if self.needs_review {
             self.review_all(known.counters, now);
+        }
+        if std::mem::take(&mut self.was_reading) {
+            self.renew_bucket_reports(known.counters, now);
         }
         self.resume_pools(known.counters, now);
         for _ in 0..LOCAL_ROUNDS_MAX {

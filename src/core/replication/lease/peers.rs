@@ -370,6 +370,16 @@ impl Peers {
         self.is_urgent |= is_urgent;
     }
 
+    /// Removes the queued messages that are outdated, and returns their rows.
+    pub(super) fn withdraw(&mut self, is_outdated: impl Fn(&LeaseMessage) -> bool) -> BTreeSet<RowKey> {
+        let mut rows = BTreeSet::new();
+        for batch in self.outgoing.values_mut() {
+            let outdated = batch.messages.extract_if(.., |(_, message)| is_outdated(message));
+            rows.extend(outdated.map(|(row, _)| row));
+        }
+        rows
+    }
+
     fn probe(&mut self, peer: OriginIndex, is_large: bool) {
         let batch = self.outgoing.entry(peer).or_default();
         batch.wants_echo = true;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use crate::limit::pool::{Pool, PoolGrant, PoolKey, PoolRecall, PoolReport, Shape, Sharing};
-use crate::limit::{Counters, Now};
+use crate::limit::{Counters, Now, RowKey};
 use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
 
@@ -40,7 +40,7 @@ pub(super) enum Trigger {
     Change,
     Tick,
     Timer,
-    /// The arbiter has room for its deferred report.
+    /// The arbiter has room for its deferred report, or its report has been withdrawn.
     Resume,
 }
 
@@ -77,6 +77,15 @@ impl Leases {
     pub(super) fn review_holdings(&mut self, counters: &Counters, now: Now) {
         for key in self.pools.holder.holdings.keys() {
             self.review_pool(counters, key, Trigger::Change, now);
+        }
+    }
+
+    /// Replaces the reports of tokens that were queued before this node had read its socket. They can lack a grant, and an
+    /// arbiter that has dropped its ledger during the stall would charge those tokens again.
+    pub(super) fn renew_bucket_reports(&mut self, counters: &Counters, now: Now) {
+        let is_outdated = |message: &LeaseMessage| matches!(message, LeaseMessage::PoolReport(report) if report.shape.is_bucket() && report.term > 0);
+        for RowKey { rule, key, .. } in self.peers.withdraw(is_outdated) {
+            self.review_pool(counters, PoolKey { rule, key }, Trigger::Resume, now);
         }
     }
 

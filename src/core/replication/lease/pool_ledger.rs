@@ -99,6 +99,25 @@ impl PoolLedger {
         self.level.lower_to(other);
     }
 
+    /// Lowers the level to `former`, the level at `now` of a ledger that has none of this one's charges. Those count as far as
+    /// they have not been refilled, and until the bucket is empty.
+    pub(super) fn continue_from(&mut self, mut former: Level, now: UnixMillis) {
+        self.level.refill_for(self.shape, self.queued(), now);
+        let spent = self
+            .entries
+            .iter()
+            .map(|entry| entry.spent)
+            .fold(0, i64::saturating_add);
+        let missing = self.shape.capacity.saturating_sub(self.level.tokens(self.shape));
+        let tokens = spent
+            .max(0)
+            .cast_unsigned()
+            .min(missing)
+            .min(former.tokens(self.shape));
+        former.spend(self.shape, tokens.cast_signed());
+        self.level.lower_to(former);
+    }
+
     /// Returns the time until the bucket can serve a request like the last ones.
     pub(super) fn next_wait(&self) -> Duration {
         let cost = self.entries.iter().map(|entry| entry.report.next_cost).max();

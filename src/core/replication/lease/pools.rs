@@ -91,6 +91,28 @@ impl PoolLeases {
         counters.pools().set_sharing(self.nodes, false);
     }
 
+    /// Gives an early ledger the level of the bucket's former ID, once this node has the bucket.
+    fn complete_early_ledger(&mut self, counters: &Counters, key: PoolKey, now: UnixMillis) {
+        let is_due = |one: &&Arbitrated| one.is_early && self.levels.has_bucket(key);
+        let Some(shape) = self
+            .ledgers
+            .get(&key)
+            .filter(is_due)
+            .map(|one| one.ledger.shape())
+        else {
+            return;
+        };
+        let former = former_level(&self.ledgers, counters, key, shape, now);
+        let saved = self.levels.read(counters, key, shape, now);
+        if let Some(early) = self.ledgers.get_mut(&key) {
+            if let Some(former) = former {
+                early.ledger.continue_from(former, now);
+            }
+            early.ledger.lower_to(saved.level(shape, now), now);
+            (early.saved, early.is_early) = (saved, false);
+        }
+    }
+
     fn take_over(&mut self, now: Now) {
         self.succeeded_at = Some(now.monotonic);
         for one in self.ledgers.values_mut().filter(|one| !one.has_holds) {
@@ -247,6 +269,7 @@ impl Leases {
         }
         let suspects = self.peers.suspects(WRITE_OFF_AFTER, now.monotonic);
         while let Some(key) = self.pools.unallocated.pop_first() {
+            self.pools.complete_early_ledger(counters, key, now.wall);
             let Some(arbitrated) = self.pools.ledgers.get_mut(&key) else {
                 continue;
             };
@@ -269,12 +292,6 @@ impl Leases {
                 suspects,
                 standby_slots: &|node| self.pools.standby.slots_of(node, key),
             };
-            if arbitrated.is_early && self.pools.levels.has_bucket(key) {
-                let shape = arbitrated.ledger.shape();
-                let saved = self.pools.levels.read(counters, key, shape, now.wall);
-                arbitrated.ledger.lower_to(saved.level(shape, now.wall), now.wall);
-                (arbitrated.saved, arbitrated.is_early) = (saved, false);
-            }
             let timer = arbitrated.ledger.allocate(view, now, &mut messages);
             self.pools.has_urgent_level |= arbitrated.save(&self.pools.levels, counters, key, now.wall);
             self.pools.ledgers.set_timer(key, timer);

@@ -109,6 +109,28 @@ impl Scenario {
         scenario
     }
 
+    /// Returns such a scenario with a slow refill, in which the arbiter applies the change a moment after other nodes.
+    pub(super) fn of_late_arbiter(seed: u64) -> Self {
+        let mut scenario = Self::of_rewritten_bucket(seed);
+        let rng = &mut SmallRng::seed_from_u64(seed);
+        scenario.rules = vec![named(rng, &["10/hour burst 60".to_owned()])];
+        (scenario.faulty_node, scenario.round_trip) = (1, MS);
+        scenario.during.end += rng.random_range(1..4) * MS;
+        scenario
+    }
+
+    /// Returns a scenario in which a node stalls while a grant of tokens is in transit to it.
+    pub(super) fn of_unread_grant(seed: u64) -> Self {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let mut scenario = Self::of_arbiter(seed, Fault::Stall, "10/hour burst 20", &[]);
+        scenario.faulty_node = 1;
+        let request = |at| Arrival::new(at, Role::Burst, MS);
+        let during = scenario.during.clone();
+        scenario.add(rng, request(during.start - scenario.round_trip / 2), 10, Some(1));
+        scenario.add(rng, request(during.end + SECOND), 30, None);
+        scenario
+    }
+
     /// Returns a scenario with bursts of new clients while a node joins or leaves, which changes the number of arbiters.
     pub(super) fn of_resized_cluster(seed: u64) -> Self {
         let rng = &mut SmallRng::seed_from_u64(!seed);

@@ -103,8 +103,7 @@ fn a_recovered_arbiter_does_not_grant_the_slots_of_a_stalled_node() {
 #[test]
 fn a_lagging_node_withholds_at_most_a_quarter_of_its_hits_from_a_client() {
     assert_like_one_node_and(seeds().map(Scenario::of_idle_lease), |scenario, cluster| {
-        let admitted = cluster.answers.iter().filter(|answer| answer.is_admitted());
-        assert!((90..=100).contains(&admitted.count()), "{scenario}");
+        assert!((90..=100).contains(&cluster.admitted()), "{scenario}");
     });
 }
 
@@ -126,4 +125,18 @@ fn a_bucket_that_is_rewritten_in_other_units_keeps_its_unreported_tokens() {
 #[test]
 fn all_nodes_change_the_number_of_arbiters_together() {
     assert_like_one_node(seeds().map(Scenario::of_resized_cluster));
+}
+
+#[test]
+fn an_arbiter_that_rewrites_a_bucket_last_keeps_the_tokens_that_it_has_charged_in_the_new_units() {
+    assert_like_one_node_and(seeds().map(Scenario::of_late_arbiter), |scenario, cluster| {
+        assert!(cluster.admitted() <= 60, "{} {scenario}", cluster.admitted());
+    });
+}
+
+#[test]
+fn a_node_that_stalls_before_it_reads_a_grant_is_charged_once() {
+    assert_like_one_node_and(seeds().map(Scenario::of_unread_grant), |scenario, cluster| {
+        assert_eq!(cluster.admitted(), 20, "{scenario}");
+    });
 }

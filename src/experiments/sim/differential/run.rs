@@ -66,6 +66,12 @@ impl Answer {
     }
 }
 
+impl Run {
+    pub(super) fn admitted(&self) -> usize {
+        self.answers.iter().filter(|answer| answer.is_admitted()).count()
+    }
+}
+
 /// A single node suffers no fault other than a change of the rules.
 pub(super) fn play(scenario: &Scenario, nodes: usize) -> Run {
     let traced = std::env::var("WEIR_SCENARIO_CLIENT").ok().filter(|_| nodes > 1);
@@ -140,6 +146,7 @@ fn world(scenario: &Scenario, nodes: usize, trace: bool) -> World {
     for (index, node) in world.nodes.iter_mut().enumerate().filter(|_| nodes > 1) {
         let (cpu, during) = (node.cpu.insert(Cpu::default()), scenario.during.clone());
         (cpu.per_byte, cpu.per_byte_in_throttle) = (PER_BYTE, PER_BYTE_IN_CROWD);
+        cpu.runs_timers_first = scenario.fault == Fault::Stall && scenario.seed / 14 % 2 == 1;
         match scenario.fault {
             Fault::Stall if index == scenario.faulty_node => cpu.stall = during,
             Fault::SlowNode if index == scenario.faulty_node => {
@@ -173,7 +180,8 @@ impl Player<'_> {
         match self.scenario.fault {
             Fault::Rewrite | Fault::LowerRate => {
                 for node in 0..self.world.nodes.len() {
-                    self.plan([during.start, during.end][node % 2], Step::ChangeRules(node));
+                    let at = [during.start, during.end][(node + self.scenario.faulty_node) % 2];
+                    self.plan(at, Step::ChangeRules(node));
                 }
             }
             Fault::Stall if during.start + DEAD_AFTER < during.end => {
