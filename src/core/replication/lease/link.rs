@@ -18,6 +18,8 @@ const RETRY_MARGIN: Duration = Duration::from_millis(10);
 const PROBES_PER_TIMEOUT: u32 = 8;
 /// The least probes before suspicion. This node may have been the one that stalled.
 const PROBES_MIN: u32 = 5;
+/// A lagging peer may be silent for this much longer: after a pause, it reads its socket for up to 500 ms before it sends again.
+const LAGGING_PATIENCE: Duration = Duration::from_secs(1);
 /// A suspect is probed this often, so that it is back in use soon after an outage.
 const SUSPECT_INTERVAL: Duration = Duration::from_millis(250);
 /// This many full-size probes are lost in a row once in 400 times at 20% packet loss.
@@ -212,13 +214,16 @@ impl Link {
         (self.silence, self.is_suspected) = (None, false);
     }
 
-    /// Returns whether another probe is due. A node that `is_behind` with its socket suspects nobody.
-    pub(super) fn handle_timeout(&mut self, is_behind: bool, now: Duration) -> bool {
+    /// Returns whether another probe is due. A node that `is_behind` with its socket suspects nobody. If its `own` condition is
+    /// ready, its requests do not wait for a lagging peer, so it is in no hurry to write off that peer's leases.
+    pub(super) fn handle_timeout(&mut self, own: Condition, is_behind: bool, now: Duration) -> bool {
         let timeout = peer_timeout(self.expected_round_trip());
+        let is_patient = own == Condition::Ready && self.condition == Condition::Lagging;
+        let silence_max = timeout + LAGGING_PATIENCE * u32::from(is_patient);
         let Some(silence) = self.silence.as_mut().filter(|silence| silence.probe_at <= now) else {
             return false;
         };
-        self.is_suspected |= !is_behind && silence.probes >= PROBES_MIN && now >= silence.since + timeout;
+        self.is_suspected |= !is_behind && silence.probes >= PROBES_MIN && now >= silence.since + silence_max;
         silence.probes = silence.probes.saturating_add(1);
         silence.probe_at = now
             + if self.is_suspected {
@@ -244,11 +249,11 @@ mod tests {
     }
 
     /// Probes without an echo from `now` on, and returns the time until suspicion.
-    fn suspected_after(link: &mut Link, now: Duration) -> Duration {
+    fn suspected_after(link: &mut Link, own: Condition, now: Duration) -> Duration {
         link.probe(false, now);
         loop {
             let at = link.poll_timeout().unwrap();
-            assert!(link.handle_timeout(false, at));
+            assert!(link.handle_timeout(own, false, at));
             if link.is_suspected() {
                 return at - now;
             }
@@ -259,7 +264,7 @@ mod tests {
     fn the_timeout_follows_the_round_trip_time() {
         for round_trip in [MS / 10, 20 * MS, 160 * MS] {
             let (timeout, mut link) = (peer_timeout(round_trip), measured(round_trip));
-            let took = suspected_after(&mut link, 1_000 * MS);
+            let took = suspected_after(&mut link, Condition::Ready, 1_000 * MS);
             assert!(
                 (timeout..timeout * 5 / 4).contains(&took),
                 "{took:?} at {round_trip:?}"
@@ -271,10 +276,27 @@ mod tests {
     }
 
     #[test]
+    fn only_a_ready_node_waits_a_second_longer_for_a_lagging_peer() {
+        for (own, expected) in [
+            (Condition::Ready, 1_200),
+            (Condition::Recovering, 200),
+            (Condition::Lagging, 200),
+        ] {
+            let mut link = measured(MS);
+            link.handle_condition(Some(Condition::Lagging), Layout::default(), UnixMillis(1));
+            let took = suspected_after(&mut link, own, 1_000 * MS);
+            assert!(
+                (expected * MS..(expected + 50) * MS).contains(&took),
+                "{own:?}: {took:?}"
+            );
+        }
+    }
+
+    #[test]
     fn a_node_that_was_paused_does_not_suspect_its_peers() {
         let mut link = measured(MS);
         link.probe(false, 10 * MS);
-        assert!(link.handle_timeout(false, 5_000 * MS));
+        assert!(link.handle_timeout(Condition::Ready, false, 5_000 * MS));
         assert!(!link.is_suspected());
     }
 

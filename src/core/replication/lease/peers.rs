@@ -435,7 +435,7 @@ impl Peers {
                 continue;
             };
             let was_suspected = link.is_suspected();
-            if link.handle_timeout(is_behind, now) {
+            if link.handle_timeout(self.condition, is_behind, now) {
                 due.push(*peer);
                 has_new_suspect |= link.is_suspected() && !was_suspected;
             }

@@ -131,6 +131,26 @@ impl Scenario {
         scenario
     }
 
+    /// Returns a scenario in which a lagging node admits two requests, and then stalls before it has reported them.
+    pub(super) fn of_silent_lagging_node(seed: u64) -> Self {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let limit = pick(rng, &["100/hour", "10/hour burst 100"]);
+        // The node notices its throttle because of the burst of client 0.
+        let mut scenario = Self::of_arbiter(seed, Fault::SlowNode, limit, &[10 * MS]);
+        let request = |at| Arrival {
+            client: 1,
+            ..Arrival::new(at, Role::Returning, MS)
+        };
+        let from = scenario.during.start + SECOND + 2 * MS;
+        scenario.arbiter_stall = from..from + rng.random_range(400..800) * MS;
+        scenario.add(rng, request(from - MS / 1_000), 2, Some(0));
+        for node in 1..scenario.nodes {
+            scenario.add(rng, request(from + 10 * MS), 60, Some(node));
+            scenario.add(rng, request(from + 350 * MS), 20, Some(node));
+        }
+        scenario
+    }
+
     /// Returns a scenario with bursts of new clients while a node joins or leaves, which changes the number of arbiters.
     pub(super) fn of_resized_cluster(seed: u64) -> Self {
         let rng = &mut SmallRng::seed_from_u64(!seed);

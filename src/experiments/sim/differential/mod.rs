@@ -18,7 +18,7 @@ use self::scenario::{Fault, MS, SECOND, Scenario};
 /// The seeds of an ordinary test run.
 const SEEDS: Range<u64> = 0..56;
 /// Further seeds of that run, for faults that are rare.
-const RARE_SEEDS: [u64; 19] = [
+const RARE_SEEDS: [u64; 20] = [
     1_290,   // late grants on a slow node
     2_088,   // a timeout in a new window
     11_154,  // partial grants
@@ -38,6 +38,7 @@ const RARE_SEEDS: [u64; 19] = [
     671_700, // keys that move when a stalled arbiter is declared dead
     693_296, // leases of requests that wait for the slots of a lagging node
     775_141, // a first request whose recalls no overloaded node answers in time
+    784_520, // a lagging node that falls silent after it has used its lease
 ];
 
 fn seeds() -> Range<u64> {
@@ -105,6 +106,11 @@ fn a_lagging_node_withholds_at_most_a_quarter_of_its_hits_from_a_client() {
     assert_like_one_node_and(seeds().map(Scenario::of_idle_lease), |scenario, cluster| {
         assert!((90..=100).contains(&cluster.admitted()), "{scenario}");
     });
+}
+
+#[test]
+fn a_lagging_node_that_stalls_briefly_keeps_its_lease() {
+    assert_like_one_node(seeds().map(Scenario::of_silent_lagging_node));
 }
 
 #[test]

@@ -156,8 +156,10 @@ fn world(scenario: &Scenario, nodes: usize, trace: bool) -> World {
                 let phase = u32::try_from(index * 37 % 100).unwrap() * MS;
                 (cpu.throttle, cpu.quota) = (during.start + phase..during.end, 10 * MS);
             }
-            _ if index == 0 => cpu.stall = scenario.arbiter_stall.clone(),
             _ => {}
+        }
+        if index == 0 && !scenario.arbiter_stall.is_empty() {
+            cpu.stall = scenario.arbiter_stall.clone();
         }
     }
     world

@@ -88,7 +88,7 @@ pub(super) struct Scenario {
     pub(super) fault: Fault,
     pub(super) faulty_node: usize,
     pub(super) during: Range<Duration>,
-    /// A stall of node 0, if that is not the faulty node.
+    /// A stall of node 0, in addition to the fault.
     pub(super) arbiter_stall: Range<Duration>,
 }
 
