@@ -69,6 +69,16 @@ struct Silence {
 }
 
 impl Link {
+    /// Returns the link to a peer that membership had declared dead. It has probably stalled, so it counts as recovering until
+    /// it states its condition. Otherwise its keys would move to it and back.
+    pub(super) fn returning() -> Self {
+        Self {
+            condition: Condition::Recovering,
+            unconfirmed_since: Some(Duration::ZERO),
+            ..Self::default()
+        }
+    }
+
     pub(super) fn round_trip(&self) -> Option<Duration> {
         self.round_trip
     }

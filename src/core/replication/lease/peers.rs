@@ -34,6 +34,8 @@ pub(super) const WRITE_OFF_AFTER: Duration = Duration::from_secs(4);
 /// See the module.
 pub(super) struct Peers {
     links: BTreeMap<OriginIndex, Link>,
+    /// The replica hashes of former members, whose indexes may be reused.
+    departed: BTreeMap<OriginIndex, u64>,
     /// The links that await an echo.
     probed: BTreeSet<OriginIndex>,
     /// This node and the peers that are not suspected, in ascending order.
@@ -78,6 +80,7 @@ impl Default for Peers {
     fn default() -> Self {
         Self {
             links: BTreeMap::new(),
+            departed: BTreeMap::new(),
             probed: BTreeSet::new(),
             reachable: vec![OWN],
             lagging: Vec::new(),
@@ -110,10 +113,21 @@ impl Peers {
         origins: &Origins,
     ) -> Vec<OriginIndex> {
         let gone = self.links.extract_if(.., |peer, _| !members.contains(peer));
-        let gone = gone.map(|(peer, _)| peer).collect();
+        let gone = Vec::from_iter(gone.map(|(peer, _)| peer));
+        let hash_of = |peer: &OriginIndex| origins.get(*peer).map(Origin::hash);
+        self.departed
+            .extend(gone.iter().filter_map(|peer| Some((*peer, hash_of(peer)?))));
         self.probed.retain(|peer| members.contains(peer));
         self.outgoing.retain(|peer, _| members.contains(peer));
         for peer in members {
+            if self
+                .departed
+                .remove(peer)
+                .is_some_and(|hash| Some(hash) == hash_of(peer))
+            {
+                self.links.insert(*peer, Link::returning());
+                self.probe(*peer, false);
+            }
             self.links.entry(*peer).or_insert_with(|| {
                 let mut link = Link::default();
                 if self.condition != Condition::Ready {

@@ -18,7 +18,7 @@ use self::scenario::{Fault, MS, SECOND, Scenario};
 /// The seeds of an ordinary test run.
 const SEEDS: Range<u64> = 0..56;
 /// Further seeds of that run, for faults that are rare.
-const RARE_SEEDS: [u64; 20] = [
+const RARE_SEEDS: [u64; 21] = [
     1_290,   // late grants on a slow node
     2_088,   // a timeout in a new window
     11_154,  // partial grants
@@ -39,6 +39,7 @@ const RARE_SEEDS: [u64; 20] = [
     693_296, // leases of requests that wait for the slots of a lagging node
     775_141, // a first request whose recalls no overloaded node answers in time
     784_520, // a lagging node that falls silent after it has used its lease
+    810_580, // keys that move to a returning node before it states its condition
 ];
 
 fn seeds() -> Range<u64> {
