@@ -19,7 +19,7 @@ const PROBES_PER_TIMEOUT: u32 = 8;
 /// The least probes before suspicion. This node may have been the one that stalled.
 const PROBES_MIN: u32 = 5;
 /// A lagging peer may be silent for this much longer: after a pause, it reads its socket for up to 500 ms before it sends again.
-const LAGGING_PATIENCE: Duration = Duration::from_secs(1);
+const LAGGING_SILENCE_EXTRA: Duration = Duration::from_secs(1);
 /// A suspect is probed this often, so that it is back in use soon after an outage.
 const SUSPECT_INTERVAL: Duration = Duration::from_millis(250);
 /// This many full-size probes are lost in a row once in 400 times at 20% packet loss.
@@ -69,12 +69,10 @@ struct Silence {
 }
 
 impl Link {
-    /// Returns the link to a peer that membership had declared dead. It has probably stalled, so it counts as recovering until
-    /// it states its condition. Otherwise its keys would move to it and back.
-    pub(super) fn returning() -> Self {
+    /// Returns the link to a new peer, whose `condition` is assumed until its first frame.
+    pub(super) fn new(condition: Condition) -> Self {
         Self {
-            condition: Condition::Recovering,
-            unconfirmed_since: Some(Duration::ZERO),
+            condition,
             ..Self::default()
         }
     }
@@ -224,12 +222,12 @@ impl Link {
         (self.silence, self.is_suspected) = (None, false);
     }
 
-    /// Returns whether another probe is due. A node that `is_behind` with its socket suspects nobody. If its `own` condition is
-    /// ready, its requests do not wait for a lagging peer, so it is in no hurry to write off that peer's leases.
+    /// Returns whether another probe is due. A node that `is_behind` with its socket suspects no peer. If its `own` condition is
+    /// ready, its requests do not wait for a lagging peer, so it keeps that peer's leases for longer.
     pub(super) fn handle_timeout(&mut self, own: Condition, is_behind: bool, now: Duration) -> bool {
         let timeout = peer_timeout(self.expected_round_trip());
         let is_patient = own == Condition::Ready && self.condition == Condition::Lagging;
-        let silence_max = timeout + LAGGING_PATIENCE * u32::from(is_patient);
+        let silence_max = timeout + LAGGING_SILENCE_EXTRA * u32::from(is_patient);
         let Some(silence) = self.silence.as_mut().filter(|silence| silence.probe_at <= now) else {
             return false;
         };

@@ -120,24 +120,30 @@ impl Peers {
         self.probed.retain(|peer| members.contains(peer));
         self.outgoing.retain(|peer, _| members.contains(peer));
         for peer in members {
-            if self
-                .departed
-                .remove(peer)
-                .is_some_and(|hash| Some(hash) == hash_of(peer))
-            {
-                self.links.insert(*peer, Link::returning());
-                self.probe(*peer, false);
+            if !self.links.contains_key(peer) {
+                let former = self.departed.remove(peer);
+                self.add_link(*peer, former.is_some() && former == hash_of(peer));
             }
-            self.links.entry(*peer).or_insert_with(|| {
-                let mut link = Link::default();
-                if self.condition != Condition::Ready {
-                    link.await_confirmation(Duration::ZERO);
-                }
-                link
-            });
         }
         self.choose_arbiters(origins);
         gone
+    }
+
+    /// A peer that `has_returned` after membership declared it dead has probably stalled, so it counts as recovering until it
+    /// states its condition. Otherwise its keys would move to it and back.
+    fn add_link(&mut self, peer: OriginIndex, has_returned: bool) {
+        let mut link = Link::new(if has_returned {
+            Condition::Recovering
+        } else {
+            Condition::Ready
+        });
+        if has_returned || self.condition != Condition::Ready {
+            link.await_confirmation(Duration::ZERO);
+        }
+        self.links.insert(peer, link);
+        if has_returned {
+            self.probe(peer, false);
+        }
     }
 
     /// The oldest ready nodes arbitrate, so a node that joins displaces none and an arbiter has caught up long ago.
