@@ -476,6 +476,37 @@ fn both_sides_of_a_partition_serve_and_the_limit_is_exact_soon_after() {
 }
 
 #[test]
+fn a_new_client_gets_the_limit_of_one_or_both_sides_while_a_partition_heals() {
+    let limits = ["60/hour", "10/hour burst 60"];
+    for (seed, limit) in (0..16).zip(limits.into_iter().cycle()) {
+        let rules = vec![Rule::new("r", [limit.parse().unwrap()])];
+        let config = WorldConfig {
+            detection: (1_000 * MS, 1_800 * MS),
+            ..config(6, rules, 4 * MS)
+        };
+        let mut cluster = Cluster::with(config, WaitLimits::CAP, seed);
+        // Each side declares the other dead, so its nodes return as members.
+        cluster.world.inject(&Fault::Partition {
+            side: Vec::from_iter((0..6).filter(|node| (seed / 2 + 1) >> node & 1 == 1)),
+            one_way: false,
+            lasts: 6_000 * MS,
+        });
+        cluster.run(5_900 * MS);
+        // After the rest of the outage and the detection, a node may still suspect its arbiter, which it probes every 250 ms.
+        let exact_from = cluster.world.now() + (100 + 1_800 + 300) * MS;
+        for client in 1..=220 {
+            let most = if cluster.world.now() < exact_from { 120 } else { 60 };
+            let admitted = cluster.burst(&cluster.all(), charge(0, 2 * client, 1), 180, 10 * MS);
+            assert!(
+                (60..=most).contains(&admitted),
+                "seed {seed}, {limit}: {admitted} at {:?}",
+                cluster.world.now()
+            );
+        }
+    }
+}
+
+#[test]
 fn the_limit_holds_through_a_rolling_restart() {
     let config = WorldConfig {
         detection: (100 * MS, 300 * MS),
