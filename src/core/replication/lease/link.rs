@@ -222,11 +222,11 @@ impl Link {
         (self.silence, self.is_suspected) = (None, false);
     }
 
-    /// Returns whether another probe is due. A node that `is_behind` with its socket suspects no peer. If its `own` condition is
-    /// ready, its requests do not wait for a lagging peer, so it keeps that peer's leases for longer.
-    pub(super) fn handle_timeout(&mut self, own: Condition, is_behind: bool, now: Duration) -> bool {
+    /// Returns whether another probe is due. A node that `is_behind` with its socket suspects no peer. If it `can_wait`, because
+    /// no request depends on the answers of a lagging peer, it keeps that peer's leases for longer.
+    pub(super) fn handle_timeout(&mut self, can_wait: bool, is_behind: bool, now: Duration) -> bool {
         let timeout = peer_timeout(self.expected_round_trip());
-        let is_patient = own == Condition::Ready && self.condition == Condition::Lagging;
+        let is_patient = can_wait && self.condition == Condition::Lagging;
         let silence_max = timeout + LAGGING_SILENCE_EXTRA * u32::from(is_patient);
         let Some(silence) = self.silence.as_mut().filter(|silence| silence.probe_at <= now) else {
             return false;
@@ -257,11 +257,11 @@ mod tests {
     }
 
     /// Probes without an echo from `now` on, and returns the time until suspicion.
-    fn suspected_after(link: &mut Link, own: Condition, now: Duration) -> Duration {
+    fn suspected_after(link: &mut Link, can_wait: bool, now: Duration) -> Duration {
         link.probe(false, now);
         loop {
             let at = link.poll_timeout().unwrap();
-            assert!(link.handle_timeout(own, false, at));
+            assert!(link.handle_timeout(can_wait, false, at));
             if link.is_suspected() {
                 return at - now;
             }
@@ -272,7 +272,7 @@ mod tests {
     fn the_timeout_follows_the_round_trip_time() {
         for round_trip in [MS / 10, 20 * MS, 160 * MS] {
             let (timeout, mut link) = (peer_timeout(round_trip), measured(round_trip));
-            let took = suspected_after(&mut link, Condition::Ready, 1_000 * MS);
+            let took = suspected_after(&mut link, true, 1_000 * MS);
             assert!(
                 (timeout..timeout * 5 / 4).contains(&took),
                 "{took:?} at {round_trip:?}"
@@ -284,18 +284,14 @@ mod tests {
     }
 
     #[test]
-    fn only_a_ready_node_waits_a_second_longer_for_a_lagging_peer() {
-        for (own, expected) in [
-            (Condition::Ready, 1_200),
-            (Condition::Recovering, 200),
-            (Condition::Lagging, 200),
-        ] {
+    fn a_node_that_can_wait_suspects_a_lagging_peer_a_second_later() {
+        for (can_wait, expected) in [(true, 1_200), (false, 200)] {
             let mut link = measured(MS);
             link.handle_condition(Some(Condition::Lagging), Layout::default(), UnixMillis(1));
-            let took = suspected_after(&mut link, own, 1_000 * MS);
+            let took = suspected_after(&mut link, can_wait, 1_000 * MS);
             assert!(
                 (expected * MS..(expected + 50) * MS).contains(&took),
-                "{own:?}: {took:?}"
+                "{can_wait}: {took:?}"
             );
         }
     }
@@ -304,7 +300,7 @@ mod tests {
     fn a_node_that_was_paused_does_not_suspect_its_peers() {
         let mut link = measured(MS);
         link.probe(false, 10 * MS);
-        assert!(link.handle_timeout(Condition::Ready, false, 5_000 * MS));
+        assert!(link.handle_timeout(true, false, 5_000 * MS));
         assert!(!link.is_suspected());
     }
 

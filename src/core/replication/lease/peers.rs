@@ -450,12 +450,14 @@ impl Peers {
     /// Probes silent peers again. Returns whether one of them has become a suspect.
     pub(super) fn handle_timeout(&mut self, is_behind: bool, origins: &Origins, now: Duration) -> bool {
         let (mut due, mut has_new_suspect) = (Vec::new(), false);
+        // Requests wait for lagging peers on a node that is not ready, and in a poll for slots if several peers lag.
+        let can_wait = self.condition == Condition::Ready && self.lagging.len() == 1;
         for peer in &self.probed {
             let Some(link) = self.links.get_mut(peer) else {
                 continue;
             };
             let was_suspected = link.is_suspected();
-            if link.handle_timeout(self.condition, is_behind, now) {
+            if link.handle_timeout(can_wait, is_behind, now) {
                 due.push(*peer);
                 has_new_suspect |= link.is_suspected() && !was_suspected;
             }

@@ -17,7 +17,7 @@ const RECOVERY: Duration = Duration::from_secs(2);
 /// A node sends its counts within a tick.
 const UNSENT_FOR: Duration = Duration::from_millis(110);
 /// The shortest wait for an arbiter.
-const LEASE_WAIT: Duration = Duration::from_millis(600);
+pub(super) const LEASE_WAIT: Duration = Duration::from_millis(600);
 /// A node that has recovered takes its keys back, which delays the requests that wait.
 const HANDOVER: Duration = Duration::from_millis(200);
 /// A queue catches up on this much of its rate after a delay.
@@ -423,7 +423,8 @@ impl Checker<'_> {
                 }
                 Fault::None | Fault::Rewrite | Fault::LowerRate => healthy + HANDOVER,
                 Fault::Stall | Fault::SlowNode if request.node == *faulty_node => continue,
-                Fault::SlowNode if request.at >= during.start + SECOND => {
+                // A second slow node that stalls costs the wait of a stall.
+                Fault::SlowNode if request.at >= during.start + SECOND && !self.scenario.is_arbiter_slow => {
                     healthy.max(300 * MS + *round_trip) + queued
                 }
                 Fault::Stall | Fault::SlowNode | Fault::FullTable | Fault::Join | Fault::Leave => {

@@ -39,6 +39,7 @@ impl Scenario {
             faulty_node: 0,
             during: from..from + 2 * SECOND,
             arbiter_stall: Range::default(),
+            is_arbiter_slow: false,
         };
         for (client, after) in (0..).zip(bursts) {
             let burst = Arrival {
@@ -147,6 +148,27 @@ impl Scenario {
         for node in 1..scenario.nodes {
             scenario.add(rng, request(from + 10 * MS), 60, Some(node));
             scenario.add(rng, request(from + 350 * MS), 20, Some(node));
+        }
+        scenario
+    }
+
+    /// Returns a scenario in which two nodes lag, and one of them stalls while the arbiter polls it for the slots of new clients.
+    pub(super) fn of_two_lagging_nodes(seed: u64) -> Self {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let mut scenario = Self::of_arbiter(seed, Fault::SlowNode, "12 concurrent", &[]);
+        (scenario.nodes, scenario.faulty_node, scenario.is_arbiter_slow) = (rng.random_range(4..=6), 1, true);
+        let start = scenario.during.start;
+        let from = start + rng.random_range(1_000..1_100) * MS;
+        (scenario.during.end, scenario.arbiter_stall) = (from + 2 * SECOND, from..from + 2 * SECOND);
+        // The nodes notice their throttle because of the first burst.
+        for (client, at) in (0..).zip([start + 10 * MS, from + 10 * MS, from + 300 * MS]) {
+            let burst = Arrival {
+                client,
+                ..Arrival::new(at, Role::Burst, 2 * SECOND)
+            };
+            for node in 2..scenario.nodes {
+                scenario.add(rng, burst, 12, Some(node));
+            }
         }
         scenario
     }

@@ -12,7 +12,7 @@ mod scenario;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use self::run::Run;
+use self::run::{Answer, Run};
 use self::scenario::{Fault, MS, SECOND, Scenario};
 
 /// The seeds of an ordinary test run.
@@ -112,6 +112,19 @@ fn a_lagging_node_withholds_at_most_a_quarter_of_its_hits_from_a_client() {
 #[test]
 fn a_lagging_node_that_stalls_briefly_keeps_its_lease() {
     assert_like_one_node(seeds().map(Scenario::of_silent_lagging_node));
+}
+
+#[test]
+fn a_poll_for_slots_does_not_time_out_if_one_of_two_lagging_nodes_stalls() {
+    assert_like_one_node_and(
+        seeds().map(Scenario::of_two_lagging_nodes),
+        |scenario, cluster| {
+            let in_stall = |answer: &&Answer| scenario.arbiter_stall.contains(&answer.request.at);
+            let answers = cluster.answers.iter().filter(in_stall);
+            let waits = answers.map(|answer| answer.at - answer.request.at);
+            assert!(waits.max().unwrap() < check::LEASE_WAIT, "{scenario}");
+        },
+    );
 }
 
 #[test]

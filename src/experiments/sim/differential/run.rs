@@ -149,7 +149,7 @@ fn world(scenario: &Scenario, nodes: usize, trace: bool) -> World {
         cpu.runs_timers_first = scenario.fault == Fault::Stall && scenario.seed / 14 % 2 == 1;
         match scenario.fault {
             Fault::Stall if index == scenario.faulty_node => cpu.stall = during,
-            Fault::SlowNode if index == scenario.faulty_node => {
+            Fault::SlowNode if index == scenario.faulty_node || index == 0 && scenario.is_arbiter_slow => {
                 (cpu.throttle, cpu.quota) = (during, 5 * MS);
             }
             Fault::SlowCluster => {

@@ -90,6 +90,8 @@ pub(super) struct Scenario {
     pub(super) during: Range<Duration>,
     /// A stall of node 0, in addition to the fault.
     pub(super) arbiter_stall: Range<Duration>,
+    /// [`Fault::SlowNode`] throttles node 0 as well.
+    pub(super) is_arbiter_slow: bool,
 }
 
 impl Role {
@@ -124,6 +126,7 @@ impl Scenario {
             faulty_node: pick(rng, &[0, 0, 1, nodes - 1]),
             during: from..from + lasts * MS,
             arbiter_stall: Range::default(),
+            is_arbiter_slow: false,
         };
         scenario.add_clients(rng);
         if fault == Fault::Stall {
