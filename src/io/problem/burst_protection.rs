@@ -12,6 +12,7 @@ use super::finding::{Finding, Urgency};
 const ROUND_TRIPS_PER_WAIT: f64 = 2.5;
 
 /// Why a burst can exceed a limit in gossip mode.
+// This enum is released, so further reasons are variants of `Problem`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -30,10 +31,6 @@ pub enum Degradation {
     Timeouts,
     /// As [`Degradation::OldFrameVersion`], on a node with buckets or concurrency limits, which then apply per node.
     LimitsNotShared,
-    /// This node has recently stalled, so its peers lacked its newest counts.
-    Stalled,
-    /// This node has recently read its peers' datagrams late.
-    Lagging,
 }
 
 impl Degradation {
@@ -84,8 +81,6 @@ impl Degradation {
             Self::OldFrameVersion => "burst-protection-old-frame-version",
             Self::Timeouts => "burst-protection-timeouts",
             Self::LimitsNotShared => "burst-protection-limits-not-shared",
-            Self::Stalled => "burst-protection-stalled",
-            Self::Lagging => "burst-protection-lagging",
         }
     }
 
@@ -130,16 +125,6 @@ impl Degradation {
                 Urgency::Note,
                 format!("requests on {nodes} timed out waiting for a lease within the last minute"),
                 "if no node has just failed, check for packet loss and CPU throttling",
-            ),
-            Self::Stalled => (
-                Urgency::Note,
-                format!("{nodes} stalled within the last minute, while peers waited for an answer"),
-                "check for CPU throttling, swapping and virtual machine pauses",
-            ),
-            Self::Lagging => (
-                Urgency::Note,
-                format!("{nodes} fell behind the gossip traffic within the last minute"),
-                "raise or remove the CPU limit",
             ),
         };
         Finding::new(

@@ -57,6 +57,10 @@ pub enum Problem {
     // Enforcement on one node.
     /// A burst can exceed a limit in gossip mode.
     BurstProtectionDegraded { reason: Degradation, peers: String },
+    /// This node has recently stalled, so its peers lacked its newest counts.
+    Stalled,
+    /// This node has recently read its peers' datagrams late.
+    Lagging,
     /// An embedded node or the rate limit service uses rules with a concurrency limit.
     ConcurrencyNotEnforced { rules: String },
     /// Successful responses recently had no readable usage or cost header.
@@ -220,6 +224,22 @@ impl Problem {
             ),
 
             Self::BurstProtectionDegraded { reason, peers } => reason.finding(nodes, peers),
+            Self::Stalled => Finding::new(
+                Note,
+                "burst-protection-stalled",
+                format!(
+                    "bursts can exceed limits: {nodes} stalled within the last minute, while peers waited for an answer"
+                ),
+                "check for CPU throttling, swapping and virtual machine pauses",
+            ),
+            Self::Lagging => Finding::new(
+                Note,
+                "burst-protection-lagging",
+                format!(
+                    "bursts can exceed limits: {nodes} fell behind the gossip traffic within the last minute"
+                ),
+                "raise or remove the CPU limit",
+            ),
             Self::ClientLimitsNotEnforced { rules } => Finding::new(
                 Now,
                 "client-limits-not-enforced",

@@ -18,7 +18,7 @@ pub struct LeaseReading {
     /// The peers with a problem, by id.
     degraded: Vec<(Degradation, String)>,
     /// The recent events on this node.
-    events: Vec<Degradation>,
+    events: Vec<Problem>,
 }
 
 impl LeaseReading {
@@ -92,10 +92,14 @@ impl LeaseReading {
             };
             Some((reason, link.peer.node.to_string()))
         });
+        let timeouts = Problem::BurstProtectionDegraded {
+            reason: Degradation::Timeouts,
+            peers: String::new(),
+        };
         let events = [
-            (Degradation::Timeouts, limiter.counters().last_lease_timeout()),
-            (Degradation::Stalled, health.last_stall().filter(|_| uses_leases)),
-            (Degradation::Lagging, health.last_lag().filter(|_| uses_leases)),
+            (timeouts, limiter.counters().last_lease_timeout()),
+            (Problem::Stalled, health.last_stall().filter(|_| uses_leases)),
+            (Problem::Lagging, health.last_lag().filter(|_| uses_leases)),
         ];
         let events = events
             .into_iter()
@@ -114,7 +118,7 @@ impl LeaseReading {
             by_reason.entry(reason).or_default().push(peer);
         }
         if by_reason.is_empty() {
-            by_reason.extend(self.events.into_iter().map(|event| (event, Vec::new())));
+            return self.events;
         }
         let problem = |(reason, peers): (_, Vec<String>)| Problem::BurstProtectionDegraded {
             reason,
