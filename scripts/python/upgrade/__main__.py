@@ -97,6 +97,11 @@ def has_leases(binary: Path) -> bool:
     return tuple(map(int, version.split(".")[:2])) >= (0, 3)
 
 
+def reports_old_leases(binary: Path, place: Place, expected: bool) -> bool:
+    """Returns whether the status of `place` has the finding for peers of version 0.3.0 as `expected`."""
+    return ("burst-protection-old-version" in command(binary, place, "status", "--json")[1]) == expected
+
+
 def roll(report: Report, cluster: Cluster, way: str, to: Path, newest: Path, all_have_leases: bool) -> None:
     """Replaces all nodes by those of the version `to`."""
     customer, admitted = f"customer-{way}", 0
@@ -116,9 +121,13 @@ def roll(report: Report, cluster: Cluster, way: str, to: Path, newest: Path, all
         _, told = command(newest, place, "status")
         sees_all = "3 nodes" in told
         report.check(f"{way}, {step + 1} of 3: `weir status` sees all", sees_all, "" if sees_all else told)
+        is_mixed = place is not cluster.places[-1]
+        if to == newest:
+            reports = partial(reports_old_leases, newest, place, is_mixed and all_have_leases)
+            wait_until("`weir status` reports peers of version 0.3.0, and no others", reports)
         # Nodes without leases share counts, but not burst protection. Version 0.1.0 has none.
         passed = burst(cluster, f"burst-{way}-{step}")
-        is_upgraded = to == newest and place is cluster.places[-1]
+        is_upgraded = to == newest and not is_mixed
         most = LIMIT if all_have_leases or is_upgraded else len(NODES) * LIMIT - 1
         report.check(f"{way}, {step + 1} of 3: a burst is limited", LIMIT <= passed <= most, str(passed))
     admitted += asks(12)

@@ -61,6 +61,8 @@ pub enum Problem {
     Stalled,
     /// This node has recently read its peers' datagrams late.
     Lagging,
+    /// These peers run version 0.3.0, whose leases do not keep the limit through a fault or a change of the number of arbiters.
+    PeersHaveOldLeases { peers: String },
     /// An embedded node or the rate limit service uses rules with a concurrency limit.
     ConcurrencyNotEnforced { rules: String },
     /// Successful responses recently had no readable usage or cost header.
@@ -239,6 +241,14 @@ impl Problem {
                     "bursts can exceed limits: {nodes} fell behind the gossip traffic within the last minute"
                 ),
                 "raise or remove the CPU limit",
+            ),
+            Self::PeersHaveOldLeases { peers } => Finding::new(
+                Note,
+                "burst-protection-old-version",
+                format!(
+                    "bursts can exceed limits if a node is slow or the number of arbiters changes: version 0.3.0 runs on {peers}"
+                ),
+                "finish the upgrade",
             ),
             Self::ClientLimitsNotEnforced { rules } => Finding::new(
                 Now,

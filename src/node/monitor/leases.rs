@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use weir_core::limit::{Limiter, SyncMode, UnixMillis};
+use weir_core::replica::ReplicaId;
 use weir_core::replication::{LeaseHealth, LinkState};
 use weir_io::metrics::{Metric, counter, gauge};
 use weir_io::problem::{Degradation, Problem, listed};
@@ -17,6 +18,8 @@ pub struct LeaseReading {
     health: Arc<LeaseHealth>,
     /// The peers with a problem, by id.
     degraded: Vec<(Degradation, String)>,
+    /// The peers that take part in leases with version 0.3.0, by id.
+    outdated: Vec<String>,
     /// The recent events on this node.
     events: Vec<Problem>,
 }
@@ -72,9 +75,11 @@ impl LeaseReading {
         ),
     ];
 
-    /// `wait` is the longest wait for a lease, and `service_wait` that of the rate limit service.
+    /// `wait` is the longest wait for a lease, and `service_wait` that of the rate limit service. The `older` peers run version
+    /// 0.3.0 or an earlier one.
     pub(super) fn new(
         health: Arc<LeaseHealth>,
+        older: &[ReplicaId],
         (wait, service_wait): (Duration, Option<Duration>),
         limiter: &Limiter,
         now: UnixMillis,
@@ -85,6 +90,9 @@ impl LeaseReading {
             .any(|(_, rule)| rule.mode_in(limiter.mode()) == SyncMode::Gossip);
         let has_pools = rules.iter().any(|(_, rule)| rule.needs_leases(limiter.mode()));
         let links = health.links.iter().filter(|_| uses_leases);
+        let outdated = links.clone().filter(|link| {
+            !wait.is_zero() && link.state != LinkState::Unsupported && older.contains(&link.peer)
+        });
         let degraded = links.filter_map(|link| {
             let reason = match link.state {
                 LinkState::Unsupported if has_pools => Degradation::LimitsNotShared,
@@ -106,6 +114,7 @@ impl LeaseReading {
             .filter(|(_, at)| at.is_some_and(|at| now.since(at) < NOTICE));
         Self {
             degraded: degraded.collect(),
+            outdated: outdated.map(|link| link.peer.node.to_string()).collect(),
             events: events.map(|(event, _)| event).collect(),
             health,
         }
@@ -117,13 +126,19 @@ impl LeaseReading {
         for (reason, peer) in self.degraded {
             by_reason.entry(reason).or_default().push(peer);
         }
-        if by_reason.is_empty() {
-            return self.events;
-        }
         let problem = |(reason, peers): (_, Vec<String>)| Problem::BurstProtectionDegraded {
             reason,
             peers: listed(peers.into_iter()),
         };
-        by_reason.into_iter().map(problem).collect()
+        let mut problems = if by_reason.is_empty() {
+            self.events
+        } else {
+            by_reason.into_iter().map(problem).collect()
+        };
+        if !self.outdated.is_empty() {
+            let peers = listed(self.outdated.into_iter());
+            problems.push(Problem::PeersHaveOldLeases { peers });
+        }
+        problems
     }
 }

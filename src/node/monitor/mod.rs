@@ -140,7 +140,14 @@ impl Monitor {
     #[must_use]
     pub fn leases(&self) -> LeaseReading {
         let waits = (self.lease_wait, self.sources.service_lease_wait);
-        LeaseReading::new(self.cluster.lease_health(), waits, &self.limiter, wall_clock())
+        let older = self.cluster.peers_without_client_records();
+        LeaseReading::new(
+            self.cluster.lease_health(),
+            &older,
+            waits,
+            &self.limiter,
+            wall_clock(),
+        )
     }
 
     /// Returns the losses for lack of room.
