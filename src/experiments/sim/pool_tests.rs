@@ -358,6 +358,33 @@ fn a_node_that_joins_gets_no_slots_that_are_in_use() {
 }
 
 #[test]
+fn a_node_that_returns_to_its_implicit_lease_during_a_partition_gets_no_extra_slot() {
+    for seed in 0..40 {
+        let mut cluster = Cluster::with((5, 1), rule(&["6 concurrent"]), 0.0, seed);
+        (0..2).for_each(|_| cluster.send(0, 1, 600 * SECOND));
+        // All nodes open an account, and return their leases.
+        assert_eq!(cluster.burst(10, 1, 500 * MS), 4);
+        cluster.run(700 * MS);
+        // Some partitions last long enough for only one side to declare the other dead.
+        let lasts = if seed % 4 == 0 { 400..3_000 } else { 3_000..3_500 };
+        let lasts = cluster.rng.random_range(lasts) * MS;
+        cluster.inject(&Fault::Partition {
+            side: Vec::from_iter(3 + seed as usize % 2..5),
+            one_way: false,
+            lasts,
+        });
+        cluster.send(4, 1, MS);
+        cluster.run(lasts + 6 * SECOND);
+        let before = cluster.admitted();
+        for node in (0..5).cycle().take(9) {
+            cluster.send(node, 1, 600 * SECOND);
+            cluster.drain();
+        }
+        assert_eq!(cluster.admitted() - before, 4, "seed {seed}, {lasts:?}");
+    }
+}
+
+#[test]
 fn no_slot_leaks_under_random_disconnects_crashes_and_partitions() {
     for seed in 0..6 {
         let limits = ["15 concurrent", "queue 20 for 300ms"];

@@ -1,5 +1,7 @@
 //! One node in the ledger of a pool: its last report, and the grants that follow it. Pure.
 
+use std::time::Duration;
+
 use crate::limit::UnixMillis;
 use crate::limit::pool::{Level, PoolReport, Shape};
 use crate::replication::log::OriginIndex;
@@ -25,6 +27,9 @@ pub(super) struct Entry {
     pub(super) is_closed: bool,
     /// The node may have used another arbiter since its report.
     pub(super) is_stale: bool,
+    pub(super) reported_at: Duration,
+    /// Its report is so old that the node may have closed its account with another arbiter, or while it was alone.
+    pub(super) is_quiet: bool,
 }
 
 impl Entry {
@@ -42,6 +47,8 @@ impl Entry {
             full_at: UnixMillis(0),
             is_closed: false,
             is_stale: true,
+            reported_at: Duration::ZERO,
+            is_quiet: false,
         }
     }
 

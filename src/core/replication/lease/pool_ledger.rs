@@ -25,6 +25,10 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(4);
 /// The holders of an idle concurrency limit are polled this often, in case they have moved to another arbiter.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
 
+/// A node that has not reported its slots for this long counts with at least an implicit lease. It can have returned to that
+/// lease during a partition that this node has not noticed, and slots within it cause no report.
+const QUIET_AFTER: Duration = Duration::from_secs(1);
+
 /// The messages to send.
 pub(super) type Messages = Vec<(OriginIndex, LeaseMessage)>;
 
@@ -159,6 +163,7 @@ impl PoolLedger {
         entry.granted = entry.granted.max(report.granted);
         entry.overdue = entry.overdue.min(entry.unmet());
         (entry.needs_answer, entry.is_closed) = (report.term > 0, false);
+        (entry.reported_at, entry.is_quiet) = (now.monotonic, false);
         // Tokens that were spent a while ago have partly been refilled.
         let spent_at = now.wall.minus(Duration::from_millis(report.idle_millis));
         if !is_deciding {
@@ -205,6 +210,7 @@ impl PoolLedger {
             // From now on, reported levels can derive from this ledger.
             self.unseen = 0;
         }
+        self.mark_quiet_nodes(view.cluster, now.monotonic);
         let is_round_over = self.continue_round(view.cluster, now.monotonic, messages);
         let (mut free, is_overcommitted) = self.free(view);
         self.serve(&mut free, view.cluster);
@@ -236,6 +242,16 @@ impl PoolLedger {
         self.correct_levels();
         self.answer(free, is_contended, view.cluster, messages);
         self.next_timeout(wants_round, view, now.monotonic)
+    }
+
+    /// Marks only the nodes that the next round waits for, so that the assumed lease causes no denial.
+    fn mark_quiet_nodes(&mut self, cluster: Cluster<'_>, now: Duration) {
+        if self.shape.is_bucket() || self.round.is_some() {
+            return;
+        }
+        for entry in &mut self.entries {
+            entry.is_quiet = now >= entry.reported_at + QUIET_AFTER && is_prompt(cluster, entry.node);
+        }
     }
 
     /// Returns whether requests that cannot queue wait for a round. They must not get the tokens that arrive meanwhile, so the
@@ -312,6 +328,10 @@ impl PoolLedger {
         let implicit = lease::implicit(self.shape.capacity, cluster.nodes);
         match self.entry(node) {
             Some(entry) if entry.is_closed => entry.unused().max(implicit),
+            Some(entry) if entry.is_quiet => {
+                let rest = implicit.saturating_sub(entry.held(self.shape));
+                entry.unused().max(rest)
+            }
             Some(entry) => entry.unused(),
             None => implicit,
         }
@@ -422,7 +442,7 @@ impl PoolLedger {
             let has_answered = self
                 .entry(*node)
                 .is_some_and(|entry| entry.report.round == round.id);
-            !has_answered && cluster.reachable.binary_search(node).is_ok() && !cluster.lagging.contains(node)
+            !has_answered && is_prompt(cluster, *node)
         });
         let is_over = round.pending.is_empty();
         if !is_over {
@@ -532,4 +552,8 @@ fn prompt(cluster: Cluster<'_>) -> impl Iterator<Item = OriginIndex> {
         .iter()
         .copied()
         .filter(move |node| !cluster.lagging.contains(node))
+}
+
+fn is_prompt(cluster: Cluster<'_>, node: OriginIndex) -> bool {
+    cluster.reachable.binary_search(&node).is_ok() && !cluster.lagging.contains(&node)
 }
