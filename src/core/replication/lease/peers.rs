@@ -76,6 +76,12 @@ pub(super) enum LinkChange {
     Condition,
 }
 
+/// Returns whether so many peers are `lagging` that a poll for slots waits for them. A single one is normally the previous
+/// arbiter, whose standby knows its slots.
+pub(super) fn are_several(lagging: &[OriginIndex]) -> bool {
+    lagging.len() > 1
+}
+
 impl Default for Peers {
     fn default() -> Self {
         Self {
@@ -451,7 +457,7 @@ impl Peers {
     pub(super) fn handle_timeout(&mut self, is_behind: bool, origins: &Origins, now: Duration) -> bool {
         let (mut due, mut has_new_suspect) = (Vec::new(), false);
         // Requests wait for lagging peers on a node that is not ready, and in a poll for slots if several peers lag.
-        let can_wait = self.condition == Condition::Ready && self.lagging.len() == 1;
+        let can_wait = self.condition == Condition::Ready && !are_several(&self.lagging);
         for peer in &self.probed {
             let Some(link) = self.links.get_mut(peer) else {
                 continue;
@@ -552,6 +558,45 @@ impl Peers {
                 ..batch
             };
             outbox.send_leases(batch, probe, address, now);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replica::{Generation, ReplicaId};
+    use crate::replication::ReplicationConfig;
+
+    /// Returns when a node in `condition` suspects a silent one of its `lagging` peers.
+    fn suspects_after(condition: Condition, lagging: u16) -> Duration {
+        let me = ReplicaId {
+            node: "a".parse().unwrap(),
+            generation: Generation(1),
+        };
+        let origins = Origins::new(me, &ReplicationConfig::default());
+        let mut peers = Peers {
+            condition,
+            ..Peers::default()
+        };
+        let links = (1..=lagging).map(|peer| (OriginIndex(100 + peer), Link::new(Condition::Lagging)));
+        peers.links.extend(links);
+        peers.choose_arbiters(&origins);
+        let (peer, link) = peers.links.iter_mut().next().unwrap();
+        link.probe(false, Duration::ZERO);
+        peers.probed.insert(*peer);
+        let mut times = (0..10_000).map(Duration::from_millis);
+        times
+            .find(|now| peers.handle_timeout(false, &origins, *now))
+            .unwrap()
+    }
+
+    #[test]
+    fn only_a_ready_node_with_one_lagging_peer_waits_longer_for_it() {
+        let usual = suspects_after(Condition::Ready, 2);
+        assert!(suspects_after(Condition::Ready, 1) > usual + Duration::from_millis(900));
+        for condition in [Condition::Lagging, Condition::Recovering] {
+            assert_eq!(suspects_after(condition, 1), usual);
         }
     }
 }

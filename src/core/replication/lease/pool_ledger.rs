@@ -16,6 +16,7 @@ use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
 
 use super::ledger::Cluster;
+use super::peers::are_several;
 use super::pool_entry::Entry;
 
 /// Nodes return unused slots and tokens for this long after a request last had to wait for them.
@@ -137,10 +138,9 @@ impl PoolLedger {
         }
     }
 
-    /// Returns whether this ledger must wait for the `lagging` nodes, because one may hold slots from another arbiter. A single
-    /// one is normally that arbiter, whose standby knows its slots.
+    /// Returns whether this ledger must wait for the `lagging` nodes, because one may hold slots from another arbiter.
     pub(super) fn must_poll(&self, lagging: &[OriginIndex]) -> bool {
-        !self.shape.is_bucket() && lagging.len() > 1 && lagging.iter().any(|node| self.is_unknown(*node))
+        !self.shape.is_bucket() && are_several(lagging) && lagging.iter().any(|node| self.is_unknown(*node))
     }
 
     pub(super) fn handle_report(&mut self, node: OriginIndex, report: &PoolReport, now: Now) {
