@@ -246,7 +246,7 @@ impl Problem {
                 Note,
                 "burst-protection-old-version",
                 format!(
-                    "bursts can exceed limits if a node is slow or the number of arbiters changes: version 0.3.0 runs on {peers}"
+                    "version 0.3.0 runs on {peers}, so bursts can exceed limits while a node is slow or the cluster changes size"
                 ),
                 "finish the upgrade",
             ),
