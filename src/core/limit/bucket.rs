@@ -7,15 +7,19 @@ use std::time::Duration;
 use super::clients::{ClientId, OverrideKind};
 use super::companion::Companion;
 use super::counters::Counters;
-use super::key::{KeyHash, RuleId};
+use super::key::{KeyHash, RuleId, RuleIds};
 use super::mode::SyncMode;
 use super::pool::{PoolKey, Shape};
 use super::register::Registers;
 use super::rule::{LimitKind, WindowLimit};
 use super::time::UnixMillis;
+use super::window::Period;
 
 /// Changed limits of clients are collected for this long, because each update reads all of them.
 const CLIENTS_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The IDs of the buckets in other units are cached for at most this many periods.
+const ALIAS_PERIODS_MAX: usize = 64;
 
 /// The buckets of all rules, by ID.
 pub(super) type Buckets = BTreeMap<RuleId, Bucket>;
@@ -23,6 +27,8 @@ pub(super) type Buckets = BTreeMap<RuleId, Bucket>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Bucket {
     pub(super) id: RuleId,
+    /// Derives its IDs in other units. `None` if the rule has a second bucket, which the library permits.
+    pub(super) ids: Option<RuleIds>,
     pub(super) shape: Shape,
     pub(super) mode: SyncMode,
     /// The rule's family ID, if clients can have limits of their own.
@@ -34,16 +40,46 @@ pub(super) struct Bucket {
 pub(crate) struct BucketShapes {
     buckets: Arc<Buckets>,
     clients: BTreeMap<PoolKey, Shape>,
+    /// By the length of a period: the ID that each bucket would have with it, and its own ID.
+    aliases: BTreeMap<u64, BTreeMap<RuleId, RuleId>>,
     /// The version of the clients' limits, and the first end of one.
     version: u64,
     expires_at: Option<UnixMillis>,
     at: UnixMillis,
 }
 
+/// The key and the shape of one client's bucket before and after a change of the limits.
+pub(crate) struct BucketChange {
+    pub(crate) from: (PoolKey, Shape),
+    pub(crate) to: (PoolKey, Shape),
+}
+
 impl BucketShapes {
     pub(crate) fn of(&self, key: PoolKey) -> Option<Shape> {
         let usual = self.buckets.get(&key.rule)?.shape;
         Some(self.clients.get(&key).copied().unwrap_or(usual))
+    }
+
+    /// Returns this node's key for a bucket that a peer has in other units, as `key` with `shape`.
+    pub(crate) fn resolve_alias(&mut self, key: PoolKey, shape: Shape) -> Option<PoolKey> {
+        let rule = self.own_id(key.rule, shape)?;
+        Some(PoolKey { rule, ..key })
+    }
+
+    fn own_id(&mut self, alias: RuleId, shape: Shape) -> Option<RuleId> {
+        if !shape.is_bucket() || self.buckets.contains_key(&alias) {
+            return None;
+        }
+        if self.aliases.len() >= ALIAS_PERIODS_MAX && !self.aliases.contains_key(&shape.period_millis) {
+            self.aliases.pop_first();
+        }
+        let aliases = self.aliases.entry(shape.period_millis).or_insert_with(|| {
+            let buckets = self.buckets.values();
+            let buckets = buckets.filter_map(|bucket| Some((bucket.ids?, bucket.id)));
+            let aliases_in = |period| buckets.clone().map(move |(ids, id)| (bucket_id(ids, period), id));
+            periods_of(shape).flat_map(aliases_in).collect()
+        });
+        aliases.get(&alias).copied()
     }
 
     /// Returns the shapes at `now`, if they may differ from these.
@@ -81,6 +117,7 @@ impl BucketShapes {
         Some(Self {
             buckets,
             clients,
+            aliases: BTreeMap::new(),
             version,
             expires_at,
             at: now,
@@ -91,37 +128,32 @@ impl BucketShapes {
         self.buckets != other.buckets || self.clients != other.clients
     }
 
-    /// Returns the keys of shared buckets that may have a register in another shape, with the former and the current shape.
-    pub(crate) fn changes_since(&self, former: &Self, counters: &Counters) -> Vec<(PoolKey, Shape, Shape)> {
-        let mut keys: Vec<_> = self
-            .clients
-            .keys()
-            .chain(former.clients.keys())
-            .copied()
-            .collect();
+    /// Returns the keys of shared buckets that may have a register in another shape or under another ID.
+    pub(crate) fn changes_since(&self, former: &mut Self, counters: &Counters) -> Vec<BucketChange> {
+        let clients = self.clients.keys().chain(former.clients.keys());
+        let mut keys = Vec::from_iter(clients.copied());
         // A node that decides alone converts its registers with the change.
         let is_shared = |bucket: &Bucket| counters.pools().is_shared(bucket.mode == SyncMode::Gossip);
         for (&rule, bucket) in self.buckets.iter().filter(|(_, bucket)| is_shared(bucket)) {
-            if former
-                .buckets
-                .get(&rule)
-                .is_some_and(|from| from.shape != bucket.shape)
-            {
-                keys.extend(
-                    bucket
-                        .saved_keys(counters)
-                        .into_iter()
-                        .map(|key| PoolKey { rule, key }),
-                );
+            let id = former.own_id(rule, bucket.shape).unwrap_or(rule);
+            let Some(previous) = former.buckets.get(&id) else {
+                continue;
+            };
+            if (previous.id, previous.shape) != (rule, bucket.shape) {
+                let saved = bucket.keys_to_convert(*previous, counters);
+                keys.extend(saved.into_iter().map(|key| PoolKey { rule, key }));
             }
         }
         keys.retain(|key| self.buckets.get(&key.rule).is_some_and(is_shared));
         keys.sort_unstable();
         keys.dedup();
-        let shapes = keys
-            .into_iter()
-            .filter_map(|key| Some((key, former.of(key)?, self.of(key)?)));
-        shapes.filter(|(_, from, to)| from != to).collect()
+        let changes = keys.into_iter().filter_map(|key| {
+            let shape = self.of(key)?;
+            let previous = former.resolve_alias(key, shape).unwrap_or(key);
+            let (from, to) = ((previous, former.of(previous)?), (key, shape));
+            (from != to).then_some(BucketChange { from, to })
+        });
+        changes.collect()
     }
 }
 
@@ -131,10 +163,12 @@ impl Bucket {
         client_shape(self.shape, self.client_limits, counters, key, now)
     }
 
-    /// Returns the keys that have a level register, in order. Scans the counter table.
-    fn saved_keys(self, counters: &Counters) -> Vec<KeyHash> {
-        let (levels, mut keys) = (self.id.companion(Companion::Level), Vec::new());
-        counters.for_each_live(|_, view| keys.extend((view.key.rule == levels).then_some(view.key.key)));
+    /// Returns the keys that have a level register under its ID or that of `previous`, in order. Scans the counter table.
+    fn keys_to_convert(self, previous: Self, counters: &Counters) -> Vec<KeyHash> {
+        let levels = [previous.id, self.id].map(|id| id.companion(Companion::Level));
+        let mut keys = Vec::new();
+        counters
+            .for_each_live(|_, view| keys.extend(levels.contains(&view.key.rule).then_some(view.key.key)));
         keys.sort_unstable();
         keys.dedup();
         keys
@@ -142,18 +176,12 @@ impl Bucket {
 
     /// Takes over the levels of `previous`, the same bucket before a change of its rule.
     pub(super) fn inherit_levels(self, previous: Self, counters: &Counters, now: UnixMillis) {
-        if previous.shape == self.shape {
+        if (previous.id, previous.shape) == (self.id, self.shape) {
             return;
         }
         let pools = counters.pools();
         let is_shared = pools.is_shared(self.mode == SyncMode::Gossip);
-        // The registers of an earlier ID are outdated.
-        let has_former_id = pools.former_ids(previous.id).contains(&self.id);
-        let mut keys = previous.saved_keys(counters);
-        if has_former_id {
-            keys.append(&mut self.saved_keys(counters));
-        }
-        for key in keys {
+        for key in self.keys_to_convert(previous, counters) {
             let registers = |rule| Registers {
                 counters,
                 rule,
@@ -167,13 +195,13 @@ impl Bucket {
             let (source, target) = (registers(previous.id), registers(self.id));
             let level = source.level(from, now).converted(from, to);
             let saved_full_at = target.full_at(to.fill_time(), now);
-            let is_due = if !is_shared || has_former_id {
+            let is_due = if !is_shared {
                 true
             } else if previous.id == self.id {
                 // The arbiter converts the register. One of another length must not be missing until then.
                 saved_full_at == UnixMillis::default()
             } else {
-                // Other nodes may already be using the new ID.
+                // Only the arbiter may raise the level, because other nodes may already be using the new ID.
                 level.full_at(to) > saved_full_at
             };
             if is_due {
@@ -209,6 +237,19 @@ fn replacement(usual: Shape, limit: &WindowLimit) -> Option<Shape> {
         LimitKind::Concurrency if !usual.is_bucket() => Some(Shape::slots(limit.limit.hits())),
         _ => None,
     }
+}
+
+/// Returns the ID of a rule's bucket. It depends on the `period`, which is the unit of the level.
+pub(super) fn bucket_id(ids: RuleIds, period: Period) -> RuleId {
+    ids.of(&format!("rate/{period}"))
+}
+
+/// Returns the periods in UTC that have the length of that of `shape`.
+fn periods_of(shape: Shape) -> impl Iterator<Item = Period> {
+    let length = Duration::from_millis(shape.period_millis);
+    let calendar = [Period::Month, Period::Year].into_iter().chain("week".parse());
+    let calendar = calendar.filter(move |period| period.nominal() == length);
+    calendar.chain(Period::try_every(length))
 }
 
 pub(super) fn bucket_shape(rate: WindowLimit, burst: u64) -> Shape {

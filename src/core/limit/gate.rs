@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use super::bucket::{Bucket, bucket_shape, client_shape};
+use super::bucket::{Bucket, bucket_id, bucket_shape, client_shape};
 use super::companion::Companion;
 use super::counters::Counters;
 use super::decision::{Charge, DenialReason, StateKind, WindowState};
-use super::key::{KeyHash, RowKey, RuleId};
+use super::key::{KeyHash, RowKey, RuleId, RuleIds};
 use super::mode::SyncMode;
 use super::pool::{PoolKey, PoolLimit, PoolRef, Queue, Reading, Shape};
 use super::register::Registers;
@@ -40,6 +40,7 @@ pub(super) struct Gate {
     client_limits: Option<RuleId>,
     /// Of the pool that orders the requests that are queued for a window.
     turn: RuleId,
+    ids: RuleIds,
     /// Never bounded: a ban on a bounded rule is replicated by gossip.
     mode: SyncMode,
 }
@@ -84,12 +85,12 @@ impl Gate {
             ban: None,
             client_limits,
             turn: rule.id_of("queue"),
+            ids: rule.ids(),
             mode,
         };
         for limit in &rule.windows {
             let (hits, period) = (limit.limit.hits(), limit.period);
-            let mut add_pool = |name: &str, shape| {
-                let id = rule.id_of(name);
+            let mut add_pool = |id, shape| {
                 let is_common = is_common(&rule.count_by);
                 gate.pools.push(PoolEntry {
                     id,
@@ -100,11 +101,10 @@ impl Gate {
             };
             match limit.kind() {
                 LimitKind::Window => {}
-                // The period is the unit of the level.
                 LimitKind::Bucket { burst } => {
-                    add_pool(&format!("rate/{period}"), bucket_shape(*limit, burst));
+                    add_pool(bucket_id(gate.ids, period), bucket_shape(*limit, burst));
                 }
-                LimitKind::Concurrency => add_pool("concurrent", Shape::slots(hits)),
+                LimitKind::Concurrency => add_pool(rule.id_of("concurrent"), Shape::slots(hits)),
                 LimitKind::Queue => {
                     gate.queue = Some(Queue {
                         wait: period.nominal(),
@@ -158,8 +158,10 @@ impl Gate {
 
     /// Returns its bucket for all clients.
     pub(super) fn definition(&self) -> Option<Bucket> {
+        let is_sole = self.pools.iter().filter(|pool| pool.shape.is_bucket()).count() == 1;
         self.bucket().map(|pool| Bucket {
             id: pool.id,
+            ids: is_sole.then_some(self.ids),
             shape: pool.shape,
             mode: pool.mode,
             client_limits: self.client_limits,

@@ -114,12 +114,7 @@ impl RuleId {
     /// The id of a rule over one period, from the texts that identify it. Each is hashed with its
     /// length, so that no two triples run together.
     pub(super) fn new(name: &str, count_by: &str, period: &str) -> Self {
-        let mut hasher = RuleHasher::new_with_key(PUBLIC_KEY);
-        for text in [name, count_by, period] {
-            hasher.write(&(text.len() as u64).to_le_bytes());
-            hasher.write(text.as_bytes());
-        }
-        Self(hasher.finish())
+        RuleIds::new(name, count_by).of(period)
     }
 
     /// What spreads the keys of one (rule, window) over the counter table.
@@ -131,6 +126,36 @@ impl RuleId {
         SipHasher24::new_with_key(PUBLIC_KEY).hash(&bytes).as_u128()
     }
 }
+
+/// Derives the IDs of the limits that one rule has or could have.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RuleIds(RuleHasher);
+
+impl RuleIds {
+    pub(super) fn new(name: &str, count_by: &str) -> Self {
+        Self(RuleHasher::new_with_key(PUBLIC_KEY))
+            .with(name)
+            .with(count_by)
+    }
+
+    pub(super) fn of(self, limit: &str) -> RuleId {
+        RuleId(self.with(limit).0.finish())
+    }
+
+    fn with(mut self, text: &str) -> Self {
+        self.0.write(&(text.len() as u64).to_le_bytes());
+        self.0.write(text.as_bytes());
+        self
+    }
+}
+
+impl PartialEq for RuleIds {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.finish() == other.0.finish()
+    }
+}
+
+impl Eq for RuleIds {}
 
 impl IdentityHasher {
     /// A hasher under the cluster's identity key.

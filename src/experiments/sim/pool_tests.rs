@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use rand::rngs::SmallRng;
+use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
 use weir_core::limit::{
@@ -142,8 +143,13 @@ impl Cluster {
     }
 
     fn set_limits(&mut self, limits: &[&str]) {
-        for node in &self.world.nodes {
-            node.limiter.set_rules(vec![rule(limits)], self.wall());
+        self.set_limits_on(&self.world.alive(), limits);
+    }
+
+    fn set_limits_on(&mut self, nodes: &[usize], limits: &[&str]) {
+        for node in nodes {
+            let limiter = &self.world.nodes[*node].limiter;
+            limiter.set_rules(vec![rule(limits)], self.wall());
         }
     }
 
@@ -480,6 +486,64 @@ fn a_changed_bucket_keeps_its_level_and_its_queue() {
         cluster.set_limits(&["60/minute burst 1", "queue 9 for 1m"]);
         cluster.run(2 * SECOND);
         assert_eq!((cluster.admitted(), cluster.world.waiting()), (4, 2), "{size:?}");
+    }
+}
+
+#[test]
+fn a_bucket_keeps_every_token_while_nodes_change_its_units_at_random_times() {
+    // These rates add no whole token during a run.
+    let rates = [
+        "6/hour",
+        "1/10m",
+        "144/day",
+        "1008/week",
+        "4320/month",
+        "4320/30d",
+    ];
+    for seed in 0..150 {
+        let size = [(2, 1), (3, 1), (3, 40), (5, 4), (20, 1)][seed as usize % 5];
+        let mut cluster = Cluster::with(size, rule(&["6/hour burst 60"]), 0.0, seed);
+        let mut rng = SmallRng::seed_from_u64(seed);
+        let mut spent = 0;
+        for _ in 0..4 {
+            let limit = format!("{} burst 60", rates.choose(&mut rng).unwrap());
+            let mut nodes = cluster.world.alive();
+            nodes.shuffle(&mut rng);
+            for group in nodes.chunks(size.0.div_ceil(3)) {
+                cluster.set_limits_on(group, &[&limit]);
+                for _ in 0..rng.random_range(0..=2) {
+                    // Arbiters forget a key within the longest pause.
+                    cluster.run(*[0, 2, 150, 1_100, 3_000].choose(&mut rng).unwrap() * MS);
+                    let (node, requests) = (rng.random_range(0..size.0), rng.random_range(1..=2));
+                    (0..requests).for_each(|_| cluster.send(node, 1, Duration::ZERO));
+                    spent += requests;
+                }
+            }
+        }
+        cluster.run(rng.random_range(300..3_000) * MS);
+        assert_eq!(cluster.admitted(), spent, "seed {seed}");
+        assert_eq!(cluster.burst(80, 1, Duration::ZERO), 60 - spent, "seed {seed}");
+    }
+}
+
+#[test]
+fn nodes_with_different_units_share_one_bucket() {
+    for seed in 0..60 {
+        let size = [(2, 1), (3, 1), (3, 40), (5, 4), (20, 1)][seed as usize % 5];
+        let mut cluster = Cluster::with(size, rule(&["6/hour burst 60"]), 0.0, seed);
+        let mut nodes = cluster.world.alive();
+        nodes.shuffle(&mut cluster.rng);
+        let (early, late) = nodes.split_at(cluster.rng.random_range(1..size.0));
+        cluster.set_limits_on(early, &["1/10m burst 60"]);
+        cluster.run(2 * SECOND);
+        match seed % 3 {
+            0 => drop(cluster.load(50.0, 3 * SECOND, 0.0, Duration::ZERO)),
+            1 => (0..90).for_each(|_| cluster.send(late[0], 1, Duration::ZERO)),
+            _ => _ = cluster.burst(120, 1, Duration::ZERO),
+        }
+        cluster.run(3 * SECOND);
+        cluster.burst(60, 1, Duration::ZERO);
+        assert_eq!(cluster.admitted(), 60, "seed {seed}");
     }
 }
 

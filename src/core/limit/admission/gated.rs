@@ -14,6 +14,7 @@ use super::{Admission, AdmissionEnd, WaitLimits, lease_wait};
 use crate::limit::counters::RowRef;
 use crate::limit::decision::{Charge, Decision, DenialReason, Outcome, WindowState};
 use crate::limit::gate::{Gate, PoolEntry};
+use crate::limit::key::RuleId;
 use crate::limit::lead::Lead;
 use crate::limit::limiter::Limiter;
 use crate::limit::pool::{Claim, ESTIMATE_LASTS, Permit, Progress, Queue, Wait};
@@ -56,6 +57,8 @@ pub(super) struct Gated {
 struct Planned {
     charge: Charge,
     pool: PoolEntry,
+    /// Orders the pools of different rules. Unlike the ID of a bucket, it is the same on nodes with different units.
+    rank: RuleId,
     queue: Option<Queue>,
     /// `Holds::begun` when the request last looked at the bucket.
     holds_begun: u64,
@@ -182,6 +185,7 @@ impl Gated {
                 Planned {
                     charge,
                     pool,
+                    rank: gate.turn_id(),
                     queue,
                     holds_begun: holds.unwrap_or_default().begun,
                 }
@@ -196,16 +200,21 @@ impl Gated {
         // A request that its own limit denies must take nothing from other clients, so common and large pools come last. Queues
         // come first, so that a waiting request holds little. Among them slots precede tokens, or requests would collect
         // tokens while they wait and start at once. All requests take slots in the same order.
-        self.pools.sort_by_key(|Planned { pool, queue, .. }| {
-            let is_paced = queue.is_some() && pool.shape.is_bucket();
-            (
-                pool.is_common,
-                queue.is_none(),
-                is_paced,
-                pool.shape.capacity,
-                pool.id,
-            )
-        });
+        self.pools.sort_by_key(
+            |Planned {
+                 pool, rank, queue, ..
+             }| {
+                let is_paced = queue.is_some() && pool.shape.is_bucket();
+                (
+                    pool.is_common,
+                    queue.is_none(),
+                    is_paced,
+                    pool.shape.capacity,
+                    *rank,
+                    pool.shape.is_bucket(),
+                )
+            },
+        );
         match busy {
             Some(charge) => self.join_queue(admission, request, charge),
             None => Stage::Attempt,

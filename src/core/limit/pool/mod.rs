@@ -10,7 +10,7 @@ mod message;
 mod state;
 mod waiters;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
@@ -67,9 +67,8 @@ pub(crate) struct Pools {
     urgent: SegQueue<PoolKey>,
     lazy: SegQueue<PoolKey>,
     levels_dropped: AtomicU64,
-    /// Since the gossip thread last looked, a bucket has changed, and one has got a new ID.
+    /// A bucket has changed since the gossip thread last looked.
     has_converted: AtomicBool,
-    has_new_id: AtomicBool,
     /// The current ID and shape of the buckets that have changed, for the holds of earlier requests.
     conversions: RwLock<HashMap<RuleId, (RuleId, Shape)>>,
     buckets: ArcSwap<Buckets>,
@@ -105,7 +104,6 @@ impl Pools {
             lazy: SegQueue::new(),
             levels_dropped: AtomicU64::new(0),
             has_converted: AtomicBool::new(false),
-            has_new_id: AtomicBool::new(false),
             conversions: RwLock::default(),
             buckets: ArcSwap::default(),
         }
@@ -153,6 +151,7 @@ impl Pools {
     ) {
         let mut conversions = self.conversions.write().unwrap_or_else(PoisonError::into_inner);
         conversions.retain(|_, (rule, _)| limit_of(*rule).is_some());
+        let converted: HashSet<_> = conversions.keys().copied().collect();
         drop(conversions);
         for shard in &self.shards {
             for (key, entry) in &mut lock(shard).pools {
@@ -166,6 +165,8 @@ impl Pools {
                         entry.pool.resize(shape);
                         entry.pool.handle_membership(sharing);
                     }
+                } else if converted.contains(&key.rule) {
+                    entry.pool.retire();
                 } else {
                     entry.pool.admit_all(self.sharing(entry.is_gossip), now);
                 }
@@ -188,11 +189,9 @@ impl Pools {
         (!Arc::ptr_eq(&buckets, known)).then(|| Arc::clone(&buckets))
     }
 
-    /// Prepares for a change of a bucket `from` one ID and shape `to` another. Under a new ID, its levels are copied, and
-    /// the tokens that the arbiter has yet to charge are moved.
+    /// Prepares for a change of a bucket `from` one ID and shape `to` another. Under a new ID, its levels are copied.
     pub(super) fn convert(&self, from: (RuleId, Shape), to: (RuleId, Shape), now: UnixMillis) {
         self.has_implicit.store(false, Relaxed);
-        self.has_new_id.fetch_or(from.0 != to.0, SeqCst);
         self.has_converted.store(true, SeqCst);
         let mut conversions = self.conversions.write().unwrap_or_else(PoisonError::into_inner);
         conversions
@@ -213,34 +212,27 @@ impl Pools {
                     Some(entry) if key.rule == from.0 => {
                         entry.pool.refill_until(now);
                         let level = entry.pool.own_level().unwrap_or_default();
-                        levels.push((
-                            key.key,
-                            level.converted(from.1, to.1),
-                            entry.pool.take_uncharged(),
-                        ));
+                        levels.push((key.key, level.converted(from.1, to.1)));
                     }
                     Some(entry) => entry.pool.clear_level(to.1),
                     None => {}
                 }
             }
-            levels.retain(|(_, level, uncharged)| level.full_at(to.1) > now || *uncharged > 0);
-            for (key, level, uncharged) in levels {
+            levels.retain(|(_, level)| level.full_at(to.1) > now);
+            for (key, level) in levels {
                 let key = PoolKey { rule: to.0, key };
                 if let Some(entry) = self.entry(shard, key, now, || Pool::new(to.1, level)) {
                     // `now` is the time of the last tick, which a level in use has passed.
                     entry.pool.refill_until(now.max(level.refilled_at()));
                     entry.pool.lower_level(level);
-                    entry.pool.add_uncharged(uncharged, self.sharing(entry.is_gossip));
-                    self.list(key, entry);
                 }
             }
         }
     }
 
-    /// If buckets have been converted since the last call, returns whether any has a new ID.
-    pub(crate) fn take_conversion(&self) -> Option<bool> {
-        let has_converted = self.has_converted.load(Relaxed) && self.has_converted.swap(false, SeqCst);
-        has_converted.then(|| self.has_new_id.swap(false, SeqCst))
+    /// Returns whether buckets have been converted since the last call.
+    pub(crate) fn take_conversion(&self) -> bool {
+        self.has_converted.load(Relaxed) && self.has_converted.swap(false, SeqCst)
     }
 
     /// Returns `pool` after the changes of its bucket.

@@ -145,6 +145,14 @@ impl Pool {
         }
     }
 
+    /// The bucket has a new ID. Waiting requests move to it in order, and the arbiter must charge the spent tokens first.
+    pub(super) fn retire(&mut self) {
+        self.waiters.wake_first();
+        if self.account.is_some() && self.uncharged() != 0 {
+            self.report_by(Urgency::Now);
+        }
+    }
+
     /// Returns whether the level of the bucket is recent enough to deny by.
     pub(super) fn knows_level(&self, sharing: Sharing, now: UnixMillis) -> bool {
         let is_recent = |at: UnixMillis| at <= now && now.since(at) < ESTIMATE_LASTS + sharing.round_trip;
@@ -172,21 +180,6 @@ impl Pool {
     /// Returns the spent tokens that the arbiter has not charged. Refunds can make them negative.
     fn uncharged(&self) -> i64 {
         self.used.wrapping_sub(self.charged)
-    }
-
-    /// Removes and returns the spent tokens that the arbiter has not charged.
-    pub(super) fn take_uncharged(&mut self) -> i64 {
-        let uncharged = self.uncharged().max(0);
-        self.used = self.used.wrapping_sub(uncharged);
-        uncharged
-    }
-
-    /// Reports `tokens` that were spent under another ID. The level already lacks them.
-    pub(super) fn add_uncharged(&mut self, tokens: i64, sharing: Sharing) {
-        if tokens > 0 && sharing.is_shared() {
-            self.used = self.used.wrapping_add(tokens);
-            self.report_demand(sharing);
-        }
     }
 
     pub(super) fn lower_level(&mut self, level: Level) {

@@ -7,7 +7,7 @@ mod who;
 
 use smallvec::SmallVec;
 
-use super::key::{IpPrefixes, RuleId};
+use super::key::{IpPrefixes, RuleId, RuleIds};
 use super::mode::SyncMode;
 use super::options::RuleOptions;
 use super::window::Period;
@@ -115,7 +115,11 @@ impl Rule {
     }
 
     pub(super) fn id_of(&self, limit: &str) -> RuleId {
-        RuleId::new(&self.name, &self.count_by.to_string(), limit)
+        self.ids().of(limit)
+    }
+
+    pub(super) fn ids(&self) -> RuleIds {
+        RuleIds::new(&self.name, &self.count_by.to_string())
     }
 
     /// Returns its fixed or sliding windows, without the other kinds of limits.

@@ -13,8 +13,6 @@ pub(super) struct Entry {
     pub(super) report: PoolReport,
     pub(super) granted: u64,
     pub(super) charged: i64,
-    /// The tokens that this ledger has charged, over all terms.
-    pub(super) spent: i64,
     /// The unmet demand that preceded the current round, and the report that it was in.
     pub(super) overdue: u64,
     pub(super) overdue_serial: u64,
@@ -39,7 +37,6 @@ impl Entry {
             report: PoolReport::default(),
             granted: 0,
             charged: 0,
-            spent: 0,
             overdue: 0,
             overdue_serial: 0,
             denied_before: 0,
@@ -121,12 +118,8 @@ impl Entry {
     /// Takes from the bucket the tokens that the node has spent or is about to, or returns those that it did not.
     pub(super) fn settle(&mut self, level: &mut Level, shape: Shape) {
         let charged = self.report.used.wrapping_add(self.covered().cast_signed());
-        let tokens = charged.wrapping_sub(self.charged);
-        level.spend(shape, tokens);
+        level.spend(shape, charged.wrapping_sub(self.charged));
         self.charged = charged;
-        if shape.is_bucket() {
-            self.spent = self.spent.saturating_add(tokens);
-        }
     }
 
     /// Denies `amount` of the demand, up to the report `serial`.

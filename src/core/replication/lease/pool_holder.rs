@@ -228,6 +228,7 @@ impl Leases {
         now: Now,
     ) {
         let (pools, is_arbiter) = (counters.pools(), from == self.peers.arbiter(key.key));
+        self.handle_alias_recall(counters, key, recall.shape, now);
         // A change of arbiters opens a new account, which must come first.
         self.review_pool(counters, key, Trigger::Change, now);
         let answer = pools.with(key, Some((recall.shape, now.wall)), |pool, sharing| {

@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::limit::pool::{Level, PoolGrant, PoolRecall, PoolReport, SAVED_FROM, Shape};
-use crate::limit::{Now, UnixMillis, lease};
+use crate::limit::{Now, lease};
 use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
 
@@ -63,6 +63,15 @@ struct Round {
     retry_at: Duration,
 }
 
+/// The state that the ledgers of one bucket share.
+#[derive(Clone, Copy)]
+pub(super) struct BucketState {
+    shape: Shape,
+    level: Level,
+    /// One ledger must not restore the leases that another has recalled.
+    contended_until: Duration,
+}
+
 /// The cluster as the arbiter of a pool sees it.
 #[derive(Clone, Copy)]
 pub(super) struct PoolCluster<'a> {
@@ -98,29 +107,18 @@ impl PoolLedger {
         self.level
     }
 
-    /// Lowers the level to `other`, which is the level at `now`.
-    pub(super) fn lower_to(&mut self, other: Level, now: UnixMillis) {
-        self.level.refill_for(self.shape, self.queued(), now);
-        self.level.lower_to(other);
+    pub(super) fn bucket(&self) -> BucketState {
+        BucketState {
+            shape: self.shape,
+            level: self.level,
+            contended_until: self.contended_until,
+        }
     }
 
-    /// Lowers the level to `former`, the level at `now` of a ledger that has none of this one's charges. Those count as far as
-    /// they have not been refilled, and until the bucket is empty.
-    pub(super) fn continue_from(&mut self, mut former: Level, now: UnixMillis) {
-        self.level.refill_for(self.shape, self.queued(), now);
-        let spent = self
-            .entries
-            .iter()
-            .map(|entry| entry.spent)
-            .fold(0, i64::saturating_add);
-        let missing = self.shape.capacity.saturating_sub(self.level.tokens(self.shape));
-        let tokens = spent
-            .max(0)
-            .cast_unsigned()
-            .min(missing)
-            .min(former.tokens(self.shape));
-        former.spend(self.shape, tokens.cast_signed());
-        self.level.lower_to(former);
+    /// Continues from the state that the same bucket has in other units.
+    pub(super) fn adopt(&mut self, other: BucketState) {
+        self.level = other.level.converted(other.shape, self.shape);
+        self.contended_until = self.contended_until.max(other.contended_until);
     }
 
     /// Returns the time until the bucket can serve a request like the last ones.

@@ -1,11 +1,13 @@
 //! Connects token buckets and concurrency limits to the lease transport, and makes this node their arbiter. `pool_holder` has
 //! the other side.
 
+mod aliases;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::limit::companion::Companion;
-use crate::limit::pool::{Level, PoolKey, PoolReport, SAVED_FROM, Shape};
+use crate::limit::pool::{PoolKey, PoolReport, SAVED_FROM, Shape};
 use crate::limit::{Counters, Now, RowKey, UnixMillis, Window};
 use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
@@ -65,8 +67,8 @@ struct Arbitrated {
     ledger: PoolLedger,
     /// The value of the bucket's register.
     saved: Saved,
-    /// The ledger began before this node had the bucket, and so before it had copied the level from the bucket's former ID.
-    is_early: bool,
+    /// This node has the bucket in other units, as this key and shape. The ledger of that key has the level of both.
+    alias_of: Option<(PoolKey, Shape)>,
     /// Most tokens of the bucket are returned, so the lowest level that any node knows is outdated. Only its register counts.
     has_holds: bool,
 }
@@ -89,28 +91,6 @@ impl PoolLeases {
     fn pause_implicit(&mut self, counters: &Counters, now: Now) {
         self.implicit_from = now.monotonic + IMPLICIT_PAUSE;
         counters.pools().set_sharing(self.nodes, false);
-    }
-
-    /// Gives an early ledger the level of the bucket's former ID, once this node has the bucket.
-    fn complete_early_ledger(&mut self, counters: &Counters, key: PoolKey, now: UnixMillis) {
-        let is_due = |one: &&Arbitrated| one.is_early && self.levels.has_bucket(key);
-        let Some(shape) = self
-            .ledgers
-            .get(&key)
-            .filter(is_due)
-            .map(|one| one.ledger.shape())
-        else {
-            return;
-        };
-        let former = former_level(&self.ledgers, counters, key, shape, now);
-        let saved = self.levels.read(counters, key, shape, now);
-        if let Some(early) = self.ledgers.get_mut(&key) {
-            if let Some(former) = former {
-                early.ledger.continue_from(former, now);
-            }
-            early.ledger.lower_to(saved.level(shape, now), now);
-            (early.saved, early.is_early) = (saved, false);
-        }
     }
 
     fn take_over(&mut self, now: Now) {
@@ -158,14 +138,11 @@ impl Leases {
     pub(super) fn resume_pools(&mut self, counters: &Counters, now: Now) {
         let is_arbiter = |key| self.peers.arbiter(key) == OWN;
         if self.pools.levels.follow_limits(counters, is_arbiter, now.wall) {
+            self.review_aliases(counters, now);
             // Their levels can be too recent or too high to have been saved.
             self.pools.unallocated.extend(self.pools.ledgers.keys());
         }
-        if let Some(has_new_id) = counters.pools().take_conversion() {
-            // The converted levels have yet to reach all nodes.
-            if has_new_id {
-                self.pools.take_over(now);
-            }
+        if counters.pools().take_conversion() {
             self.pools.pause_implicit(counters, now);
         }
         self.send_deferred(counters, now);
@@ -212,7 +189,7 @@ impl Leases {
         if !self.accepts_report(key.key, now) {
             return;
         }
-        let (ledgers, levels) = (&mut self.pools.ledgers, &self.pools.levels);
+        let ledgers = &self.pools.ledgers;
         // Beyond the bound the requests time out, and their node reports it.
         let has_room = ledgers.len() < 2 * counters.pools().capacity();
         match ledgers.get(&key) {
@@ -220,8 +197,26 @@ impl Leases {
             None if !has_room || report.term == 0 => return,
             _ => {}
         }
+        let since = now.wall.minus(Duration::from_millis(report.idle_millis));
+        self.open_ledger(counters, (key, report.shape), since, now);
+        self.update_ledger(counters, key, since, now, |leases| {
+            if let Some(arbitrated) = leases.pools.ledgers.get_mut(&key) {
+                arbitrated.ledger.handle_report(from, report, now);
+            }
+        });
+        self.pools.unallocated.insert(key);
+    }
+
+    /// Marks a ledger as used. A new one starts with the level that its register had at `since`.
+    fn open_ledger(
+        &mut self,
+        counters: &Counters,
+        (key, shape): (PoolKey, Shape),
+        since: UnixMillis,
+        now: Now,
+    ) {
         // The register of a bucket has every level that outlasts this time.
-        let lasts = if report.shape.is_bucket() {
+        let lasts = if shape.is_bucket() {
             SAVED_FROM + self.peers.timeout()
         } else {
             SUCCESSION_LASTS
@@ -231,15 +226,12 @@ impl Leases {
             .succeeded_at
             .is_some_and(|at| now.monotonic < at + lasts)
             || self.peers.arbiter(key.key) != OWN;
-        let is_new_bucket = report.shape.is_bucket() && ledgers.get(&key).is_none();
-        let former = is_new_bucket.then(|| former_level(ledgers, counters, key, report.shape, now.wall));
-        let arbitrated = ledgers.touch(key, now.monotonic, || {
-            let shape = report.shape;
+        let levels = &mut self.pools.levels;
+        self.pools.ledgers.touch(key, now.monotonic, || {
             let saved = shape
                 .is_bucket()
                 .then(|| levels.read(counters, key, shape, now.wall));
             let saved = saved.unwrap_or_default();
-            let since = now.wall.minus(Duration::from_millis(report.idle_millis));
             let has_holds = counters
                 .parent(&RowKey {
                     rule: key.rule.companion(Companion::Holds),
@@ -247,19 +239,13 @@ impl Leases {
                     key: key.key,
                 })
                 .is_some();
-            let is_successor = is_successor && !has_holds;
             Arbitrated {
                 has_holds,
-                ledger: PoolLedger::new(shape, saved.level(shape, since), is_successor),
+                ledger: PoolLedger::new(shape, saved.level(shape, since), is_successor && !has_holds),
                 saved,
-                is_early: shape.is_bucket() && !levels.has_bucket(key),
+                alias_of: levels.resolve_alias(key, shape),
             }
         });
-        if let Some(level) = former.flatten() {
-            arbitrated.ledger.lower_to(level, now.wall);
-        }
-        arbitrated.ledger.handle_report(from, report, now);
-        self.pools.unallocated.insert(key);
     }
 
     /// Allocates the ledgers that have changed.
@@ -269,35 +255,40 @@ impl Leases {
         }
         let suspects = self.peers.suspects(WRITE_OFF_AFTER, now.monotonic);
         while let Some(key) = self.pools.unallocated.pop_first() {
-            self.pools.complete_early_ledger(counters, key, now.wall);
-            let Some(arbitrated) = self.pools.ledgers.get_mut(&key) else {
-                continue;
-            };
-            let lagging = self.peers.lagging();
-            let cluster = Cluster {
-                reachable: self.peers.reachable(),
-                lagging: if arbitrated.ledger.must_poll(lagging) {
-                    &[]
-                } else {
-                    lagging
-                },
-                states_lag: &|node| self.peers.states_lag(node),
-                nodes: self.peers.nodes(),
-                timeout: self.peers.timeout(),
-                retry_interval: &|node| self.peers.retry_interval(node),
-            };
-            let (suspects, mut messages) = (&suspects[..], Vec::new());
-            let view = PoolCluster {
-                cluster,
-                suspects,
-                standby_slots: &|node| self.pools.standby.slots_of(node, key),
-            };
-            let timer = arbitrated.ledger.allocate(view, now, &mut messages);
-            self.pools.has_urgent_level |= arbitrated.save(&self.pools.levels, counters, key, now.wall);
-            self.pools.ledgers.set_timer(key, timer);
-            for (node, message) in messages {
-                self.send_pool(node, key, message, now);
-            }
+            self.update_ledger(counters, key, now.wall, now, |leases| {
+                leases.allocate_pool(counters, key, &suspects, now);
+            });
+        }
+    }
+
+    fn allocate_pool(&mut self, counters: &Counters, key: PoolKey, suspects: &[OriginIndex], now: Now) {
+        let Some(arbitrated) = self.pools.ledgers.get_mut(&key) else {
+            return;
+        };
+        let lagging = self.peers.lagging();
+        let cluster = Cluster {
+            reachable: self.peers.reachable(),
+            lagging: if arbitrated.ledger.must_poll(lagging) {
+                &[]
+            } else {
+                lagging
+            },
+            states_lag: &|node| self.peers.states_lag(node),
+            nodes: self.peers.nodes(),
+            timeout: self.peers.timeout(),
+            retry_interval: &|node| self.peers.retry_interval(node),
+        };
+        let mut messages = Vec::new();
+        let view = PoolCluster {
+            cluster,
+            suspects,
+            standby_slots: &|node| self.pools.standby.slots_of(node, key),
+        };
+        let timer = arbitrated.ledger.allocate(view, now, &mut messages);
+        self.pools.has_urgent_level |= arbitrated.save(&self.pools.levels, counters, key, now.wall);
+        self.pools.ledgers.set_timer(key, timer);
+        for (node, message) in messages {
+            self.send_pool(node, key, message, now);
         }
     }
 
@@ -319,26 +310,6 @@ impl Leases {
         let window = NO_WINDOW;
         self.send(to, RowKey { rule, window, key }, message, now);
     }
-}
-
-/// Returns the level of a bucket that has been rewritten as `key` and `shape`, if it still has a ledger under its former ID.
-/// Registers and holders know only earlier levels.
-fn former_level(
-    ledgers: &Table<PoolKey, Arbitrated>,
-    counters: &Counters,
-    key: PoolKey,
-    shape: Shape,
-    now: UnixMillis,
-) -> Option<Level> {
-    let level_under = |rule| {
-        let ledger = &ledgers.get(&PoolKey { rule, ..key })?.ledger;
-        let mut level = ledger.level();
-        level.refill(ledger.shape(), now);
-        Some(level.converted(ledger.shape(), shape))
-    };
-    let ids = counters.pools().former_ids(key.rule);
-    let levels = ids.into_iter().filter_map(level_under);
-    levels.max_by_key(|level| level.nanos_to_full(shape))
 }
 
 impl Arbitrated {

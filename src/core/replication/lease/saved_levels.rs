@@ -4,7 +4,7 @@
 //! apply a change at different times, so the arbiter reads, writes and converts registers by its own limits alone, whatever
 //! shape the holders report.
 
-use crate::limit::bucket::BucketShapes;
+use crate::limit::bucket::{BucketChange, BucketShapes};
 use crate::limit::pool::{Level, PoolKey, Shape};
 use crate::limit::register::Registers;
 use crate::limit::{Counters, KeyHash, SyncMode, UnixMillis};
@@ -41,18 +41,21 @@ impl SavedLevels {
             return false;
         };
         let has_changed = next.differs_from(&self.shapes);
-        for (key, from, to) in next.changes_since(&self.shapes, counters) {
+        for BucketChange { from, to } in next.changes_since(&mut self.shapes, counters) {
+            let ((previous, from), (key, to)) = (from, to);
             if is_arbiter(key.key) {
-                let registers = registers(counters, key);
-                registers.set_level(to, registers.level(from, now).converted(from, to), now);
+                let level = registers(counters, previous).level(from, now);
+                registers(counters, key).set_level(to, level.converted(from, to), now);
             }
         }
         self.shapes = next;
         has_changed
     }
 
-    pub(super) fn has_bucket(&self, key: PoolKey) -> bool {
-        self.shapes.of(key).is_some()
+    /// Returns this node's key and shape for a bucket that a peer has in other units, as `key` with `shape`.
+    pub(super) fn resolve_alias(&mut self, key: PoolKey, shape: Shape) -> Option<(PoolKey, Shape)> {
+        let own = self.shapes.resolve_alias(key, shape)?;
+        Some((own, self.shapes.of(own)?))
     }
 
     /// Returns the shape of the register of `key`: the `reported` one only if this node has no such bucket.

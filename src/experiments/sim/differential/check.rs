@@ -206,10 +206,12 @@ impl Checker<'_> {
                 let by_node = grouped(in_crowd, |answer| answer.request.node);
                 hits(by_node.into_values().map(|answers| answers[0])).min(size / 2)
             }
-            Fault::None | Fault::LowerRate | Fault::FullTable | Fault::Join | Fault::Leave => 0,
-            // Nodes with different units have a bucket each.
-            Fault::Rewrite if during.is_empty() => 0,
-            Fault::Rewrite => size,
+            Fault::None
+            | Fault::Rewrite
+            | Fault::LowerRate
+            | Fault::FullTable
+            | Fault::Join
+            | Fault::Leave => 0,
             Fault::Stall if during.start + DEAD_AFTER < during.end => size,
             // Finding two silent nodes can outlast the wait for a lease, after which a node admits its overdraft.
             Fault::Stall if during.start < arbiter_stall.end => {

@@ -111,7 +111,11 @@ impl Scenario {
             Fault::None | Fault::Join | Fault::Leave => 0,
             Fault::Stall => pick(rng, &[100, 190, 250, 400, 600, 1_500, 2_800, 5_000]),
             // The nodes apply a change at different times.
-            Fault::Rewrite | Fault::LowerRate => pick(rng, &[0, 20]),
+            Fault::Rewrite => pick(
+                rng,
+                &[0, [20, 20, 400, 3_000][usize::try_from(seed / 7 % 4).unwrap()]],
+            ),
+            Fault::LowerRate => pick(rng, &[0, 20]),
             Fault::SlowNode | Fault::SlowCluster | Fault::FullTable => 3_000,
         };
         let own_rules = 1 + usize::from(rng.random_bool(0.3));
