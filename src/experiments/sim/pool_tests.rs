@@ -13,7 +13,7 @@ use weir_core::limit::{
 
 use super::fault::Fault;
 use super::network::Link;
-use super::waits::Request;
+use super::waits::{Exchange, Request};
 use super::world::{World, WorldConfig};
 
 pub(super) const MS: Duration = Duration::from_millis(1);
@@ -544,6 +544,30 @@ fn nodes_with_different_units_share_one_bucket() {
         cluster.run(3 * SECOND);
         cluster.burst(60, 1, Duration::ZERO);
         assert_eq!(cluster.admitted(), 60, "seed {seed}");
+    }
+}
+
+#[test]
+fn queued_failed_logins_wait_for_refunds_together() {
+    let mut rule = rule(&["6/hour burst 30"]);
+    rule.options.hits.statuses = vec!["401".parse().unwrap()];
+    for size in [(1, 0), (3, 1), (3, 40), (10, 4)] {
+        let mut cluster = Cluster::with(size, rule.clone(), 0.0, 1);
+        let started = cluster.world.now();
+        for node in (0..size.0).cycle().take(120) {
+            let failure = Exchange {
+                id: None,
+                lasts: 50 * MS,
+                fails: true,
+            };
+            let request = Request::of(charge(1), Duration::ZERO);
+            cluster.world.begin(node, request, failure).unwrap();
+            cluster.run(MS / 4);
+        }
+        cluster.drain();
+        let waited = cluster.world.now() - started;
+        assert_eq!(cluster.admitted(), 30, "{size:?}");
+        assert!(waited < SECOND + 10 * size.1 * MS, "{size:?}: {waited:?}");
     }
 }
 

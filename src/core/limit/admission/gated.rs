@@ -478,8 +478,10 @@ impl Gated {
         let holds = pool.holds(counters, charge.key, now.wall);
         let seen = std::mem::replace(&mut self.pools[self.states.len()].holds_begun, holds.begun);
         let can_wait = self.response_queue_of(request, charge.rule).is_some();
+        let changed_at = pool.of(charge.key).observe_holds(counters, holds, now.monotonic);
         if seen != holds.begun && can_wait {
-            self.saw_holds_at = now.monotonic;
+            // The requests ahead of it in the queue have already waited for these holds.
+            self.saw_holds_at = self.saw_holds_at.max(changed_at);
         }
         if holds.is_any_open {
             self.saw_holds_at = now.monotonic;

@@ -11,6 +11,7 @@ use super::level::{Level, Shape};
 use super::state::{Pool, Progress, Queue, Sharing};
 use super::{Entry, PoolKey};
 use crate::limit::counters::Counters;
+use crate::limit::gate::Holds;
 use crate::limit::mode::SyncMode;
 use crate::limit::register::Registers;
 use crate::limit::time::UnixMillis;
@@ -77,6 +78,23 @@ impl PoolRef {
     pub(in crate::limit) fn fits_at(self, counters: &Counters, cost: u64, now: UnixMillis) -> UnixMillis {
         let replicated = self.saved_level(counters, now).wait_for(self.shape, cost);
         self.read(counters, cost, now).fits_at.max(now.plus(replicated))
+    }
+
+    /// Records the `holds` on a bucket. Returns when a request on this node last found them open or changed.
+    pub(in crate::limit) fn observe_holds(
+        self,
+        counters: &Counters,
+        holds: Holds,
+        now: Duration,
+    ) -> Duration {
+        let mut shard = counters.pools().shard(self.key);
+        let Some(entry) = shard.pools.get_mut(&self.key) else {
+            return now;
+        };
+        if holds.is_any_open || entry.holds_seen.0 != holds.begun {
+            entry.holds_seen = (holds.begun, now);
+        }
+        entry.holds_seen.1
     }
 
     /// Spends `cost` tokens of a bucket if that needs no wait. Returns its state afterward, and whether replication must be woken.

@@ -14,6 +14,7 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use crossbeam_queue::SegQueue;
@@ -89,6 +90,8 @@ struct Entry {
     claims: u32,
     /// The most urgent list that it is in.
     listed: Urgency,
+    /// The holds on a bucket that a denied request last found to have begun, and when one last found them open or changed.
+    holds_seen: (u64, Duration),
 }
 
 impl Pools {
@@ -364,6 +367,7 @@ impl Pools {
                 is_gossip: true,
                 claims: 0,
                 listed: Urgency::Never,
+                holds_seen: (0, Duration::ZERO),
             })
         });
         Some(entry)
