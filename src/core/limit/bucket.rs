@@ -60,6 +60,16 @@ impl BucketShapes {
         Some(self.clients.get(&key).copied().unwrap_or(usual))
     }
 
+    /// Returns the burst of `key`, with the client's current limit.
+    pub(crate) fn capacity_of(&self, key: PoolKey, counters: &Counters, now: UnixMillis) -> Option<u64> {
+        Some(
+            self.buckets
+                .get(&key.rule)?
+                .shape_of(counters, key.key, now)
+                .capacity,
+        )
+    }
+
     /// Returns this node's key for a bucket that a peer has in other units, as `key` with `shape`.
     pub(crate) fn resolve_alias(&mut self, key: PoolKey, shape: Shape) -> Option<PoolKey> {
         let rule = self.own_id(key.rule, shape)?;

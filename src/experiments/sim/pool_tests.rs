@@ -548,6 +548,47 @@ fn nodes_with_different_units_share_one_bucket() {
 }
 
 #[test]
+fn nodes_with_different_bursts_admit_at_most_the_larger() {
+    let changes = [
+        "6/hour burst 1",
+        "6/hour burst 20",
+        "1/10m burst 1",
+        "1/10m burst 20",
+    ];
+    for (after, changed) in changes.into_iter().flat_map(|after| [(after, 0), (after, 2)]) {
+        let mut cluster = Cluster::new((3, 1), &["6/hour burst 60"]);
+        cluster.set_limits_on(&[changed], &[after]);
+        // Arbiters forget a key within the longer pause.
+        for pause in [2_000, 0, 300, 2_000, 0, 6_000, 6_000] {
+            for node in [1, changed] {
+                cluster.run(pause * MS);
+                (0..70).for_each(|_| cluster.send(node, 1, Duration::ZERO));
+                cluster.drain();
+            }
+        }
+        let admitted = cluster.admitted();
+        assert!((1..=60).contains(&admitted), "{after} on {changed}: {admitted}");
+    }
+}
+
+#[test]
+fn the_queues_of_nodes_with_different_units_take_turns() {
+    for (changed, round_trip) in [(0, 1), (2, 1), (0, 40), (2, 40)] {
+        let mut cluster = Cluster::new((3, round_trip), &["10/second burst 1", "queue 200 for 1m"]);
+        cluster.set_limits_on(&[changed], &["600/minute burst 1", "queue 200 for 1m"]);
+        cluster.run(2 * SECOND);
+        (0..300).for_each(|request| cluster.send(request % 3, 1, Duration::ZERO));
+        cluster.run(10 * SECOND);
+        let on = |node| cluster.admissions().filter(|(_, at)| *at == node).count();
+        let admitted = [0, 1, 2].map(on);
+        assert!(
+            (99..=101).contains(&cluster.admitted()) && admitted.iter().all(|requests| *requests >= 24),
+            "changed {changed}, {round_trip} ms: {admitted:?}"
+        );
+    }
+}
+
+#[test]
 fn queued_failed_logins_wait_for_refunds_together() {
     let mut rule = rule(&["6/hour burst 30"]);
     rule.options.hits.statuses = vec!["401".parse().unwrap()];

@@ -26,7 +26,7 @@ pub(super) struct Entry {
     /// The node may have used another arbiter since its report.
     pub(super) is_stale: bool,
     pub(super) reported_at: Duration,
-    /// Its report is so old that the node may have closed its account with another arbiter, or while it was alone.
+    /// Since its report, the node may have returned to an implicit lease that this ledger has not granted.
     pub(super) is_quiet: bool,
 }
 

@@ -26,8 +26,8 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(4);
 /// The holders of an idle concurrency limit are polled this often, in case they have moved to another arbiter.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// A node that has not reported its slots for this long counts with at least an implicit lease. It can have returned to that
-/// lease during a partition that this node has not noticed, and slots within it cause no report.
+/// A node that has not reported for this long counts with at least an implicit lease. It can have returned to that lease
+/// during a partition that this node has not noticed, or under another ID of the bucket.
 const QUIET_AFTER: Duration = Duration::from_secs(1);
 
 /// The messages to send.
@@ -36,7 +36,10 @@ pub(super) type Messages = Vec<(OriginIndex, LeaseMessage)>;
 /// See the module.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PoolLedger {
+    /// As last reported.
     shape: Shape,
+    /// The burst by the arbiter's own limits, if it has the bucket. Nodes apply a change at different times.
+    own_capacity: Option<u64>,
     /// Includes the leased tokens that are not known to be spent.
     level: Level,
     /// Sorted by node.
@@ -52,6 +55,9 @@ pub(super) struct PoolLedger {
     contended_until: Duration,
     /// A round has ended in this busy period.
     has_recalled: bool,
+    /// When this ledger last allowed nodes to keep a lease, and when a ledger of the same bucket did.
+    restored_at: Duration,
+    shared_restored_at: Duration,
     audit_at: Duration,
 }
 
@@ -70,6 +76,8 @@ pub(super) struct BucketState {
     level: Level,
     /// One ledger must not restore the leases that another has recalled.
     contended_until: Duration,
+    /// The other ledgers must count the leases that one has restored.
+    restored_at: Duration,
 }
 
 /// The cluster as the arbiter of a pool sees it.
@@ -80,13 +88,16 @@ pub(super) struct PoolCluster<'a> {
     pub(super) suspects: &'a [OriginIndex],
     /// Returns the slots that a node has reported to this one as its standby.
     pub(super) standby_slots: &'a dyn Fn(OriginIndex) -> u64,
+    /// The queued requests of another ledger of the same bucket get the next tokens.
+    pub(super) must_yield: bool,
 }
 
 impl PoolLedger {
-    pub(super) fn new(shape: Shape, level: Level, is_successor: bool) -> Self {
+    pub(super) fn new(shape: Shape, is_successor: bool) -> Self {
         Self {
             shape,
-            level,
+            own_capacity: None,
+            level: Level::default(),
             entries: Vec::new(),
             queue: VecDeque::new(),
             is_successor,
@@ -95,6 +106,8 @@ impl PoolLedger {
             next_round_at: Duration::ZERO,
             contended_until: Duration::ZERO,
             has_recalled: false,
+            restored_at: Duration::ZERO,
+            shared_restored_at: Duration::ZERO,
             audit_at: Duration::MAX,
         }
     }
@@ -103,8 +116,33 @@ impl PoolLedger {
         self.shape
     }
 
+    pub(super) fn set_own_capacity(&mut self, capacity: Option<u64>) {
+        self.own_capacity = capacity;
+    }
+
+    /// Returns the shape that bounds the debt. With a node's smaller burst, that bound would return tokens to the others.
+    fn charging_shape(&self) -> Shape {
+        Shape {
+            capacity: self.own_capacity.unwrap_or(self.shape.capacity),
+            ..self.shape
+        }
+    }
+
+    /// Returns the shape that bounds the grants. The register could not record the use of a node's larger burst.
+    fn granting_shape(&self) -> Shape {
+        Shape {
+            capacity: self.charging_shape().capacity.min(self.shape.capacity),
+            ..self.shape
+        }
+    }
+
     pub(super) fn level(&self) -> Level {
         self.level
+    }
+
+    /// Replaces the level with that of the same bucket in another `shape`.
+    pub(super) fn set_level(&mut self, level: Level, shape: Shape) {
+        self.level = level.converted(shape, self.charging_shape());
     }
 
     pub(super) fn bucket(&self) -> BucketState {
@@ -112,19 +150,22 @@ impl PoolLedger {
             shape: self.shape,
             level: self.level,
             contended_until: self.contended_until,
+            restored_at: self.restored_at.max(self.shared_restored_at),
         }
     }
 
     /// Continues from the state that the same bucket has in other units.
     pub(super) fn adopt(&mut self, other: BucketState) {
-        self.level = other.level.converted(other.shape, self.shape);
+        self.set_level(other.level, other.shape);
+        self.shared_restored_at = self.shared_restored_at.max(other.restored_at);
         self.contended_until = self.contended_until.max(other.contended_until);
     }
 
     /// Returns the time until the bucket can serve a request like the last ones.
     pub(super) fn next_wait(&self) -> Duration {
         let cost = self.entries.iter().map(|entry| entry.report.next_cost).max();
-        self.level.wait_for(self.shape, cost.unwrap_or(0).max(1))
+        self.level
+            .wait_for(self.granting_shape(), cost.unwrap_or(0).max(1))
     }
 
     /// Another arbiter may have served this key since the last reports.
@@ -143,6 +184,10 @@ impl PoolLedger {
 
     pub(super) fn handle_report(&mut self, node: OriginIndex, report: &PoolReport, now: Now) {
         let (is_deciding, queued) = (self.is_deciding(), self.queued());
+        let charging = Shape {
+            capacity: self.own_capacity.unwrap_or(report.shape.capacity),
+            ..report.shape
+        };
         let at = self.position(node).unwrap_or_else(|at| {
             self.entries.insert(at, Entry::new(node));
             at
@@ -169,7 +214,7 @@ impl PoolLedger {
             self.level.refill_until(self.shape, queued, until);
         }
         self.shape = report.shape;
-        entry.settle(&mut self.level, self.shape);
+        entry.settle(&mut self.level, charging);
         // Later reports only repeat this ledger's level, lower by the time in transit.
         if std::mem::take(&mut entry.is_stale) && self.is_successor {
             self.level.refill_for(self.shape, queued, now.wall);
@@ -238,17 +283,24 @@ impl PoolLedger {
             self.start_round(view.cluster, now.monotonic, messages);
         }
         self.correct_levels();
-        self.answer(free, is_contended, view.cluster, messages);
+        let may_keep =
+            !is_contended && self.round.is_none() && self.level.is_half_full(self.granting_shape());
+        if may_keep && self.entries.iter().any(|entry| entry.needs_answer) {
+            self.restored_at = now.monotonic;
+        }
+        self.answer(free, may_keep, view.cluster, messages);
         self.next_timeout(wants_round, view, now.monotonic)
     }
 
     /// Marks only the nodes that the next round waits for, so that the assumed lease causes no denial.
     fn mark_quiet_nodes(&mut self, cluster: Cluster<'_>, now: Duration) {
-        if self.shape.is_bucket() || self.round.is_some() {
+        if self.round.is_some() {
             return;
         }
         for entry in &mut self.entries {
-            entry.is_quiet = now >= entry.reported_at + QUIET_AFTER && is_prompt(cluster, entry.node);
+            let is_old =
+                now >= entry.reported_at + QUIET_AFTER || entry.reported_at < self.shared_restored_at;
+            entry.is_quiet = is_old && is_prompt(cluster, entry.node);
         }
     }
 
@@ -261,22 +313,32 @@ impl PoolLedger {
     }
 
     /// Returns the cost of the requests in the rule's queues.
-    fn queued(&self) -> u64 {
+    pub(super) fn queued(&self) -> u64 {
         let queued = self.entries.iter().filter(|entry| entry.report.has_queued);
         queued.map(Entry::unmet).fold(0, u64::saturating_add)
+    }
+
+    /// Returns whether a request in the rule's queue waits for the refill.
+    pub(super) fn awaits_refill(&self) -> bool {
+        self.first_queued().is_some()
+    }
+
+    fn first_queued(&self) -> Option<&Entry> {
+        let mut waiting = self.queue.iter().filter_map(|node| self.entry(*node));
+        waiting.find(|entry| entry.report.has_queued && entry.is_servable())
     }
 
     /// Returns the slots or tokens that no node has leased, and whether the leases exceed the pool.
     fn free(&self, view: PoolCluster<'_>) -> (u64, bool) {
         let size = if self.shape.is_bucket() {
-            self.level.tokens(self.shape)
+            self.level.tokens(self.granting_shape())
         } else {
             self.shape.capacity
         };
         let leased = self.leased(view);
         let is_unknown = self.has_unknown(view.cluster);
         (
-            if is_unknown {
+            if is_unknown || view.must_yield {
                 0
             } else {
                 size.saturating_sub(leased)
@@ -337,6 +399,7 @@ impl PoolLedger {
 
     /// Serves the waiting requests from `free`: those that preceded the round first, and the nodes in turn.
     fn serve(&mut self, free: &mut u64, cluster: Cluster<'_>) {
+        let charging = self.charging_shape();
         for is_overdue in [true, false] {
             let mut skipped = 0;
             while skipped < self.queue.len() {
@@ -353,7 +416,7 @@ impl PoolLedger {
                 let amount = entry.share(wanted, *free, nodes);
                 if amount > 0 {
                     *free -= amount;
-                    entry.grant(amount, &mut self.level, self.shape);
+                    entry.grant(amount, &mut self.level, charging);
                     self.queue.remove(skipped);
                     self.queue.push_back(node);
                 } else if !is_overdue && entry.report.has_queued && entry.is_servable() {
@@ -372,7 +435,7 @@ impl PoolLedger {
         if !self.shape.is_bucket() || self.queue.is_empty() {
             return;
         }
-        let tokens = self.level.tokens(self.shape);
+        let tokens = self.level.tokens(self.granting_shape());
         let has_holders = self.has_unused(cluster) || self.has_unknown(cluster);
         for entry in &mut self.entries {
             if !has_holders || tokens < entry.report.next_cost && !entry.report.has_mixed_costs {
@@ -477,17 +540,16 @@ impl PoolLedger {
     }
 
     /// Answers the reports, and tops up the leases of those nodes while the pool has plenty.
-    fn answer(&mut self, mut free: u64, is_contended: bool, cluster: Cluster<'_>, messages: &mut Messages) {
-        let (shape, available) = (self.shape, free);
+    fn answer(&mut self, mut free: u64, may_keep: bool, cluster: Cluster<'_>, messages: &mut Messages) {
+        let (shape, charging, available) = (self.shape, self.charging_shape(), free);
         let implicit = lease::implicit(shape.capacity, cluster.nodes);
-        let may_keep = !is_contended && self.round.is_none() && self.level.is_half_full(shape);
         let held = self.entries.iter().map(|entry| entry.held(shape));
         let held = held.fold(0, u64::saturating_add);
         for entry in self.entries.iter_mut().filter(|entry| entry.needs_answer) {
             let lacking = implicit.saturating_sub(entry.unused());
             if may_keep && lacking <= free {
                 free -= lacking;
-                entry.grant(lacking, &mut self.level, shape);
+                entry.grant(lacking, &mut self.level, charging);
             }
             entry.needs_answer = false;
             if shape.is_bucket() {
@@ -518,13 +580,11 @@ impl PoolLedger {
             None => wants_round.then_some(self.next_round_at),
         };
         let other = if self.shape.is_bucket() {
-            let waiting = self.queue.iter().filter_map(|node| self.entry(*node));
-            let mut queued = waiting.filter(|entry| entry.report.has_queued && entry.is_servable());
-            queued.next().map(|first| {
+            self.first_queued().filter(|_| !view.must_yield).map(|first| {
                 let tokens = self.leased(view).saturating_add(first.report.next_cost);
                 now + self
                     .level
-                    .wait_for(self.shape, tokens)
+                    .wait_for(self.granting_shape(), tokens)
                     .max(Duration::from_millis(1))
             })
         } else {

@@ -122,6 +122,7 @@ impl Pooling {
                         retry_interval: &|_| Duration::from_secs(1),
                     },
                     suspects: &[index(0)][..to],
+                    must_yield: false,
                     standby_slots: &|node| standby.filter(|_| node == index(0)).map_or(0, |(_, slots)| slots),
                 };
                 let mut messages = Vec::new();
@@ -157,7 +158,7 @@ impl Model for Pooling {
     fn init_states(&self) -> Vec<State> {
         let node = |me| Node {
             pool: Pool::new(self.shape, Level::default()),
-            ledger: PoolLedger::new(self.shape, Level::default(), me > 0),
+            ledger: PoolLedger::new(self.shape, me > 0),
             arbiter: 0,
             serial: 0,
             ticket: None,

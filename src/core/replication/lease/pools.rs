@@ -3,7 +3,7 @@
 
 mod aliases;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::limit::companion::Companion;
@@ -69,6 +69,8 @@ struct Arbitrated {
     saved: Saved,
     /// This node has the bucket in other units, as this key and shape. The ledger of that key has the level of both.
     alias_of: Option<(PoolKey, Shape)>,
+    /// While an alias of this bucket has queued requests: the ledgers that have some, in the order in which they get tokens.
+    turns: VecDeque<PoolKey>,
     /// Most tokens of the bucket are returned, so the lowest level that any node knows is outdated. Only its register counts.
     has_holds: bool,
 }
@@ -227,7 +229,7 @@ impl Leases {
             .is_some_and(|at| now.monotonic < at + lasts)
             || self.peers.arbiter(key.key) != OWN;
         let levels = &mut self.pools.levels;
-        self.pools.ledgers.touch(key, now.monotonic, || {
+        let arbitrated = self.pools.ledgers.touch(key, now.monotonic, || {
             let saved = shape
                 .is_bucket()
                 .then(|| levels.read(counters, key, shape, now.wall));
@@ -239,13 +241,18 @@ impl Leases {
                     key: key.key,
                 })
                 .is_some();
-            Arbitrated {
+            let mut new = Arbitrated {
                 has_holds,
-                ledger: PoolLedger::new(shape, saved.level(shape, since), is_successor && !has_holds),
+                ledger: PoolLedger::new(shape, is_successor && !has_holds),
                 saved,
                 alias_of: levels.resolve_alias(key, shape),
-            }
+                turns: VecDeque::new(),
+            };
+            new.follow_capacity(levels, counters, key, now.wall);
+            new.ledger.set_level(saved.level(since), saved.shape);
+            new
         });
+        arbitrated.follow_capacity(levels, counters, key, now.wall);
     }
 
     /// Allocates the ledgers that have changed.
@@ -256,12 +263,21 @@ impl Leases {
         let suspects = self.peers.suspects(WRITE_OFF_AFTER, now.monotonic);
         while let Some(key) = self.pools.unallocated.pop_first() {
             self.update_ledger(counters, key, now.wall, now, |leases| {
-                leases.allocate_pool(counters, key, &suspects, now);
+                leases.take_turn(key, |leases, must_yield| {
+                    leases.allocate_pool(counters, key, &suspects, must_yield, now);
+                });
             });
         }
     }
 
-    fn allocate_pool(&mut self, counters: &Counters, key: PoolKey, suspects: &[OriginIndex], now: Now) {
+    fn allocate_pool(
+        &mut self,
+        counters: &Counters,
+        key: PoolKey,
+        suspects: &[OriginIndex],
+        must_yield: bool,
+        now: Now,
+    ) {
         let Some(arbitrated) = self.pools.ledgers.get_mut(&key) else {
             return;
         };
@@ -282,6 +298,7 @@ impl Leases {
         let view = PoolCluster {
             cluster,
             suspects,
+            must_yield,
             standby_slots: &|node| self.pools.standby.slots_of(node, key),
         };
         let timer = arbitrated.ledger.allocate(view, now, &mut messages);
@@ -313,6 +330,12 @@ impl Leases {
 }
 
 impl Arbitrated {
+    fn follow_capacity(&mut self, levels: &SavedLevels, counters: &Counters, key: PoolKey, now: UnixMillis) {
+        let own = self.alias_of.map_or(key, |(own, _)| own);
+        self.ledger
+            .set_own_capacity(levels.capacity_of(own, counters, now));
+    }
+
     /// Replicates the level of a bucket that will not be full when this ledger is dropped. Returns whether that is urgent:
     /// the level determines a `Retry-After` on other nodes, or it is all that the next arbiter would know.
     fn save(&mut self, levels: &SavedLevels, counters: &Counters, key: PoolKey, now: UnixMillis) -> bool {

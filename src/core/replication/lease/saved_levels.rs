@@ -23,9 +23,9 @@ pub(super) struct Saved {
 }
 
 impl Saved {
-    /// Returns the level at `time` of a bucket that now has `shape`.
-    pub(super) fn level(self, shape: Shape, time: UnixMillis) -> Level {
-        Level::until(self.shape, self.full_at, time).converted(self.shape, shape)
+    /// Returns the level at `time`, in its own shape.
+    pub(super) fn level(self, time: UnixMillis) -> Level {
+        Level::until(self.shape, self.full_at, time)
     }
 }
 
@@ -56,6 +56,10 @@ impl SavedLevels {
     pub(super) fn resolve_alias(&mut self, key: PoolKey, shape: Shape) -> Option<(PoolKey, Shape)> {
         let own = self.shapes.resolve_alias(key, shape)?;
         Some((own, self.shapes.of(own)?))
+    }
+
+    pub(super) fn capacity_of(&self, key: PoolKey, counters: &Counters, now: UnixMillis) -> Option<u64> {
+        self.shapes.capacity_of(key, counters, now)
     }
 
     /// Returns the shape of the register of `key`: the `reported` one only if this node has no such bucket.

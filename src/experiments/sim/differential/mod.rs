@@ -18,7 +18,7 @@ use self::scenario::{Fault, MS, SECOND, Scenario};
 /// The seeds of an ordinary test run.
 const SEEDS: Range<u64> = 0..56;
 /// Further seeds of that run, for faults that are rare.
-const RARE_SEEDS: [u64; 22] = [
+const RARE_SEEDS: [u64; 23] = [
     1_290,   // late grants on a slow node
     2_088,   // a timeout in a new window
     11_154,  // partial grants
@@ -41,6 +41,7 @@ const RARE_SEEDS: [u64; 22] = [
     784_520, // a lagging node that falls silent after it has used its lease
     810_580, // keys that move to a returning node before it states its condition
     843_301, // the order of a request's pools on nodes with different units
+    850_105, // a lease that the ledger of another ID restores
 ];
 
 fn seeds() -> Range<u64> {
