@@ -31,6 +31,8 @@ pub(super) struct Bucket {
     pub(super) ids: Option<RuleIds>,
     pub(super) shape: Shape,
     pub(super) mode: SyncMode,
+    /// Its rule counts only some statuses, so most tokens are returned.
+    pub(super) has_holds: bool,
     /// The rule's family ID, if clients can have limits of their own.
     pub(super) client_limits: Option<RuleId>,
 }
@@ -60,14 +62,13 @@ impl BucketShapes {
         Some(self.clients.get(&key).copied().unwrap_or(usual))
     }
 
-    /// Returns the burst of `key`, with the client's current limit.
-    pub(crate) fn capacity_of(&self, key: PoolKey, counters: &Counters, now: UnixMillis) -> Option<u64> {
-        Some(
-            self.buckets
-                .get(&key.rule)?
-                .shape_of(counters, key.key, now)
-                .capacity,
-        )
+    pub(crate) fn has_holds(&self, rule: RuleId) -> bool {
+        self.buckets.get(&rule).is_some_and(|bucket| bucket.has_holds)
+    }
+
+    /// Like [`BucketShapes::of`], with the limit that the client has `now`.
+    pub(crate) fn current(&self, key: PoolKey, counters: &Counters, now: UnixMillis) -> Option<Shape> {
+        Some(self.buckets.get(&key.rule)?.shape_of(counters, key.key, now))
     }
 
     /// Returns this node's key for a bucket that a peer has in other units, as `key` with `shape`.
@@ -211,8 +212,8 @@ impl Bucket {
                 // The arbiter converts the register. One of another length must not be missing until then.
                 saved_full_at == UnixMillis::default()
             } else {
-                // Only the arbiter may raise the level, because other nodes may already be using the new ID.
-                level.full_at(to) > saved_full_at
+                // The arbiter converts the register, and may already have. Until then, the bucket must not seem full.
+                saved_full_at <= now
             };
             if is_due {
                 target.set_level(to, level, now);

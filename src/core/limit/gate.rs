@@ -49,6 +49,8 @@ pub(super) struct Gate {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PoolEntry {
     pub(super) id: RuleId,
+    /// Unlike the `id` of a bucket, it is the same on nodes with different units.
+    pub(super) stable_id: RuleId,
     pub(super) shape: Shape,
     /// Many clients have the same key.
     pub(super) is_common: bool,
@@ -90,10 +92,11 @@ impl Gate {
         };
         for limit in &rule.windows {
             let (hits, period) = (limit.limit.hits(), limit.period);
-            let mut add_pool = |id, shape| {
+            let mut add_pool = |id, shape: Shape| {
                 let is_common = is_common(&rule.count_by);
                 gate.pools.push(PoolEntry {
                     id,
+                    stable_id: if shape.is_bucket() { rule.id_of("rate") } else { id },
                     shape,
                     is_common,
                     mode,
@@ -164,6 +167,7 @@ impl Gate {
             ids: is_sole.then_some(self.ids),
             shape: pool.shape,
             mode: pool.mode,
+            has_holds: self.response_queue.is_some(),
             client_limits: self.client_limits,
         })
     }
@@ -175,8 +179,8 @@ impl Gate {
             .bucket()
             .filter(|_| self.response_queue.is_some())
             .into_iter();
-        let holds =
-            held.flat_map(|bucket| [Companion::Holds, Companion::Refunds].map(|kind| (bucket.id, kind)));
+        let holds = held
+            .flat_map(|bucket| [Companion::Holds, Companion::Refunds].map(|kind| (bucket.stable_id, kind)));
         let bans = self.ban.iter();
         let bans = bans
             .flat_map(|ban| [Companion::Denials, Companion::Ban, Companion::Lift].map(|kind| (ban.id, kind)));
@@ -252,7 +256,10 @@ impl PoolEntry {
 
     /// Returns the row that counts the holds on the bucket of `key` that begin at `now`. Its refunds count their ends.
     pub(super) fn holds_row(self, key: KeyHash, now: UnixMillis) -> RowKey {
-        let (rule, window) = (self.id.companion(Companion::Holds), Period::Minute.window_at(now));
+        let (rule, window) = (
+            self.stable_id.companion(Companion::Holds),
+            Period::Minute.window_at(now),
+        );
         RowKey { rule, window, key }
     }
 
@@ -260,14 +267,11 @@ impl PoolEntry {
     pub(super) fn holds(self, counters: &Counters, key: KeyHash, now: UnixMillis) -> Holds {
         let total = |row: RowKey| counters.counts_of(&row).total_in(self.mode);
         let mut holds = Holds::default();
-        // A hold stays in the row of the ID that the bucket had when its request was admitted.
-        for id in counters.pools().former_ids(self.id).into_iter().chain([self.id]) {
-            for at in [now, now.minus(RESPONSE_QUEUE.wait)] {
-                let row = Self { id, ..self }.holds_row(key, at);
-                let begun = total(row);
-                holds.begun = holds.begun.wrapping_add(begun);
-                holds.is_any_open |= begun > total(row.companion(Companion::Refunds));
-            }
+        for at in [now, now.minus(RESPONSE_QUEUE.wait)] {
+            let row = self.holds_row(key, at);
+            let begun = total(row);
+            holds.begun = holds.begun.wrapping_add(begun);
+            holds.is_any_open |= begun > total(row.companion(Companion::Refunds));
         }
         holds
     }

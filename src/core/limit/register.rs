@@ -138,12 +138,18 @@ impl Registers<'_> {
 
     /// Records that a bucket is full at `full_at`.
     pub(super) fn set_full_at(self, fill_time: Duration, full_at: UnixMillis, now: UnixMillis) {
+        self.write_level(fill_time, full_at, false, now);
+    }
+
+    /// A value that `overrides` gets a new version, so it also replaces the writes that this node has yet to receive.
+    fn write_level(self, fill_time: Duration, full_at: UnixMillis, overrides: bool, now: UnixMillis) {
         let [window, _] = Class::covering(fill_time).windows(now);
         let offset = full_at.0.saturating_sub(window.start.0);
         let time = (u128::from(offset) << TIME_BITS) / u128::from(window.end.0 - window.start.0);
         let time = u64::try_from(time).unwrap_or(TIME_MAX).clamp(1, TIME_MAX);
         let known = self.read(Companion::Level, window);
-        let version = ((known >> TIME_BITS) + u64::from(time < known & TIME_MAX)).min(VERSION_MAX);
+        let version =
+            ((known >> TIME_BITS) + u64::from(overrides || time < known & TIME_MAX)).min(VERSION_MAX);
         let row = self.row(Companion::Level, window);
         if !self
             .counters
@@ -161,9 +167,18 @@ impl Registers<'_> {
 
     /// Records `level`, unless the bucket is full and its register says so.
     pub(crate) fn set_level(self, shape: Shape, level: Level, now: UnixMillis) {
+        self.record_level(shape, level, false, now);
+    }
+
+    /// Like [`Registers::set_level`], in place of the estimates that other nodes write at the same time.
+    pub(crate) fn override_level(self, shape: Shape, level: Level, now: UnixMillis) {
+        self.record_level(shape, level, true, now);
+    }
+
+    fn record_level(self, shape: Shape, level: Level, overrides: bool, now: UnixMillis) {
         let (fill_time, full_at) = (shape.fill_time(), level.full_at(shape));
         if full_at > now || self.full_at(fill_time, now) > now {
-            self.set_full_at(fill_time, full_at, now);
+            self.write_level(fill_time, full_at, overrides, now);
         }
     }
 

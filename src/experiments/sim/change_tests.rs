@@ -16,6 +16,11 @@ use super::waits::Request;
 const HOURLY_RATES: [u64; 5] = [2, 5, 9, 10, 20];
 const PERIODS: [(&str, u64); 3] = [("hour", 1), ("2h", 2), ("day", 24)];
 const CLIENTS: usize = 4;
+const RARE_SEEDS: [u64; 3] = [
+    853,   // a register that a node converts after the arbiter
+    1_351, // a lease that was granted for a larger burst
+    5_192, // a register that two nodes convert at once
+];
 
 fn key(client: usize) -> KeyHash {
     KeyHash((client as u128 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835))
@@ -61,7 +66,7 @@ fn set_client_limit(cluster: &Cluster, node: usize, client: usize, limit: &str, 
 #[test]
 fn no_sequence_of_changes_adds_or_removes_tokens() {
     let mut failures = Vec::new();
-    for seed in 0..240 {
+    for seed in (0..240).chain(RARE_SEEDS) {
         let rng = &mut SmallRng::seed_from_u64(seed);
         let size = [(1, 0), (3, 1), (5, 10)][usize::try_from(seed % 3).unwrap()];
         let (mut period, mut burst) = (PERIODS[0], 20);
@@ -79,8 +84,7 @@ fn no_sequence_of_changes_adds_or_removes_tokens() {
             // The arbiter may or may not still have a ledger.
             cluster.run(*[300 * MS, 3 * SECOND].choose(rng).unwrap());
             let client = rng.random_bool(0.3).then(|| rng.random_range(0..CLIENTS));
-            let is_rewritten = client.is_none() && rng.random_bool(0.4);
-            if is_rewritten {
+            if client.is_none() && rng.random_bool(0.4) {
                 period = *PERIODS.choose(rng).unwrap();
             }
             let until = cluster.wall().plus(2 * SECOND);
@@ -102,9 +106,8 @@ fn no_sequence_of_changes_adds_or_removes_tokens() {
                 }
                 cluster.world.announce(node, &[]).unwrap();
                 cluster.run(rng.random_range(0..150) * MS);
-                // Nodes with different units have a bucket each.
                 let client = rng.random_range(0..CLIENTS);
-                if !is_rewritten && spent[client] < 15 && rng.random_bool(0.5) {
+                if spent[client] < 15 && rng.random_bool(0.5) {
                     spent[client] += 1;
                     history.push(format!("{client} at {:?}", cluster.world.now()));
                     assert_eq!(send(&mut cluster, rng, client, 1), 1, "seed {seed}: {history:?}");
@@ -123,4 +126,31 @@ fn no_sequence_of_changes_adds_or_removes_tokens() {
         }
     }
     assert!(failures.is_empty(), "{failures:#?}");
+}
+
+#[test]
+fn an_idle_client_causes_no_recalls_after_its_burst_has_shrunk() {
+    let recalls = |cluster: &Cluster| {
+        let arbiter = &cluster.world.nodes[0];
+        let health = arbiter.replication.lease_health(arbiter.now(cluster.world.now()));
+        health.recalls
+    };
+    // Without a new limit of the rule, the client's own limit expires.
+    for next in [Some("60/minute burst 6"), Some("1/second burst 6"), None] {
+        let first = if next.is_some() { 60 } else { 6 };
+        let mut cluster = Cluster::new((3, 1), &[&format!("60/minute burst {first}")]);
+        let until = cluster.wall().plus(3 * SECOND);
+        for node in (0..3).filter(|_| next.is_none()) {
+            set_client_limit(&cluster, node, 0, "60/minute burst 60", until);
+        }
+        cluster.run(SECOND);
+        assert_eq!(send(&mut cluster, &mut SmallRng::seed_from_u64(1), 0, 90), 60);
+        for (node, next) in cluster.world.nodes.iter().zip(next.into_iter().cycle()) {
+            node.limiter.set_rules(vec![rule(&[next])], cluster.wall());
+        }
+        cluster.run(120 * SECOND);
+        let before = recalls(&cluster);
+        cluster.run(60 * SECOND);
+        assert_eq!(recalls(&cluster), before, "{next:?}");
+    }
 }

@@ -31,6 +31,13 @@ pub(super) fn rule(limits: &[&str]) -> Rule {
     Rule::new("r", limits.iter().map(|text| text.parse().unwrap()))
 }
 
+/// Returns a rule that counts failed logins.
+fn login(limit: &str) -> Rule {
+    let mut rule = rule(&[limit]);
+    rule.options.hits.statuses = vec!["401".parse().unwrap()];
+    rule
+}
+
 fn charge(cost: u32) -> Charge {
     Charge {
         rule: 0,
@@ -72,6 +79,16 @@ impl Cluster {
     fn send(&mut self, node: usize, cost: u32, lasts: Duration) {
         let request = Request::of(charge(cost), Duration::ZERO);
         self.world.arrive_for(node, request, lasts).unwrap();
+    }
+
+    fn log_in(&mut self, node: usize, lasts: Duration, fails: bool) {
+        let request = Request::of(charge(1), Duration::ZERO);
+        let exchange = Exchange {
+            id: Some(0),
+            lasts,
+            fails,
+        };
+        self.world.begin(node, request, exchange).unwrap();
     }
 
     pub(super) fn drain(&mut self) {
@@ -590,19 +607,11 @@ fn the_queues_of_nodes_with_different_units_take_turns() {
 
 #[test]
 fn queued_failed_logins_wait_for_refunds_together() {
-    let mut rule = rule(&["6/hour burst 30"]);
-    rule.options.hits.statuses = vec!["401".parse().unwrap()];
     for size in [(1, 0), (3, 1), (3, 40), (10, 4)] {
-        let mut cluster = Cluster::with(size, rule.clone(), 0.0, 1);
+        let mut cluster = Cluster::with(size, login("6/hour burst 30"), 0.0, 1);
         let started = cluster.world.now();
         for node in (0..size.0).cycle().take(120) {
-            let failure = Exchange {
-                id: None,
-                lasts: 50 * MS,
-                fails: true,
-            };
-            let request = Request::of(charge(1), Duration::ZERO);
-            cluster.world.begin(node, request, failure).unwrap();
+            cluster.log_in(node, 50 * MS, true);
             cluster.run(MS / 4);
         }
         cluster.drain();
@@ -610,6 +619,38 @@ fn queued_failed_logins_wait_for_refunds_together() {
         assert_eq!(cluster.admitted(), 30, "{size:?}");
         assert!(waited < SECOND + 10 * size.1 * MS, "{size:?}: {waited:?}");
     }
+}
+
+#[test]
+fn valid_logins_wait_for_the_holds_of_nodes_with_other_units() {
+    for (changed, after) in [(0, "1/10m burst 5"), (2, "1/10m burst 5"), (2, "1/10m burst 10")] {
+        let mut cluster = Cluster::with((3, 1), login("6/hour burst 5"), 0.0, 1);
+        let limiter = &cluster.world.nodes[changed].limiter;
+        limiter.set_rules(vec![login(after)], cluster.wall());
+        for (requests, fails) in [(4, true), (20, false)] {
+            cluster.run(2 * SECOND);
+            (0..requests).for_each(|request| cluster.log_in(request % 3, 400 * MS, fails));
+            cluster.drain();
+        }
+        assert_eq!(cluster.admitted(), 24, "{after} on {changed}");
+    }
+}
+
+#[test]
+fn a_valid_login_waits_for_a_hold_that_another_thread_has_yet_to_count() {
+    let mut cluster = Cluster::with((1, 0), login("6/hour burst 1"), 0.0, 1);
+    let (charges, taken_at) = ([charge(1)], cluster.wall());
+    let decision = cluster.world.nodes[0].limiter.check(&charges, taken_at);
+    cluster.log_in(0, MS, false);
+    cluster.run(50 * MS);
+    let hold = cluster.world.nodes[0]
+        .limiter
+        .reserve_counted(&charges, &decision, taken_at);
+    cluster.run(SECOND);
+    assert_eq!(cluster.world.waiting(), 1);
+    drop(hold);
+    cluster.drain();
+    assert_eq!(cluster.admitted(), 1);
 }
 
 #[test]

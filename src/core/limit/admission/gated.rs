@@ -14,7 +14,6 @@ use super::{Admission, AdmissionEnd, WaitLimits, lease_wait};
 use crate::limit::counters::RowRef;
 use crate::limit::decision::{Charge, Decision, DenialReason, Outcome, WindowState};
 use crate::limit::gate::{Gate, PoolEntry};
-use crate::limit::key::RuleId;
 use crate::limit::lead::Lead;
 use crate::limit::limiter::Limiter;
 use crate::limit::pool::{Claim, ESTIMATE_LASTS, Permit, Progress, Queue, Wait};
@@ -23,6 +22,8 @@ use crate::limit::time::Now;
 
 /// A queued request retries at least this often while a window's room depends on other requests or nodes.
 const TRANSIENT_RETRY: Duration = Duration::from_millis(20);
+/// A request counts its hold within this time after it has taken its tokens, even if its thread is throttled meanwhile.
+const HOLD_COUNTED_WITHIN: Duration = Duration::from_millis(100);
 /// It retries at least this often, to notice a reset or a raised limit.
 const SLEEP_MAX: Duration = Duration::from_millis(250);
 /// Queued requests retry at a random time within this many round trips. Otherwise the arbiter's own would always win.
@@ -57,11 +58,7 @@ pub(super) struct Gated {
 struct Planned {
     charge: Charge,
     pool: PoolEntry,
-    /// Orders the pools of different rules. Unlike the ID of a bucket, it is the same on nodes with different units.
-    rank: RuleId,
     queue: Option<Queue>,
-    /// `Holds::begun` when the request last looked at the bucket.
-    holds_begun: u64,
 }
 
 #[derive(Debug)]
@@ -179,17 +176,8 @@ impl Gated {
             }
             let (charge, queue) = (*charge, self.queue_of(request, charge.rule));
             let pools = gate.pools_of(counters, charge.key, now);
-            self.pools.extend(pools.map(|pool| {
-                let has_holds = gate.response_queue.is_some() && pool.shape.is_bucket();
-                let holds = has_holds.then(|| pool.holds(counters, charge.key, now));
-                Planned {
-                    charge,
-                    pool,
-                    rank: gate.turn_id(),
-                    queue,
-                    holds_begun: holds.unwrap_or_default().begun,
-                }
-            }));
+            self.pools
+                .extend(pools.map(|pool| Planned { charge, pool, queue }));
             let has_windows = !request.table.windows(charge.rule).is_empty();
             let takes_turns =
                 has_windows && queue.is_some() || self.response_queue_of(request, charge.rule).is_some();
@@ -200,21 +188,16 @@ impl Gated {
         // A request that its own limit denies must take nothing from other clients, so common and large pools come last. Queues
         // come first, so that a waiting request holds little. Among them slots precede tokens, or requests would collect
         // tokens while they wait and start at once. All requests take slots in the same order.
-        self.pools.sort_by_key(
-            |Planned {
-                 pool, rank, queue, ..
-             }| {
-                let is_paced = queue.is_some() && pool.shape.is_bucket();
-                (
-                    pool.is_common,
-                    queue.is_none(),
-                    is_paced,
-                    pool.shape.capacity,
-                    *rank,
-                    pool.shape.is_bucket(),
-                )
-            },
-        );
+        self.pools.sort_by_key(|Planned { pool, queue, .. }| {
+            let is_paced = queue.is_some() && pool.shape.is_bucket();
+            (
+                pool.is_common,
+                queue.is_none(),
+                is_paced,
+                pool.shape.capacity,
+                pool.stable_id,
+            )
+        });
         match busy {
             Some(charge) => self.join_queue(admission, request, charge),
             None => Stage::Attempt,
@@ -474,24 +457,25 @@ impl Gated {
         if !pool.shape.is_bucket() || gate.is_none_or(|gate| gate.response_queue.is_none()) {
             return pool.reason();
         }
+        let (bucket, holds) = (pool.of(charge.key), pool.holds(counters, charge.key, now.wall));
         // A hold can have begun and ended between two attempts, while the level that this node knows still lacks its refund.
-        let holds = pool.holds(counters, charge.key, now.wall);
-        let seen = std::mem::replace(&mut self.pools[self.states.len()].holds_begun, holds.begun);
-        let can_wait = self.response_queue_of(request, charge.rule).is_some();
-        let changed_at = pool.of(charge.key).observe_holds(counters, holds, now.monotonic);
-        if seen != holds.begun && can_wait {
-            // The requests ahead of it in the queue have already waited for these holds.
-            self.saw_holds_at = self.saw_holds_at.max(changed_at);
-        }
+        let changed_at = bucket.observe_holds(counters, holds, now.monotonic);
+        self.saw_holds_at = self.saw_holds_at.max(changed_at);
         if holds.is_any_open {
-            self.saw_holds_at = now.monotonic;
             return DenialReason::InFlight;
         }
-        // This node learns of the holds and refunds of others late.
-        let is_unsure = pool.of(charge.key).is_shared(counters)
-            && can_wait
-            && now.monotonic
-                < self.saw_holds_at + ESTIMATE_LASTS + 3 * counters.round_trip() + TRANSIENT_RETRY;
+        let quiet_for = now.monotonic.saturating_sub(self.saw_holds_at);
+        let is_unsure = if self.response_queue_of(request, charge.rule).is_none() {
+            false
+        } else if bucket.is_shared(counters) {
+            // This node learns of the holds and refunds of others late.
+            quiet_for < ESTIMATE_LASTS + 3 * counters.round_trip() + TRANSIENT_RETRY
+        } else {
+            // Another thread can have ended a hold since the denial, or have taken a token and not yet counted its hold.
+            let reading = bucket.read(counters, 0, now.wall);
+            reading.available >= pool.cost(charge)
+                || quiet_for.max(now.wall.since(reading.spent_at)) < HOLD_COUNTED_WITHIN
+        };
         if is_unsure {
             DenialReason::InFlight
         } else {

@@ -36,6 +36,8 @@ pub(in crate::limit) struct Reading {
     pub(in crate::limit) full_at: UnixMillis,
     pub(in crate::limit) fits_at: UnixMillis,
     pub(in crate::limit) held: u64,
+    /// When this node last took a token or a slot.
+    pub(in crate::limit) spent_at: UnixMillis,
 }
 
 /// How a request proceeds if this node has no slot or token for it.
@@ -191,6 +193,7 @@ fn reading(pool: &Pool, cost: u64, sharing: Sharing, now: UnixMillis) -> Reading
         full_at: pool.level().full_at(pool.shape()),
         fits_at: now.plus(pool.retry_after(cost)),
         held: pool.held(),
+        spent_at: pool.spent_at(),
     }
 }
 

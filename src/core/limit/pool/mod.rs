@@ -247,15 +247,6 @@ impl Pools {
         pool
     }
 
-    /// Returns the IDs that the bucket `rule` had before it was rewritten in other units.
-    pub(crate) fn former_ids(&self, rule: RuleId) -> Vec<RuleId> {
-        let conversions = self.conversions.read().unwrap_or_else(PoisonError::into_inner);
-        let former = conversions
-            .iter()
-            .filter(|(from, to)| to.0 == rule && **from != rule);
-        former.map(|(from, _)| *from).collect()
-    }
-
     /// Gives up the unused slots and tokens of all accounts, and the grants in transit.
     pub(crate) fn restart_all(&self) {
         for shard in &self.shards {

@@ -30,6 +30,8 @@ pub(crate) struct Sharing {
     pub(crate) round_trip: Duration,
     /// The bucket can have refilled while the current grant was unread.
     pub(crate) is_grant_late: bool,
+    /// This node has the bucket in other units, so no new request uses this pool.
+    pub(crate) is_alias: bool,
 }
 
 impl Sharing {
@@ -103,7 +105,7 @@ impl Pool {
     }
 
     /// Brings the pool up to `now` under the current parameters of its limit.
-    pub(super) fn update(&mut self, shape: Shape, now: UnixMillis) {
+    pub(crate) fn update(&mut self, shape: Shape, now: UnixMillis) {
         self.level.refill_for(self.shape, self.queued_cost(), now);
         self.resize(shape);
     }
@@ -338,11 +340,15 @@ impl Pool {
         self.level.wait_for(self.shape, self.waiters.cost() + cost)
     }
 
+    pub(super) fn spent_at(&self) -> UnixMillis {
+        self.spent_at
+    }
+
     pub(super) fn level(&self) -> Level {
         self.level
     }
 
-    pub(super) fn shape(&self) -> Shape {
+    pub(crate) fn shape(&self) -> Shape {
         self.shape
     }
 

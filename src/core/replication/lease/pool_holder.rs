@@ -114,7 +114,13 @@ impl Leases {
 
     /// Sends the reports that are due, and sets the timer of the next.
     pub(super) fn review_pool(&mut self, counters: &Counters, key: PoolKey, trigger: Trigger, now: Now) {
+        // No request updates an idle pool when the client's limit ends, and the arbiter closes no account with a larger burst.
+        let own_shape =
+            (trigger == Trigger::Timer).then(|| self.pools.levels.own_shape(key, counters, now.wall));
         let review = counters.pools().with(key, None, |pool, sharing| {
+            if let Some(shape) = own_shape.flatten().filter(|_| !pool.awaits_answer()) {
+                pool.update(shape, now.wall);
+            }
             let has_account = pool.has_account();
             has_account.then(|| self.review_account(counters, (key, pool, sharing), trigger, now))
         });
@@ -202,10 +208,12 @@ impl Leases {
         let until_full = Duration::from_nanos(grant.nanos_to_full);
         let is_grant_late = self.monitor.may_have_delayed(until_full, now.monotonic);
         let apply = |pool: &mut Pool, sharing| {
+            let is_alias = self.pools.levels.resolve_alias(key, pool.shape()).is_some();
             pool.handle_grant(
                 grant,
                 Sharing {
                     is_grant_late,
+                    is_alias,
                     ..sharing
                 },
                 now.wall,

@@ -36,7 +36,7 @@ pub(super) type Messages = Vec<(OriginIndex, LeaseMessage)>;
 /// See the module.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PoolLedger {
-    /// As last reported.
+    /// By the last report, or a later change of the arbiter's limits.
     shape: Shape,
     /// The burst by the arbiter's own limits, if it has the bucket. Nodes apply a change at different times.
     own_capacity: Option<u64>,
@@ -114,6 +114,11 @@ impl PoolLedger {
 
     pub(super) fn shape(&self) -> Shape {
         self.shape
+    }
+
+    /// Applies a change of the arbiter's limits, until the next report.
+    pub(super) fn set_shape(&mut self, shape: Shape) {
+        self.shape = shape;
     }
 
     pub(super) fn set_own_capacity(&mut self, capacity: Option<u64>) {

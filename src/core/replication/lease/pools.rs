@@ -6,7 +6,6 @@ mod aliases;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use crate::limit::companion::Companion;
 use crate::limit::pool::{PoolKey, PoolReport, SAVED_FROM, Shape};
 use crate::limit::{Counters, Now, RowKey, UnixMillis, Window};
 use crate::replication::codec::LeaseMessage;
@@ -48,7 +47,7 @@ const NO_WINDOW: Window = Window {
 pub(super) struct PoolLeases {
     pub(super) holder: PoolHolder,
     ledgers: Table<PoolKey, Arbitrated>,
-    levels: SavedLevels,
+    pub(super) levels: SavedLevels,
     /// Ledgers that have changed since their last allocation.
     unallocated: BTreeSet<PoolKey>,
     pub(super) standby: Standby,
@@ -234,18 +233,13 @@ impl Leases {
                 .is_bucket()
                 .then(|| levels.read(counters, key, shape, now.wall));
             let saved = saved.unwrap_or_default();
-            let has_holds = counters
-                .parent(&RowKey {
-                    rule: key.rule.companion(Companion::Holds),
-                    window: NO_WINDOW,
-                    key: key.key,
-                })
-                .is_some();
+            let alias_of = levels.resolve_alias(key, shape);
+            let has_holds = levels.has_holds(alias_of.map_or(key, |(own, _)| own));
             let mut new = Arbitrated {
                 has_holds,
                 ledger: PoolLedger::new(shape, is_successor && !has_holds),
                 saved,
-                alias_of: levels.resolve_alias(key, shape),
+                alias_of,
                 turns: VecDeque::new(),
             };
             new.follow_capacity(levels, counters, key, now.wall);
@@ -332,8 +326,8 @@ impl Leases {
 impl Arbitrated {
     fn follow_capacity(&mut self, levels: &SavedLevels, counters: &Counters, key: PoolKey, now: UnixMillis) {
         let own = self.alias_of.map_or(key, |(own, _)| own);
-        self.ledger
-            .set_own_capacity(levels.capacity_of(own, counters, now));
+        let shape = levels.own_shape(own, counters, now);
+        self.ledger.set_own_capacity(shape.map(|shape| shape.capacity));
     }
 
     /// Replicates the level of a bucket that will not be full when this ledger is dropped. Returns whether that is urgent:
@@ -350,6 +344,10 @@ impl Arbitrated {
         let has_risen = self.saved.full_at > full_at.max(now).plus(SAVED_STEP);
         if !has_fallen && !has_risen && shape == self.saved.shape {
             return false;
+        }
+        if shape != self.saved.shape {
+            // If the ID becomes an alias, its register is written in the ledger's shape, which must be that of its readers.
+            self.ledger.set_shape(shape);
         }
         self.saved = Saved { shape, full_at };
         registers(counters, key).set_level(shape, level, now);

@@ -45,7 +45,7 @@ impl SavedLevels {
             let ((previous, from), (key, to)) = (from, to);
             if is_arbiter(key.key) {
                 let level = registers(counters, previous).level(from, now);
-                registers(counters, key).set_level(to, level.converted(from, to), now);
+                registers(counters, key).override_level(to, level.converted(from, to), now);
             }
         }
         self.shapes = next;
@@ -58,8 +58,13 @@ impl SavedLevels {
         Some((own, self.shapes.of(own)?))
     }
 
-    pub(super) fn capacity_of(&self, key: PoolKey, counters: &Counters, now: UnixMillis) -> Option<u64> {
-        self.shapes.capacity_of(key, counters, now)
+    /// Returns the shape of `key` by this node's current limits, if it has the bucket.
+    pub(super) fn own_shape(&self, key: PoolKey, counters: &Counters, now: UnixMillis) -> Option<Shape> {
+        self.shapes.current(key, counters, now)
+    }
+
+    pub(super) fn has_holds(&self, key: PoolKey) -> bool {
+        self.shapes.has_holds(key.rule)
     }
 
     /// Returns the shape of the register of `key`: the `reported` one only if this node has no such bucket.

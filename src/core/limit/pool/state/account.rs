@@ -191,8 +191,8 @@ impl Pool {
             (self.charged, self.others, self.answered_at) = (grant.charged, grant.others, Some(now));
         }
         // The ledger of a bucket expires by itself, and an implicit lease of zero needs no permission.
-        let needs_no_lease =
-            self.shape.is_bucket() && lease::implicit(self.shape.capacity, sharing.nodes) == 0;
+        let needs_no_lease = sharing.is_alias
+            || self.shape.is_bucket() && lease::implicit(self.shape.capacity, sharing.nodes) == 0;
         let is_closed = (grant.is_closed || needs_no_lease) && grant.serial == account.sent;
         let unreported = self.unreported;
         if sharing.is_grant_late && self.shape.is_bucket() {
@@ -213,6 +213,11 @@ impl Pool {
         }
         if self.shape.is_bucket() && self.uncharged() != 0 {
             self.report_by(Urgency::NextTick);
+        } else if self.shape.is_bucket() && self.waiters.len() == 0 {
+            // The grant may be for a larger burst, and the next ledger assumes only the implicit lease.
+            let implicit = lease::implicit(self.shape.capacity, sharing.nodes);
+            let account = self.open(sharing);
+            account.unused = account.unused.min(implicit);
         }
         let has_new_head = gained > 0 && self.waiters.has_mixed_costs();
         if self.waiters.len() > 0 && (has_new_head || has_denied || grant.denied_before > 0) {
