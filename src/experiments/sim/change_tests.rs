@@ -1,4 +1,4 @@
-//! Generated sequences of changes to a token bucket: no change adds or removes tokens.
+//! Changes to a token bucket, which nodes apply at different times: no change adds or removes tokens.
 
 use std::time::Duration;
 
@@ -152,5 +152,126 @@ fn an_idle_client_causes_no_recalls_after_its_burst_has_shrunk() {
         let before = recalls(&cluster);
         cluster.run(60 * SECOND);
         assert_eq!(recalls(&cluster), before, "{next:?}");
+    }
+}
+
+#[test]
+fn a_changed_bucket_keeps_its_level_and_its_queue() {
+    for size in [(1, 0), (3, 1), (10, 40)] {
+        // The same register, a register of another length, and other units.
+        for after in ["9/hour", "5/hour", "30/hour", "240/day", "1/6m"] {
+            let mut cluster = Cluster::new(size, &["10/hour burst 10"]);
+            assert_eq!(cluster.burst(7, 1, Duration::ZERO), 7);
+            // Long enough for the arbiter to forget the key.
+            cluster.run(5 * SECOND);
+            cluster.set_limits(&[&format!("{after} burst 10")]);
+            cluster.run(5 * SECOND);
+            assert_eq!(cluster.burst(15, 1, Duration::ZERO), 3, "{after} on {size:?}");
+        }
+        let mut cluster = Cluster::new(size, &["1/second burst 1", "queue 9 for 1m"]);
+        (0..6).for_each(|_| cluster.send(size.0 - 1, 1, Duration::ZERO));
+        cluster.run(1_500 * MS);
+        cluster.set_limits(&["60/minute burst 1", "queue 9 for 1m"]);
+        cluster.run(2 * SECOND);
+        assert_eq!((cluster.admitted(), cluster.world.waiting()), (4, 2), "{size:?}");
+    }
+}
+
+#[test]
+fn a_bucket_keeps_every_token_while_nodes_change_its_units_at_random_times() {
+    // These rates add no whole token during a run.
+    let rates = [
+        "6/hour",
+        "1/10m",
+        "144/day",
+        "1008/week",
+        "4320/month",
+        "4320/30d",
+    ];
+    for seed in 0..150 {
+        let size = [(2, 1), (3, 1), (3, 40), (5, 4), (20, 1)][seed as usize % 5];
+        let mut cluster = Cluster::with(size, rule(&["6/hour burst 60"]), 0.0, seed);
+        let mut rng = SmallRng::seed_from_u64(seed);
+        let mut spent = 0;
+        for _ in 0..4 {
+            let limit = format!("{} burst 60", rates.choose(&mut rng).unwrap());
+            let mut nodes = cluster.world.alive();
+            nodes.shuffle(&mut rng);
+            for group in nodes.chunks(size.0.div_ceil(3)) {
+                cluster.set_limits_on(group, &[&limit]);
+                for _ in 0..rng.random_range(0..=2) {
+                    // Arbiters forget a key within the longest pause.
+                    cluster.run(*[0, 2, 150, 1_100, 3_000].choose(&mut rng).unwrap() * MS);
+                    let (node, requests) = (rng.random_range(0..size.0), rng.random_range(1..=2));
+                    (0..requests).for_each(|_| cluster.send(node, 1, Duration::ZERO));
+                    spent += requests;
+                }
+            }
+        }
+        cluster.run(rng.random_range(300..3_000) * MS);
+        assert_eq!(cluster.admitted(), spent, "seed {seed}");
+        assert_eq!(cluster.burst(80, 1, Duration::ZERO), 60 - spent, "seed {seed}");
+    }
+}
+
+#[test]
+fn nodes_with_different_units_share_one_bucket() {
+    for seed in 0..60 {
+        let size = [(2, 1), (3, 1), (3, 40), (5, 4), (20, 1)][seed as usize % 5];
+        let mut cluster = Cluster::with(size, rule(&["6/hour burst 60"]), 0.0, seed);
+        let mut nodes = cluster.world.alive();
+        nodes.shuffle(&mut cluster.rng);
+        let (early, late) = nodes.split_at(cluster.rng.random_range(1..size.0));
+        cluster.set_limits_on(early, &["1/10m burst 60"]);
+        cluster.run(2 * SECOND);
+        match seed % 3 {
+            0 => drop(cluster.load(50.0, 3 * SECOND, 0.0, Duration::ZERO)),
+            1 => (0..90).for_each(|_| cluster.send(late[0], 1, Duration::ZERO)),
+            _ => _ = cluster.burst(120, 1, Duration::ZERO),
+        }
+        cluster.run(3 * SECOND);
+        cluster.burst(60, 1, Duration::ZERO);
+        assert_eq!(cluster.admitted(), 60, "seed {seed}");
+    }
+}
+
+#[test]
+fn nodes_with_different_bursts_admit_at_most_the_larger() {
+    let changes = [
+        "6/hour burst 1",
+        "6/hour burst 20",
+        "1/10m burst 1",
+        "1/10m burst 20",
+    ];
+    for (after, changed) in changes.into_iter().flat_map(|after| [(after, 0), (after, 2)]) {
+        let mut cluster = Cluster::new((3, 1), &["6/hour burst 60"]);
+        cluster.set_limits_on(&[changed], &[after]);
+        // Arbiters forget a key within the longer pause.
+        for pause in [2_000, 0, 300, 2_000, 0, 6_000, 6_000] {
+            for node in [1, changed] {
+                cluster.run(pause * MS);
+                (0..70).for_each(|_| cluster.send(node, 1, Duration::ZERO));
+                cluster.drain();
+            }
+        }
+        let admitted = cluster.admitted();
+        assert!((1..=60).contains(&admitted), "{after} on {changed}: {admitted}");
+    }
+}
+
+#[test]
+fn the_queues_of_nodes_with_different_units_take_turns() {
+    for (changed, round_trip) in [(0, 1), (2, 1), (0, 40), (2, 40)] {
+        let mut cluster = Cluster::new((3, round_trip), &["10/second burst 1", "queue 200 for 1m"]);
+        cluster.set_limits_on(&[changed], &["600/minute burst 1", "queue 200 for 1m"]);
+        cluster.run(2 * SECOND);
+        (0..300).for_each(|request| cluster.send(request % 3, 1, Duration::ZERO));
+        cluster.run(10 * SECOND);
+        let on = |node| cluster.admissions().filter(|(_, at)| *at == node).count();
+        let admitted = [0, 1, 2].map(on);
+        assert!(
+            (99..=101).contains(&cluster.admitted()) && admitted.iter().all(|requests| *requests >= 24),
+            "changed {changed}, {round_trip} ms: {admitted:?}"
+        );
     }
 }

@@ -19,6 +19,8 @@ mod differential;
 mod fault;
 mod flood;
 mod judge;
+#[cfg(test)]
+mod login_tests;
 mod network;
 mod node;
 mod operator;

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use rand::rngs::SmallRng;
-use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
 use weir_core::limit::{
@@ -13,7 +12,7 @@ use weir_core::limit::{
 
 use super::fault::Fault;
 use super::network::Link;
-use super::waits::{Exchange, Request};
+use super::waits::Request;
 use super::world::{World, WorldConfig};
 
 pub(super) const MS: Duration = Duration::from_millis(1);
@@ -24,21 +23,14 @@ const CLUSTERS: [(usize, u32); 6] = [(1, 0), (3, 1), (3, 40), (10, 1), (10, 40),
 
 pub(super) struct Cluster {
     pub(super) world: World,
-    rng: SmallRng,
+    pub(super) rng: SmallRng,
 }
 
 pub(super) fn rule(limits: &[&str]) -> Rule {
     Rule::new("r", limits.iter().map(|text| text.parse().unwrap()))
 }
 
-/// Returns a rule that counts failed logins.
-fn login(limit: &str) -> Rule {
-    let mut rule = rule(&[limit]);
-    rule.options.hits.statuses = vec!["401".parse().unwrap()];
-    rule
-}
-
-fn charge(cost: u32) -> Charge {
+pub(super) fn charge(cost: u32) -> Charge {
     Charge {
         rule: 0,
         key: KEY,
@@ -51,7 +43,7 @@ impl Cluster {
         Self::with(size, rule(limits), 0.0, 1)
     }
 
-    fn with((nodes, round_trip): (usize, u32), rule: Rule, loss: f64, seed: u64) -> Self {
+    pub(super) fn with((nodes, round_trip): (usize, u32), rule: Rule, loss: f64, seed: u64) -> Self {
         let config = WorldConfig {
             link: Link {
                 delay: round_trip * MS / 2,
@@ -76,19 +68,9 @@ impl Cluster {
         self.world.run_until(self.world.now() + time).unwrap();
     }
 
-    fn send(&mut self, node: usize, cost: u32, lasts: Duration) {
+    pub(super) fn send(&mut self, node: usize, cost: u32, lasts: Duration) {
         let request = Request::of(charge(cost), Duration::ZERO);
         self.world.arrive_for(node, request, lasts).unwrap();
-    }
-
-    fn log_in(&mut self, node: usize, lasts: Duration, fails: bool) {
-        let request = Request::of(charge(1), Duration::ZERO);
-        let exchange = Exchange {
-            id: Some(0),
-            lasts,
-            fails,
-        };
-        self.world.begin(node, request, exchange).unwrap();
     }
 
     pub(super) fn drain(&mut self) {
@@ -100,7 +82,7 @@ impl Cluster {
     }
 
     /// Sends `requests` at once to all nodes in turn. Returns how many were admitted.
-    fn burst(&mut self, requests: usize, cost: u32, lasts: Duration) -> u64 {
+    pub(super) fn burst(&mut self, requests: usize, cost: u32, lasts: Duration) -> u64 {
         let before = self.admitted();
         for node in self.world.alive().into_iter().cycle().take(requests) {
             self.send(node, cost, lasts);
@@ -110,7 +92,13 @@ impl Cluster {
     }
 
     /// Sends Poisson traffic, `skew` of it to the last node. Returns the arrival times.
-    fn load(&mut self, per_second: f64, time: Duration, skew: f64, lasts: Duration) -> Vec<Duration> {
+    pub(super) fn load(
+        &mut self,
+        per_second: f64,
+        time: Duration,
+        skew: f64,
+        lasts: Duration,
+    ) -> Vec<Duration> {
         let (end, mut arrivals) = (self.world.now() + time, Vec::new());
         while self.world.now() < end {
             let nodes = self.world.alive();
@@ -143,7 +131,7 @@ impl Cluster {
         self.world.waits.log.as_deref().unwrap()
     }
 
-    fn admissions(&self) -> impl Iterator<Item = (Duration, usize)> {
+    pub(super) fn admissions(&self) -> impl Iterator<Item = (Duration, usize)> {
         let admitted = self
             .log()
             .iter()
@@ -159,11 +147,11 @@ impl Cluster {
         self.world.inject(fault);
     }
 
-    fn set_limits(&mut self, limits: &[&str]) {
+    pub(super) fn set_limits(&mut self, limits: &[&str]) {
         self.set_limits_on(&self.world.alive(), limits);
     }
 
-    fn set_limits_on(&mut self, nodes: &[usize], limits: &[&str]) {
+    pub(super) fn set_limits_on(&mut self, nodes: &[usize], limits: &[&str]) {
         for node in nodes {
             let limiter = &self.world.nodes[*node].limiter;
             limiter.set_rules(vec![rule(limits)], self.wall());
@@ -482,175 +470,6 @@ fn a_queue_with_a_burst_of_one_reaches_its_rate() {
             assert!((1.96..=2.04).contains(&took), "{limit} on {size:?}: {took}");
         }
     }
-}
-
-#[test]
-fn a_changed_bucket_keeps_its_level_and_its_queue() {
-    for size in [(1, 0), (3, 1), (10, 40)] {
-        // The same register, a register of another length, and other units.
-        for after in ["9/hour", "5/hour", "30/hour", "240/day", "1/6m"] {
-            let mut cluster = Cluster::new(size, &["10/hour burst 10"]);
-            assert_eq!(cluster.burst(7, 1, Duration::ZERO), 7);
-            // Long enough for the arbiter to forget the key.
-            cluster.run(5 * SECOND);
-            cluster.set_limits(&[&format!("{after} burst 10")]);
-            cluster.run(5 * SECOND);
-            assert_eq!(cluster.burst(15, 1, Duration::ZERO), 3, "{after} on {size:?}");
-        }
-        let mut cluster = Cluster::new(size, &["1/second burst 1", "queue 9 for 1m"]);
-        (0..6).for_each(|_| cluster.send(size.0 - 1, 1, Duration::ZERO));
-        cluster.run(1_500 * MS);
-        cluster.set_limits(&["60/minute burst 1", "queue 9 for 1m"]);
-        cluster.run(2 * SECOND);
-        assert_eq!((cluster.admitted(), cluster.world.waiting()), (4, 2), "{size:?}");
-    }
-}
-
-#[test]
-fn a_bucket_keeps_every_token_while_nodes_change_its_units_at_random_times() {
-    // These rates add no whole token during a run.
-    let rates = [
-        "6/hour",
-        "1/10m",
-        "144/day",
-        "1008/week",
-        "4320/month",
-        "4320/30d",
-    ];
-    for seed in 0..150 {
-        let size = [(2, 1), (3, 1), (3, 40), (5, 4), (20, 1)][seed as usize % 5];
-        let mut cluster = Cluster::with(size, rule(&["6/hour burst 60"]), 0.0, seed);
-        let mut rng = SmallRng::seed_from_u64(seed);
-        let mut spent = 0;
-        for _ in 0..4 {
-            let limit = format!("{} burst 60", rates.choose(&mut rng).unwrap());
-            let mut nodes = cluster.world.alive();
-            nodes.shuffle(&mut rng);
-            for group in nodes.chunks(size.0.div_ceil(3)) {
-                cluster.set_limits_on(group, &[&limit]);
-                for _ in 0..rng.random_range(0..=2) {
-                    // Arbiters forget a key within the longest pause.
-                    cluster.run(*[0, 2, 150, 1_100, 3_000].choose(&mut rng).unwrap() * MS);
-                    let (node, requests) = (rng.random_range(0..size.0), rng.random_range(1..=2));
-                    (0..requests).for_each(|_| cluster.send(node, 1, Duration::ZERO));
-                    spent += requests;
-                }
-            }
-        }
-        cluster.run(rng.random_range(300..3_000) * MS);
-        assert_eq!(cluster.admitted(), spent, "seed {seed}");
-        assert_eq!(cluster.burst(80, 1, Duration::ZERO), 60 - spent, "seed {seed}");
-    }
-}
-
-#[test]
-fn nodes_with_different_units_share_one_bucket() {
-    for seed in 0..60 {
-        let size = [(2, 1), (3, 1), (3, 40), (5, 4), (20, 1)][seed as usize % 5];
-        let mut cluster = Cluster::with(size, rule(&["6/hour burst 60"]), 0.0, seed);
-        let mut nodes = cluster.world.alive();
-        nodes.shuffle(&mut cluster.rng);
-        let (early, late) = nodes.split_at(cluster.rng.random_range(1..size.0));
-        cluster.set_limits_on(early, &["1/10m burst 60"]);
-        cluster.run(2 * SECOND);
-        match seed % 3 {
-            0 => drop(cluster.load(50.0, 3 * SECOND, 0.0, Duration::ZERO)),
-            1 => (0..90).for_each(|_| cluster.send(late[0], 1, Duration::ZERO)),
-            _ => _ = cluster.burst(120, 1, Duration::ZERO),
-        }
-        cluster.run(3 * SECOND);
-        cluster.burst(60, 1, Duration::ZERO);
-        assert_eq!(cluster.admitted(), 60, "seed {seed}");
-    }
-}
-
-#[test]
-fn nodes_with_different_bursts_admit_at_most_the_larger() {
-    let changes = [
-        "6/hour burst 1",
-        "6/hour burst 20",
-        "1/10m burst 1",
-        "1/10m burst 20",
-    ];
-    for (after, changed) in changes.into_iter().flat_map(|after| [(after, 0), (after, 2)]) {
-        let mut cluster = Cluster::new((3, 1), &["6/hour burst 60"]);
-        cluster.set_limits_on(&[changed], &[after]);
-        // Arbiters forget a key within the longer pause.
-        for pause in [2_000, 0, 300, 2_000, 0, 6_000, 6_000] {
-            for node in [1, changed] {
-                cluster.run(pause * MS);
-                (0..70).for_each(|_| cluster.send(node, 1, Duration::ZERO));
-                cluster.drain();
-            }
-        }
-        let admitted = cluster.admitted();
-        assert!((1..=60).contains(&admitted), "{after} on {changed}: {admitted}");
-    }
-}
-
-#[test]
-fn the_queues_of_nodes_with_different_units_take_turns() {
-    for (changed, round_trip) in [(0, 1), (2, 1), (0, 40), (2, 40)] {
-        let mut cluster = Cluster::new((3, round_trip), &["10/second burst 1", "queue 200 for 1m"]);
-        cluster.set_limits_on(&[changed], &["600/minute burst 1", "queue 200 for 1m"]);
-        cluster.run(2 * SECOND);
-        (0..300).for_each(|request| cluster.send(request % 3, 1, Duration::ZERO));
-        cluster.run(10 * SECOND);
-        let on = |node| cluster.admissions().filter(|(_, at)| *at == node).count();
-        let admitted = [0, 1, 2].map(on);
-        assert!(
-            (99..=101).contains(&cluster.admitted()) && admitted.iter().all(|requests| *requests >= 24),
-            "changed {changed}, {round_trip} ms: {admitted:?}"
-        );
-    }
-}
-
-#[test]
-fn queued_failed_logins_wait_for_refunds_together() {
-    for size in [(1, 0), (3, 1), (3, 40), (10, 4)] {
-        let mut cluster = Cluster::with(size, login("6/hour burst 30"), 0.0, 1);
-        let started = cluster.world.now();
-        for node in (0..size.0).cycle().take(120) {
-            cluster.log_in(node, 50 * MS, true);
-            cluster.run(MS / 4);
-        }
-        cluster.drain();
-        let waited = cluster.world.now() - started;
-        assert_eq!(cluster.admitted(), 30, "{size:?}");
-        assert!(waited < SECOND + 10 * size.1 * MS, "{size:?}: {waited:?}");
-    }
-}
-
-#[test]
-fn valid_logins_wait_for_the_holds_of_nodes_with_other_units() {
-    for (changed, after) in [(0, "1/10m burst 5"), (2, "1/10m burst 5"), (2, "1/10m burst 10")] {
-        let mut cluster = Cluster::with((3, 1), login("6/hour burst 5"), 0.0, 1);
-        let limiter = &cluster.world.nodes[changed].limiter;
-        limiter.set_rules(vec![login(after)], cluster.wall());
-        for (requests, fails) in [(4, true), (20, false)] {
-            cluster.run(2 * SECOND);
-            (0..requests).for_each(|request| cluster.log_in(request % 3, 400 * MS, fails));
-            cluster.drain();
-        }
-        assert_eq!(cluster.admitted(), 24, "{after} on {changed}");
-    }
-}
-
-#[test]
-fn a_valid_login_waits_for_a_hold_that_another_thread_has_yet_to_count() {
-    let mut cluster = Cluster::with((1, 0), login("6/hour burst 1"), 0.0, 1);
-    let (charges, taken_at) = ([charge(1)], cluster.wall());
-    let decision = cluster.world.nodes[0].limiter.check(&charges, taken_at);
-    cluster.log_in(0, MS, false);
-    cluster.run(50 * MS);
-    let hold = cluster.world.nodes[0]
-        .limiter
-        .reserve_counted(&charges, &decision, taken_at);
-    cluster.run(SECOND);
-    assert_eq!(cluster.world.waiting(), 1);
-    drop(hold);
-    cluster.drain();
-    assert_eq!(cluster.admitted(), 1);
 }
 
 #[test]
