@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use weir_core::limit::{CountBy, LimitKind, Rule, WindowLimit};
+use weir_core::limit::{CountBy, LimitKind, Rule, WindowLimit, WindowState};
 
 use super::run::{Answer, Run};
 use super::scenario::{Fault, MS, Role, SECOND, Scenario};
@@ -30,6 +30,9 @@ struct Checker<'s> {
     scenario: &'s Scenario,
     /// When a node of the cluster changed its arbiters or its rules.
     changes: &'s [Duration],
+    /// One node bans the heavy client, and the shared limit is sized accordingly. In a cluster, round trips can spread its
+    /// requests so that they stay within its limits, and fill a shared window.
+    is_heavy_banned: bool,
     findings: Findings,
 }
 
@@ -37,6 +40,9 @@ pub(super) fn compare(scenario: &Scenario, single: &Run, cluster: &Run) -> Findi
     let mut checker = Checker {
         scenario,
         changes: &cluster.changes,
+        is_heavy_banned: single.answers.iter().any(|answer| {
+            answer.request.role == Role::Heavy && answer.denier.is_some_and(|state| state.is_ban())
+        }),
         findings: Findings::new(),
     };
     for (run, is_cluster) in [(single, false), (cluster, true)] {
@@ -156,7 +162,7 @@ impl Checker<'_> {
                         },
                         detail,
                     );
-                } else if !run.is_reported && self.scenario.fault != Fault::Rewrite {
+                } else if !run.is_reported {
                     self.report("unreported excess", detail);
                 }
             }
@@ -265,11 +271,7 @@ impl Checker<'_> {
             let has_holds = self.scenario.rules[denier.rule].options.hits.is_known_later();
             let is_excused = match self.fault_of(answer) {
                 // A new ledger can miss the refunds that a slow arbiter has received.
-                Fault::Stall | Fault::SlowNode | Fault::Rewrite
-                    if is_cluster && has_holds && denier.is_bucket() =>
-                {
-                    true
-                }
+                Fault::Stall | Fault::SlowNode if is_cluster && has_holds && denier.is_bucket() => true,
                 Fault::FullTable | Fault::SlowCluster => is_cluster,
                 // A slow node drops grants, whose tokens are then lost.
                 Fault::SlowNode if is_cluster && denier.is_bucket() && self.is_late_on_slow_node(answer) => {
@@ -289,6 +291,9 @@ impl Checker<'_> {
                 _ => continue,
             };
             if is_cluster && denier.is_bucket() && self.may_have_lost_tokens(run, answer.request.client) {
+                continue;
+            }
+            if is_cluster && is_shared && self.is_heavy_banned && is_window_full(run, answer, denier) {
                 continue;
             }
             let (request, at, rule) = (answer.request, answer.at, denier.rule);
@@ -471,6 +476,13 @@ fn fullest_window(place: usize, admitted: &[&Answer]) -> u64 {
         .map(|answers| hits(answers.into_iter()))
         .max()
         .unwrap_or(0)
+}
+
+/// Returns whether the admitted requests leave no room for the `denied` one in the window of a shared limit.
+fn is_window_full(run: &Run, denied: &Answer, denier: WindowState) -> bool {
+    let is_same = |state: &WindowState| (state.rule, state.window) == (denier.rule, denier.window);
+    let is_counted = |answer: &&Answer| answer.is_admitted() && answer.states.iter().any(is_same);
+    denier.is_window() && hits(run.answers.iter().filter(is_counted).chain([denied])) > denier.limit
 }
 
 fn most_in_flight(admitted: &[&Answer]) -> u64 {
