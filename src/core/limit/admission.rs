@@ -23,8 +23,10 @@ use super::table::RuleTable;
 use super::time::{Now, UnixMillis};
 use super::waiting::{Waiting, Woken};
 
-/// A request outlasts the timeout of an arbiter, the next arbiter's timeout of the same node, and the round trips.
+/// A request outlasts the timeout of an arbiter, the next arbiter's timeout of the same node, and five round trips: its own, the
+/// settling time and two recalls. Probes can end each timeout an eighth late, so the third covers only two of the round trips.
 const LEASE_WAIT_TIMEOUTS: u32 = 3;
+const LEASE_WAIT_ROUND_TRIPS: u32 = 3;
 /// A request changes queues with a new window. In a full table its rows can evict each other forever, so after this many
 /// changes it is decided without a lease.
 const MOVES_MAX: u32 = 8;
@@ -523,7 +525,8 @@ impl Admission {
 
 /// Returns the longest wait for an arbiter.
 fn lease_wait(limiter: &Limiter, limits: WaitLimits) -> Duration {
-    (peer_timeout(limiter.counters().round_trip()) * LEASE_WAIT_TIMEOUTS).min(limits.lease)
+    let round_trip = limiter.counters().round_trip();
+    (peer_timeout(round_trip) * LEASE_WAIT_TIMEOUTS + round_trip * LEASE_WAIT_ROUND_TRIPS).min(limits.lease)
 }
 
 /// The next step of [`Admission::poll`].

@@ -97,10 +97,13 @@ impl Leases {
         if self.peers.has_declined(key) {
             return false;
         }
-        if self.peers.arbiter(key) != OWN {
+        let arbiter = self.peers.arbiter(key);
+        if arbiter != OWN {
             let last = self.foreign_report_at.replace(now.monotonic);
             if last.is_none_or(|last| now.monotonic > last + FOREIGN_INTERVAL) {
                 self.allocates_from = now.monotonic + self.peers.settling_time();
+                // The sender's requests have already waited for one timeout. The next one overlaps the settling time.
+                self.peers.probe(arbiter, false);
             }
         }
         true

@@ -406,7 +406,7 @@ impl Peers {
         rows
     }
 
-    fn probe(&mut self, peer: OriginIndex, is_large: bool) {
+    pub(super) fn probe(&mut self, peer: OriginIndex, is_large: bool) {
         let batch = self.outgoing.entry(peer).or_default();
         batch.wants_echo = true;
         batch.is_padded |= is_large;

@@ -52,6 +52,22 @@ impl Scenario {
         scenario
     }
 
+    /// Returns a scenario in which the arbiter stalls, and its successor has no request of its own that would reveal the stall.
+    pub(super) fn of_idle_successor(seed: u64) -> Self {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let size = pick(rng, &[3, 5, 20]);
+        let limit = pick(rng, &["N concurrent", "N/hour", "10/hour burst N"]).replace('N', &size.to_string());
+        let mut scenario = Self::of_arbiter(seed, Fault::Stall, &limit, &[]);
+        scenario.nodes = rng.random_range(3..=16);
+        scenario.round_trip = pick(rng, &[1, 10, 40, 80, 120]) * MS;
+        scenario.during.end += 800 * MS;
+        let burst = Arrival::new(scenario.during.start + 10 * MS, Role::Burst, 4 * SECOND);
+        for node in 2..scenario.nodes {
+            scenario.add(rng, burst, size, Some(node));
+        }
+        scenario
+    }
+
     /// Returns a scenario in which a node holds all slots of a client, and stalls while node 0 recovers from an earlier stall.
     pub(super) fn of_returning_arbiter(seed: u64) -> Self {
         let rng = &mut SmallRng::seed_from_u64(!seed);

@@ -18,7 +18,7 @@ use self::scenario::{Fault, MS, SECOND, Scenario};
 /// The seeds of an ordinary test run.
 const SEEDS: Range<u64> = 0..56;
 /// Further seeds of that run, for faults that are rare.
-const RARE_SEEDS: [u64; 23] = [
+const RARE_SEEDS: [u64; 25] = [
     1_290,   // late grants on a slow node
     2_088,   // a timeout in a new window
     11_154,  // partial grants
@@ -42,6 +42,8 @@ const RARE_SEEDS: [u64; 23] = [
     810_580, // keys that move to a returning node before it states its condition
     843_301, // the order of a request's pools on nodes with different units
     850_105, // a lease that the ledger of another ID restores
+    890_478, // a successor that notices the stall of an arbiter last
+    893_835, // a client that is banned only on a single node
 ];
 
 fn seeds() -> Range<u64> {
@@ -97,6 +99,11 @@ fn a_throttled_arbiter_is_replaced_even_if_it_keeps_up_with_its_messages() {
         let is_replaced = cluster.changes.iter().any(|at| first_second.contains(at));
         assert!(is_replaced && cluster.is_reported, "{scenario}");
     });
+}
+
+#[test]
+fn requests_outlast_the_replacement_of_a_stalled_arbiter_by_an_idle_node() {
+    assert_like_one_node(seeds().map(Scenario::of_idle_successor));
 }
 
 #[test]
