@@ -1,6 +1,6 @@
 //! The token bucket of a rule: its shape for each client, and the transfer of its levels when the rule changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +20,8 @@ const CLIENTS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The IDs of the buckets in other units are cached for at most this many periods.
 const ALIAS_PERIODS_MAX: usize = 64;
+/// A node remembers at most this many periods with a time zone or a start day.
+const QUALIFIED_PERIODS_MAX: usize = 64;
 
 /// The buckets of all rules, by ID.
 pub(super) type Buckets = BTreeMap<RuleId, Bucket>;
@@ -29,6 +31,8 @@ pub(super) struct Bucket {
     pub(super) id: RuleId,
     /// Derives its IDs in other units. `None` if the rule has a second bucket, which the library permits.
     pub(super) ids: Option<RuleIds>,
+    /// Its period, if that has a time zone or a start day. These are part of the ID, but not of the shape.
+    pub(super) qualified_period: Option<Period>,
     pub(super) shape: Shape,
     pub(super) mode: SyncMode,
     /// Its rule counts only some statuses, so most tokens are returned.
@@ -44,6 +48,10 @@ pub(crate) struct BucketShapes {
     clients: BTreeMap<PoolKey, Shape>,
     /// By the length of a period: the ID that each bucket would have with it, and its own ID.
     aliases: BTreeMap<u64, BTreeMap<RuleId, RuleId>>,
+    /// The periods with a time zone or a start day that buckets have or have had, the current ones first.
+    qualified_periods: Vec<Period>,
+    /// Those of them that the previous shapes lacked.
+    new_periods: Vec<Period>,
     /// The version of the clients' limits, and the first end of one.
     version: u64,
     expires_at: Option<UnixMillis>,
@@ -77,6 +85,13 @@ impl BucketShapes {
         Some(PoolKey { rule, ..key })
     }
 
+    /// Returns whether the ID `rule` was not recognizable as an alias before the last change. Peers that had it earlier have then
+    /// used a separate bucket.
+    pub(crate) fn was_separate(&self, rule: RuleId) -> bool {
+        let period = self.buckets.get(&rule).and_then(|bucket| bucket.qualified_period);
+        period.is_some_and(|period| self.new_periods.contains(&period))
+    }
+
     fn own_id(&mut self, alias: RuleId, shape: Shape) -> Option<RuleId> {
         if !shape.is_bucket() || self.buckets.contains_key(&alias) {
             return None;
@@ -88,7 +103,9 @@ impl BucketShapes {
             let buckets = self.buckets.values();
             let buckets = buckets.filter_map(|bucket| Some((bucket.ids?, bucket.id)));
             let aliases_in = |period| buckets.clone().map(move |(ids, id)| (bucket_id(ids, period), id));
-            periods_of(shape).flat_map(aliases_in).collect()
+            periods_of(shape, &self.qualified_periods)
+                .flat_map(aliases_in)
+                .collect()
         });
         aliases.get(&alias).copied()
     }
@@ -125,7 +142,18 @@ impl BucketShapes {
                 }
             });
         }
+        let mut seen = BTreeSet::new();
+        let current = buckets.values().filter_map(|bucket| bucket.qualified_period);
+        let periods = current.chain(self.qualified_periods.iter().copied());
+        let qualified_periods: Vec<_> = periods
+            .filter(|period| seen.insert(*period))
+            .take(QUALIFIED_PERIODS_MAX)
+            .collect();
+        let mut new_periods = qualified_periods.clone();
+        new_periods.retain(|period| !self.qualified_periods.contains(period));
         Some(Self {
+            qualified_periods,
+            new_periods,
             buckets,
             clients,
             aliases: BTreeMap::new(),
@@ -141,6 +169,9 @@ impl BucketShapes {
 
     /// Returns the keys of shared buckets that may have a register in another shape or under another ID.
     pub(crate) fn changes_since(&self, former: &mut Self, counters: &Counters) -> Vec<BucketChange> {
+        // The former shapes must recognize the new IDs as aliases.
+        former.qualified_periods.extend(&self.new_periods);
+        former.aliases.clear();
         let clients = self.clients.keys().chain(former.clients.keys());
         let mut keys = Vec::from_iter(clients.copied());
         // A node that decides alone converts its registers with the change.
@@ -255,10 +286,11 @@ pub(super) fn bucket_id(ids: RuleIds, period: Period) -> RuleId {
     ids.of(&format!("rate/{period}"))
 }
 
-/// Returns the periods in UTC that have the length of that of `shape`.
-fn periods_of(shape: Shape) -> impl Iterator<Item = Period> {
+/// Returns the periods that have the length of that of `shape`: all in UTC, and those among the `qualified` ones.
+fn periods_of(shape: Shape, qualified: &[Period]) -> impl Iterator<Item = Period> {
     let length = Duration::from_millis(shape.period_millis);
     let calendar = [Period::Month, Period::Year].into_iter().chain("week".parse());
+    let calendar = calendar.chain(qualified.iter().copied());
     let calendar = calendar.filter(move |period| period.nominal() == length);
     calendar.chain(Period::try_every(length))
 }

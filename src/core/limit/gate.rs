@@ -41,6 +41,8 @@ pub(super) struct Gate {
     /// Of the pool that orders the requests that are queued for a window.
     turn: RuleId,
     ids: RuleIds,
+    /// See [`Bucket::qualified_period`].
+    qualified_period: Option<Period>,
     /// Never bounded: a ban on a bounded rule is replicated by gossip.
     mode: SyncMode,
 }
@@ -88,6 +90,7 @@ impl Gate {
             client_limits,
             turn: rule.id_of("queue"),
             ids: rule.ids(),
+            qualified_period: None,
             mode,
         };
         for limit in &rule.windows {
@@ -106,6 +109,7 @@ impl Gate {
                 LimitKind::Window => {}
                 LimitKind::Bucket { burst } => {
                     add_pool(bucket_id(gate.ids, period), bucket_shape(*limit, burst));
+                    gate.qualified_period = (period != period.unqualified()).then_some(period);
                 }
                 LimitKind::Concurrency => add_pool(rule.id_of("concurrent"), Shape::slots(hits)),
                 LimitKind::Queue => {
@@ -165,6 +169,7 @@ impl Gate {
         self.bucket().map(|pool| Bucket {
             id: pool.id,
             ids: is_sole.then_some(self.ids),
+            qualified_period: self.qualified_period,
             shape: pool.shape,
             mode: pool.mode,
             has_holds: self.response_queue.is_some(),

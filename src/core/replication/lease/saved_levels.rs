@@ -44,8 +44,11 @@ impl SavedLevels {
         for BucketChange { from, to } in next.changes_since(&mut self.shapes, counters) {
             let ((previous, from), (key, to)) = (from, to);
             if is_arbiter(key.key) {
-                let level = registers(counters, previous).level(from, now);
-                registers(counters, key).override_level(to, level.converted(from, to), now);
+                let mut level = registers(counters, previous).level(from, now).converted(from, to);
+                if next.was_separate(key.rule) {
+                    level.lower_to(registers(counters, key).level(to, now));
+                }
+                registers(counters, key).override_level(to, level, now);
             }
         }
         self.shapes = next;
@@ -61,6 +64,11 @@ impl SavedLevels {
     /// Returns the shape of `key` by this node's current limits, if it has the bucket.
     pub(super) fn own_shape(&self, key: PoolKey, counters: &Counters, now: UnixMillis) -> Option<Shape> {
         self.shapes.current(key, counters, now)
+    }
+
+    /// See [`BucketShapes::was_separate`].
+    pub(super) fn was_separate(&self, key: PoolKey) -> bool {
+        self.shapes.was_separate(key.rule)
     }
 
     pub(super) fn has_holds(&self, key: PoolKey) -> bool {

@@ -46,6 +46,10 @@ fn each_ineffective_setting_gets_one_warning_at_its_key() {
             ),
             "bypass the access rules of route `s`",
         ),
+        (
+            route("path: /a") + "rules: [{name: a, rate: 5/day@Asia/Tokyo}]",
+            "rules[0].rate: a bucket refills continuously",
+        ),
         (route("path: /users/:id"), "path parameters are not supported"),
         (
             route("path: '/users/%7Bid%7D'"),

@@ -6,7 +6,7 @@ use super::Warnings;
 use super::authentication::accepts_tokens;
 use super::paths::pattern_syntax;
 use crate::config::{Config, PathMatch, RouteConfig, shown};
-use weir_core::limit::{CountBy, KeyPart, Rule, RuleScope, Who};
+use weir_core::limit::{CountBy, KeyPart, LimitKind, Rule, RuleScope, Who};
 use weir_core::replication::codec::FRAME_VERSION_LEASES;
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
@@ -26,6 +26,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         for (name, named) in [(own, &rule.only), ("exempt", &rule.exempt), ("deny", &rule.deny)] {
             check_paths(named, &format!("rules[{index}].{name}"), routes, warnings);
         }
+        check_rate(rule, index, warnings);
         if rule.overrides.is_none() {
             if matches!(rule.scope, RuleScope::Upstream(_)) && routes().is_empty() {
                 let problem = "the rule never applies, because no route forwards to this upstream";
@@ -78,6 +79,30 @@ fn check_sharing(config: &Config, warnings: &mut Warnings<'_>) {
         shown(&rule.name)
     );
     warnings.add(key, problem, "remove this key");
+}
+
+fn check_rate(rule: &Rule, index: usize, warnings: &mut Warnings<'_>) {
+    let rates = rule.windows.iter();
+    let mut rates = rates.filter(|limit| matches!(limit.kind(), LimitKind::Bucket { .. }));
+    let Some(rate) = rates.find(|rate| rate.period != rate.period.unqualified()) else {
+        return;
+    };
+    let key = if rule.overrides.is_some() {
+        "overrides"
+    } else {
+        "rate"
+    };
+    warnings.add(
+        &format!("rules[{index}].{key}"),
+        format!(
+            "a bucket refills continuously, and does not reset with each `{}`",
+            rate.period
+        ),
+        &format!(
+            "use `windows` for a quota that resets, or the period `{}`",
+            rate.period.unqualified()
+        ),
+    );
 }
 
 fn routes_of<'c>(config: &'c Config, rule: &Rule) -> Vec<&'c RouteConfig> {
