@@ -81,7 +81,8 @@ fn headline(status: &StatusView) -> String {
         .iter()
         .filter(|finding| finding.urgency > Urgency::Note);
     let attention = match pressing.count() {
-        0 => "No problems found.".to_owned(),
+        0 if status.findings.is_empty() => "No problems found.".to_owned(),
+        0 => "No urgent problems, but see the notes.".to_owned(),
         1 => "1 problem needs attention:".to_owned(),
         count => format!("{count} problems need attention:"),
     };
@@ -200,6 +201,11 @@ mod tests {
                 "",
                 "!! it burns.",
             ]
+        );
+        status.findings[0].urgency = Urgency::Note;
+        assert_eq!(
+            lines(&status)[0],
+            "1 node, all ready, gossip mode. No urgent problems, but see the notes."
         );
     }
 }

@@ -55,7 +55,8 @@ def cells(page: Page, table: str) -> list[list[str]]:
 def shows(report: Report, browser: Browser, nodes: list[Node]) -> None:
     complaints: list[str] = []
     page = opened(browser, nodes[0], complaints, viewport=WIDE)
-    page.get_by_text("3 of 3 nodes ready. No problems found.").wait_for()
+    # The start of the browser can stall a node, which causes a note.
+    page.get_by_text(re.compile(r"3 of 3 nodes ready\. No (problems found|urgent problems)")).wait_for()
     rows = page.locator("#limits tr").all_inner_texts()
     report.check("the fullest client comes first, marked", "acme" in rows[0] and "rate limited" in rows[0], str(rows))
     report.check("a client's name stays text", any(HOSTILE in row for row in rows), str(rows))
@@ -89,6 +90,20 @@ def shows(report: Report, browser: Browser, nodes: list[Node]) -> None:
     wait_until("all nodes follow", lambda: [mode_of(node) for node in nodes] == ["local"] * 3)
     page.get_by_text("1 problem needs attention.").wait_for()
     report.equal("no complaint of the browser", complaints, [])
+    page.close()
+
+
+def mentions_notes(report: Report, browser: Browser, node: Node) -> None:
+    """The summary says that there are no problems only if there are no findings."""
+    findings: list[dict[str, str]] = []
+    page = opened(browser, node, [], viewport=WIDE)
+    with urllib.request.urlopen(f"{url(node.admin)}/v1/status", timeout=5) as answer:
+        status = json.load(answer)
+    page.route("**/v1/status", lambda route: route.fulfill(json={**status, "findings": findings}))
+    page.get_by_text("No problems found.").wait_for()
+    findings.append({"urgency": "note", "code": "x", "problem": "a stalled", "remedy": "no action needed"})
+    page.get_by_text("No urgent problems, but see the notes.").wait_for()
+    report.equal("the summary links to a note", page.locator("#to-findings").is_visible(), True)
     page.close()
 
 
@@ -284,6 +299,7 @@ def main() -> None:
             return
         traffic(nodes, HOSTILE)
         shows(report, browser, nodes)
+        mentions_notes(report, browser, nodes[0])
         is_for_everybody(report, browser, nodes)
         is_guarded(report, browser, nodes)
         with cluster() as others:
