@@ -23,10 +23,8 @@ use super::table::RuleTable;
 use super::time::{Now, UnixMillis};
 use super::waiting::{Waiting, Woken};
 
-/// A request outlasts the timeout of an arbiter, the next arbiter's timeout of the same node, and five round trips: its own, the
-/// settling time and two recalls. Probes can end each timeout an eighth late, so the third covers only two of the round trips.
+/// A request outlasts the timeout of an arbiter, the next arbiter's timeout of the same node, and the round trips.
 const LEASE_WAIT_TIMEOUTS: u32 = 3;
-const LEASE_WAIT_ROUND_TRIPS: u32 = 3;
 /// A request changes queues with a new window. In a full table its rows can evict each other forever, so after this many
 /// changes it is decided without a lease.
 const MOVES_MAX: u32 = 8;
@@ -227,10 +225,13 @@ impl Admission {
         waits
     }
 
-    /// Returns a later deadline if the wait for an arbiter has run out because this node stalled or lags. A request gets only one.
+    /// Returns a later deadline if the wait for an arbiter has run out because this node stalled or lags, or a peer has just
+    /// fallen silent. The arbiter must then wait for its own timeout of that peer, which depends on a distance that this node
+    /// cannot measure. A request gets only one extension.
     fn extend_wait(&mut self, limiter: &Limiter, now: Now) -> Option<Duration> {
         let (counters, wait) = (limiter.counters(), lease_wait(limiter, self.limits));
-        let left = if counters.is_lagging_alone() {
+        let has_new_suspect = now.wall.since(counters.suspected_at()) < self.limits.lease;
+        let left = if counters.is_lagging_alone() || has_new_suspect {
             self.limits.lease - wait
         } else {
             wait.saturating_sub(now.wall.since(counters.pulse().resumed_at()))
@@ -525,8 +526,7 @@ impl Admission {
 
 /// Returns the longest wait for an arbiter.
 fn lease_wait(limiter: &Limiter, limits: WaitLimits) -> Duration {
-    let round_trip = limiter.counters().round_trip();
-    (peer_timeout(round_trip) * LEASE_WAIT_TIMEOUTS + round_trip * LEASE_WAIT_ROUND_TRIPS).min(limits.lease)
+    (peer_timeout(limiter.counters().round_trip()) * LEASE_WAIT_TIMEOUTS).min(limits.lease)
 }
 
 /// The next step of [`Admission::poll`].

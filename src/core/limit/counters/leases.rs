@@ -24,6 +24,8 @@ pub(super) struct LeaseTerms {
     is_lagging_alone: AtomicBool,
     /// When a wait for a lease last ran out, in Unix milliseconds.
     timed_out_at: AtomicU64,
+    /// When this node last began to suspect a peer, likewise.
+    suspected_at: AtomicU64,
 }
 
 impl Counters {
@@ -76,6 +78,14 @@ impl Counters {
 
     pub(crate) fn note_lease_timeout(&self, now: UnixMillis) {
         self.lease_terms.timed_out_at.store(now.0, Relaxed);
+    }
+
+    pub(in crate::limit) fn suspected_at(&self) -> UnixMillis {
+        UnixMillis(self.lease_terms.suspected_at.load(Relaxed))
+    }
+
+    pub(crate) fn note_suspect(&self, now: UnixMillis) {
+        self.lease_terms.suspected_at.store(now.0, Relaxed);
     }
 
     /// Lets leased hits under a limit below `limit` wait for the next tick.

@@ -299,7 +299,12 @@ impl Leases {
     /// Retransmits requests, recalls and probes.
     pub(super) fn handle_timeout(&mut self, known: Known<'_>, now: Now) {
         let is_behind = self.monitor.is_behind(now.monotonic);
-        self.needs_review |= self.peers.handle_timeout(is_behind, known.origins, now.monotonic);
+        let has_new_suspect = self.peers.handle_timeout(is_behind, known.origins, now.monotonic);
+        self.needs_review |= has_new_suspect;
+        // Overloaded nodes suspect each other repeatedly, and their requests must not wait longer for that.
+        if has_new_suspect && self.monitor.condition(now.monotonic) != Condition::Lagging {
+            known.counters.note_suspect(now.wall);
+        }
         for row in self.holdings.due(now.monotonic) {
             self.retry(known.counters, row, now);
         }

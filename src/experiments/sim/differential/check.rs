@@ -190,7 +190,6 @@ impl Checker<'_> {
             nodes,
             during,
             faulty_node,
-            arbiter_stall,
             ..
         } = self.scenario;
         let fault = admitted.iter().map(|answer| self.fault_of(answer)).max();
@@ -219,13 +218,6 @@ impl Checker<'_> {
             | Fault::Join
             | Fault::Leave => 0,
             Fault::Stall if during.start + DEAD_AFTER < during.end => size,
-            // Finding two silent nodes can outlast the wait for a lease, after which a node admits its overdraft.
-            Fault::Stall if during.start < arbiter_stall.end => {
-                let is_late = |answer: &&Answer| answer.at >= answer.request.at + LEASE_WAIT;
-                let late = admitted.iter().copied().filter(is_late);
-                let overdraft = (size / (4 * *nodes as u64)).max(1);
-                grouped(late, |answer| answer.request.node).len() as u64 * overdraft
-            }
             Fault::Stall => {
                 let unsent = during.start - UNSENT_FOR..during.start;
                 let is_unsent =
@@ -434,6 +426,8 @@ impl Checker<'_> {
                 Fault::SlowNode if request.at >= during.start + SECOND && !self.scenario.is_arbiter_slow => {
                     healthy.max(300 * MS + *round_trip) + queued
                 }
+                // This node and the next arbiter can each find two silent nodes in turn.
+                Fault::Stall if during.start < arbiter_stall.end => healthy + timeouts * 4 / 3,
                 Fault::Stall | Fault::SlowNode | Fault::FullTable | Fault::Join | Fault::Leave => {
                     healthy + timeouts
                 }

@@ -34,6 +34,7 @@ impl Scenario {
             nodes: rng.random_range(3..=5),
             round_trip: pick(rng, &[1, 4, 10]) * MS,
             rules: vec![named(rng, &[limit.to_owned()])],
+            shorter_links: Vec::new(),
             arrivals: Vec::new(),
             fault,
             faulty_node: 0,
@@ -61,9 +62,15 @@ impl Scenario {
         scenario.nodes = rng.random_range(3..=16);
         scenario.round_trip = pick(rng, &[1, 10, 40, 80, 120]) * MS;
         scenario.during.end += 800 * MS;
+        // The other nodes can be closer to the arbiter and its successor than those are to each other.
+        let divisors = pick(rng, &[(1, 1), (2, 2), (3, 3), (1, 4)]);
         let burst = Arrival::new(scenario.during.start + 10 * MS, Role::Burst, 4 * SECOND);
         for node in 2..scenario.nodes {
             scenario.add(rng, burst, size, Some(node));
+            for other in 0..node {
+                let round_trip = scenario.round_trip / rng.random_range(divisors.0..=divisors.1);
+                scenario.shorter_links.push((node, other, round_trip));
+            }
         }
         scenario
     }

@@ -143,6 +143,9 @@ fn world(scenario: &Scenario, nodes: usize, trace: bool) -> World {
     };
     let mut world = World::new(config, scenario.seed);
     world.set_confirmation_patience(WaitLimits::CAP);
+    for &(one, other, round_trip) in &scenario.shorter_links {
+        world.network.set_delay(one, other, round_trip / 2);
+    }
     for (index, node) in world.nodes.iter_mut().enumerate().filter(|_| nodes > 1) {
         let (cpu, during) = (node.cpu.insert(Cpu::default()), scenario.during.clone());
         (cpu.per_byte, cpu.per_byte_in_throttle) = (PER_BYTE, PER_BYTE_IN_CROWD);

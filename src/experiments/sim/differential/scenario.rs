@@ -83,6 +83,8 @@ pub(super) struct Scenario {
     pub(super) seed: u64,
     pub(super) nodes: usize,
     pub(super) round_trip: Duration,
+    /// The pairs of nodes with a shorter round trip.
+    pub(super) shorter_links: Vec<(usize, usize, Duration)>,
     pub(super) rules: Vec<Rule>,
     pub(super) arrivals: Vec<Arrival>,
     pub(super) fault: Fault,
@@ -124,6 +126,7 @@ impl Scenario {
             nodes,
             round_trip: pick(rng, &[1, 1, 4, 10, 40]) * MS,
             rules: (0..own_rules).map(|_| own_rule(rng)).collect(),
+            shorter_links: Vec::new(),
             arrivals: Vec::new(),
             fault,
             // Node 0 is an arbiter.
