@@ -48,7 +48,7 @@ fn each_ineffective_setting_gets_one_warning_at_its_key() {
         ),
         (
             route("path: /a") + "rules: [{name: a, rate: 5/day@Asia/Tokyo}]",
-            "rules[0].rate: a bucket refills continuously",
+            "rules[0].rate: the bucket of `a` refills continuously",
         ),
         (route("path: /users/:id"), "path parameters are not supported"),
         (

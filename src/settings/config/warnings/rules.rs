@@ -95,11 +95,12 @@ fn check_rate(rule: &Rule, index: usize, warnings: &mut Warnings<'_>) {
     warnings.add(
         &format!("rules[{index}].{key}"),
         format!(
-            "a bucket refills continuously, and does not reset with each `{}`",
+            "the bucket of `{}` refills continuously, and does not reset with each `{}`",
+            shown(&rule.name),
             rate.period
         ),
         &format!(
-            "use `windows` for a quota that resets, or the period `{}`",
+            "use `windows` (`--limit`) for a quota that resets, or the period `{}`",
             rate.period.unqualified()
         ),
     );
