@@ -1,9 +1,10 @@
 //! The token bucket of a rule: its shape for each client, and the transfer of its levels when the rule changes.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use super::calendar::Qualifier;
 use super::clients::{ClientId, OverrideKind};
 use super::companion::Companion;
 use super::counters::Counters;
@@ -20,8 +21,8 @@ const CLIENTS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The IDs of the buckets in other units are cached for at most this many periods.
 const ALIAS_PERIODS_MAX: usize = 64;
-/// A node remembers at most this many periods with a time zone or a start day.
-const QUALIFIED_PERIODS_MAX: usize = 64;
+/// A node remembers the time zones and start days of at most this many IDs.
+const QUALIFIERS_MAX: usize = 1 << 16;
 
 /// The buckets of all rules, by ID.
 pub(super) type Buckets = BTreeMap<RuleId, Bucket>;
@@ -31,8 +32,8 @@ pub(super) struct Bucket {
     pub(super) id: RuleId,
     /// Derives its IDs in other units. `None` if the rule has a second bucket, which the library permits.
     pub(super) ids: Option<RuleIds>,
-    /// Its period, if that has a time zone or a start day. These are part of the ID, but not of the shape.
-    pub(super) qualified_period: Option<Period>,
+    /// A part of the ID, but not of the shape.
+    pub(super) qualifier: Qualifier,
     pub(super) shape: Shape,
     pub(super) mode: SyncMode,
     /// Its rule counts only some statuses, so most tokens are returned.
@@ -46,12 +47,9 @@ pub(super) struct Bucket {
 pub(crate) struct BucketShapes {
     buckets: Arc<Buckets>,
     clients: BTreeMap<PoolKey, Shape>,
-    /// By the length of a period: the ID that each bucket would have with it, and its own ID.
-    aliases: BTreeMap<u64, BTreeMap<RuleId, RuleId>>,
-    /// The periods with a time zone or a start day that buckets have or have had, the current ones first.
-    qualified_periods: Vec<Period>,
-    /// Those of them that the previous shapes lacked.
-    new_periods: Vec<Period>,
+    /// By the length and the qualifier of a period: the ID that each bucket would have with it, and its own ID.
+    aliases: BTreeMap<(u64, Qualifier), BTreeMap<RuleId, RuleId>>,
+    qualifiers: Qualifiers,
     /// The version of the clients' limits, and the first end of one.
     version: u64,
     expires_at: Option<UnixMillis>,
@@ -62,6 +60,29 @@ pub(crate) struct BucketShapes {
 pub(crate) struct BucketChange {
     pub(crate) from: (PoolKey, Shape),
     pub(crate) to: (PoolKey, Shape),
+}
+
+/// The qualifiers of the IDs that this node or a peer has had. Clones share their content, because a request can use a new ID
+/// before the gossip thread has read the new rules.
+#[derive(Clone, Default)]
+pub(crate) struct Qualifiers(Arc<RwLock<BTreeMap<RuleId, Qualifier>>>);
+
+impl Qualifiers {
+    pub(crate) fn of(&self, rule: RuleId) -> Qualifier {
+        let known = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        known.get(&rule).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn insert(&self, rule: RuleId, qualifier: Qualifier) {
+        if qualifier == Qualifier::NONE || self.of(rule) == qualifier {
+            return;
+        }
+        let mut known = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        if known.len() >= QUALIFIERS_MAX {
+            known.pop_first();
+        }
+        known.insert(rule, qualifier);
+    }
 }
 
 impl BucketShapes {
@@ -85,27 +106,23 @@ impl BucketShapes {
         Some(PoolKey { rule, ..key })
     }
 
-    /// Returns whether the ID `rule` was not recognizable as an alias before the last change. Peers that had it earlier have then
-    /// used a separate bucket.
-    pub(crate) fn was_separate(&self, rule: RuleId) -> bool {
-        let period = self.buckets.get(&rule).and_then(|bucket| bucket.qualified_period);
-        period.is_some_and(|period| self.new_periods.contains(&period))
+    pub(crate) fn qualifiers(&self) -> &Qualifiers {
+        &self.qualifiers
     }
 
     fn own_id(&mut self, alias: RuleId, shape: Shape) -> Option<RuleId> {
         if !shape.is_bucket() || self.buckets.contains_key(&alias) {
             return None;
         }
-        if self.aliases.len() >= ALIAS_PERIODS_MAX && !self.aliases.contains_key(&shape.period_millis) {
+        let units = (shape.period_millis, self.qualifiers.of(alias));
+        if self.aliases.len() >= ALIAS_PERIODS_MAX && !self.aliases.contains_key(&units) {
             self.aliases.pop_first();
         }
-        let aliases = self.aliases.entry(shape.period_millis).or_insert_with(|| {
+        let aliases = self.aliases.entry(units).or_insert_with(|| {
             let buckets = self.buckets.values();
             let buckets = buckets.filter_map(|bucket| Some((bucket.ids?, bucket.id)));
             let aliases_in = |period| buckets.clone().map(move |(ids, id)| (bucket_id(ids, period), id));
-            periods_of(shape, &self.qualified_periods)
-                .flat_map(aliases_in)
-                .collect()
+            periods_of(units).flat_map(aliases_in).collect()
         });
         aliases.get(&alias).copied()
     }
@@ -142,21 +159,11 @@ impl BucketShapes {
                 }
             });
         }
-        let mut seen = BTreeSet::new();
-        let current = buckets.values().filter_map(|bucket| bucket.qualified_period);
-        let periods = current.chain(self.qualified_periods.iter().copied());
-        let qualified_periods: Vec<_> = periods
-            .filter(|period| seen.insert(*period))
-            .take(QUALIFIED_PERIODS_MAX)
-            .collect();
-        let mut new_periods = qualified_periods.clone();
-        new_periods.retain(|period| !self.qualified_periods.contains(period));
         Some(Self {
-            qualified_periods,
-            new_periods,
             buckets,
             clients,
             aliases: BTreeMap::new(),
+            qualifiers: counters.pools().qualifiers().clone(),
             version,
             expires_at,
             at: now,
@@ -169,9 +176,6 @@ impl BucketShapes {
 
     /// Returns the keys of shared buckets that may have a register in another shape or under another ID.
     pub(crate) fn changes_since(&self, former: &mut Self, counters: &Counters) -> Vec<BucketChange> {
-        // The former shapes must recognize the new IDs as aliases.
-        former.qualified_periods.extend(&self.new_periods);
-        former.aliases.clear();
         let clients = self.clients.keys().chain(former.clients.keys());
         let mut keys = Vec::from_iter(clients.copied());
         // A node that decides alone converts its registers with the change.
@@ -286,13 +290,13 @@ pub(super) fn bucket_id(ids: RuleIds, period: Period) -> RuleId {
     ids.of(&format!("rate/{period}"))
 }
 
-/// Returns the periods that have the length of that of `shape`: all in UTC, and those among the `qualified` ones.
-fn periods_of(shape: Shape, qualified: &[Period]) -> impl Iterator<Item = Period> {
-    let length = Duration::from_millis(shape.period_millis);
-    let calendar = [Period::Month, Period::Year].into_iter().chain("week".parse());
-    let calendar = calendar.chain(qualified.iter().copied());
-    let calendar = calendar.filter(move |period| period.nominal() == length);
-    calendar.chain(Period::try_every(length))
+/// Returns the periods that can have this length and qualifier.
+fn periods_of((millis, qualifier): (u64, Qualifier)) -> impl Iterator<Item = Period> {
+    let length = Duration::from_millis(millis);
+    qualifier
+        .period(length)
+        .into_iter()
+        .chain(Period::try_every(length))
 }
 
 pub(super) fn bucket_shape(rate: WindowLimit, burst: u64) -> Shape {
@@ -301,4 +305,9 @@ pub(super) fn bucket_shape(rate: WindowLimit, burst: u64) -> Shape {
         rate: rate.limit.hits(),
         period_millis: u64::try_from(rate.period.nominal().as_millis()).unwrap_or(u64::MAX),
     }
+}
+
+#[cfg(test)]
+pub(crate) fn id_and_shape(rule: &super::Rule, rate: WindowLimit, burst: u64) -> (RuleId, Shape) {
+    (bucket_id(rule.ids(), rate.period), bucket_shape(rate, burst))
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use smallvec::SmallVec;
 
 use super::bucket::{Bucket, bucket_id, bucket_shape, client_shape};
+use super::calendar::Qualifier;
 use super::companion::Companion;
 use super::counters::Counters;
 use super::decision::{Charge, DenialReason, StateKind, WindowState};
@@ -41,8 +42,8 @@ pub(super) struct Gate {
     /// Of the pool that orders the requests that are queued for a window.
     turn: RuleId,
     ids: RuleIds,
-    /// See [`Bucket::qualified_period`].
-    qualified_period: Option<Period>,
+    /// Of the bucket's period.
+    qualifier: Qualifier,
     /// Never bounded: a ban on a bounded rule is replicated by gossip.
     mode: SyncMode,
 }
@@ -90,7 +91,7 @@ impl Gate {
             client_limits,
             turn: rule.id_of("queue"),
             ids: rule.ids(),
-            qualified_period: None,
+            qualifier: Qualifier::NONE,
             mode,
         };
         for limit in &rule.windows {
@@ -109,7 +110,7 @@ impl Gate {
                 LimitKind::Window => {}
                 LimitKind::Bucket { burst } => {
                     add_pool(bucket_id(gate.ids, period), bucket_shape(*limit, burst));
-                    gate.qualified_period = (period != period.unqualified()).then_some(period);
+                    gate.qualifier = Qualifier::of(period);
                 }
                 LimitKind::Concurrency => add_pool(rule.id_of("concurrent"), Shape::slots(hits)),
                 LimitKind::Queue => {
@@ -169,7 +170,7 @@ impl Gate {
         self.bucket().map(|pool| Bucket {
             id: pool.id,
             ids: is_sole.then_some(self.ids),
-            qualified_period: self.qualified_period,
+            qualifier: self.qualifier,
             shape: pool.shape,
             mode: pool.mode,
             has_holds: self.response_queue.is_some(),

@@ -16,7 +16,7 @@ mod amend;
 #[cfg(test)]
 mod bounded_tests;
 pub(crate) mod bucket;
-mod calendar;
+pub(crate) mod calendar;
 pub mod clients;
 pub(crate) mod companion;
 mod counters;

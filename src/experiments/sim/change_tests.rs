@@ -1,6 +1,5 @@
 //! Changes to a token bucket, which nodes apply at different times: no change adds or removes tokens.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::rngs::SmallRng;
@@ -188,52 +187,20 @@ fn a_bucket_keeps_every_token_while_nodes_change_its_units_at_random_times() {
         "1008/week",
         "4320/month",
         "4320/30d",
+        "144/day@Asia/Tokyo",
+        "144/day@Europe/Berlin",
+        "1008/week@America/New_York",
+        "4320/month-from-15@Europe/Berlin",
     ];
-    assert_no_token_is_lost(&rates);
-}
-
-#[test]
-fn a_bucket_keeps_every_token_if_its_rate_has_a_time_zone_or_a_start_day() {
-    assert_no_token_is_lost(&["6/hour", "144/day@Asia/Tokyo", "4320/month-from-15@Europe/Berlin"]);
-}
-
-#[test]
-fn an_arbiter_that_learns_of_a_time_zone_last_keeps_the_lower_level() {
-    // The arbiter drops its ledgers within the longer pause.
-    for (busy, pause) in [(0, 300), (0, 3_000), (1, 300), (1, 3_000)] {
-        let mut cluster = Cluster::new((3, 1), &["6/hour burst 60"]);
-        assert_eq!(cluster.burst(10, 1, Duration::ZERO), 10);
-        cluster.run(300 * MS);
-        cluster.set_limits_on(&[1, 2], &["144/day@Asia/Tokyo burst 60"]);
-        cluster.run(300 * MS);
-        (0..20).for_each(|_| cluster.send(busy, 1, Duration::ZERO));
-        cluster.run(pause * MS);
-        cluster.set_limits_on(&[0], &["144/day@Asia/Tokyo burst 60"]);
-        cluster.run(pause * MS);
-        assert_eq!(
-            cluster.burst(60, 1, Duration::ZERO),
-            30,
-            "node {busy}, {pause} ms"
-        );
-    }
-}
-
-/// Changes between the `rates` in random groups of nodes. All nodes get a new time zone at once.
-fn assert_no_token_is_lost(rates: &[&str]) {
     for seed in 0..150 {
         let size = [(2, 1), (3, 1), (3, 40), (5, 4), (20, 1)][seed as usize % 5];
         let mut cluster = Cluster::with(size, rule(&["6/hour burst 60"]), 0.0, seed);
         let mut rng = SmallRng::seed_from_u64(seed);
-        let (mut spent, mut known) = (0, BTreeSet::new());
+        let mut spent = 0;
         for _ in 0..4 {
             let limit = format!("{} burst 60", rates.choose(&mut rng).unwrap());
             let mut nodes = cluster.world.alive();
             nodes.shuffle(&mut rng);
-            if limit.contains('@') && known.insert(limit.clone()) {
-                cluster.set_limits_on(&nodes, &[&limit]);
-                // The gossip threads notice the change with their next tick.
-                cluster.run(110 * MS);
-            }
             for group in nodes.chunks(size.0.div_ceil(3)) {
                 cluster.set_limits_on(group, &[&limit]);
                 for _ in 0..rng.random_range(0..=2) {
@@ -253,13 +220,14 @@ fn assert_no_token_is_lost(rates: &[&str]) {
 
 #[test]
 fn nodes_with_different_units_share_one_bucket() {
-    for seed in 0..60 {
+    for seed in 0..120 {
         let size = [(2, 1), (3, 1), (3, 40), (5, 4), (20, 1)][seed as usize % 5];
         let mut cluster = Cluster::with(size, rule(&["6/hour burst 60"]), 0.0, seed);
         let mut nodes = cluster.world.alive();
         nodes.shuffle(&mut cluster.rng);
         let (early, late) = nodes.split_at(cluster.rng.random_range(1..size.0));
-        cluster.set_limits_on(early, &["1/10m burst 60"]);
+        let limit = ["1/10m burst 60", "144/day@Asia/Tokyo burst 60"][seed as usize / 60];
+        cluster.set_limits_on(early, &[limit]);
         cluster.run(2 * SECOND);
         match seed % 3 {
             0 => drop(cluster.load(50.0, 3 * SECOND, 0.0, Duration::ZERO)),
@@ -269,6 +237,9 @@ fn nodes_with_different_units_share_one_bucket() {
         cluster.run(3 * SECOND);
         cluster.burst(60, 1, Duration::ZERO);
         assert_eq!(cluster.admitted(), 60, "seed {seed}");
+        cluster.set_limits_on(early, &["6/hour burst 60"]);
+        cluster.run(3 * SECOND);
+        assert_eq!(cluster.burst(60, 1, Duration::ZERO), 0, "rollback, seed {seed}");
     }
 }
 

@@ -27,7 +27,7 @@ pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport};
 use self::state::Urgency;
 pub(super) use self::state::{ESTIMATE_LASTS, Progress, Queue};
 pub(crate) use self::state::{Pool, Sharing};
-use super::bucket::{Bucket, Buckets, client_shape};
+use super::bucket::{Bucket, Buckets, Qualifiers, client_shape};
 use super::counters::Counters;
 use super::key::{KeyHash, RuleId};
 use super::time::UnixMillis;
@@ -73,6 +73,7 @@ pub(crate) struct Pools {
     /// The current ID and shape of the buckets that have changed, for the holds of earlier requests.
     conversions: RwLock<HashMap<RuleId, (RuleId, Shape)>>,
     buckets: ArcSwap<Buckets>,
+    qualifiers: Qualifiers,
 }
 
 #[derive(Default)]
@@ -109,6 +110,7 @@ impl Pools {
             has_converted: AtomicBool::new(false),
             conversions: RwLock::default(),
             buckets: ArcSwap::default(),
+            qualifiers: Qualifiers::default(),
         }
     }
 
@@ -182,8 +184,15 @@ impl Pools {
     pub(super) fn set_buckets(&self, buckets: impl Iterator<Item = Bucket>) {
         let buckets: Buckets = buckets.map(|bucket| (bucket.id, bucket)).collect();
         if buckets != **self.buckets.load() {
+            for bucket in buckets.values() {
+                self.qualifiers.insert(bucket.id, bucket.qualifier);
+            }
             self.buckets.store(Arc::new(buckets));
         }
+    }
+
+    pub(super) fn qualifiers(&self) -> &Qualifiers {
+        &self.qualifiers
     }
 
     /// Returns the buckets of the current rules, unless those are `known`.

@@ -32,7 +32,6 @@ mod table;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::limit::pool::PoolKey;
 use crate::limit::{Counters, Lead, Now, RowKey, RowRef, UnixMillis};
 use crate::replica::ReplicaId;
 
@@ -226,16 +225,17 @@ impl Leases {
         message: LeaseMessage,
         now: Now,
     ) {
-        let pool = PoolKey {
-            rule: key.rule,
-            key: key.key,
-        };
         match message {
             LeaseMessage::PoolReport(report) => {
+                let pool = self.pools.receive_key(key);
                 self.handle_pool_report(known.counters, from, pool, &report, now);
             }
-            LeaseMessage::PoolGrant(grant) => self.handle_pool_grant(known.counters, pool, &grant, now),
+            LeaseMessage::PoolGrant(grant) => {
+                let pool = self.pools.receive_key(key);
+                self.handle_pool_grant(known.counters, pool, &grant, now);
+            }
             LeaseMessage::PoolRecall(recall) => {
+                let pool = self.pools.receive_key(key);
                 self.handle_pool_recall(known.counters, from, pool, recall, now);
             }
             LeaseMessage::Grant(grant) => {

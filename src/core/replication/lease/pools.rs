@@ -6,6 +6,7 @@ mod aliases;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use crate::limit::calendar::Qualifier;
 use crate::limit::pool::{PoolKey, PoolReport, SAVED_FROM, Shape};
 use crate::limit::{Counters, Now, RowKey, UnixMillis, Window};
 use crate::replication::codec::LeaseMessage;
@@ -19,7 +20,7 @@ use super::ledger::Cluster;
 use super::peers::WRITE_OFF_AFTER;
 use super::pool_holder::{PoolHolder, Trigger};
 use super::pool_ledger::{PoolCluster, PoolLedger};
-use super::saved_levels::{Saved, SavedLevels, registers};
+use super::saved_levels::{Arbiter, Saved, SavedLevels, registers};
 use super::standby::Standby;
 use super::table::Table;
 
@@ -36,11 +37,9 @@ const SAVED_STEP: Duration = Duration::from_millis(100);
 const LEVEL_PUSH_INTERVAL: Duration = Duration::from_millis(2);
 const LEVEL_PUSH_BURST: u32 = 32;
 
-/// Pools have no windows. Their messages carry this one.
-const NO_WINDOW: Window = Window {
-    start: UnixMillis(0),
-    end: UnixMillis(1_000),
-};
+/// Pools have no windows. Their messages carry one of this length, which starts at the [`Qualifier`] of the period. That is in
+/// 1970, so no node creates a row for it.
+const WINDOW_LENGTH: Duration = Duration::from_secs(1);
 
 /// The state of [`Leases`] for pools.
 #[derive(Default)]
@@ -87,6 +86,13 @@ impl PoolLeases {
     pub(super) fn forget(&mut self, node: OriginIndex) {
         self.ledgers.values_mut().for_each(|one| one.ledger.forget(node));
         self.standby.forget(node);
+    }
+
+    /// Returns the pool that a message for `row` refers to, and records the qualifier in its window.
+    pub(super) fn receive_key(&self, RowKey { rule, window, key }: RowKey) -> PoolKey {
+        let qualifier = u32::try_from(window.start.0).map_or(Qualifier::NONE, Qualifier);
+        self.levels.qualifiers().insert(rule, qualifier);
+        PoolKey { rule, key }
     }
 
     fn pause_implicit(&mut self, counters: &Counters, now: Now) {
@@ -137,8 +143,12 @@ impl Leases {
 
     /// Applies changed buckets, and sends the reports that have waited.
     pub(super) fn resume_pools(&mut self, counters: &Counters, now: Now) {
-        let is_arbiter = |key| self.peers.arbiter(key) == OWN;
-        if self.pools.levels.follow_limits(counters, is_arbiter, now.wall) {
+        let arbiter = |key| match self.peers.link(self.peers.arbiter(key)) {
+            None => Arbiter::Own,
+            Some(link) if link.is_legacy() => Arbiter::Legacy,
+            Some(_) => Arbiter::Peer,
+        };
+        if self.pools.levels.follow_limits(counters, arbiter, now.wall) {
             self.review_aliases(counters, now);
             // Their levels can be too recent or too high to have been saved.
             self.pools.unallocated.extend(self.pools.ledgers.keys());
@@ -318,7 +328,11 @@ impl Leases {
         message: LeaseMessage,
         now: Now,
     ) {
-        let window = NO_WINDOW;
+        let start = UnixMillis(self.pools.levels.qualifiers().of(rule).0.into());
+        let window = Window {
+            start,
+            end: start.plus(WINDOW_LENGTH),
+        };
         self.send(to, RowKey { rule, window, key }, message, now);
     }
 }

@@ -4,7 +4,7 @@
 //! apply a change at different times, so the arbiter reads, writes and converts registers by its own limits alone, whatever
 //! shape the holders report.
 
-use crate::limit::bucket::{BucketChange, BucketShapes};
+use crate::limit::bucket::{BucketChange, BucketShapes, Qualifiers};
 use crate::limit::pool::{Level, PoolKey, Shape};
 use crate::limit::register::Registers;
 use crate::limit::{Counters, KeyHash, SyncMode, UnixMillis};
@@ -22,6 +22,15 @@ pub(super) struct Saved {
     pub(super) full_at: UnixMillis,
 }
 
+/// The arbiter of a key.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Arbiter {
+    Own,
+    Peer,
+    /// A peer of version 0.3.0, which converts no registers.
+    Legacy,
+}
+
 impl Saved {
     /// Returns the level at `time`, in its own shape.
     pub(super) fn level(self, time: UnixMillis) -> Level {
@@ -34,7 +43,7 @@ impl SavedLevels {
     pub(super) fn follow_limits(
         &mut self,
         counters: &Counters,
-        is_arbiter: impl Fn(KeyHash) -> bool,
+        arbiter: impl Fn(KeyHash) -> Arbiter,
         now: UnixMillis,
     ) -> bool {
         let Some(next) = self.shapes.successor(counters, now) else {
@@ -43,12 +52,17 @@ impl SavedLevels {
         let has_changed = next.differs_from(&self.shapes);
         for BucketChange { from, to } in next.changes_since(&mut self.shapes, counters) {
             let ((previous, from), (key, to)) = (from, to);
-            if is_arbiter(key.key) {
-                let mut level = registers(counters, previous).level(from, now).converted(from, to);
-                if next.was_separate(key.rule) {
-                    level.lower_to(registers(counters, key).level(to, now));
+            let level = || registers(counters, previous).level(from, now).converted(from, to);
+            let target = registers(counters, key);
+            match arbiter(key.key) {
+                Arbiter::Own => target.override_level(to, level(), now),
+                // The register can date from an earlier use of this ID, or be in use already, so its level only falls.
+                Arbiter::Legacy if previous != key => {
+                    let mut level = level();
+                    level.lower_to(target.level(to, now));
+                    target.set_level(to, level, now);
                 }
-                registers(counters, key).override_level(to, level, now);
+                Arbiter::Legacy | Arbiter::Peer => {}
             }
         }
         self.shapes = next;
@@ -66,9 +80,8 @@ impl SavedLevels {
         self.shapes.current(key, counters, now)
     }
 
-    /// See [`BucketShapes::was_separate`].
-    pub(super) fn was_separate(&self, key: PoolKey) -> bool {
-        self.shapes.was_separate(key.rule)
+    pub(super) fn qualifiers(&self) -> &Qualifiers {
+        self.shapes.qualifiers()
     }
 
     pub(super) fn has_holds(&self, key: PoolKey) -> bool {
@@ -93,5 +106,44 @@ pub(super) fn registers(counters: &Counters, PoolKey { rule, key }: PoolKey) -> 
         rule,
         key,
         mode: SyncMode::Gossip,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limit::significance::Significance;
+    use crate::limit::{Limiter, Rule};
+
+    #[test]
+    fn under_a_legacy_arbiter_a_change_of_units_keeps_the_lower_level() {
+        let now = UnixMillis(1_800_000_000_000);
+        let rules = |rate| vec![Rule::new("r", [format!("{rate} burst 20").parse().unwrap()])];
+        for (spent_before, spent_after) in [(16, 4), (4, 16)] {
+            let limiter = Limiter::new(rules("144/day"), SyncMode::Gossip, Significance::default(), 1_024);
+            let (counters, mut levels) = (limiter.counters(), SavedLevels::default());
+            counters.pools().set_sharing(3, true);
+            levels.follow_limits(counters, |_| Arbiter::Legacy, now);
+            let save = |limit: &str, spent| {
+                let rule = &rules("1/day")[0];
+                let (rule, shape) = crate::limit::bucket::id_and_shape(rule, limit.parse().unwrap(), 20);
+                let mut level = Level::full_in(shape, 0, now);
+                level.spend(shape, spent);
+                let saved = registers(
+                    counters,
+                    PoolKey {
+                        rule,
+                        key: KeyHash(1),
+                    },
+                );
+                saved.set_level(shape, level, now);
+                (saved, shape)
+            };
+            save("144/day", spent_before);
+            limiter.set_rules(rules("6/hour"), now);
+            let (saved, shape) = save("6/hour", spent_after);
+            levels.follow_limits(counters, |_| Arbiter::Legacy, now);
+            assert_eq!(saved.level(shape, now).tokens(shape), 4);
+        }
     }
 }

@@ -26,16 +26,6 @@ impl PoolLeases {
         turns.retain(|key| self.ledger(*key).is_some_and(PoolLedger::awaits_refill));
     }
 
-    /// Returns whether the bucket of `key` would take longer to refill than that of `other`, at the latter's rate.
-    fn is_emptier(&self, key: PoolKey, other: PoolKey) -> bool {
-        self.ledger(key)
-            .zip(self.ledger(other))
-            .is_some_and(|(one, other)| {
-                let shape = other.shape();
-                one.level().converted(one.shape(), shape).full_at(shape) > other.level().full_at(shape)
-            })
-    }
-
     fn copy_bucket(&mut self, from: PoolKey, to: PoolKey) {
         let source = self.ledger(from).map(PoolLedger::bucket);
         if let Some((bucket, target)) = source.zip(self.ledgers.get_mut(&to)) {
@@ -95,8 +85,7 @@ impl Leases {
         }
     }
 
-    /// The limits of this node have changed. A ledger that becomes an alias passes its level to that of the new ID. If
-    /// the two were separate buckets, the lower level applies.
+    /// The limits of this node have changed. A ledger that becomes an alias passes its level to that of the new ID.
     pub(super) fn review_aliases(&mut self, counters: &Counters, now: Now) {
         for key in self.pools.ledgers.keys() {
             let Some(one) = self.pools.ledgers.get_mut(&key) else {
@@ -109,9 +98,7 @@ impl Leases {
             match alias_of {
                 Some(own) if !was_alias => {
                     self.open_ledger(counters, own, now.wall, now);
-                    if !self.pools.levels.was_separate(own.0) || self.pools.is_emptier(key, own.0) {
-                        self.pools.copy_bucket(key, own.0);
-                    }
+                    self.pools.copy_bucket(key, own.0);
                 }
                 // Its register has just been converted.
                 None if was_alias => one.saved = self.pools.levels.read(counters, key, shape, now.wall),
