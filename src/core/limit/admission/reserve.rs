@@ -57,7 +57,7 @@ impl LeasePlace {
             if rows
                 .iter()
                 .zip(unused)
-                .all(|(short, unused)| waiting.is_covered(short.row, unused))
+                .all(|(short, unused)| waiting.is_covered(short, unused))
             {
                 return Poll::Ready(None);
             }

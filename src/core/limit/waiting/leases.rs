@@ -131,14 +131,19 @@ impl Waiting<'_> {
         }
     }
 
-    /// Returns whether the `unused` hits of the lease of `row` suffice for it and the requests in front of it.
-    pub(in crate::limit) fn is_covered(&self, row: RowRef, unused: u64) -> bool {
-        let (shard, mut hits) = (self.room.shard(row), 0);
-        let mut covered = waiters(&shard, row).take_while(|waiter| {
-            hits += waiter.hits;
-            hits <= unused
-        });
-        covered.any(|waiter| waiter.arrival == self.arrival)
+    /// Returns whether the `unused` hits of a lease suffice for it after the requests in front of it. It passes those that do
+    /// not fit, as in [`WaitingRoom::demand`]. Otherwise the arbiter would wait for it to spend hits that it does not take.
+    pub(in crate::limit) fn is_covered(&self, short: &Short, mut unused: u64) -> bool {
+        for waiter in waiters(&self.room.shard(short.row), short.row) {
+            if unused < short.hits {
+                break;
+            }
+            if waiter.arrival == self.arrival {
+                return true;
+            }
+            unused = unused.checked_sub(waiter.hits).unwrap_or(unused);
+        }
+        false
     }
 
     /// Marks the request as being decided, or as waiting again.
