@@ -35,7 +35,11 @@ impl Shape {
 
     /// Returns the time in which an empty bucket fills.
     pub(crate) fn fill_time(self) -> Duration {
-        self.time_for(self.units(self.capacity))
+        self.refill_time(self.capacity)
+    }
+
+    pub(crate) fn refill_time(self, tokens: u64) -> Duration {
+        self.time_for(self.units(tokens))
     }
 
     /// A level is kept in units of which a token has `period_millis`, so that each millisecond adds exactly `rate`.

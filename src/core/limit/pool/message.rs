@@ -25,7 +25,7 @@ pub(crate) struct PoolReport {
     pub(crate) unused: u64,
     /// The highest [`PoolGrant::granted`] that it has received in this term.
     pub(crate) granted: u64,
-    /// The cost of all waiting requests, and of the first.
+    /// The cost of all waiting requests, and of the next: the first in the rule's queue, or else the cheapest.
     pub(crate) wanted: u64,
     pub(crate) next_cost: u64,
     /// Its estimate of the time until the bucket is full.

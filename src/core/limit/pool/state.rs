@@ -237,8 +237,14 @@ impl Pool {
         now: UnixMillis,
     ) -> bool {
         let patience = queue.map_or(Duration::ZERO, |queue| queue.wait) + sharing.round_trip;
+        // The arbiter may deny the requests ahead, and still have tokens for a cheaper one.
+        let wait = if self.waiters.differs_from(cost) && self.is_first_undecided(sharing) {
+            self.level.wait_for(self.shape, cost)
+        } else {
+            self.retry_after(cost)
+        };
         let is_hopeless = cost > self.shape.capacity
-            || self.shape.is_bucket() && self.knows_level(sharing, now) && self.retry_after(cost) > patience;
+            || self.shape.is_bucket() && self.knows_level(sharing, now) && wait > patience;
         let has_room = match queue {
             // Requests that the pool has room for only wait for the arbiter's answer.
             Some(queue) => {
@@ -254,10 +260,17 @@ impl Pool {
             ticket,
             cost,
             is_queued: queue.is_some(),
+            deadline: now.plus(patience),
             waker: None,
         });
         self.report_demand(sharing);
         true
+    }
+
+    /// Returns whether the first request waits for the arbiter's decision, and not for the refill.
+    fn is_first_undecided(&self, sharing: Sharing) -> bool {
+        let first = self.waiters.first().filter(|_| sharing.is_shared());
+        first.is_some_and(|first| self.waiters.queued() == 0 || first.cost <= self.available(sharing))
     }
 
     pub(super) fn poll(&mut self, ticket: u64, waker: &Waker, sharing: Sharing, now: UnixMillis) -> Progress {

@@ -4,6 +4,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::hash::{Hash, Hasher};
 use std::task::Waker;
 
+use crate::limit::time::UnixMillis;
+
 /// See the module. A request that is neither waiting nor denied has been served.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Waiters {
@@ -21,6 +23,8 @@ pub(super) struct Waiter {
     pub(super) cost: u64,
     /// It waits in the rule's queue, and is not denied when the pool is exhausted.
     pub(super) is_queued: bool,
+    /// The end of its time in that queue.
+    pub(super) deadline: UnixMillis,
     pub(super) waker: Option<Waker>,
 }
 
@@ -30,7 +34,7 @@ impl Waiter {
     }
 }
 
-/// The model check compares the states of pools. A ticket determines the cost and the waker.
+/// The model check compares the states of pools. A ticket determines the other fields.
 impl PartialEq for Waiter {
     fn eq(&self, other: &Self) -> bool {
         (self.ticket, self.is_queued) == (other.ticket, other.is_queued)
@@ -59,6 +63,17 @@ impl Waiters {
         self.cost
     }
 
+    /// Returns the smallest grant that serves a request. Only the rule's queue is served strictly in order.
+    pub(super) fn next_cost(&self) -> u64 {
+        let mut costs = self.waiting.iter().map(|waiter| waiter.cost);
+        let cost = if self.has_mixed_costs && self.queued == 0 {
+            costs.min()
+        } else {
+            costs.next()
+        };
+        cost.unwrap_or(0)
+    }
+
     pub(super) fn queued(&self) -> usize {
         self.queued
     }
@@ -67,9 +82,14 @@ impl Waiters {
         self.has_mixed_costs
     }
 
-    pub(super) fn push(&mut self, waiter: Waiter) {
+    /// Returns whether a waiting request may have another cost.
+    pub(super) fn differs_from(&self, cost: u64) -> bool {
         let last = self.waiting.back();
-        self.has_mixed_costs = last.is_some_and(|last| self.has_mixed_costs || last.cost != waiter.cost);
+        last.is_some_and(|last| self.has_mixed_costs || last.cost != cost)
+    }
+
+    pub(super) fn push(&mut self, waiter: Waiter) {
+        self.has_mixed_costs = self.differs_from(waiter.cost);
         self.cost += waiter.cost;
         self.queued += usize::from(waiter.is_queued);
         self.waiting.push_back(waiter);
@@ -96,6 +116,23 @@ impl Waiters {
         self.queued -= usize::from(waiter.is_queued);
         waiter.wake();
         Some(waiter)
+    }
+
+    /// Removes and wakes the requests before `ticket` that are not queued and fit `amount` together. Returns their cost.
+    pub(super) fn remove_fitting(&mut self, ticket: u64, amount: u64) -> u64 {
+        let mut cost = 0;
+        if self.has_mixed_costs && amount > 0 && self.queued < self.waiting.len() {
+            self.waiting.retain(|waiter| {
+                let fits = waiter.ticket < ticket && !waiter.is_queued && waiter.cost <= amount - cost;
+                if fits {
+                    cost += waiter.cost;
+                    waiter.wake();
+                }
+                !fits
+            });
+        }
+        self.cost -= cost;
+        cost
     }
 
     pub(super) fn wake_first(&self) {
@@ -128,6 +165,16 @@ impl Waiters {
             };
             is_denied
         });
+    }
+
+    /// Denies the queued requests that are late, if the first one is. Returns whether it was.
+    pub(super) fn deny_late(&mut self, is_late: impl Fn(&Waiter) -> bool) -> bool {
+        let is_denied = |waiter: &Waiter| waiter.is_queued && is_late(waiter);
+        let is_blocked = self.first().is_some_and(is_denied);
+        if is_blocked {
+            self.deny_where(is_denied);
+        }
+        is_blocked
     }
 
     fn deny_where(&mut self, mut is_denied: impl FnMut(&Waiter) -> bool) {

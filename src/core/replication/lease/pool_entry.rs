@@ -1,4 +1,7 @@
 //! One node in the ledger of a pool: its last report, and the grants that follow it. Pure.
+//!
+//! A report has only one cost and the sum. If the costs differ, a grant can end within a request, and the node returns
+//! the remainder. Such a grant is tentative if the bucket cannot refill it quickly: it stays in the level, like a lease.
 
 use std::time::Duration;
 
@@ -13,6 +16,14 @@ pub(super) struct Entry {
     pub(super) report: PoolReport,
     pub(super) granted: u64,
     pub(super) charged: i64,
+    /// The part of the last grant that the node may return, until it has reported that grant.
+    tentative: u64,
+    /// The largest reported cost since the node last had no grant in transit.
+    largest_cost: u64,
+    /// In that time, it got a partial grant or a denial, or returned tokens. Later grants may not match its requests.
+    is_unaligned: bool,
+    /// The node returns the remainder of the last grant within this time. Zero if it may keep that grant.
+    return_time: Duration,
     /// The unmet demand that preceded the current round, and the report that it was in.
     pub(super) overdue: u64,
     pub(super) overdue_serial: u64,
@@ -37,6 +48,10 @@ impl Entry {
             report: PoolReport::default(),
             granted: 0,
             charged: 0,
+            tentative: 0,
+            largest_cost: 0,
+            is_unaligned: false,
+            return_time: Duration::ZERO,
             overdue: 0,
             overdue_serial: 0,
             denied_before: 0,
@@ -49,6 +64,21 @@ impl Entry {
         }
     }
 
+    /// Replaces the report with a newer one.
+    pub(super) fn set_report(&mut self, report: &PoolReport) {
+        let received = report.granted.saturating_sub(self.report.granted);
+        let spent = u64::try_from(report.used.wrapping_sub(self.report.used)).unwrap_or(0);
+        self.is_unaligned |= report.has_mixed_costs && spent < received;
+        self.report = *report;
+        self.granted = self.granted.max(report.granted);
+        if self.in_transit() == 0 {
+            (self.largest_cost, self.is_unaligned) = (0, false);
+        }
+        self.largest_cost = self.largest_cost.max(report.next_cost);
+        self.tentative = self.tentative.min(self.in_transit());
+        self.overdue = self.overdue.min(self.unmet());
+    }
+
     /// Returns the grants that the node had not received when it reported.
     fn in_transit(&self) -> u64 {
         self.granted - self.report.granted
@@ -56,7 +86,7 @@ impl Entry {
 
     /// Returns the part of those that waiting requests will use.
     fn covered(&self) -> u64 {
-        let (in_transit, report) = (self.in_transit(), &self.report);
+        let (in_transit, report) = (self.in_transit().saturating_sub(self.tentative), &self.report);
         if in_transit < report.next_cost {
             // The node returns a part of a cost, so the next grant must be whole.
             0
@@ -67,6 +97,22 @@ impl Entry {
         }
     }
 
+    /// Returns the part of the grants in transit that has left the bucket. A small remainder is included: as a lease, it would
+    /// keep a small bucket full, which discards the refill.
+    fn prepaid(&self) -> u64 {
+        let tokens = self.in_transit().saturating_sub(self.tentative);
+        if self.is_unaligned && self.refills_quickly(tokens) {
+            tokens
+        } else {
+            self.covered()
+        }
+    }
+
+    fn refills_quickly(&self, tokens: u64) -> bool {
+        let shape = self.report.shape;
+        shape.is_bucket() && shape.refill_time(tokens) <= self.return_time
+    }
+
     pub(super) fn unmet(&self) -> u64 {
         self.report.wanted - self.covered()
     }
@@ -74,7 +120,7 @@ impl Entry {
     pub(super) fn unused(&self) -> u64 {
         self.report
             .unused
-            .saturating_add(self.in_transit() - self.covered())
+            .saturating_add(self.in_transit() - self.prepaid())
     }
 
     pub(super) fn held(&self, shape: Shape) -> u64 {
@@ -84,31 +130,67 @@ impl Entry {
         u64::try_from(self.report.used).unwrap_or(0) + self.covered()
     }
 
-    /// Returns whether the cost of the next request is known. If not, the node reports again after the grant.
+    pub(super) fn has_tentative_grant(&self) -> bool {
+        self.tentative > 0
+    }
+
+    /// Returns whether requests are known to wait. After a tentative grant, the node must report again.
     pub(super) fn is_servable(&self) -> bool {
-        self.unmet() > 0 && (!self.report.has_mixed_costs || self.in_transit() == 0)
+        self.unmet() >= self.smallest_grant() && !self.has_tentative_grant()
     }
 
     pub(super) fn needs_decision(&self) -> bool {
         self.report.needs_decision && self.is_servable()
     }
 
-    /// Returns the part of `wanted` to grant in one turn of `nodes`: whole requests, and at least one if it fits `free`.
+    /// Returns the smallest useful grant. If the next request is unknown, the grant must fit any of them.
+    pub(super) fn smallest_grant(&self) -> u64 {
+        let cost = if self.report.has_mixed_costs && self.is_unaligned {
+            self.largest_cost
+        } else {
+            self.report.next_cost.min(self.unmet())
+        };
+        cost.max(1)
+    }
+
+    /// Returns the part of `wanted` to grant in one turn of `nodes`: at least one request if it fits `free`, and whole requests
+    /// if their costs are known.
     pub(super) fn share(&self, wanted: u64, free: u64, nodes: u64) -> u64 {
-        let cost = self.report.next_cost.max(1);
-        let fair = free / nodes;
-        if wanted <= fair {
+        let (cost, fair) = (self.smallest_grant(), free / nodes);
+        if !self.is_servable() {
+            0
+        } else if wanted <= fair {
             wanted
-        } else if !self.is_servable() || cost > free {
+        } else if cost > free {
             0
         } else if self.report.has_mixed_costs {
-            cost.min(wanted)
+            fair.max(cost).min(wanted)
         } else {
             (fair - fair % cost).max(cost).min(wanted)
         }
     }
 
-    pub(super) fn grant(&mut self, amount: u64, level: &mut Level, shape: Shape) {
+    /// Grants `amount` to waiting requests. The node returns a remainder within `return_time`.
+    pub(super) fn serve(&mut self, amount: u64, return_time: Duration, level: &mut Level, shape: Shape) {
+        self.return_time = return_time;
+        if self.report.has_mixed_costs && amount < self.unmet() {
+            self.is_unaligned = true;
+            let first = self.report.next_cost.saturating_sub(self.in_transit());
+            let uncertain = amount.saturating_sub(first);
+            if !self.refills_quickly(uncertain) {
+                self.tentative = uncertain;
+            }
+        }
+        self.grant(amount, level, shape);
+    }
+
+    /// Adds `amount` to the lease that the node may keep.
+    pub(super) fn top_up(&mut self, amount: u64, level: &mut Level, shape: Shape) {
+        self.return_time = Duration::ZERO;
+        self.grant(amount, level, shape);
+    }
+
+    fn grant(&mut self, amount: u64, level: &mut Level, shape: Shape) {
         self.granted = self.granted.saturating_add(amount);
         self.overdue = self.overdue.saturating_sub(amount);
         self.needs_answer = true;
@@ -117,7 +199,7 @@ impl Entry {
 
     /// Takes from the bucket the tokens that the node has spent or is about to, or returns those that it did not.
     pub(super) fn settle(&mut self, level: &mut Level, shape: Shape) {
-        let charged = self.report.used.wrapping_add(self.covered().cast_signed());
+        let charged = self.report.used.wrapping_add(self.prepaid().cast_signed());
         level.spend(shape, charged.wrapping_sub(self.charged));
         self.charged = charged;
     }
@@ -128,6 +210,7 @@ impl Entry {
             return;
         }
         (self.denied_before, self.needs_answer) = (serial, true);
+        self.is_unaligned |= self.report.has_mixed_costs;
         if !self.report.has_queued {
             self.report.wanted -= amount.min(self.unmet());
         }

@@ -207,9 +207,7 @@ impl PoolLedger {
         if is_new_term {
             (entry.granted, entry.charged, entry.overdue) = (0, report.charged, 0);
         }
-        entry.report = *report;
-        entry.granted = entry.granted.max(report.granted);
-        entry.overdue = entry.overdue.min(entry.unmet());
+        entry.set_report(report);
         (entry.needs_answer, entry.is_closed) = (report.term > 0, false);
         (entry.reported_at, entry.is_quiet) = (now.monotonic, false);
         // Tokens that were spent a while ago have partly been refilled.
@@ -269,7 +267,9 @@ impl PoolLedger {
         if is_round_over {
             // A recall can overtake a grant, whose tokens the next round returns.
             let has_all_tokens = self.shape.is_bucket() && !self.has_unused(view.cluster);
-            let is_conclusive = (self.has_recalled || has_all_tokens) && !self.has_unknown(view.cluster);
+            let is_conclusive = (self.has_recalled || has_all_tokens)
+                && !self.has_unknown(view.cluster)
+                && !self.has_tentative_grant(view.cluster);
             self.has_recalled = true;
             for entry in &mut self.entries {
                 let overdue = std::mem::take(&mut entry.overdue);
@@ -421,7 +421,7 @@ impl PoolLedger {
                 let amount = entry.share(wanted, *free, nodes);
                 if amount > 0 {
                     *free -= amount;
-                    entry.grant(amount, &mut self.level, charging);
+                    entry.serve(amount, (cluster.retry_interval)(node), &mut self.level, charging);
                     self.queue.remove(skipped);
                     self.queue.push_back(node);
                 } else if !is_overdue && entry.report.has_queued && entry.is_servable() {
@@ -451,6 +451,11 @@ impl PoolLedger {
 
     fn has_unused(&self, cluster: Cluster<'_>) -> bool {
         prompt(cluster).any(|node| self.unused_of(node, cluster) > 0)
+    }
+
+    fn has_tentative_grant(&self, cluster: Cluster<'_>) -> bool {
+        let mut entries = self.entries.iter();
+        entries.any(|entry| entry.has_tentative_grant() && is_prompt(cluster, entry.node))
     }
 
     fn wants_round(&self, cluster: Cluster<'_>, is_overcommitted: bool, now: Duration) -> bool {
@@ -533,14 +538,19 @@ impl PoolLedger {
     }
 
     /// Tells the nodes about a refund that has outdated their level. A successor would adopt that level, and lose the tokens.
+    /// Queues also learn of a lower level, so that they deny the requests that can no longer be served in time.
     fn correct_levels(&mut self) {
         if self.shape.is_bucket() {
-            let outdated_from = self.level.full_at(self.shape).plus(SAVED_FROM);
+            let full_at = self.level.full_at(self.shape);
             let open = self
                 .entries
                 .iter_mut()
                 .filter(|entry| !entry.is_closed && entry.report.term > 0);
-            open.for_each(|entry| entry.needs_answer |= entry.full_at > outdated_from);
+            for entry in open {
+                let is_queued = entry.report.has_queued && entry.unmet() > 0;
+                entry.needs_answer |= entry.full_at > full_at.plus(SAVED_FROM)
+                    || is_queued && full_at > entry.full_at.plus(SAVED_FROM);
+            }
         }
     }
 
@@ -554,7 +564,7 @@ impl PoolLedger {
             let lacking = implicit.saturating_sub(entry.unused());
             if may_keep && lacking <= free {
                 free -= lacking;
-                entry.grant(lacking, &mut self.level, charging);
+                entry.top_up(lacking, &mut self.level, charging);
             }
             entry.needs_answer = false;
             if shape.is_bucket() {
@@ -586,7 +596,7 @@ impl PoolLedger {
         };
         let other = if self.shape.is_bucket() {
             self.first_queued().filter(|_| !view.must_yield).map(|first| {
-                let tokens = self.leased(view).saturating_add(first.report.next_cost);
+                let tokens = self.leased(view).saturating_add(first.smallest_grant());
                 now + self
                     .level
                     .wait_for(self.granting_shape(), tokens)

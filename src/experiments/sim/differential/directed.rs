@@ -10,7 +10,7 @@ use super::scenario::{Arrival, Fault, MS, Role, SECOND, START, Scenario, named, 
 
 impl Arrival {
     /// Returns a failing request of client 0 on node 0, with a cost of 1.
-    fn new(at: Duration, role: Role, lasts: Duration) -> Self {
+    pub(super) fn new(at: Duration, role: Role, lasts: Duration) -> Self {
         Self {
             at,
             node: 0,

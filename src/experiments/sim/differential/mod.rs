@@ -5,6 +5,7 @@
 //! `WEIR_SCENARIO_CLIENT=N` prints the decisions and lease messages of one client.
 
 mod check;
+mod costs;
 mod directed;
 mod run;
 mod scenario;
@@ -18,7 +19,7 @@ use self::scenario::{Fault, MS, SECOND, Scenario};
 /// The seeds of an ordinary test run.
 const SEEDS: Range<u64> = 0..56;
 /// Further seeds of that run, for faults that are rare.
-const RARE_SEEDS: [u64; 25] = [
+const RARE_SEEDS: [u64; 26] = [
     1_290,   // late grants on a slow node
     2_088,   // a timeout in a new window
     11_154,  // partial grants
@@ -44,6 +45,7 @@ const RARE_SEEDS: [u64; 25] = [
     850_105, // a lease that the ledger of another ID restores
     890_478, // a successor that notices the stall of an arbiter last
     893_835, // a client that is banned only on a single node
+    921_526, // a queue of requests with different costs
 ];
 
 fn seeds() -> Range<u64> {

@@ -105,6 +105,23 @@ impl Role {
 
 impl Scenario {
     pub(super) fn generate(seed: u64) -> Self {
+        Self::generate_with(seed, |_| {})
+    }
+
+    /// Like [`Scenario::generate`], but each request of the heavy client has its own cost.
+    pub(super) fn generate_with_mixed_costs(seed: u64) -> Self {
+        Self::generate_with(seed, |scenario| {
+            let rng = &mut SmallRng::seed_from_u64(!seed);
+            let most = u32::try_from(scenario.allowance(1).min(pick(rng, &[2, 3, 5, 10]))).unwrap();
+            let is_heavy = |arrival: &&mut Arrival| arrival.role == Role::Heavy;
+            for arrival in scenario.arrivals.iter_mut().filter(is_heavy) {
+                arrival.cost = rng.random_range(1..=most);
+            }
+        })
+    }
+
+    /// Calls `adjust` before it sizes the shared limit.
+    fn generate_with(seed: u64, adjust: impl FnOnce(&mut Self)) -> Self {
         let rng = &mut SmallRng::seed_from_u64(seed);
         let fault = FAULTS[usize::try_from(seed).unwrap() % FAULTS.len()];
         let nodes = pick(rng, &[3, 3, 3, 4, 4, 5, 5, 8, 10, 10, 17, 40]);
@@ -136,6 +153,7 @@ impl Scenario {
             is_arbiter_slow: false,
         };
         scenario.add_clients(rng);
+        adjust(&mut scenario);
         if fault == Fault::Stall {
             scenario.stagger(&mut SmallRng::seed_from_u64(!seed));
         }

@@ -6,6 +6,7 @@ use super::{Pool, Sharing, Urgency};
 use crate::limit::lease;
 use crate::limit::pool::level::{Level, Shape};
 use crate::limit::pool::message::{PoolGrant, PoolReport};
+use crate::limit::pool::waiters::Waiter;
 use crate::limit::time::UnixMillis;
 
 /// An idle node asks to return to its implicit lease at most this often while the pool stays exhausted.
@@ -141,7 +142,7 @@ impl Pool {
             unused,
             granted,
             wanted: self.waiters.cost(),
-            next_cost: self.waiters.first().map_or(0, |first| first.cost),
+            next_cost: self.waiters.next_cost(),
             nanos_to_full: self.own_level().unwrap_or_default().nanos_to_full(self.shape),
             idle_millis: now.0.saturating_sub(self.spent_at.0).min(1_000),
             has_mixed_costs: has_waiters && self.waiters.has_mixed_costs(),
@@ -195,21 +196,22 @@ impl Pool {
             || self.shape.is_bucket() && lease::implicit(self.shape.capacity, sharing.nodes) == 0;
         let is_closed = (grant.is_closed || needs_no_lease) && grant.serial == account.sent;
         let unreported = self.unreported;
+        self.serve_reported(grant.serial, sharing, now);
         if sharing.is_grant_late && self.shape.is_bucket() {
-            self.serve_before(grant.serial, sharing, now);
             self.discard_prepaid(grant.charged, sharing);
         }
         self.serve(sharing, now);
         // The arbiter has accounted for the requests that were served.
         self.unreported = unreported;
-        let has_denied = self.waiters.deny(grant.denied_before, grant.available);
-        if has_denied {
-            self.serve(sharing, now);
-        }
+        let mut has_denied = self.waiters.deny(grant.denied_before, grant.available);
         if is_newest {
             self.is_level_saved = false;
             self.level = Level::full_in(self.shape, grant.nanos_to_full, now);
             self.level.spend(self.shape, self.uncharged());
+            has_denied |= self.deny_hopeless(now);
+        }
+        if has_denied {
+            self.serve(sharing, now);
         }
         if self.shape.is_bucket() && self.uncharged() != 0 {
             self.report_by(Urgency::NextTick);
@@ -230,6 +232,28 @@ impl Pool {
             (self.account, self.others) = (None, 0);
         }
         true
+    }
+
+    /// Serves the requests of the report `serial`. Outside the rule's queue, cheap requests pass one that does not fit.
+    fn serve_reported(&mut self, serial: u64, sharing: Sharing, now: UnixMillis) {
+        self.serve_before(serial, sharing, now);
+        let unused = self.open(sharing).unused;
+        let cost = self.waiters.remove_fitting(serial, unused);
+        if cost > 0 {
+            self.open(sharing).consume(cost);
+            self.spend(cost, sharing, now);
+        }
+    }
+
+    /// Denies the queued requests that the bucket cannot serve in time. They would block cheaper ones on all nodes until then.
+    fn deny_hopeless(&mut self, now: UnixMillis) -> bool {
+        let is_late =
+            |waiter: &Waiter| self.level.wait_for(self.shape, waiter.cost) > waiter.deadline.since(now);
+        let has_denied = self.shape.is_bucket() && self.waiters.deny_late(is_late);
+        if has_denied {
+            self.report_by(Urgency::Now);
+        }
+        has_denied
     }
 
     /// Discards the tokens that were `charged` for requests which have stopped waiting. The bucket has refilled since, so

@@ -1,0 +1,88 @@
+//! Requests with different costs. An arbiter knows only one cost and the sum of those that wait on a node.
+
+use std::time::Duration;
+
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+
+use super::run::{self, Run};
+use super::scenario::{Arrival, Fault, MS, Role, SECOND, START, Scenario, named, pick};
+use super::{assert_like_one_node, assert_like_one_node_and, seeds};
+
+/// Returns a scenario without a fault in which one client sends a request at each of `times`, to one node or to all.
+fn scenario(seed: u64, limits: &[String], costs: &[u32], times: impl Iterator<Item = Duration>) -> Scenario {
+    let rng = &mut SmallRng::seed_from_u64(seed);
+    let mut scenario = Scenario::of_arbiter(seed, Fault::None, &limits[0], &[]);
+    scenario.rules = vec![named(rng, limits)];
+    scenario.nodes = pick(rng, &[3, 3, 5, 10]);
+    scenario.round_trip = pick(rng, &[1, 4, 10, 40]) * MS;
+    let node = pick(rng, &[None, None, Some(1)]);
+    for at in times {
+        let request = Arrival {
+            cost: pick(rng, costs),
+            ..Arrival::new(START + at, Role::Returning, MS)
+        };
+        scenario.add(rng, request, 1, node);
+    }
+    scenario
+}
+
+fn admitted_hits(run: &Run) -> u32 {
+    let admitted = run.answers.iter().filter(|answer| answer.is_admitted());
+    admitted.map(|answer| answer.request.cost).sum()
+}
+
+#[test]
+fn generated_scenarios_limit_like_one_node() {
+    // With seed 246, a request fits the lease of a window behind one that does not.
+    assert_like_one_node(seeds().chain([246]).map(Scenario::generate_with_mixed_costs));
+}
+
+#[test]
+fn a_burst_is_decided_promptly_and_leaves_no_tokens_for_a_denied_request() {
+    const BURST: u32 = 200;
+    let scenarios = seeds().map(|seed| {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let costs = pick::<&[u32]>(rng, &[&[1, 2], &[1, 2, 3, 5, 8], &[1, 1, 1, 50], &[1, 7, 190]]);
+        let times = std::iter::repeat_n(Duration::ZERO, rng.random_range(5..300));
+        let mut limits = vec![format!("10/hour burst {BURST}")];
+        limits.extend(rng.random_bool(0.3).then(|| "queue 500 for 300ms".to_owned()));
+        scenario(seed, &limits, costs, times)
+    });
+    assert_like_one_node_and(scenarios, |scenario, cluster| {
+        let left = BURST - admitted_hits(cluster);
+        let mut denied = cluster.answers.iter().filter(|answer| !answer.is_admitted());
+        assert!(
+            denied.all(|answer| answer.request.cost > left),
+            "seed {}: {left} left: {scenario}",
+            scenario.seed
+        );
+    });
+}
+
+#[test]
+fn a_bucket_under_overload_admits_its_rate() {
+    let scenarios = seeds().map(|seed| {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let (rate, burst) = (pick(rng, &[50, 300, 700]), pick(rng, &[5, 20, 100]));
+        let mut limits = vec![format!("{rate}/second burst {burst}")];
+        limits.extend(rng.random_bool(0.5).then(|| "queue 500 for 300ms".to_owned()));
+        let costs = pick::<&[u32]>(rng, &[&[1, 2], &[1, 2, 3, 4, 5], &[1, 1, 1, 5]]);
+        scenario(
+            seed,
+            &limits,
+            costs,
+            (0..5 * rate).map(|step| SECOND * step / rate),
+        )
+    });
+    assert_like_one_node_and(scenarios, |scenario, cluster| {
+        let (hits, expected) = (admitted_hits(cluster), admitted_hits(&run::play(scenario, 1)));
+        // The bounds of docs/reliability.md: a bucket that holds only one expensive request discards some returned tokens.
+        let percent = if scenario.allowance(5) == 1 { 85 } else { 95 };
+        assert!(
+            100 * hits >= percent * expected,
+            "seed {}: {hits} of {expected}: {scenario}",
+            scenario.seed
+        );
+    });
+}
