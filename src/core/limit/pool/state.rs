@@ -238,13 +238,15 @@ impl Pool {
     ) -> bool {
         let patience = queue.map_or(Duration::ZERO, |queue| queue.wait) + sharing.round_trip;
         // The arbiter may deny the requests ahead, and still have tokens for a cheaper one.
-        let wait = if self.waiters.differs_from(cost) && self.is_first_undecided(sharing) {
-            self.level.wait_for(self.shape, cost)
-        } else {
-            self.retry_after(cost)
+        let wait = || {
+            if self.waiters.differs_from(cost) && self.is_first_undecided(sharing) {
+                self.level.wait_for(self.shape, cost)
+            } else {
+                self.retry_after(cost)
+            }
         };
         let is_hopeless = cost > self.shape.capacity
-            || self.shape.is_bucket() && self.knows_level(sharing, now) && wait > patience;
+            || self.shape.is_bucket() && self.knows_level(sharing, now) && wait() > patience;
         let has_room = match queue {
             // Requests that the pool has room for only wait for the arbiter's answer.
             Some(queue) => {

@@ -84,9 +84,14 @@ impl Entry {
         self.granted - self.report.granted
     }
 
+    /// Returns the grants in transit that are not tentative.
+    fn firm_in_transit(&self) -> u64 {
+        self.in_transit().saturating_sub(self.tentative)
+    }
+
     /// Returns the part of those that waiting requests will use.
     fn covered(&self) -> u64 {
-        let (in_transit, report) = (self.in_transit().saturating_sub(self.tentative), &self.report);
+        let (in_transit, report) = (self.firm_in_transit(), &self.report);
         if in_transit < report.next_cost {
             // The node returns a part of a cost, so the next grant must be whole.
             0
@@ -100,7 +105,7 @@ impl Entry {
     /// Returns the part of the grants in transit that has left the bucket. A small remainder is included: as a lease, it would
     /// keep a small bucket full, which discards the refill.
     fn prepaid(&self) -> u64 {
-        let tokens = self.in_transit().saturating_sub(self.tentative);
+        let tokens = self.firm_in_transit();
         if self.is_unaligned && self.refills_quickly(tokens) {
             tokens
         } else {
