@@ -1,28 +1,25 @@
 //! The arbiter's side of one token bucket or concurrency limit. Pure.
 //!
 //! It runs the single-node algorithm. Invariant: it grants only what is left after the leases of all nodes, and a node
-//! without an entry counts with an implicit lease. Before it denies, it recalls those leases in a round.
-//!
-//! Slots can be released at any time, so a denial needs a round that began after the request arrived. In the first round
-//! of a busy period a client can finish on one node and reuse a leased slot of another, and be counted twice. From then on
-//! nodes return every slot, so later rounds are conclusive.
+//! without an entry counts with an implicit lease. Before it denies, it recalls those leases in a round (`rounds`).
+
+mod rounds;
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::limit::pool::{Level, PoolGrant, PoolRecall, PoolReport, SAVED_FROM, Shape};
+use crate::limit::pool::{Level, PoolGrant, PoolReport, SAVED_FROM, Shape};
 use crate::limit::{Now, lease};
 use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
 
+use self::rounds::Round;
 use super::ledger::Cluster;
 use super::peers::are_several;
 use super::pool_entry::Entry;
 
 /// Nodes return unused slots and tokens for this long after a request last had to wait for them.
 const CONTENTION_LASTS: Duration = Duration::from_secs(1);
-/// Bounds the messages that a flood of denied requests causes on a fast network.
-const ROUND_INTERVAL: Duration = Duration::from_millis(4);
 /// The holders of an idle concurrency limit are polled this often, in case they have moved to another arbiter.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -59,14 +56,6 @@ pub(super) struct PoolLedger {
     restored_at: Duration,
     shared_restored_at: Duration,
     audit_at: Duration,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Round {
-    id: u64,
-    pending: Vec<OriginIndex>,
-    attempts: u32,
-    retry_at: Duration,
 }
 
 /// The state that the ledgers of one bucket share.
@@ -265,21 +254,7 @@ impl PoolLedger {
         }
         let is_contended = now.monotonic < self.contended_until;
         if is_round_over {
-            // A recall can overtake a grant, whose tokens the next round returns.
-            let has_all_tokens = self.shape.is_bucket() && !self.has_unused(view.cluster);
-            let is_conclusive = (self.has_recalled || has_all_tokens)
-                && !self.has_unknown(view.cluster)
-                && !self.has_tentative_grant(view.cluster);
-            self.has_recalled = true;
-            for entry in &mut self.entries {
-                let overdue = std::mem::take(&mut entry.overdue);
-                if is_conclusive {
-                    entry.deny(overdue, entry.overdue_serial);
-                }
-            }
-            if !is_conclusive {
-                self.next_round_at = now.monotonic;
-            }
+            self.end_round(view.cluster, now.monotonic);
         }
         self.has_recalled &= is_contended;
         self.deny_without_round(view.cluster);
@@ -307,14 +282,6 @@ impl PoolLedger {
                 now >= entry.reported_at + QUIET_AFTER || entry.reported_at < self.shared_restored_at;
             entry.is_quiet = is_old && is_prompt(cluster, entry.node);
         }
-    }
-
-    /// Returns whether requests that cannot queue wait for a round. They must not get the tokens that arrive meanwhile, so the
-    /// refill is postponed.
-    fn is_deciding(&self) -> bool {
-        self.round.is_some()
-            && self.entries.iter().any(|entry| entry.overdue > 0)
-            && self.entries.iter().all(|entry| !entry.report.has_queued)
     }
 
     /// Returns the cost of the requests in the rule's queues.
@@ -435,108 +402,6 @@ impl PoolLedger {
         }
     }
 
-    /// Denies the requests for tokens that no recall can serve.
-    fn deny_without_round(&mut self, cluster: Cluster<'_>) {
-        if !self.shape.is_bucket() || self.queue.is_empty() {
-            return;
-        }
-        let tokens = self.level.tokens(self.granting_shape());
-        let has_holders = self.has_unused(cluster) || self.has_unknown(cluster);
-        for entry in &mut self.entries {
-            if !has_holders || tokens < entry.report.next_cost && !entry.report.has_mixed_costs {
-                entry.deny(entry.unmet(), entry.report.serial);
-            }
-        }
-    }
-
-    fn has_unused(&self, cluster: Cluster<'_>) -> bool {
-        prompt(cluster).any(|node| self.unused_of(node, cluster) > 0)
-    }
-
-    fn has_tentative_grant(&self, cluster: Cluster<'_>) -> bool {
-        let mut entries = self.entries.iter();
-        entries.any(|entry| entry.has_tentative_grant() && is_prompt(cluster, entry.node))
-    }
-
-    fn wants_round(&self, cluster: Cluster<'_>, is_overcommitted: bool, now: Duration) -> bool {
-        let is_short = !self.queue.is_empty() || is_overcommitted;
-        let has_stale_slots = !self.shape.is_bucket()
-            && (is_short && !self.has_recalled
-                || now >= self.audit_at
-                || self.entries.iter().any(Entry::needs_decision));
-        self.round.is_none()
-            && (has_stale_slots || is_short && (self.has_unused(cluster) || self.has_unknown(cluster)))
-    }
-
-    fn start_round(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) {
-        for entry in &mut self.entries {
-            entry.overdue = if entry.needs_decision() { entry.unmet() } else { 0 };
-            entry.overdue_serial = entry.report.serial;
-        }
-        let holds = |node: &OriginIndex| self.lease_of(*node, cluster) > 0 || self.is_unknown(*node);
-        let id = u64::try_from(now.as_micros())
-            .unwrap_or(u64::MAX)
-            .max(self.last_round() + 1);
-        // The round does not wait for lagging nodes. Their answers serve later requests.
-        let lagging = cluster
-            .lagging
-            .iter()
-            .copied()
-            .filter(|node| !self.has_recalled && holds(node));
-        let recall = LeaseMessage::PoolRecall(PoolRecall {
-            shape: self.shape,
-            round: id,
-        });
-        messages.extend(lagging.map(|node| (node, recall)));
-        self.round = Some(Round {
-            id,
-            pending: prompt(cluster).filter(holds).collect(),
-            attempts: 0,
-            retry_at: now,
-        });
-        (self.next_round_at, self.audit_at) = (now + ROUND_INTERVAL, now + AUDIT_INTERVAL);
-        self.send_recalls(cluster, now, messages);
-    }
-
-    /// Two rounds can start within a microsecond.
-    fn last_round(&self) -> u64 {
-        let rounds = self.entries.iter().map(|entry| entry.report.round);
-        rounds.max().unwrap_or(0).min(u64::MAX - 1)
-    }
-
-    /// Repeats the recalls that are due. Returns whether the round has just ended.
-    fn continue_round(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) -> bool {
-        let Some(mut round) = self.round.take() else {
-            return false;
-        };
-        round.pending.retain(|node| {
-            let has_answered = self
-                .entry(*node)
-                .is_some_and(|entry| entry.report.round == round.id);
-            !has_answered && is_prompt(cluster, *node)
-        });
-        let is_over = round.pending.is_empty();
-        if !is_over {
-            self.round = Some(round);
-            self.send_recalls(cluster, now, messages);
-        }
-        is_over
-    }
-
-    fn send_recalls(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) {
-        let Some(round) = self.round.as_mut().filter(|round| round.retry_at <= now) else {
-            return;
-        };
-        let recall = LeaseMessage::PoolRecall(PoolRecall {
-            shape: self.shape,
-            round: round.id,
-        });
-        messages.extend(round.pending.iter().map(|node| (*node, recall)));
-        let intervals = round.pending.iter().map(|node| (cluster.retry_interval)(*node));
-        round.retry_at = now + super::backoff(intervals.max().unwrap_or_default(), round.attempts);
-        round.attempts += 1;
-    }
-
     /// Tells the nodes about a refund that has outdated their level. A successor would adopt that level, and lose the tokens.
     /// Queues also learn of a lower level, so that they deny the requests that can no longer be served in time.
     fn correct_levels(&mut self) {
@@ -590,10 +455,6 @@ impl PoolLedger {
     }
 
     fn next_timeout(&self, wants_round: bool, view: PoolCluster<'_>, now: Duration) -> Option<Duration> {
-        let round = match &self.round {
-            Some(round) => Some(round.retry_at),
-            None => wants_round.then_some(self.next_round_at),
-        };
         let other = if self.shape.is_bucket() {
             self.first_queued().filter(|_| !view.must_yield).map(|first| {
                 let tokens = self.leased(view).saturating_add(first.smallest_grant());
@@ -606,7 +467,7 @@ impl PoolLedger {
             let is_open = |entry: &Entry| !entry.is_closed && entry.report.term > 0;
             self.entries.iter().any(is_open).then_some(self.audit_at)
         };
-        round.into_iter().chain(other).min()
+        self.round_timeout(wants_round).into_iter().chain(other).min()
     }
 
     fn position(&self, node: OriginIndex) -> Result<usize, usize> {
