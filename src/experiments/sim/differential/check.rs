@@ -297,24 +297,25 @@ impl Checker<'_> {
     }
 
     /// Returns whether the request before `retry` was denied while the count of the one before that was still in transit, or
-    /// unread in the socket of an overloaded node.
+    /// unread in the socket of an overloaded node, or dropped by that socket.
     fn has_overtaken_count(&self, run: &Run, retry: &Answer) -> bool {
         let own = run
             .answers
             .iter()
             .filter(|answer| answer.request.client == retry.request.client);
         let mut earlier = own.rev().filter(|answer| answer.at < retry.request.at);
-        let one_way = |denied: &Answer| {
-            let has_backlog = match self.fault_of(denied) {
-                Fault::SlowNode => denied.request.node == self.scenario.faulty_node,
-                fault => fault == Fault::SlowCluster,
-            };
-            self.scenario.round_trip / 2 + if has_backlog { LEASE_WAIT } else { MS }
+        let Some((denied, last)) = earlier.next().zip(earlier.next()) else {
+            return false;
         };
-        earlier
-            .next()
-            .zip(earlier.next())
-            .is_some_and(|(denied, last)| last.is_admitted() && denied.at < last.at + one_way(denied))
+        let has_backlog = match self.fault_of(denied) {
+            Fault::SlowNode => denied.request.node == self.scenario.faulty_node,
+            fault => fault == Fault::SlowCluster,
+        };
+        let arrives_at = last.at + self.scenario.round_trip / 2;
+        let is_unread = denied.at < arrives_at + if has_backlog { LEASE_WAIT } else { MS };
+        let in_transit = last.request.at..=arrives_at + MS;
+        let is_dropped = has_backlog && run.drops.iter().any(|at| in_transit.contains(at));
+        last.is_admitted() && (is_unread || is_dropped)
     }
 
     /// Clients over their limits still get them.

@@ -38,6 +38,8 @@ pub(super) struct Run {
     pub(super) is_reported: bool,
     /// When a node changed its arbiters or its rules.
     pub(super) changes: Vec<Duration>,
+    /// When the full socket of a node dropped datagrams.
+    pub(super) drops: Vec<Duration>,
 }
 
 enum Step {
@@ -58,6 +60,7 @@ struct Player<'s> {
     ends_at: Duration,
     handovers: u64,
     changes: Vec<Duration>,
+    drops: Vec<Duration>,
 }
 
 impl Answer {
@@ -85,6 +88,7 @@ pub(super) fn play(scenario: &Scenario, nodes: usize) -> Run {
         answers: Vec::new(),
         handovers: 0,
         changes: Vec::new(),
+        drops: Vec::new(),
         ends_at: scenario.arrivals.iter().map(|arrival| arrival.at).max().unwrap(),
     };
     for arrival in &scenario.arrivals {
@@ -106,6 +110,7 @@ pub(super) fn play(scenario: &Scenario, nodes: usize) -> Run {
         is_reported,
         answers: player.answers,
         changes: player.changes,
+        drops: player.drops,
     }
 }
 
@@ -209,9 +214,13 @@ impl Player<'_> {
         assert!(soon < self.ends_at + 60 * SECOND, "a request is never decided");
         let next = self.agenda.first_entry().filter(|entry| entry.key().0 <= soon);
         let next = next.map(|entry| (entry.key().0, entry.remove()));
+        let lost = self.world.faults.lost;
         self.world
             .run_until(next.as_ref().map_or(soon, |(at, _)| *at))
             .unwrap();
+        if self.world.faults.lost > lost {
+            self.drops.push(self.world.now());
+        }
         let handovers = self
             .world
             .nodes
