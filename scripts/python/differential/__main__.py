@@ -20,15 +20,18 @@ from processes import weir_binary
 WAIT_MAX = 0.3
 
 
-def bounds(scenario: Scenario, client: str) -> tuple[int, int]:
+def bounds(scenario: Scenario, cluster: Result, client: str) -> tuple[int, int]:
     """Returns the least and the most that a client over its limit gets."""
     size = scenario.size
     first = min(request.at for request in scenario.requests if request.client == client)
     fault = Fault.NONE if first >= scenario.fault_ends_at + RECOVERY_SECONDS else scenario.fault
+    denied = [one.request.cost for one in cluster.answers if one.request.client == client and one.status == 429]
+    # A remainder that no denied request fits.
+    unusable = min(denied, default=1) - 1
     return {
-        Fault.SLOW_NODE: (size // 2, size + size // 50),
-        Fault.SLOW_CLUSTER: (1, size + max(size // 4, scenario.nodes)),
-    }.get(fault, (size, size))
+        Fault.SLOW_NODE: (size // 2 - unusable, size + size // 50),
+        Fault.SLOW_CLUSTER: (1, size + max(size // 4, scenario.nodes * scenario.cost_max)),
+    }.get(fault, (size - unusable, size))
 
 
 def differences(scenario: Scenario, single: Result, cluster: Result) -> Iterator[str]:
@@ -36,7 +39,7 @@ def differences(scenario: Scenario, single: Result, cluster: Result) -> Iterator
         return result.peaks if scenario.kind is Kind.CONCURRENCY else result.failures
 
     for client, expected in usage(single).items():
-        least, most = bounds(scenario, client)
+        least, most = bounds(scenario, cluster, client)
         used = usage(cluster)[client]
         if expected > scenario.size or not min(least, expected) <= used <= most:
             yield f"{client} got {used}, and {expected} on one node"

@@ -34,7 +34,7 @@ class Answer:
 @dataclass
 class Result:
     answers: list[Answer] = field(default_factory=list)
-    # By client: the failed requests that reached the upstream, and the most requests in flight there.
+    # By client: the cost of the failed requests that reached the upstream, and the most requests in flight there.
     failures: Counter[str] = field(default_factory=Counter)
     peaks: Counter[str] = field(default_factory=Counter)
     # A metric of some node shows that limits may have been exceeded.
@@ -86,7 +86,7 @@ class Player:
                 lines = (await reader.readuntil(b"\r\n\r\n")).decode().lower().splitlines()
                 headers = dict(line.split(": ", 1) for line in lines if ": " in line)
                 client, status = headers["x-client"], headers["x-status"]
-                self.result.failures[client] += status != "200"
+                self.result.failures[client] += 0 if status == "200" else int(headers["x-cost"])
                 self.in_flight[client] += 1
                 self.result.peaks[client] = max(self.result.peaks[client], self.in_flight[client])
                 await asyncio.sleep(float(headers["x-lasts"]))
@@ -99,6 +99,7 @@ class Player:
         reader, writer = await asyncio.open_connection(*self.nodes[request.node % len(self.nodes)].address)
         await self._until(request.at)
         headers = f"x-client: {request.client}\r\nx-status: {request.status}\r\nx-lasts: {request.lasts}"
+        headers += f"\r\nx-cost: {request.cost}"
         sent = time.monotonic()
         writer.write(f"GET {request.path} HTTP/1.1\r\nhost: a\r\n{headers}\r\n\r\n".encode())
         status = int((await reader.readuntil(b"\r\n\r\n")).split()[1])

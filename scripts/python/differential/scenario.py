@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Any
 
@@ -37,6 +37,7 @@ class Request:
     lasts: float = 0.0
     status: int = 401
     path: str = "/"
+    cost: int = 1
 
 
 @dataclass
@@ -49,6 +50,7 @@ class Scenario:
     faulty_node: int
     fault_ends_at: float
     has_shared_limit: bool
+    cost_max: int = 1
     requests: list[Request] = field(default_factory=list)
 
     def rules(self, *, is_rewritten: bool = False) -> list[dict[str, Any]]:
@@ -60,13 +62,16 @@ class Scenario:
         }
         # Rule IDs are hashes of their names.
         own = {"name": f"own-{self.seed}", "by": "header:x-client", **limits[self.kind]}
+        if self.cost_max > 1:
+            own["hits"] = {"request_header": "x-cost"}
         shared = {"name": f"all-{self.seed}", "by": "all", "route": ["shared"], "concurrent": 2 * self.size + 50}
         return [own, shared] if self.has_shared_limit else [own]
 
     def __str__(self) -> str:
         shared = " and a shared limit" if self.has_shared_limit else ""
         fault = f"{self.fault.value} (node {self.faulty_node}, {self.fault_ends_at - FAULT_AT:g} s)"
-        return f"seed {self.seed}: {self.nodes} nodes, {self.kind.value} of {self.size}{shared}, {fault}"
+        costs = f" with costs up to {self.cost_max}" if self.cost_max > 1 else ""
+        return f"seed {self.seed}: {self.nodes} nodes, {self.kind.value} of {self.size}{costs}{shared}, {fault}"
 
 
 def generate(seed: int, faults: list[Fault]) -> Scenario:
@@ -95,4 +100,7 @@ def generate(seed: int, faults: list[Fault]) -> Scenario:
         add(at + 0.25, f"innocent-{step}", page, lasts=0.05, status=200, path="/shared")
     scenario.requests += [Request(0.3, faulty_node, "returning", lasts=hold)] * size
     add(FAULT_AT + 0.1, "returning", 2 * size)
+    if kind in (Kind.WINDOW, Kind.BUCKET):
+        scenario.cost_max = min(size, rng.choice([1, 1, 3, 5]))
+        scenario.requests = [replace(one, cost=rng.randint(1, scenario.cost_max)) for one in scenario.requests]
     return scenario
