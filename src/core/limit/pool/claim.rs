@@ -108,7 +108,10 @@ impl PoolRef {
     ) -> Option<(Reading, bool)> {
         let (reading, wakes) = self.update(counters, now, |entry, sharing| {
             let is_taken = entry.pool.try_take(cost, sharing, now);
-            is_taken.then(|| reading(&entry.pool, cost, sharing, now))
+            is_taken.then(|| {
+                entry.pool.commit(cost);
+                reading(&entry.pool, cost, sharing, now)
+            })
         })?;
         Some((reading?, wakes))
     }
@@ -343,7 +346,9 @@ impl Claim {
                     Progress::Waiting(_) => entry.pool.cancel(ticket, sharing),
                     decided => decided == Progress::Granted,
                 };
-                if is_granted && !keeps {
+                if is_granted && keeps {
+                    entry.pool.commit(cost);
+                } else if is_granted {
                     entry.pool.give_back(cost, sharing);
                 }
             });

@@ -47,6 +47,11 @@ impl Shape {
         i128::from(tokens) * i128::from(self.period_millis)
     }
 
+    /// Returns the units beyond the burst that are kept for requests which cost `queued` in all.
+    fn overflow(self, queued: u64) -> i128 {
+        self.units(queued).min(CATCH_UP_MILLIS * i128::from(self.rate))
+    }
+
     fn time_for(self, units: i128) -> Duration {
         let millis = units.max(0).cast_unsigned().div_ceil(self.rate.max(1).into());
         Duration::from_millis(u64::try_from(millis).unwrap_or(u64::MAX))
@@ -59,6 +64,16 @@ pub(crate) struct Level {
     /// Negative while queued requests have yet to take tokens that were due to them.
     missing: i128,
     at: UnixMillis,
+}
+
+/// Tokens that have left a bucket, and can still return to it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Outstanding {
+    pub(crate) tokens: u64,
+    /// As for [`Level::refill_for`].
+    pub(crate) queued: u64,
+    /// The refill of this time does not count. It is in transit even if no token returns.
+    pub(crate) transit: Duration,
 }
 
 impl Level {
@@ -100,8 +115,7 @@ impl Level {
     /// Like [`Level::refill`], if requests that cost `queued` in all have waited in a queue since the last refill.
     pub(crate) fn refill_for(&mut self, shape: Shape, queued: u64, now: UnixMillis) {
         let refilled = i128::from(now.0.saturating_sub(self.at.0)) * i128::from(shape.rate);
-        let overflow = shape.units(queued).min(CATCH_UP_MILLIS * i128::from(shape.rate));
-        self.missing = (self.missing - refilled).max(-overflow);
+        self.missing = (self.missing - refilled).max(-shape.overflow(queued));
         if now > self.at || self.at.since(now) > CLOCK_JITTER {
             self.at = now;
         }
@@ -110,6 +124,15 @@ impl Level {
     /// Like [`Level::refill_for`], for a time that may precede the last one by any amount.
     pub(crate) fn refill_until(&mut self, shape: Shape, queued: u64, then: UnixMillis) {
         self.refill_for(shape, queued, then.max(self.at));
+    }
+
+    /// Discards up to `most` tokens, until the level and the `outstanding` tokens together fit the bucket.
+    pub(crate) fn leave_room(&mut self, shape: Shape, outstanding: Outstanding, most: u64) {
+        let millis = u32::try_from(outstanding.transit.as_millis()).unwrap_or(u32::MAX);
+        let allowance = i128::from(millis) * i128::from(shape.rate) + shape.overflow(outstanding.queued);
+        let room = shape.units(outstanding.tokens) - allowance;
+        let missing_max = (self.missing + shape.units(most)).min(Self::debt_max(shape));
+        self.missing = self.missing.max(room.min(missing_max));
     }
 
     /// Returns the level of a bucket that lacks as many tokens after its shape has changed `from` one `to` another.

@@ -2,6 +2,9 @@
 //!
 //! A report is a complete snapshot, and grants are cumulative, so loss, duplication and reordering are harmless.
 
+use bincode::de::Decoder;
+use bincode::enc::Encoder;
+use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 
 use super::level::Shape;
@@ -39,7 +42,33 @@ pub(crate) struct PoolReport {
     pub(crate) needs_decision: bool,
     /// The node wants to return to its implicit lease.
     pub(crate) is_closing: bool,
+    pub(crate) claims: Claims,
 }
+
+/// The tokens of requests that another limit can deny. A node reports zeros until its first refund.
+///
+/// They add no bytes to a report. A frame carries them in its padding, which version 0.3.0 ignores.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) struct Claims {
+    /// The part of [`PoolReport::used`] whose requests are undecided.
+    pub(crate) pending: u64,
+    /// All tokens that such requests have returned.
+    pub(crate) refunded: u64,
+}
+
+impl Encode for Claims {
+    fn encode<E: Encoder>(&self, _: &mut E) -> Result<(), EncodeError> {
+        Ok(())
+    }
+}
+
+impl<Context> Decode<Context> for Claims {
+    fn decode<D: Decoder<Context = Context>>(_: &mut D) -> Result<Self, DecodeError> {
+        Ok(Self::default())
+    }
+}
+
+bincode::impl_borrow_decode!(Claims);
 
 /// The answer of an arbiter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]

@@ -9,7 +9,8 @@ use std::task::Waker;
 use std::time::Duration;
 
 use self::account::Account;
-use super::level::{Level, Shape};
+use super::level::{Level, Outstanding, Shape};
+use super::message::Claims;
 use super::waiters::{Waiter, Waiters};
 use crate::limit::lease;
 use crate::limit::time::UnixMillis;
@@ -43,8 +44,8 @@ impl Sharing {
 /// The queue of a rule.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Queue {
-    pub(in crate::limit) wait: Duration,
-    pub(in crate::limit) requests_max: u64,
+    pub(crate) wait: Duration,
+    pub(crate) requests_max: u64,
 }
 
 /// The state of a request for slots or tokens.
@@ -73,6 +74,7 @@ pub(crate) struct Pool {
     used: i64,
     /// The part of the spent tokens that no arbiter still has to learn of.
     charged: i64,
+    claims: Claims,
     spent_at: UnixMillis,
     /// With peers, the arbiter's last word less the tokens spent here since.
     level: Level,
@@ -312,8 +314,7 @@ impl Pool {
     /// Releases slots, or returns tokens.
     pub(crate) fn give_back(&mut self, amount: u64, sharing: Sharing) {
         if self.shape.is_bucket() {
-            self.charge(-amount.cast_signed(), sharing);
-            return self.waiters.wake_first();
+            return self.refund(amount, sharing);
         }
         self.used -= amount.cast_signed();
         let is_idle = self.used == 0;
@@ -325,6 +326,31 @@ impl Pool {
             }
         }
         self.serve(sharing, self.spent_at);
+    }
+
+    /// Returns the tokens of a request that was not admitted.
+    fn refund(&mut self, tokens: u64, sharing: Sharing) {
+        self.claims.pending = self.claims.pending.saturating_sub(tokens);
+        self.claims.refunded = self.claims.refunded.saturating_add(tokens);
+        self.charge(-tokens.cast_signed(), sharing);
+        if !sharing.is_shared() {
+            // The bucket has refilled while requests held tokens. Those and its level must not exceed the burst.
+            let outstanding = Outstanding {
+                tokens: self.claims.pending,
+                queued: self.queued_cost(),
+                transit: Duration::ZERO,
+            };
+            self.level.leave_room(self.shape, outstanding, tokens);
+        }
+        self.waiters.wake_first();
+    }
+
+    /// Records that the request which took `tokens` is admitted.
+    pub(super) fn commit(&mut self, tokens: u64) {
+        self.claims.pending = self.claims.pending.saturating_sub(tokens);
+        if self.claims.refunded > 0 && self.account.is_some() {
+            self.report_by(Urgency::NextTick);
+        }
     }
 
     /// Takes `tokens` from the bucket regardless of its level, or returns them if negative.
@@ -447,6 +473,9 @@ impl Pool {
         self.used = self.used.wrapping_add(cost.cast_signed());
         self.level.spend(self.shape, cost.cast_signed());
         self.spent_at = now;
+        if self.shape.is_bucket() {
+            self.claims.pending = self.claims.pending.saturating_add(cost);
+        }
         if !sharing.is_shared() {
             (self.charged, self.is_level_saved) = (self.used, false);
         }

@@ -2,7 +2,7 @@
 
 use bincode::{Decode, Encode};
 
-use crate::limit::pool::{PoolGrant, PoolRecall, PoolReport, Shape};
+use crate::limit::pool::{Claims, PoolGrant, PoolRecall, PoolReport, Shape};
 use crate::limit::{KeyHash, RowKey, RuleId, UnixMillis};
 use crate::replica::ReplicaId;
 
@@ -82,6 +82,14 @@ pub(in crate::replication) enum LeaseMessage {
 }
 
 impl LeaseMessage {
+    /// Returns the claims of a report that has any.
+    fn claims(&self) -> Option<Claims> {
+        match self {
+            Self::PoolReport(report) if report.claims != Claims::default() => Some(report.claims),
+            _ => None,
+        }
+    }
+
     pub(in crate::replication) fn is_request(&self) -> bool {
         matches!(
             self,
@@ -170,6 +178,17 @@ struct WireMessage {
     key: [u8; 16],
     message: LeaseMessage,
 }
+
+/// The [`Claims`] of the message at `index`. The padding has a list of them after the condition and the layout.
+#[derive(Encode, Decode)]
+struct WireClaims {
+    index: u64,
+    pending: u64,
+    refunded: u64,
+}
+
+/// The most that one entry adds to a frame, including the growth of the lengths of the list and the padding.
+const CLAIMS_BYTES_MAX: usize = 3 + 2 * 9 + 3 + 2;
 
 impl WireMessage {
     fn new(row: &RowKey, message: LeaseMessage) -> Self {
@@ -274,16 +293,60 @@ pub(in crate::replication) fn lease_message_bytes(row: &RowKey, message: LeaseMe
         bincode::config::standard(),
     )
     .expect("counting bytes does not fail");
-    size.bytes_written
+    size.bytes_written + message.claims().map_or(0, |_| CLAIMS_BYTES_MAX)
+}
+
+fn encode_padding(frame: &LeaseFrame) -> Vec<u8> {
+    let mut padding = Vec::new();
+    if let Some(condition) = frame.condition {
+        let claims = (0..).zip(&frame.messages).filter_map(|(index, (_, message))| {
+            let Claims { pending, refunded } = message.claims()?;
+            Some(WireClaims {
+                index,
+                pending,
+                refunded,
+            })
+        });
+        let claims = Vec::from_iter(claims);
+        padding.push(condition as u8);
+        if frame.layout != Layout::default() || !claims.is_empty() {
+            padding.push(frame.layout.0);
+        }
+        if !claims.is_empty() {
+            wire::write(&claims, &mut padding);
+        }
+    }
+    padding.resize(frame.padding.max(padding.len()), 0);
+    padding
+}
+
+/// Adds the claims in the `padding` of a frame to its reports.
+fn decode_claims(padding: &[u8], frame: &mut LeaseFrame) -> Result<(), FrameError> {
+    let Some(list) = padding
+        .get(2..)
+        .filter(|list| frame.condition.is_some() && !list.is_empty())
+    else {
+        return Ok(());
+    };
+    for WireClaims {
+        index,
+        pending,
+        refunded,
+    } in wire::read_prefix::<Vec<_>>(list)?
+    {
+        match usize::try_from(index)
+            .ok()
+            .and_then(|at| frame.messages.get_mut(at))
+        {
+            Some((_, LeaseMessage::PoolReport(report))) => report.claims = Claims { pending, refunded },
+            _ => return Err(FrameError::Bounds("claims")),
+        }
+    }
+    Ok(())
 }
 
 pub(in crate::replication) fn encode_leases(frame: &LeaseFrame) -> Vec<u8> {
-    let messages = frame.messages.iter();
-    let mut padding = Vec::from_iter(frame.condition.map(|condition| condition as u8));
-    if frame.condition.is_some() && frame.layout != Layout::default() {
-        padding.push(frame.layout.0);
-    }
-    padding.resize(frame.padding.max(padding.len()), 0);
+    let (messages, padding) = (frame.messages.iter(), encode_padding(frame));
     let frame = Wire {
         sender: wire::replica_to_wire(&frame.sender),
         sent_at: frame.sent_at.0,
@@ -305,7 +368,7 @@ pub(in crate::replication) fn decode_leases(bytes: &[u8]) -> Result<LeaseFrame, 
         return Err(FrameError::Version(version));
     }
     let frame: Wire = wire::read(rest)?;
-    Ok(LeaseFrame {
+    let mut decoded = LeaseFrame {
         sender: wire::replica_from_wire(&frame.sender)?,
         sent_at: UnixMillis(frame.sent_at),
         probe: frame.probe,
@@ -323,7 +386,9 @@ pub(in crate::replication) fn decode_leases(bytes: &[u8]) -> Result<LeaseFrame, 
         },
         layout: Layout(frame.padding.get(1).copied().unwrap_or(0)),
         padding: frame.padding.len(),
-    })
+    };
+    decode_claims(&frame.padding, &mut decoded)?;
+    Ok(decoded)
 }
 
 #[cfg(test)]
@@ -442,6 +507,36 @@ mod tests {
             (ROW, LeaseMessage::Grant(grant)),
         ];
         assert_eq!(encode_leases(&frame(messages)), expected.concat());
+    }
+
+    #[test]
+    fn claims_follow_in_the_padding_and_leave_the_messages_unchanged() {
+        let with = |claims| {
+            let report = |claims| PoolReport {
+                shape: Shape::slots(1),
+                claims,
+                ..PoolReport::default()
+            };
+            let reports =
+                [Claims::default(), claims].map(|claims| (ROW, LeaseMessage::PoolReport(report(claims))));
+            LeaseFrame {
+                condition: Some(Condition::Ready),
+                ..frame(reports.to_vec())
+            }
+        };
+        let sent = with(Claims {
+            pending: 7,
+            refunded: 9,
+        });
+        let (plain, mut bytes) = (encode_leases(&with(Claims::default())), encode_leases(&sent));
+        assert_eq!(
+            bytes,
+            [&plain[..plain.len() - 2], &[6, 1, 0, 1, 1, 7, 9]].concat()
+        );
+        assert_eq!(decode_leases(&bytes).unwrap().messages, sent.messages);
+        let index_at = bytes.len() - 3;
+        bytes[index_at] = 2;
+        assert!(matches!(decode_leases(&bytes), Err(FrameError::Bounds("claims"))));
     }
 
     #[test]

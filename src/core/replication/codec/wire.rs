@@ -150,6 +150,11 @@ pub(super) fn read<W: Decode<()>>(bytes: &[u8]) -> Result<W, FrameError> {
     }
 }
 
+/// Reads the start of `bytes`, and ignores the rest.
+pub(super) fn read_prefix<W: Decode<()>>(bytes: &[u8]) -> Result<W, FrameError> {
+    Ok(bincode::decode_from_slice(bytes, wire_config())?.0)
+}
+
 /// Version 1, unless `frame` carries more than one delta.
 pub(super) fn to_v1(frame: &Frame) -> Option<WireFrame<BodyV1>> {
     let body = match &frame.body {

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use crate::limit::UnixMillis;
-use crate::limit::pool::{Level, PoolReport, Shape};
+use crate::limit::pool::{Level, PoolGrant, PoolReport, Shape};
 use crate::replication::log::OriginIndex;
 
 /// See the module.
@@ -24,6 +24,8 @@ pub(super) struct Entry {
     is_unaligned: bool,
     /// The node returns the remainder of the last grant within this time. Zero if it may keep that grant.
     return_time: Duration,
+    /// The grants that were sent, but that the node has not reported.
+    unconfirmed: Option<Unconfirmed>,
     /// The unmet demand that preceded the current round, and the report that it was in.
     pub(super) overdue: u64,
     pub(super) overdue_serial: u64,
@@ -41,6 +43,14 @@ pub(super) struct Entry {
     pub(super) is_quiet: bool,
 }
 
+/// The serial number of the oldest unconfirmed grant, and the totals of the newest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Unconfirmed {
+    serial: u64,
+    granted: u64,
+    charged: i64,
+}
+
 impl Entry {
     pub(super) fn new(node: OriginIndex) -> Self {
         Self {
@@ -52,6 +62,7 @@ impl Entry {
             largest_cost: 0,
             is_unaligned: false,
             return_time: Duration::ZERO,
+            unconfirmed: None,
             overdue: 0,
             overdue_serial: 0,
             denied_before: 0,
@@ -69,6 +80,9 @@ impl Entry {
         let received = report.granted.saturating_sub(self.report.granted);
         let spent = u64::try_from(report.used.wrapping_sub(self.report.used)).unwrap_or(0);
         self.is_unaligned |= report.has_mixed_costs && spent < received;
+        let is_settled =
+            |sent: &mut Unconfirmed| report.term != self.report.term || report.granted >= sent.granted;
+        self.unconfirmed.take_if(is_settled);
         self.report = *report;
         self.granted = self.granted.max(report.granted);
         if self.in_transit() == 0 {
@@ -76,6 +90,10 @@ impl Entry {
         }
         self.largest_cost = self.largest_cost.max(report.next_cost);
         self.tentative = self.tentative.min(self.in_transit());
+        if self.is_topped_up() && report.has_mixed_costs && self.in_transit() < report.wanted {
+            // The requests have overtaken a top-up, which can end within one of them.
+            self.mark_partial(self.in_transit().saturating_sub(report.next_cost));
+        }
         self.overdue = self.overdue.min(self.unmet());
     }
 
@@ -106,16 +124,18 @@ impl Entry {
     /// keep a small bucket full, which discards the refill.
     fn prepaid(&self) -> u64 {
         let tokens = self.firm_in_transit();
-        if self.is_unaligned && self.refills_quickly(tokens) {
+        if self.is_unaligned && self.is_replaced_soon(tokens) {
             tokens
         } else {
             self.covered()
         }
     }
 
-    fn refills_quickly(&self, tokens: u64) -> bool {
-        let shape = self.report.shape;
-        shape.is_bucket() && shape.refill_time(tokens) <= self.return_time
+    /// Returns whether the bucket can gain `tokens` before a remainder returns. Denials do not wait for such a remainder: with a steady
+    /// supply of tokens, one would always be in transit.
+    fn is_replaced_soon(&self, tokens: u64) -> bool {
+        let (shape, has_refunds) = (self.report.shape, self.report.claims.pending > 0);
+        shape.is_bucket() && (has_refunds || shape.refill_time(tokens) <= self.return_time)
     }
 
     pub(super) fn unmet(&self) -> u64 {
@@ -128,11 +148,41 @@ impl Entry {
             .saturating_add(self.in_transit() - self.prepaid())
     }
 
+    /// Returns the grants for waiting requests that are in transit, but have not left the bucket.
+    pub(super) fn uncharged_grants(&self) -> u64 {
+        // Other ledgers count a top-up as an implicit lease.
+        if self.is_topped_up() {
+            self.tentative
+        } else {
+            self.in_transit() - self.prepaid()
+        }
+    }
+
+    /// Returns the grants in transit that have left the bucket, if the node may return a part of them.
+    pub(super) fn charged_partial_grants(&self) -> u64 {
+        if self.is_unaligned && !self.is_quiet {
+            self.prepaid()
+        } else {
+            0
+        }
+    }
+
+    /// Returns the tokens that have left the bucket, but that no admitted request has used yet.
+    pub(super) fn returnable(&self) -> u64 {
+        let in_transit = if self.is_quiet { 0 } else { self.prepaid() };
+        in_transit.saturating_add(self.report.claims.pending)
+    }
+
     pub(super) fn held(&self, shape: Shape) -> u64 {
         if shape.is_bucket() {
             return 0;
         }
         u64::try_from(self.report.used).unwrap_or(0) + self.covered()
+    }
+
+    /// Returns whether the node may keep the last grant.
+    fn is_topped_up(&self) -> bool {
+        self.return_time.is_zero()
     }
 
     pub(super) fn has_tentative_grant(&self) -> bool {
@@ -158,6 +208,20 @@ impl Entry {
         cost.max(1)
     }
 
+    /// Returns the most that one of the waiting requests can cost.
+    pub(super) fn cost_max(&self) -> u64 {
+        if self.report.has_mixed_costs {
+            self.report.wanted.min(self.report.shape.capacity)
+        } else {
+            self.report.next_cost
+        }
+    }
+
+    /// Returns the demand that preceded the current round, or else all unmet demand.
+    pub(super) fn demand(&self, is_overdue: bool) -> u64 {
+        if is_overdue { self.overdue } else { self.unmet() }
+    }
+
     /// Returns the part of `wanted` to grant in one turn of `nodes`: at least one request if it fits `free`, and whole requests
     /// if their costs are known.
     pub(super) fn share(&self, wanted: u64, free: u64, nodes: u64) -> u64 {
@@ -179,14 +243,43 @@ impl Entry {
     pub(super) fn serve(&mut self, amount: u64, return_time: Duration, level: &mut Level, shape: Shape) {
         self.return_time = return_time;
         if self.report.has_mixed_costs && amount < self.unmet() {
-            self.is_unaligned = true;
             let first = self.report.next_cost.saturating_sub(self.in_transit());
-            let uncertain = amount.saturating_sub(first);
-            if !self.refills_quickly(uncertain) {
-                self.tentative = uncertain;
-            }
+            self.mark_partial(amount.saturating_sub(first));
         }
         self.grant(amount, level, shape);
+    }
+
+    /// Records that the node may return the last `uncertain` tokens of its grants.
+    fn mark_partial(&mut self, uncertain: u64) {
+        self.is_unaligned = true;
+        if !self.is_replaced_soon(uncertain) {
+            self.tentative = uncertain;
+        }
+    }
+
+    /// Records that `grant` is being sent. Returns a repetition of the unconfirmed grants for earlier reports.
+    ///
+    /// Their tokens were charged for the requests of those reports. A node that has dropped them, and gets them only with the
+    /// serial number of `grant`, would spend them on later requests although the bucket has refilled meanwhile.
+    pub(super) fn record_grant(&mut self, grant: &PoolGrant) -> Option<PoolGrant> {
+        let earlier = self.unconfirmed;
+        if grant.granted > earlier.map_or(self.report.granted, |sent| sent.granted) {
+            self.unconfirmed = Some(Unconfirmed {
+                serial: earlier.map_or(grant.serial, |sent| sent.serial),
+                granted: grant.granted,
+                charged: grant.charged,
+            });
+        }
+        earlier
+            .filter(|sent| sent.serial < grant.serial)
+            .map(|sent| PoolGrant {
+                serial: sent.serial,
+                granted: sent.granted,
+                charged: sent.charged,
+                denied_before: 0,
+                is_closed: false,
+                ..*grant
+            })
     }
 
     /// Adds `amount` to the lease that the node may keep.

@@ -4,11 +4,13 @@
 //! without an entry counts with an implicit lease. Before it denies, it recalls those leases in a round (`rounds`).
 
 mod rounds;
+#[cfg(test)]
+mod tests;
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::limit::pool::{Level, PoolGrant, PoolReport, SAVED_FROM, Shape};
+use crate::limit::pool::{Level, Outstanding, PoolGrant, PoolReport, SAVED_FROM, Shape};
 use crate::limit::{Now, lease};
 use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
@@ -47,6 +49,8 @@ pub(super) struct PoolLedger {
     is_successor: bool,
     /// The tokens that nodes had spent without the previous arbiter's knowledge, while a successor polls them.
     unseen: i64,
+    /// The tokens that denied requests have returned since the last allocation.
+    refunded: u64,
     round: Option<Round>,
     next_round_at: Duration,
     contended_until: Duration,
@@ -77,8 +81,18 @@ pub(super) struct PoolCluster<'a> {
     pub(super) suspects: &'a [OriginIndex],
     /// Returns the slots that a node has reported to this one as its standby.
     pub(super) standby_slots: &'a dyn Fn(OriginIndex) -> u64,
-    /// The queued requests of another ledger of the same bucket get the next tokens.
-    pub(super) must_yield: bool,
+    pub(super) aliases: Aliases,
+    /// Of the slowest peer.
+    pub(super) round_trip: Duration,
+}
+
+/// The claims of the other ledgers of the same bucket.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Aliases {
+    /// Their queued requests get the next tokens.
+    pub(super) have_turn: bool,
+    /// The sum of their [`PoolLedger::uncharged_grants`].
+    pub(super) uncharged_grants: u64,
 }
 
 impl PoolLedger {
@@ -91,6 +105,7 @@ impl PoolLedger {
             queue: VecDeque::new(),
             is_successor,
             unseen: 0,
+            refunded: 0,
             round: None,
             next_round_at: Duration::ZERO,
             contended_until: Duration::ZERO,
@@ -157,7 +172,7 @@ impl PoolLedger {
 
     /// Returns the time until the bucket can serve a request like the last ones.
     pub(super) fn next_wait(&self) -> Duration {
-        let cost = self.entries.iter().map(|entry| entry.report.next_cost).max();
+        let cost = self.entries.iter().map(Entry::cost_max).max();
         self.level
             .wait_for(self.granting_shape(), cost.unwrap_or(0).max(1))
     }
@@ -196,6 +211,11 @@ impl PoolLedger {
         if is_new_term {
             (entry.granted, entry.charged, entry.overdue) = (0, report.charged, 0);
         }
+        let refunded = report
+            .claims
+            .refunded
+            .saturating_sub(entry.report.claims.refunded);
+        self.refunded = self.refunded.saturating_add(refunded);
         entry.set_report(report);
         (entry.needs_answer, entry.is_closed) = (report.term > 0, false);
         (entry.reported_at, entry.is_quiet) = (now.monotonic, false);
@@ -246,6 +266,7 @@ impl PoolLedger {
             self.unseen = 0;
         }
         self.mark_quiet_nodes(view.cluster, now.monotonic);
+        self.bound_returns(view);
         let is_round_over = self.continue_round(view.cluster, now.monotonic, messages);
         let (mut free, is_overcommitted) = self.free(view);
         self.serve(&mut free, view.cluster);
@@ -272,6 +293,38 @@ impl PoolLedger {
         self.next_timeout(wants_round, view, now.monotonic)
     }
 
+    /// Lowers the level by the tokens that it would have discarded, had the returned ones never left it. Otherwise tokens that
+    /// are granted and returned repeatedly would accumulate beyond the burst.
+    fn bound_returns(&mut self, view: PoolCluster<'_>) {
+        let refunded = std::mem::take(&mut self.refunded);
+        let is_affected = refunded > 0
+            || self
+                .entries
+                .iter()
+                .any(|entry| entry.charged_partial_grants() > 0);
+        if !is_affected || !self.shape.is_bucket() {
+            return;
+        }
+        let sum = |tokens: fn(&Entry) -> u64| {
+            let entries = self
+                .entries
+                .iter()
+                .filter(|entry| is_prompt(view.cluster, entry.node));
+            entries.map(tokens).fold(0, u64::saturating_add)
+        };
+        let outstanding = |tokens| Outstanding {
+            tokens,
+            queued: self.queued(),
+            transit: view.round_trip,
+        };
+        let (partial, all) = (
+            outstanding(sum(Entry::charged_partial_grants)),
+            outstanding(sum(Entry::returnable)),
+        );
+        self.level.leave_room(self.shape, partial, partial.tokens);
+        self.level.leave_room(self.shape, all, refunded);
+    }
+
     /// Marks only the nodes that the next round waits for, so that the assumed lease causes no denial.
     fn mark_quiet_nodes(&mut self, cluster: Cluster<'_>, now: Duration) {
         if self.round.is_some() {
@@ -288,6 +341,12 @@ impl PoolLedger {
     pub(super) fn queued(&self) -> u64 {
         let queued = self.entries.iter().filter(|entry| entry.report.has_queued);
         queued.map(Entry::unmet).fold(0, u64::saturating_add)
+    }
+
+    /// Returns the tokens that are in transit to the requests of `reachable` nodes, but still in the level.
+    pub(super) fn uncharged_grants(&self, reachable: &[OriginIndex]) -> u64 {
+        let entries = reachable.iter().filter_map(|node| self.entry(*node));
+        entries.map(Entry::uncharged_grants).fold(0, u64::saturating_add)
     }
 
     /// Returns whether a request in the rule's queue waits for the refill.
@@ -310,7 +369,7 @@ impl PoolLedger {
         let leased = self.leased(view);
         let is_unknown = self.has_unknown(view.cluster);
         (
-            if is_unknown || view.must_yield {
+            if is_unknown || view.aliases.have_turn {
                 0
             } else {
                 size.saturating_sub(leased)
@@ -326,7 +385,7 @@ impl PoolLedger {
             view.suspects
         };
         let nodes = view.cluster.reachable.iter().chain(suspects);
-        nodes.fold(0, |sum: u64, node| {
+        nodes.fold(view.aliases.uncharged_grants, |sum: u64, node| {
             let inherited = if self.is_unknown(*node) {
                 (view.standby_slots)(*node)
             } else {
@@ -375,7 +434,8 @@ impl PoolLedger {
         for is_overdue in [true, false] {
             let mut skipped = 0;
             while skipped < self.queue.len() {
-                let (node, nodes) = (self.queue[skipped], self.queue.len() as u64);
+                let node = self.queue[skipped];
+                let nodes = self.sharers(node, is_overdue, *free);
                 let at = self.position(node).ok();
                 let at = at.filter(|at| {
                     self.entries[*at].unmet() > 0 && cluster.reachable.binary_search(&node).is_ok()
@@ -384,8 +444,7 @@ impl PoolLedger {
                     self.queue.remove(skipped);
                     continue;
                 };
-                let wanted = if is_overdue { entry.overdue } else { entry.unmet() };
-                let amount = entry.share(wanted, *free, nodes);
+                let amount = entry.share(entry.demand(is_overdue), *free, nodes);
                 if amount > 0 {
                     *free -= amount;
                     entry.serve(amount, (cluster.retry_interval)(node), &mut self.level, charging);
@@ -450,19 +509,35 @@ impl PoolLedger {
                 may_keep,
                 is_closed: entry.is_closed,
             };
-            messages.push((entry.node, LeaseMessage::PoolGrant(grant)));
+            let repeated = entry.record_grant(&grant);
+            let repeated = repeated.filter(|_| shape.is_bucket() && (cluster.states_lag)(entry.node));
+            let grants = repeated.into_iter().chain([grant]);
+            messages.extend(grants.map(|grant| (entry.node, LeaseMessage::PoolGrant(grant))));
         }
+    }
+
+    /// Returns the number of nodes that share `free` in the turn of `node`. With mixed costs, it may get no other turn for a round
+    /// trip, so only the nodes that can use a share now are counted.
+    fn sharers(&self, node: OriginIndex, is_overdue: bool, free: u64) -> u64 {
+        if !self.entry(node).is_some_and(|entry| entry.report.has_mixed_costs) {
+            return self.queue.len() as u64;
+        }
+        let waiting = self.queue.iter().filter_map(|node| self.entry(*node));
+        let servable = waiting.filter(|entry| entry.share(entry.demand(is_overdue), free, 1) > 0);
+        servable.count().max(1) as u64
     }
 
     fn next_timeout(&self, wants_round: bool, view: PoolCluster<'_>, now: Duration) -> Option<Duration> {
         let other = if self.shape.is_bucket() {
-            self.first_queued().filter(|_| !view.must_yield).map(|first| {
-                let tokens = self.leased(view).saturating_add(first.smallest_grant());
-                now + self
-                    .level
-                    .wait_for(self.granting_shape(), tokens)
-                    .max(Duration::from_millis(1))
-            })
+            self.first_queued()
+                .filter(|_| !view.aliases.have_turn)
+                .map(|first| {
+                    let tokens = self.leased(view).saturating_add(first.smallest_grant());
+                    now + self
+                        .level
+                        .wait_for(self.granting_shape(), tokens)
+                        .max(Duration::from_millis(1))
+                })
         } else {
             let is_open = |entry: &Entry| !entry.is_closed && entry.report.term > 0;
             self.entries.iter().any(is_open).then_some(self.audit_at)

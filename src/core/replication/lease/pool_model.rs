@@ -9,9 +9,9 @@ use std::time::Duration;
 use stateright::{Model, Property};
 
 use super::ledger::Cluster;
-use super::pool_ledger::{PoolCluster, PoolLedger};
+use super::pool_ledger::{Aliases, PoolCluster, PoolLedger};
 use crate::bounded::model::{holds, violates};
-use crate::limit::pool::{Level, Pool, Shape, Sharing};
+use crate::limit::pool::{Level, Pool, Queue, Shape, Sharing};
 use crate::limit::{Now, UnixMillis};
 use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
@@ -27,6 +27,10 @@ struct Pooling {
     nodes: usize,
     /// Requests per node.
     requests: u8,
+    /// The costs of each node's requests, repeated as necessary.
+    costs: &'static [u64],
+    /// The requests wait in the rule's queue.
+    queue: Option<Queue>,
     /// Node 0, the arbiter, stalls at any moment, and each other node turns to node 1 at its own time.
     stalls: bool,
     /// Breaks the rule that an arbiter reports its own slots to its standby.
@@ -39,8 +43,8 @@ struct Node {
     ledger: PoolLedger,
     arbiter: usize,
     serial: u64,
-    /// The ticket of its last request that had to wait.
-    ticket: Option<u64>,
+    /// The ticket and the cost of its last request that had to wait.
+    waiting: Option<(u64, u64)>,
     offered: u8,
     reports: u8,
 }
@@ -88,6 +92,8 @@ impl Pooling {
             shape,
             nodes,
             requests,
+            costs: &[1],
+            queue: None,
             stalls: false,
             has_no_standby: false,
         }
@@ -122,7 +128,8 @@ impl Pooling {
                         retry_interval: &|_| Duration::from_secs(1),
                     },
                     suspects: &[index(0)][..to],
-                    must_yield: false,
+                    aliases: Aliases::default(),
+                    round_trip: Duration::ZERO,
                     standby_slots: &|node| standby.filter(|_| node == index(0)).map_or(0, |(_, slots)| slots),
                 };
                 let mut messages = Vec::new();
@@ -161,7 +168,7 @@ impl Model for Pooling {
             ledger: PoolLedger::new(self.shape, me > 0),
             arbiter: 0,
             serial: 0,
-            ticket: None,
+            waiting: None,
             offered: 0,
             reports: 0,
         };
@@ -177,7 +184,7 @@ impl Model for Pooling {
         for (me, node) in state.nodes.iter().enumerate().skip(first_running) {
             let offers = [
                 (node.offered < self.requests, Action::Offer(me)),
-                (node.ticket.is_some(), Action::Disconnect(me)),
+                (node.waiting.is_some(), Action::Disconnect(me)),
                 (node.pool.held() > 0, Action::Release(me)),
                 (
                     node.pool.needs_report(true) && node.reports < REPORTS_MAX,
@@ -201,20 +208,22 @@ impl Model for Pooling {
         match action {
             Action::Offer(me) => {
                 let node = &mut state.nodes[me];
+                let cost = self.costs[usize::from(node.offered) % self.costs.len()];
                 node.offered += 1;
-                if !node.pool.try_take(1, sharing, NOW) {
-                    let ticket = node.next_serial();
-                    node.ticket = node
+                if !node.pool.try_take(cost, sharing, NOW) {
+                    let request = (node.next_serial(), cost);
+                    node.waiting = node
                         .pool
-                        .enqueue((ticket, 1), None, sharing, NOW)
-                        .then_some(ticket);
+                        .enqueue(request, self.queue, sharing, NOW)
+                        .then_some(request);
                 }
             }
             Action::Disconnect(me) => {
                 let node = &mut state.nodes[me];
+                let (ticket, cost) = node.waiting.take()?;
                 // A slot that was granted meanwhile is returned by `Release`.
-                if node.pool.cancel(node.ticket.take()?, sharing) && self.shape.is_bucket() {
-                    node.pool.give_back(1, sharing);
+                if node.pool.cancel(ticket, sharing) && self.shape.is_bucket() {
+                    node.pool.give_back(cost, sharing);
                 }
             }
             Action::Release(me) => state.nodes[me].pool.give_back(1, sharing),
@@ -270,6 +279,22 @@ fn one_arbiter_never_leases_more_than_the_pool() {
             &Pooling::new(shape(2), 2, 2),
         );
         holds(&format!("{name} on three nodes"), &Pooling::new(shape(3), 3, 2));
+    }
+}
+
+#[test]
+fn partial_grants_for_different_costs_never_exceed_the_bucket() {
+    let queue = Queue {
+        wait: Duration::from_secs(60),
+        requests_max: 3,
+    };
+    for (name, queue) in [("without a queue", None), ("with a queue", Some(queue))] {
+        let model = Pooling {
+            costs: &[2, 1],
+            queue,
+            ..Pooling::new(bucket(4), 2, 3)
+        };
+        holds(&format!("different costs {name}"), &model);
     }
 }
 

@@ -19,7 +19,7 @@ use super::arbiters::Arbiters;
 use super::ledger::Cluster;
 use super::peers::WRITE_OFF_AFTER;
 use super::pool_holder::{PoolHolder, Trigger};
-use super::pool_ledger::{PoolCluster, PoolLedger};
+use super::pool_ledger::{Aliases, PoolCluster, PoolLedger};
 use super::saved_levels::{Arbiter, Saved, SavedLevels, registers};
 use super::standby::Standby;
 use super::table::Table;
@@ -67,6 +67,8 @@ struct Arbitrated {
     saved: Saved,
     /// This node has the bucket in other units, as this key and shape. The ledger of that key has the level of both.
     alias_of: Option<(PoolKey, Shape)>,
+    /// The IDs of this bucket in other units that have had a ledger lately.
+    aliases: Vec<PoolKey>,
     /// While an alias of this bucket has queued requests: the ledgers that have some, in the order in which they get tokens.
     turns: VecDeque<PoolKey>,
     /// Most tokens of the bucket are returned, so the lowest level that any node knows is outdated. Only its register counts.
@@ -250,6 +252,7 @@ impl Leases {
                 ledger: PoolLedger::new(shape, is_successor && !has_holds),
                 saved,
                 alias_of,
+                aliases: Vec::new(),
                 turns: VecDeque::new(),
             };
             new.follow_capacity(levels, counters, key, now.wall);
@@ -267,8 +270,8 @@ impl Leases {
         let suspects = self.peers.suspects(WRITE_OFF_AFTER, now.monotonic);
         while let Some(key) = self.pools.unallocated.pop_first() {
             self.update_ledger(counters, key, now.wall, now, |leases| {
-                leases.take_turn(key, |leases, must_yield| {
-                    leases.allocate_pool(counters, key, &suspects, must_yield, now);
+                leases.take_turn(key, |leases, aliases| {
+                    leases.allocate_pool(counters, key, &suspects, aliases, now);
                 });
             });
         }
@@ -279,7 +282,7 @@ impl Leases {
         counters: &Counters,
         key: PoolKey,
         suspects: &[OriginIndex],
-        must_yield: bool,
+        aliases: Aliases,
         now: Now,
     ) {
         let Some(arbitrated) = self.pools.ledgers.get_mut(&key) else {
@@ -302,7 +305,8 @@ impl Leases {
         let view = PoolCluster {
             cluster,
             suspects,
-            must_yield,
+            aliases,
+            round_trip: self.peers.slowest(),
             standby_slots: &|node| self.pools.standby.slots_of(node, key),
         };
         let timer = arbitrated.ledger.allocate(view, now, &mut messages);

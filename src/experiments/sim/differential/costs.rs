@@ -10,7 +10,12 @@ use super::scenario::{Arrival, Fault, MS, Role, SECOND, START, Scenario, named, 
 use super::{assert_like_one_node, assert_like_one_node_and, seeds};
 
 /// Returns a scenario without a fault in which one client sends a request at each of `times`, to one node or to all.
-fn scenario(seed: u64, limits: &[String], costs: &[u32], times: impl Iterator<Item = Duration>) -> Scenario {
+pub(super) fn scenario(
+    seed: u64,
+    limits: &[String],
+    costs: &[u32],
+    times: impl Iterator<Item = Duration>,
+) -> Scenario {
     let rng = &mut SmallRng::seed_from_u64(seed);
     let mut scenario = Scenario::of_arbiter(seed, Fault::None, &limits[0], &[]);
     scenario.rules = vec![named(rng, limits)];
@@ -34,14 +39,20 @@ fn admitted_hits(run: &Run) -> u32 {
 
 #[test]
 fn generated_scenarios_limit_like_one_node() {
-    // With seed 246, a request fits the lease of a window behind one that does not.
-    assert_like_one_node(seeds().chain([246]).map(Scenario::generate_with_mixed_costs));
+    // With seed 246, a request fits the lease of a window behind one that does not. With the other, a grant is tentative while
+    // nodes differ in the units.
+    assert_like_one_node(
+        seeds()
+            .chain([246, 1_000_857])
+            .map(Scenario::generate_with_mixed_costs),
+    );
 }
 
 #[test]
 fn a_burst_is_decided_promptly_and_leaves_no_tokens_for_a_denied_request() {
     const BURST: u32 = 200;
-    let scenarios = seeds().map(|seed| {
+    // With the first two seeds, some nodes cannot use their share. With the others, queued requests overtake a top-up.
+    let scenarios = seeds().chain([503, 1_381, 2_022, 6_771]).map(|seed| {
         let rng = &mut SmallRng::seed_from_u64(!seed);
         let costs = pick::<&[u32]>(rng, &[&[1, 2], &[1, 2, 3, 5, 8], &[1, 1, 1, 50], &[1, 7, 190]]);
         let times = std::iter::repeat_n(Duration::ZERO, rng.random_range(5..300));
@@ -85,4 +96,36 @@ fn a_bucket_under_overload_admits_its_rate() {
             scenario.seed
         );
     });
+}
+
+#[test]
+fn remainders_in_transit_do_not_add_to_the_burst() {
+    assert_like_one_node(seeds().map(|seed| {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let (rate, burst) = (pick(rng, &[50, 300, 700]), pick(rng, &[10, 20, 100]));
+        let costs = pick::<&[u32]>(rng, &[&[1, 5, 5, 5, 5], &[1, 2, 10, 10, 10, 10, 10, 10, 10, 10]]);
+        let mut limits = vec![format!("{rate}/second burst {burst}")];
+        limits.extend(rng.random_bool(0.3).then(|| "queue 500 for 300ms".to_owned()));
+        let mut scenario = scenario(seed, &limits, costs, (0..700).map(|step| SECOND * step / 700));
+        // Any grant fits these.
+        let cheap = Arrival::new(START + SECOND, Role::Returning, MS);
+        scenario.add(rng, cheap, 400, None);
+        scenario
+    }));
+}
+
+#[test]
+fn a_tentative_grant_counts_in_all_units_of_a_bucket() {
+    assert_like_one_node(seeds().map(|seed| {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let limit = pick(
+            rng,
+            &["50/second burst 12", "4/second burst 20", "10/hour burst 60"],
+        );
+        let times = (0..4).flat_map(|volley| std::iter::repeat_n(500 * MS + volley * 1_200 * MS, 60));
+        let mut scenario = scenario(seed, &[limit.to_owned()], &[1, 2, 3, 4, 5], times);
+        (scenario.fault, scenario.faulty_node) = (Fault::Rewrite, rng.random_range(0..2));
+        scenario.during = START..START + 6 * SECOND;
+        scenario
+    }));
 }

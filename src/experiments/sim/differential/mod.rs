@@ -7,6 +7,7 @@
 mod check;
 mod costs;
 mod directed;
+mod refunds;
 mod run;
 mod scenario;
 
@@ -19,7 +20,7 @@ use self::scenario::{Fault, MS, SECOND, Scenario};
 /// The seeds of an ordinary test run.
 const SEEDS: Range<u64> = 0..56;
 /// Further seeds of that run, for faults that are rare.
-const RARE_SEEDS: [u64; 26] = [
+const RARE_SEEDS: [u64; 28] = [
     1_290,   // late grants on a slow node
     2_088,   // a timeout in a new window
     11_154,  // partial grants
@@ -45,7 +46,9 @@ const RARE_SEEDS: [u64; 26] = [
     850_105, // a lease that the ledger of another ID restores
     890_478, // a successor that notices the stall of an arbiter last
     893_835, // a client that is banned only on a single node
+    912_676, // a bucket level that the socket of a slow node drops
     921_526, // a queue of requests with different costs
+    930_113, // a grant that a lagging node drops, and then spends on a later request
 ];
 
 fn seeds() -> Range<u64> {

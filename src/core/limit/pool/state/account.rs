@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Pool, Sharing, Urgency};
 use crate::limit::lease;
 use crate::limit::pool::level::{Level, Shape};
-use crate::limit::pool::message::{PoolGrant, PoolReport};
+use crate::limit::pool::message::{Claims, PoolGrant, PoolReport};
 use crate::limit::pool::waiters::Waiter;
 use crate::limit::time::UnixMillis;
 
@@ -149,6 +149,16 @@ impl Pool {
             has_queued: self.waiters.queued() > 0,
             needs_decision: self.waiters.queued() < self.waiters.len(),
             is_closing,
+            claims: self.reported_claims(),
+        }
+    }
+
+    /// Returns no claims before the first refund, because the arbiter needs them only for refunds.
+    fn reported_claims(&self) -> Claims {
+        if self.claims.refunded > 0 {
+            self.claims
+        } else {
+            Claims::default()
         }
     }
 
@@ -196,11 +206,11 @@ impl Pool {
             || self.shape.is_bucket() && lease::implicit(self.shape.capacity, sharing.nodes) == 0;
         let is_closed = (grant.is_closed || needs_no_lease) && grant.serial == account.sent;
         let unreported = self.unreported;
-        self.serve_reported(grant.serial, sharing, now);
+        self.serve_fitting(grant.serial, sharing, now);
         if sharing.is_grant_late && self.shape.is_bucket() {
             self.discard_prepaid(grant.charged, sharing);
         }
-        self.serve(sharing, now);
+        self.serve_fitting(u64::MAX, sharing, now);
         // The arbiter has accounted for the requests that were served.
         self.unreported = unreported;
         let mut has_denied = self.waiters.deny(grant.denied_before, grant.available);
@@ -221,6 +231,11 @@ impl Pool {
             let account = self.open(sharing);
             account.unused = account.unused.min(implicit);
         }
+        let may_return = self.claims.refunded > 0 || self.waiters.has_mixed_costs();
+        if gained > 0 && may_return {
+            // Until the next report, the arbiter leaves room for these tokens in the bucket.
+            self.report_by(Urgency::NextTick);
+        }
         let has_new_head = gained > 0 && self.waiters.has_mixed_costs();
         if self.waiters.len() > 0 && (has_new_head || has_denied || grant.denied_before > 0) {
             self.report_by(Urgency::Now);
@@ -228,14 +243,15 @@ impl Pool {
         if self.account.as_ref().is_some_and(|account| !account.may_keep) {
             self.surrender();
         }
-        if is_closed && self.unreported == Urgency::Never && self.waiters.len() == 0 && self.held() == 0 {
+        let is_in_use = self.waiters.len() > 0 || self.held() > 0 || self.reported_claims().pending > 0;
+        if is_closed && self.unreported == Urgency::Never && !is_in_use {
             (self.account, self.others) = (None, 0);
         }
         true
     }
 
-    /// Serves the requests of the report `serial`. Outside the rule's queue, cheap requests pass one that does not fit.
-    fn serve_reported(&mut self, serial: u64, sharing: Sharing, now: UnixMillis) {
+    /// Serves the requests that are older than `serial`. Outside the rule's queue, cheap requests pass one that does not fit.
+    fn serve_fitting(&mut self, serial: u64, sharing: Sharing, now: UnixMillis) {
         self.serve_before(serial, sharing, now);
         let unused = self.open(sharing).unused;
         let cost = self.waiters.remove_fitting(serial, unused);

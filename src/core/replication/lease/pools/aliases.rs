@@ -9,7 +9,8 @@ use crate::limit::pool::{PoolKey, Shape};
 use crate::limit::{Counters, Now, UnixMillis};
 use crate::replication::lease::Leases;
 use crate::replication::lease::pool_holder::Trigger;
-use crate::replication::lease::pool_ledger::PoolLedger;
+use crate::replication::lease::pool_ledger::{Aliases, PoolLedger};
+use crate::replication::log::OriginIndex;
 
 use super::PoolLeases;
 
@@ -24,6 +25,24 @@ impl PoolLeases {
             turns.push_back(key);
         }
         turns.retain(|key| self.ledger(*key).is_some_and(PoolLedger::awaits_refill));
+    }
+
+    /// Records `alias` in the ledger of `own`, and forgets the aliases whose ledgers are gone.
+    fn add_alias(&mut self, own: PoolKey, alias: PoolKey) {
+        let known = self.ledgers.get(&own).into_iter().flat_map(|one| &one.aliases);
+        let others = known.filter(|key| ![own, alias].contains(key) && self.ledger(**key).is_some());
+        let aliases = others.copied().chain([alias]).collect();
+        if let Some(one) = self.ledgers.get_mut(&own) {
+            one.aliases = aliases;
+        }
+    }
+
+    /// Returns the uncharged grants of the ledgers of the bucket `own`, except for that of `key`.
+    fn uncharged_by_others(&self, own: PoolKey, key: PoolKey, reachable: &[OriginIndex]) -> u64 {
+        let aliases = self.ledgers.get(&own).into_iter().flat_map(|one| &one.aliases);
+        let others = aliases.copied().chain([own]).filter(|other| *other != key);
+        let grants = others.filter_map(|other| Some(self.ledger(other)?.uncharged_grants(reachable)));
+        grants.fold(0, u64::saturating_add)
     }
 
     fn copy_bucket(&mut self, from: PoolKey, to: PoolKey) {
@@ -49,29 +68,35 @@ impl Leases {
             return update(self);
         };
         self.open_ledger(counters, (own, shape), since, now);
+        self.pools.add_alias(own, key);
         self.pools.copy_bucket(own, key);
         update(self);
         self.pools.copy_bucket(key, own);
         self.pools.unallocated.insert(own);
     }
 
-    /// Calls `allocate` for the ledger of `key`, with whether it must leave the next tokens to another ledger of its bucket.
-    /// Otherwise the queues of one ID could starve those of another.
-    pub(super) fn take_turn(&mut self, key: PoolKey, allocate: impl FnOnce(&mut Self, bool)) {
+    /// Calls `allocate` for the ledger of `key`, with the claims of the other ledgers of its bucket. They take turns, or the
+    /// queues of one ID could starve those of another.
+    pub(super) fn take_turn(&mut self, key: PoolKey, allocate: impl FnOnce(&mut Self, Aliases)) {
         let alias_of = self.pools.ledgers.get(&key).and_then(|one| one.alias_of);
         let own = alias_of.map_or(key, |(own, _)| own);
+        let mut aliases = Aliases {
+            have_turn: false,
+            uncharged_grants: self.pools.uncharged_by_others(own, key, self.peers.reachable()),
+        };
         let turns = self
             .pools
             .ledgers
             .get_mut(&own)
             .map(|one| std::mem::take(&mut one.turns));
         let Some(mut turns) = turns.filter(|turns| own != key || !turns.is_empty()) else {
-            return allocate(self, false);
+            return allocate(self, aliases);
         };
         let queued = |leases: &Self| leases.pools.ledger(key).map(PoolLedger::queued);
         let (first, queued_before) = (turns.front().copied(), queued(self));
         self.pools.update_turns(&mut turns, key);
-        allocate(self, turns.front().is_some_and(|first| *first != key));
+        aliases.have_turn = turns.front().is_some_and(|first| *first != key);
+        allocate(self, aliases);
         if queued(self) < queued_before {
             turns.retain(|waiting| *waiting != key);
         }
@@ -98,6 +123,7 @@ impl Leases {
             match alias_of {
                 Some(own) if !was_alias => {
                     self.open_ledger(counters, own, now.wall, now);
+                    self.pools.add_alias(own.0, key);
                     self.pools.copy_bucket(key, own.0);
                 }
                 // Its register has just been converted.

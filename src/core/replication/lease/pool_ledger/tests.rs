@@ -1,0 +1,130 @@
+use std::time::Duration;
+
+use super::{
+    Aliases, Cluster, LeaseMessage, Level, Now, OriginIndex, PoolCluster, PoolGrant, PoolLedger, Shape,
+};
+use crate::limit::UnixMillis;
+use crate::limit::pool::{Pool, Sharing};
+
+const HOLDER: OriginIndex = OriginIndex(1);
+/// The holder lags. With more nodes than tokens, it has no implicit lease.
+const SHARING: Sharing = Sharing {
+    nodes: 100,
+    has_implicit: false,
+    round_trip: Duration::ZERO,
+    is_grant_late: true,
+    is_alias: false,
+};
+const SHAPE: Shape = Shape {
+    capacity: 20,
+    rate: 4,
+    period_millis: 1_000,
+};
+
+/// A lagging holder and its arbiter.
+struct Pair {
+    pool: Pool,
+    ledger: PoolLedger,
+    serial: u64,
+    now: Now,
+}
+
+impl Pair {
+    fn new() -> Self {
+        Self {
+            pool: Pool::new(SHAPE, Level::default()),
+            ledger: PoolLedger::new(SHAPE, false),
+            serial: 0,
+            now: Now::default(),
+        }
+    }
+
+    /// Adds a waiting request, and returns its ticket.
+    fn request(&mut self, cost: u64) -> u64 {
+        self.serial += 1;
+        assert!(
+            self.pool
+                .enqueue((self.serial, cost), None, SHARING, self.now.wall)
+        );
+        self.serial
+    }
+
+    /// Delivers a report `millis` later, and returns the answers.
+    fn report_after(&mut self, millis: u64) -> Vec<PoolGrant> {
+        self.serial += 1;
+        self.now.wall = UnixMillis(self.now.wall.0 + millis);
+        self.now.monotonic += Duration::from_millis(millis);
+        let report = self.pool.report(self.serial, false, SHARING, self.now.wall);
+        let cluster = Cluster {
+            reachable: &[HOLDER],
+            lagging: &[HOLDER],
+            states_lag: &|_| true,
+            nodes: SHARING.nodes,
+            timeout: Duration::from_secs(1),
+            retry_interval: &|_| Duration::from_millis(10),
+        };
+        let view = PoolCluster {
+            cluster,
+            suspects: &[],
+            standby_slots: &|_| 0,
+            aliases: Aliases::default(),
+            round_trip: Duration::ZERO,
+        };
+        let mut messages = Vec::new();
+        self.ledger.handle_report(HOLDER, &report, self.now);
+        self.ledger.allocate(view, self.now, &mut messages);
+        let grants = messages.into_iter().filter_map(|(_, message)| match message {
+            LeaseMessage::PoolGrant(grant) => Some(grant),
+            _ => None,
+        });
+        grants.collect()
+    }
+
+    fn exchange_after(&mut self, millis: u64) {
+        for grant in self.report_after(millis) {
+            self.pool.handle_grant(&grant, SHARING, self.now.wall);
+        }
+    }
+
+    /// Ends a request, and returns whether it was served.
+    fn end(&mut self, ticket: u64) -> bool {
+        self.pool.cancel(ticket, SHARING)
+    }
+}
+
+#[test]
+fn a_dropped_grant_still_serves_its_request() {
+    let mut pair = Pair::new();
+    let ticket = pair.request(1);
+    pair.report_after(0);
+    pair.exchange_after(100);
+    assert!(pair.end(ticket));
+    assert_eq!(pair.pool.used(), 1);
+}
+
+#[test]
+fn a_later_request_does_not_get_the_tokens_of_a_dropped_grant() {
+    let mut pair = Pair::new();
+    let first = pair.request(1);
+    pair.report_after(0);
+    assert!(!pair.end(first));
+    let second = pair.request(1);
+    // The bucket is full again by then, so the request must lower its level.
+    pair.exchange_after(900);
+    pair.exchange_after(0);
+    assert!(pair.end(second));
+    assert_eq!(pair.ledger.level().tokens(SHAPE), SHAPE.capacity - 1);
+}
+
+#[test]
+fn the_next_wait_covers_the_most_expensive_waiting_request() {
+    let mut pair = Pair::new();
+    pair.request(SHAPE.capacity);
+    pair.exchange_after(0);
+    // The holder's knowledge of the level has expired, and the bucket has one token.
+    pair.now.wall = UnixMillis(250);
+    pair.request(2);
+    pair.request(10);
+    pair.report_after(0);
+    assert!(pair.ledger.next_wait() >= SHAPE.refill_time(9));
+}
