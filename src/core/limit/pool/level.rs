@@ -66,6 +66,18 @@ pub(crate) struct Level {
     at: UnixMillis,
 }
 
+/// A difference of two levels, including fractions of a token.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Gain(i128);
+
+impl Gain {
+    pub(crate) const MAX: Self = Self(i128::MAX);
+
+    pub(crate) fn add(&mut self, other: Self) {
+        self.0 = self.0.saturating_add(other.0);
+    }
+}
+
 /// Tokens that have left a bucket, and can still return to it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Outstanding {
@@ -126,12 +138,12 @@ impl Level {
         self.refill_for(shape, queued, then.max(self.at));
     }
 
-    /// Discards up to `most` tokens, until the level and the `outstanding` tokens together fit the bucket.
-    pub(crate) fn leave_room(&mut self, shape: Shape, outstanding: Outstanding, most: u64) {
+    /// Discards up to `most`, until the level and the `outstanding` tokens together fit the bucket.
+    pub(crate) fn leave_room(&mut self, shape: Shape, outstanding: Outstanding, most: Gain) {
         let millis = u32::try_from(outstanding.transit.as_millis()).unwrap_or(u32::MAX);
         let allowance = i128::from(millis) * i128::from(shape.rate) + shape.overflow(outstanding.queued);
         let room = shape.units(outstanding.tokens) - allowance;
-        let missing_max = (self.missing + shape.units(most)).min(Self::debt_max(shape));
+        let missing_max = self.missing.saturating_add(most.0).min(Self::debt_max(shape));
         self.missing = self.missing.max(room.min(missing_max));
     }
 
@@ -165,6 +177,11 @@ impl Level {
     pub(crate) fn tokens(self, shape: Shape) -> u64 {
         let tokens = (shape.units(shape.capacity) - self.missing) / i128::from(shape.period_millis.max(1));
         u64::try_from(tokens).unwrap_or(0)
+    }
+
+    /// Returns the amount by which it exceeds another level of the same time.
+    pub(crate) fn gain_over(self, other: Self) -> Gain {
+        Gain((other.missing - self.missing).max(0))
     }
 
     pub(crate) fn is_half_full(self, shape: Shape) -> bool {

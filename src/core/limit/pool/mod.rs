@@ -22,7 +22,7 @@ use crossbeam_queue::SegQueue;
 pub use self::claim::Permit;
 pub(crate) use self::claim::SAVED_FROM;
 pub(super) use self::claim::{Claim, PoolRef, Reading, Wait};
-pub(crate) use self::level::{Level, Outstanding, Shape};
+pub(crate) use self::level::{Gain, Level, Outstanding, Shape};
 pub(crate) use self::message::{Claims, PoolGrant, PoolRecall, PoolReport};
 use self::state::Urgency;
 pub(super) use self::state::{ESTIMATE_LASTS, Progress};

@@ -332,6 +332,7 @@ impl Pool {
     fn refund(&mut self, tokens: u64, sharing: Sharing) {
         self.claims.pending = self.claims.pending.saturating_sub(tokens);
         self.claims.refunded = self.claims.refunded.saturating_add(tokens);
+        let before = self.level;
         self.charge(-tokens.cast_signed(), sharing);
         if !sharing.is_shared() {
             // The bucket has refilled while requests held tokens. Those and its level must not exceed the burst.
@@ -340,7 +341,8 @@ impl Pool {
                 queued: self.queued_cost(),
                 transit: Duration::ZERO,
             };
-            self.level.leave_room(self.shape, outstanding, tokens);
+            let gained = self.level.gain_over(before);
+            self.level.leave_room(self.shape, outstanding, gained);
         }
         self.waiters.wake_first();
     }

@@ -75,6 +75,15 @@ impl Entry {
         }
     }
 
+    /// Returns the tokens that denied requests have returned between the last report and a newer one. Refunds before the first
+    /// report to this ledger are already in its level.
+    pub(super) fn refunds_until(&self, report: &PoolReport) -> u64 {
+        if self.is_stale || self.report.term == 0 {
+            return 0;
+        }
+        report.claims.refunded.saturating_sub(self.report.claims.refunded)
+    }
+
     /// Replaces the report with a newer one.
     pub(super) fn set_report(&mut self, report: &PoolReport) {
         let received = report.granted.saturating_sub(self.report.granted);
@@ -169,7 +178,9 @@ impl Entry {
 
     /// Returns the tokens that have left the bucket, but that no admitted request has used yet.
     pub(super) fn returnable(&self) -> u64 {
-        let in_transit = if self.is_quiet { 0 } else { self.prepaid() };
+        // Other nodes do not report when they have used a grant.
+        let is_current = self.report.claims.refunded > 0 && !self.is_quiet;
+        let in_transit = if is_current { self.prepaid() } else { 0 };
         in_transit.saturating_add(self.report.claims.pending)
     }
 
@@ -211,7 +222,7 @@ impl Entry {
     /// Returns the most that one of the waiting requests can cost.
     pub(super) fn cost_max(&self) -> u64 {
         if self.report.has_mixed_costs {
-            self.report.wanted.min(self.report.shape.capacity)
+            self.report.shape.capacity
         } else {
             self.report.next_cost
         }

@@ -10,7 +10,7 @@ mod tests;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::limit::pool::{Level, Outstanding, PoolGrant, PoolReport, SAVED_FROM, Shape};
+use crate::limit::pool::{Gain, Level, Outstanding, PoolGrant, PoolReport, SAVED_FROM, Shape};
 use crate::limit::{Now, lease};
 use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
@@ -28,6 +28,10 @@ const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
 /// A node that has not reported for this long counts with at least an implicit lease. It can have returned to that lease
 /// during a partition that this node has not noticed, or under another ID of the bucket.
 const QUIET_AFTER: Duration = Duration::from_secs(1);
+
+/// The part of a round trip whose refill may be in transit as partial grants. In simulation, a bucket that holds one expensive
+/// request passes as little as 76% of its rate with 100, and exceeds its burst with 150.
+const PARTIAL_TRANSIT_PERCENT: u32 = 125;
 
 /// The messages to send.
 pub(super) type Messages = Vec<(OriginIndex, LeaseMessage)>;
@@ -49,8 +53,8 @@ pub(super) struct PoolLedger {
     is_successor: bool,
     /// The tokens that nodes had spent without the previous arbiter's knowledge, while a successor polls them.
     unseen: i64,
-    /// The tokens that denied requests have returned since the last allocation.
-    refunded: u64,
+    /// The tokens that refunds have added to the level since the last allocation.
+    refunded: Gain,
     round: Option<Round>,
     next_round_at: Duration,
     contended_until: Duration,
@@ -105,7 +109,7 @@ impl PoolLedger {
             queue: VecDeque::new(),
             is_successor,
             unseen: 0,
-            refunded: 0,
+            refunded: Gain::default(),
             round: None,
             next_round_at: Duration::ZERO,
             contended_until: Duration::ZERO,
@@ -211,11 +215,7 @@ impl PoolLedger {
         if is_new_term {
             (entry.granted, entry.charged, entry.overdue) = (0, report.charged, 0);
         }
-        let refunded = report
-            .claims
-            .refunded
-            .saturating_sub(entry.report.claims.refunded);
-        self.refunded = self.refunded.saturating_add(refunded);
+        let refunded = entry.refunds_until(report);
         entry.set_report(report);
         (entry.needs_answer, entry.is_closed) = (report.term > 0, false);
         (entry.reported_at, entry.is_quiet) = (now.monotonic, false);
@@ -226,7 +226,18 @@ impl PoolLedger {
             self.level.refill_until(self.shape, queued, until);
         }
         self.shape = report.shape;
+        let (mut without_refund, charged) = (self.level, entry.charged);
         entry.settle(&mut self.level, charging);
+        if refunded > 0 {
+            let spent = entry.charged.wrapping_sub(charged);
+            without_refund.spend(charging, spent.saturating_add_unsigned(refunded));
+            // The refill that is still due can make up for the refund.
+            let mut with_refund = self.level;
+            for level in [&mut with_refund, &mut without_refund] {
+                level.refill_for(self.shape, queued, now.wall);
+            }
+            self.refunded.add(with_refund.gain_over(without_refund));
+        }
         // Later reports only repeat this ledger's level, lower by the time in transit.
         if std::mem::take(&mut entry.is_stale) && self.is_successor {
             self.level.refill_for(self.shape, queued, now.wall);
@@ -297,7 +308,7 @@ impl PoolLedger {
     /// are granted and returned repeatedly would accumulate beyond the burst.
     fn bound_returns(&mut self, view: PoolCluster<'_>) {
         let refunded = std::mem::take(&mut self.refunded);
-        let is_affected = refunded > 0
+        let is_affected = refunded != Gain::default()
             || self
                 .entries
                 .iter()
@@ -312,16 +323,17 @@ impl PoolLedger {
                 .filter(|entry| is_prompt(view.cluster, entry.node));
             entries.map(tokens).fold(0, u64::saturating_add)
         };
-        let outstanding = |tokens| Outstanding {
-            tokens,
+        let all = Outstanding {
+            tokens: sum(Entry::returnable),
             queued: self.queued(),
             transit: view.round_trip,
         };
-        let (partial, all) = (
-            outstanding(sum(Entry::charged_partial_grants)),
-            outstanding(sum(Entry::returnable)),
-        );
-        self.level.leave_room(self.shape, partial, partial.tokens);
+        let partial = Outstanding {
+            tokens: sum(Entry::charged_partial_grants),
+            transit: view.round_trip * PARTIAL_TRANSIT_PERCENT / 100,
+            ..all
+        };
+        self.level.leave_room(self.shape, partial, Gain::MAX);
         self.level.leave_room(self.shape, all, refunded);
     }
 

@@ -3,10 +3,10 @@
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use weir_core::limit::CountBy;
+use weir_core::limit::{CountBy, Rule};
 
-use super::scenario::{Arrival, MS, Role, SECOND, START, Scenario, named, pick};
-use super::{assert_like_one_node, costs, seeds};
+use super::scenario::{Arrival, Fault, MS, Role, SECOND, START, Scenario, named, pick};
+use super::{assert_like_one_node, assert_like_one_node_and, costs, run, seeds};
 
 const SLOTS: u32 = 100;
 
@@ -45,4 +45,59 @@ fn scenario(seed: u64) -> Scenario {
 fn returned_tokens_do_not_add_to_the_burst() {
     // With seed 381, refunds keep a partial grant in transit while an expensive request waits for its denial.
     assert_like_one_node(seeds().chain([381]).map(scenario));
+}
+
+/// Returns a scenario in which a client would stay within its bucket even without refunds. Some of its requests time out in the
+/// queue of a full shared limit, and the others are not under that limit.
+fn scenario_within_bucket(seed: u64) -> Scenario {
+    let rng = &mut SmallRng::seed_from_u64(!seed);
+    let mut scenario = costs::scenario(seed, &["10/second burst 10".to_owned()], &[1], [].into_iter());
+    let wait = pick(rng, &["300ms", "1s", "4s"]);
+    scenario.rules.push(Rule {
+        count_by: CountBy::All,
+        ..named(rng, &["1 concurrent".to_owned(), format!("queue 500 for {wait}")])
+    });
+    let holder = Arrival {
+        client: 1,
+        ..Arrival::new(START, Role::Heavy, 30 * SECOND)
+    };
+    scenario.add(rng, holder, 1, None);
+    let mut at = START + SECOND;
+    let costs = pick::<&[u32]>(rng, &[&[1], &[7], &[1, 5, 8]]);
+    while at < START + 12 * SECOND {
+        let (role, cost) = (pick(rng, &[Role::Heavy, Role::Returning]), pick(rng, costs));
+        scenario.add(
+            rng,
+            Arrival {
+                cost,
+                ..Arrival::new(at, role, MS)
+            },
+            1,
+            None,
+        );
+        // The arbiter forgets the key in a long pause.
+        at += if rng.random_bool(0.03) {
+            2 * SECOND
+        } else {
+            cost * 125 * MS
+        };
+    }
+    if costs == [1] && rng.random_bool(0.5) {
+        (scenario.fault, scenario.during) = (Fault::Stall, START + 6 * SECOND..START + 6_350 * MS);
+    }
+    scenario
+}
+
+#[test]
+fn a_refund_never_lowers_the_level() {
+    assert_like_one_node_and(seeds().map(scenario_within_bucket), |scenario, cluster| {
+        for answer in run::play(scenario, 1).answers.iter().chain(&cluster.answers) {
+            let is_denied = answer.denier.is_some_and(|state| state.is_bucket());
+            assert!(
+                !is_denied,
+                "seed {}: {:?}: {scenario}",
+                scenario.seed, answer.request
+            );
+        }
+    });
 }

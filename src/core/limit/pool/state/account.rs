@@ -205,7 +205,7 @@ impl Pool {
         let needs_no_lease = sharing.is_alias
             || self.shape.is_bucket() && lease::implicit(self.shape.capacity, sharing.nodes) == 0;
         let is_closed = (grant.is_closed || needs_no_lease) && grant.serial == account.sent;
-        let unreported = self.unreported;
+        let (unreported, used) = (self.unreported, self.used);
         self.serve_fitting(grant.serial, sharing, now);
         if sharing.is_grant_late && self.shape.is_bucket() {
             self.discard_prepaid(grant.charged, sharing);
@@ -232,7 +232,7 @@ impl Pool {
             account.unused = account.unused.min(implicit);
         }
         let may_return = self.claims.refunded > 0 || self.waiters.has_mixed_costs();
-        if gained > 0 && may_return {
+        if self.used != used && may_return {
             // Until the next report, the arbiter leaves room for these tokens in the bucket.
             self.report_by(Urgency::NextTick);
         }
@@ -246,6 +246,10 @@ impl Pool {
         let is_in_use = self.waiters.len() > 0 || self.held() > 0 || self.reported_claims().pending > 0;
         if is_closed && self.unreported == Urgency::Never && !is_in_use {
             (self.account, self.others) = (None, 0);
+            if grant.may_keep {
+                // The arbiter no longer tells this node of refunds, and the bucket is not contended.
+                self.answered_at = None;
+            }
         }
         true
     }
