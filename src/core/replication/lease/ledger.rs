@@ -143,6 +143,13 @@ impl Ledger {
         }
     }
 
+    /// Repeats a pending recall of `node`, and gives it the whole time to answer.
+    pub(super) fn restart_recall(&mut self, node: OriginIndex, now: Duration) {
+        if self.recalls.extract_if(.., |recall| recall.node == node).count() > 0 {
+            self.queue.iter_mut().for_each(|(_, since)| *since = now);
+        }
+    }
+
     /// Any node may have obtained a lease from another arbiter.
     pub(super) fn distrust_all(&mut self) {
         self.entries.iter_mut().for_each(|entry| entry.is_stale = true);

@@ -196,9 +196,13 @@ impl Leases {
         }
         let is_behind = self.monitor.is_reading(now.monotonic)
             || self.monitor.condition(now.monotonic) == Condition::Lagging;
+        let was_measured = self.peers.is_measured(sender);
         let change = self
             .peers
             .handle_header(sender, frame, is_behind, known.origins, now.monotonic);
+        if !was_measured && self.peers.is_measured(sender) {
+            self.restart_recalls(sender, now);
+        }
         if change == Some(LinkChange::Returned) {
             self.ledgers
                 .values_mut()
@@ -214,6 +218,16 @@ impl Leases {
         }
         for (key, message) in &frame.messages {
             self.handle_message(known, sender, *key, *message, now);
+        }
+    }
+
+    /// A new peer has ignored the recalls that arrived before it knew this node.
+    fn restart_recalls(&mut self, peer: OriginIndex, now: Now) {
+        for key in self.ledgers.due(Duration::MAX) {
+            if let Some(ledger) = self.ledgers.get_mut(&key) {
+                ledger.restart_recall(peer, now.monotonic);
+            }
+            self.unallocated.insert(key);
         }
     }
 

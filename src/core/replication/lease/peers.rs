@@ -363,6 +363,11 @@ impl Peers {
         self.links.get(&peer)
     }
 
+    /// Returns whether `peer` has answered a probe in time to measure the path.
+    pub(super) fn is_measured(&self, peer: OriginIndex) -> bool {
+        self.link(peer).and_then(Link::round_trip).is_some()
+    }
+
     /// Returns the round-trip time of the slowest reachable peer.
     pub(super) fn slowest(&self) -> Duration {
         self.slowest

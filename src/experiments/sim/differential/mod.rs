@@ -158,7 +158,12 @@ fn a_bucket_that_is_rewritten_in_other_units_keeps_its_unreported_tokens() {
 
 #[test]
 fn all_nodes_change_the_number_of_arbiters_together() {
-    assert_like_one_node(seeds().map(Scenario::of_resized_cluster));
+    // With the last seeds, the new node learns of an arbiter only after two of its recalls.
+    assert_like_one_node(
+        seeds()
+            .chain([2_000_055, 2_100_003])
+            .map(Scenario::of_resized_cluster),
+    );
 }
 
 #[test]

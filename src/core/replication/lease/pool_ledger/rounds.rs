@@ -128,17 +128,22 @@ impl PoolLedger {
     }
 
     fn send_recalls(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) {
-        let Some(round) = self.round.as_mut().filter(|round| round.retry_at <= now) else {
+        let Some(round) = &mut self.round else {
             return;
         };
+        let intervals = round.pending.iter().map(|node| (cluster.retry_interval)(*node));
+        let retry_at = now + backoff(intervals.max().unwrap_or_default(), round.attempts);
+        if now < round.retry_at {
+            // A node that has just joined ignores recalls until it knows this one, and has a long interval until it is measured.
+            round.retry_at = round.retry_at.min(retry_at);
+            return;
+        }
         let recall = LeaseMessage::PoolRecall(PoolRecall {
             shape: self.shape,
             round: round.id,
         });
         messages.extend(round.pending.iter().map(|node| (*node, recall)));
-        let intervals = round.pending.iter().map(|node| (cluster.retry_interval)(*node));
-        round.retry_at = now + backoff(intervals.max().unwrap_or_default(), round.attempts);
-        round.attempts += 1;
+        (round.retry_at, round.attempts) = (retry_at, round.attempts + 1);
     }
 
     /// Denies the demand that preceded the round, unless another round can still serve it.
