@@ -452,7 +452,9 @@ impl Limiter {
         let [short] = short else { return false };
         let left = self.left_in(short.row, now);
         let too_many = |left: u64| (left + 1).saturating_sub(short.hits);
-        left.is_some_and(|left| self.waiting().is_spoken_for(short.row, too_many(left)))
+        left.map(too_many).is_some_and(|hits| {
+            self.waiting().is_spoken_for(short.row, hits) && !self.waiting().may_leave_room_for(short, hits)
+        })
     }
 
     /// Returns the hits that the limit of `row` has left by the known counts.

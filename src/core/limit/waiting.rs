@@ -78,6 +78,8 @@ struct Queue {
     waiters: VecDeque<Waiter>,
     /// The hits of those that are [`Waiter::is_certain`].
     certain: u64,
+    /// The most hits that one of them has wanted.
+    largest: u64,
     /// The row is in [`WaitingRoom::announced`].
     is_announced: bool,
 }
@@ -390,6 +392,7 @@ impl Waiting<'_> {
         let has_room = queue.waiters.len() < most;
         if has_room {
             queue.certain += if is_alone { short.hits } else { 0 };
+            queue.largest = queue.largest.max(short.hits);
             queue.waiters.push_back(Waiter {
                 arrival: self.arrival,
                 hits: short.hits,

@@ -6,11 +6,16 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
+use smallvec::SmallVec;
+
 use super::{Room, Stay, Waiter, Waiting, WaitingRoom, waiters};
 use crate::limit::counters::{RowRef, Short};
 
 /// Requests are woken from the front of a queue, one per worker thread at a time.
 const DECIDING_MAX: usize = 64;
+
+/// Bounds the work for each waiting request. Further costs count like the first one.
+const COSTS_MAX: usize = 16;
 
 /// The hits that requests wait for in one row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -38,6 +43,20 @@ impl WaitingRoom {
         })
     }
 
+    /// Returns whether the waiting requests take `hits` only together with some that cost more than `short`. Those can be denied
+    /// because of other nodes, and leave a remainder that it fits.
+    pub(in crate::limit) fn may_leave_room_for(&self, short: &Short, hits: u64) -> bool {
+        let shard = self.shard(short.row);
+        let Some(queue) = shard.get(&short.row).filter(|queue| queue.largest > short.hits) else {
+            return false;
+        };
+        let ahead = queue
+            .waiters
+            .iter()
+            .filter(|waiter| waiter.hits <= short.hits && !waiter.is_deciding());
+        ahead.map(Waiter::certain_hits).sum::<u64>() < hits
+    }
+
     /// Enters a request that needs leases, and may still be denied by another limit.
     pub(in crate::limit) fn enter_tentatively(self: &Arc<Self>, short: &[Short]) -> Option<Waiting<'static>> {
         self.place(short, Room::Shared(Arc::clone(self)), Stay::Tentatively)
@@ -54,15 +73,28 @@ impl WaitingRoom {
     }
 
     /// Denies the requests that do not fit the `left` hits of `row` after the requests in front of them.
-    pub fn remain(&self, row: RowRef, left: u64) {
-        self.deny_beyond(row, left);
-    }
-
-    /// As [`WaitingRoom::remain`]. Returns whether a request was denied.
-    pub(crate) fn deny_beyond(&self, row: RowRef, mut left: u64) -> bool {
+    pub fn remain(&self, row: RowRef, mut left: u64) {
         self.deny_unless(row, |waiter| {
             let fits = waiter.hits <= left;
             left -= if fits { waiter.certain_hits() } else { 0 };
+            fits
+        });
+    }
+
+    /// Like [`WaitingRoom::remain`] for hits that other nodes can still take, so costlier requests in front do not count. Returns
+    /// whether a request was denied.
+    pub(crate) fn deny_beyond(&self, row: RowRef, left: u64) -> bool {
+        // Each cost with the hits of the requests that have it.
+        let mut kept = SmallVec::<[(u64, u64); COSTS_MAX]>::new();
+        self.deny_unless(row, |waiter| {
+            let ahead = kept.iter().filter(|(cost, _)| *cost <= waiter.hits);
+            let fits = ahead.map(|(_, hits)| hits).sum::<u64>() + waiter.hits <= left;
+            if fits {
+                match kept.iter().position(|(cost, _)| *cost == waiter.hits) {
+                    None if kept.len() < COSTS_MAX => kept.push((waiter.hits, waiter.certain_hits())),
+                    at => kept[at.unwrap_or(0)].1 += waiter.certain_hits(),
+                }
+            }
             fits
         })
     }

@@ -268,7 +268,7 @@ impl Leases {
         };
         counters
             .waiting()
-            .remain(row, reading.room.saturating_sub(reading.total()));
+            .deny_beyond(row, reading.room.saturating_sub(reading.total()));
         let usage = reading.usage(counters, row);
         let is_low = lease::is_low(
             usage.count,

@@ -60,15 +60,31 @@ fn a_burst_is_decided_promptly_and_leaves_no_tokens_for_a_denied_request() {
         limits.extend(rng.random_bool(0.3).then(|| "queue 500 for 300ms".to_owned()));
         scenario(seed, &limits, costs, times)
     });
-    assert_like_one_node_and(scenarios, |scenario, cluster| {
-        let left = BURST - admitted_hits(cluster);
-        let mut denied = cluster.answers.iter().filter(|answer| !answer.is_admitted());
-        assert!(
-            denied.all(|answer| answer.request.cost > left),
-            "seed {}: {left} left: {scenario}",
-            scenario.seed
-        );
+    assert_like_one_node_and(scenarios, assert_no_denied_request_fits);
+}
+
+fn assert_no_denied_request_fits(scenario: &Scenario, cluster: &Run) {
+    let left = scenario.allowance(1) - u64::from(admitted_hits(cluster));
+    let mut denied = cluster.answers.iter().filter(|answer| !answer.is_admitted());
+    assert!(
+        denied.all(|answer| u64::from(answer.request.cost) > left),
+        "seed {}: {left} left: {scenario}",
+        scenario.seed
+    );
+}
+
+#[test]
+fn a_burst_leaves_no_hits_of_a_window_for_a_denied_request() {
+    // With seed 106, a cheap request waits behind a costlier one whose hits another node takes.
+    let scenarios = seeds().chain([106]).map(|seed| {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let size = pick(rng, &[3, 12, 20, 200]);
+        let costs = pick::<&[u32]>(rng, &[&[1, 2], &[1, 2, 3], &[1, 3, 3, 3]]);
+        let interval = pick(rng, &[0, 100, 500]) * MS / 1_000;
+        let times = (0..3 * size).map(|step| step * interval);
+        scenario(seed, &[format!("{size}/hour")], costs, times)
     });
+    assert_like_one_node_and(scenarios, assert_no_denied_request_fits);
 }
 
 #[test]
