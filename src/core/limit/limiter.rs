@@ -7,6 +7,7 @@
 mod gates;
 mod tokens;
 mod usage;
+mod waits;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
@@ -20,9 +21,9 @@ pub use self::gates::{Ban, BanStats, KeyLoad};
 pub use self::usage::{Adjustment, KeyUsage};
 use super::admission::Admission;
 use super::amend::{Amended, Amendment, Windows};
-use super::counters::{Backoff, Counters, Counts, RowRef, Short, Taking};
+use super::counters::{Backoff, Counters, Counts, Taking};
 use super::decision::{Charge, Decision, DenialReason, Due, Outcome, WindowState};
-use super::denial::{denial, fits_at, glance};
+use super::denial::{denial, glance};
 use super::denied_keys::DeniedKeys;
 use super::failing::Failing;
 use super::gate::Gate;
@@ -40,7 +41,6 @@ use super::significance::Significance;
 use super::step::{Answer, Held, Hold, Step, Stop, Terms};
 use super::table::{RuleTable, WindowEntry};
 use super::time::UnixMillis;
-use super::waiting::WaitingRoom;
 use super::window::Period;
 
 /// Decides requests against the rules, and counts what it admits.
@@ -434,127 +434,6 @@ impl Limiter {
             let mut pools = table.gate(charge.rule).into_iter().flat_map(Gate::shapes);
             table.windows(charge.rule).iter().any(is_gossip) || pools.any(|(_, limit)| limit.is_gossip)
         })
-    }
-
-    // Requests that wait for tokens or for a lease.
-
-    /// Returns whether the rows of [`Decision::short`] lack only leases, and no tokens of bounded mode.
-    #[must_use]
-    pub fn awaits_confirmation(&self, short: &[Short]) -> bool {
-        let is_bounded = |short: &Short| self.counters.view(short.row).is_some_and(|view| view.bounded);
-        !short.is_empty() && !short.iter().any(is_bounded)
-    }
-
-    /// Returns whether requests that already wait for the row of [`Decision::short`] leave too little of its limit for this
-    /// one. Always false for a request that waits for several rows.
-    #[must_use]
-    pub fn is_spoken_for(&self, short: &[Short], now: UnixMillis) -> bool {
-        let [short] = short else { return false };
-        let left = self.left_in(short.row, now);
-        let too_many = |left: u64| (left + 1).saturating_sub(short.hits);
-        left.map(too_many).is_some_and(|hits| {
-            self.waiting().is_spoken_for(short.row, hits) && !self.waiting().may_leave_room_for(short, hits)
-        })
-    }
-
-    /// Returns the hits that the limit of `row` has left by the known counts.
-    pub(super) fn left_in(&self, row: RowRef, now: UnixMillis) -> Option<u64> {
-        let view = self.counters.view(row)?;
-        Some(view.limit?.saturating_sub(self.counters.weight(&view, now)))
-    }
-
-    /// Returns the hits that the lease of `row` still covers.
-    pub(super) fn unused_lease_of(&self, row: RowRef, now: UnixMillis) -> u64 {
-        let unused = || {
-            let view = self.counters.view(row)?;
-            let carried = if view.slides() {
-                self.counters.carried_for(&view.key, 1, now)
-            } else {
-                0
-            };
-            let room = self.counters.room(&view.key, view.limit?.saturating_sub(carried));
-            let nodes = self.counters.lead().of();
-            super::lease::ceiling(self.counters.lease(row), view.peers, room, nodes).checked_sub(view.own)
-        };
-        unused().unwrap_or(0)
-    }
-
-    /// Returns when the full windows of `charges` have room again; `None` if that depends on requests in flight or on peers.
-    pub(super) fn fits_at(
-        &self,
-        table: &RuleTable,
-        charges: &[Charge],
-        now: UnixMillis,
-    ) -> Option<UnixMillis> {
-        let steps = table.steps(charges, Lead::FREE);
-        steps
-            .iter()
-            .filter_map(|step| fits_at(step, &self.counters, now))
-            .max()
-    }
-
-    /// Returns the table for a request that has waited since `first` was active. After two changes of the rules, a
-    /// place in its `charges` can belong to another rule.
-    pub(super) fn table_for(&self, first: Option<&Arc<RuleTable>>, charges: &[Charge]) -> Arc<RuleTable> {
-        let table = self.table.load();
-        let kept = first.filter(|first| !Arc::ptr_eq(first, &table) && !table.keeps_places(first, charges));
-        Arc::clone(kept.unwrap_or(&table))
-    }
-
-    /// Returns the denial of `charges` by the exhausted `row`; `None` if they no longer count in it, as in a new window.
-    pub(super) fn denial_by(
-        &self,
-        table: &RuleTable,
-        charges: &[Charge],
-        row: RowRef,
-        now: UnixMillis,
-    ) -> Option<Decision> {
-        let steps = table.steps(charges, Lead::FREE);
-        let at = self.step_of(&steps, row, now)?;
-        Some(self.denial_at(&steps, at, now))
-    }
-
-    /// Like [`Limiter::denial_by`], for a request that cannot wait for the row of a new window.
-    pub(super) fn final_denial_by(
-        &self,
-        table: &RuleTable,
-        charges: &[Charge],
-        row: RowRef,
-        now: UnixMillis,
-    ) -> Option<Decision> {
-        let steps = table.steps(charges, Lead::FREE);
-        let at = self.step_of(&steps, row, now).or_else(|| {
-            let rule = self.counters.view(row).map(|view| view.key.rule);
-            steps
-                .iter()
-                .position(|step| rule.is_none_or(|rule| rule == step.entry.id))
-        })?;
-        Some(self.denial_at(&steps, at, now))
-    }
-
-    fn step_of(&self, steps: &[Step<'_>], row: RowRef, now: UnixMillis) -> Option<usize> {
-        steps
-            .iter()
-            .position(|step| step.row(&self.counters, now) == Some(row))
-    }
-
-    fn denial_at(&self, steps: &[Step<'_>], at: usize, now: UnixMillis) -> Decision {
-        let mut decision = denial(steps, &self.counters, Stop::Full(at), false, now);
-        decision.short.clear();
-        decision
-    }
-
-    /// Tells replication that rights or leases are wanted for the rows of [`Decision::short`], by
-    /// [`Counters::take_wanted`]. False when it has too many of them to see to: nobody will ask for these.
-    /// The caller then wakes replication, and decides again once rights have come.
-    pub fn want(&self, short: &[Short]) -> bool {
-        short.iter().all(|short| self.counters.want(*short))
-    }
-
-    /// Where requests wait for rights.
-    #[must_use]
-    pub fn waiting(&self) -> &Arc<WaitingRoom> {
-        self.counters.waiting()
     }
 
     // The rules in force, and what changes them in a running node.
