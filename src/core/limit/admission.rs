@@ -506,7 +506,7 @@ impl Admission {
         };
         let waiting = self.place.as_ref().map(|(_, waiting)| waiting);
         waiting.inspect(|waiting| waiting.set_deciding(true));
-        let decision = limiter.check_all(table, charges, lead, now.wall);
+        let decision = limiter.check_all(table, charges, lead, waiting, now.wall);
         waiting.inspect(|waiting| waiting.set_deciding(decision.short.is_empty()));
         self.replace_decision(decision);
     }

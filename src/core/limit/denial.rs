@@ -153,11 +153,13 @@ pub(super) fn glance(
 /// Returns the row of `step` with the unused hits of its lease, if leases apply to it.
 pub(super) fn unused_lease(step: &Step<'_>, counters: &Counters, now: UnixMillis) -> Option<(Short, u64)> {
     let row = step.row(counters, now)?;
+    Look::at(step, counters, now).unused_lease(row)
+}
+
+/// Like [`unused_lease`], for an existing row with an explicit lease.
+pub(super) fn explicit_lease(step: &Step<'_>, counters: &Counters, now: UnixMillis) -> Option<(Short, u64)> {
     let look = Look::at(step, counters, now);
-    let ceiling = look.counts.ceiling(look.terms.room, step.lead.of());
-    let hits = step.charge.hits.get().into();
-    look.is_leased
-        .then(|| (Short { row, hits }, ceiling.saturating_sub(look.counts.own)))
+    look.unused_lease(look.row.filter(|_| look.counts.lease().is_some())?)
 }
 
 /// Returns when the window of `step` has room again, if settled hits fill it.
@@ -205,6 +207,13 @@ impl<'a> Look<'a> {
             counts: terms.seen(counts),
             now,
         }
+    }
+
+    fn unused_lease(&self, row: RowRef) -> Option<(Short, u64)> {
+        let ceiling = self.counts.ceiling(self.terms.room, self.step.lead.of());
+        let hits = self.step.charge.hits.get().into();
+        self.is_leased
+            .then(|| (Short { row, hits }, ceiling.saturating_sub(self.counts.own)))
     }
 
     /// The state of the window for a request that it does not stop.

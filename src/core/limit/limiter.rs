@@ -41,6 +41,7 @@ use super::significance::Significance;
 use super::step::{Answer, Held, Hold, Step, Stop, Terms};
 use super::table::{RuleTable, WindowEntry};
 use super::time::UnixMillis;
+use super::waiting::Waiting;
 use super::window::Period;
 
 /// Decides requests against the rules, and counts what it admits.
@@ -146,10 +147,11 @@ impl Limiter {
         let table = self.table.load();
         if let [charge] = charges
             && let Some(entry) = table.single_window(charge.rule)
+            && !self.keeps_order(lead)
         {
             self.check_one(&table, (entry, charge), lead, now, decision);
         } else if charges.iter().all(|charge| table.gate(charge.rule).is_none()) {
-            *decision = self.check_all(&table, charges, lead, now);
+            *decision = self.check_all(&table, charges, lead, None, now);
         } else if CAN_WAIT {
             *decision = Decision::undecided();
         } else {
@@ -209,13 +211,14 @@ impl Limiter {
         *decision = denial(&[step], &self.counters, Stop::Contended(0), false, now);
     }
 
-    /// Reserves in every window; then counts in all, or gives back and denies.
+    /// Reserves in every window; then counts in all, or gives back and denies. A waiting request passes its `place`.
     #[inline(never)]
     pub(super) fn check_all(
         &self,
         table: &RuleTable,
         charges: &[Charge],
         lead: Lead,
+        place: Option<&Waiting<'_>>,
         now: UnixMillis,
     ) -> Decision {
         if let Some(state) = table.operator_ban(&self.counters, charges, now) {
@@ -223,6 +226,11 @@ impl Limiter {
         }
         let steps = table.steps(charges, lead);
         steps.iter().for_each(|step| step.prefetch(&self.counters, now));
+        if self.keeps_order(lead)
+            && let Some(at) = steps.iter().position(|step| self.is_reserved(step, place, now))
+        {
+            return denial(&steps, &self.counters, Stop::Full(at), false, now);
+        }
         let mut backoff = Backoff::default();
         let mut created_any = false;
         let mut stop = Stop::Contended(0);

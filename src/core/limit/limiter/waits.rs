@@ -5,13 +5,13 @@ use std::sync::Arc;
 use super::Limiter;
 use crate::limit::counters::{RowRef, Short};
 use crate::limit::decision::{Charge, Decision};
-use crate::limit::denial::{denial, fits_at};
+use crate::limit::denial::{denial, explicit_lease, fits_at};
 use crate::limit::lead::Lead;
 use crate::limit::lease;
 use crate::limit::step::{Step, Stop};
 use crate::limit::table::RuleTable;
 use crate::limit::time::UnixMillis;
-use crate::limit::waiting::WaitingRoom;
+use crate::limit::waiting::{Waiting, WaitingRoom};
 
 impl Limiter {
     /// Returns whether the rows of [`Decision::short`] lack only leases, and no tokens of bounded mode.
@@ -28,8 +28,24 @@ impl Limiter {
         let [short] = short else { return false };
         let left = self.left_in(short.row, now);
         let too_many = |left: u64| (left + 1).saturating_sub(short.hits);
-        left.map(too_many).is_some_and(|hits| {
-            self.waiting().is_spoken_for(short.row, hits) && !self.waiting().may_leave_room_for(short, hits)
+        left.is_some_and(|left| self.waiting().is_claimed(short.row, too_many(left), short.hits))
+    }
+
+    /// Returns whether requests must use leases in their order of arrival.
+    #[inline]
+    pub(super) fn keeps_order(&self, lead: Lead) -> bool {
+        !lead.is_free() && self.waiting().has_costly()
+    }
+
+    /// Returns whether `step` does not fit the part of its lease that the requests in front of `place` leave. A new request has
+    /// no place, and comes last.
+    #[cold]
+    pub(super) fn is_reserved(&self, step: &Step<'_>, place: Option<&Waiting<'_>>, now: UnixMillis) -> bool {
+        // A row has an explicit lease from its first report on. Other rows take no lock.
+        explicit_lease(step, &self.counters, now).is_some_and(|(short, unused)| {
+            let reserved = self.waiting().reserved_ahead(short.row, place, unused + 1);
+            // A request counts its hits before it leaves the queue, so the count is read after the queue.
+            reserved > 0 && reserved + short.hits > unused.min(self.unused_lease_of(short.row, now))
         })
     }
 
@@ -134,5 +150,64 @@ impl Limiter {
     #[must_use]
     pub fn waiting(&self) -> &Arc<WaitingRoom> {
         self.counters.waiting()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Context, Waker};
+    use std::time::Duration;
+
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::limit::lease::Lease;
+    use crate::limit::significance::Significance;
+    use crate::limit::{Admission, Hits, KeyHash, Now, Outcome, Rule, SyncMode, WaitLimits};
+
+    fn charge(cost: u32) -> [Charge; 1] {
+        [Charge {
+            rule: 0,
+            key: KeyHash(1),
+            hits: Hits::try_new(cost).unwrap(),
+        }]
+    }
+
+    proptest! {
+        /// The simulator runs woken requests at once and in order, which threads do not.
+        #[test]
+        fn a_lease_serves_requests_in_order_whichever_thread_runs_first(
+            costs in proptest::collection::vec(2..9_u32, 1..8),
+            order in Just(Vec::from_iter(0..8_usize)).prop_shuffle(),
+            granted in 0..40_u32,
+            late_cost in 1..9_u32,
+        ) {
+            let rule = Rule::new("r", ["1000/hour".parse().unwrap()]);
+            let limiter = Limiter::new(vec![rule], SyncMode::Gossip, Significance::default(), 64);
+            let (counters, now) = (limiter.counters(), Now::default());
+            counters.set_lead(Lead::new(0, 3));
+            let check = |cost| limiter.check_with(&charge(cost), counters.lead(), now.wall);
+            let is_decided = |request: &mut Admission, cost| {
+                request.poll(&limiter, &charge(cost), now, &mut Context::from_waker(Waker::noop())).is_ready()
+            };
+            let row = check(999).short[0].row;
+            counters.set_lease(row, Lease::default());
+            let limits = WaitLimits::new(Duration::ZERO, WaitLimits::CAP);
+            let mut requests = Vec::from_iter(costs.iter().map(|cost| Admission::new(check(*cost), limits)));
+            for (request, cost) in requests.iter_mut().zip(&costs) {
+                prop_assert!(!is_decided(request, *cost));
+            }
+
+            counters.set_lease(row, Lease { ceiling: granted.into(), others: 0 });
+            limiter.waiting().rights_came(row, u64::MAX);
+            let (late, fits) = (check(late_cost), costs.iter().sum::<u32>() + late_cost <= granted);
+            prop_assert_eq!((late.outcome == Outcome::Admitted, late.short.is_empty()), (fits, fits));
+            for at in order.into_iter().filter(|at| *at < costs.len()) {
+                let fits = costs[..=at].iter().sum::<u32>() <= granted;
+                prop_assert_eq!(is_decided(&mut requests[at], costs[at]), fits);
+            }
+            drop(requests);
+            prop_assert!(!limiter.keeps_order(counters.lead()));
+        }
     }
 }

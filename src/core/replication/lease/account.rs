@@ -51,6 +51,8 @@ pub(super) struct Account {
     lease: u64,
     /// The serial number and the wanted count of the newest request without a final answer.
     request: Option<(u64, u64)>,
+    /// The `next_cost` of the newest request.
+    requested_cost: u64,
 }
 
 impl Account {
@@ -60,6 +62,7 @@ impl Account {
             term: serials.next(),
             lease,
             request: None,
+            requested_cost: 0,
         }
     }
 
@@ -71,9 +74,12 @@ impl Account {
         self.request.is_some()
     }
 
-    /// Returns whether requests wait for hits that the arbiter has not been asked for.
+    /// Returns whether requests wait for hits that the arbiter has not been asked for. Its answer to a costlier request
+    /// does not decide a cheaper one.
     pub(super) fn needs_request(&self, usage: &Usage) -> bool {
-        usage.demand.uncovered > 0 && self.request.is_none_or(|(_, wanted)| wanted < usage.wanted())
+        let is_outdated =
+            |(_, wanted)| wanted < usage.wanted() || usage.demand.next_cost < self.requested_cost;
+        usage.demand.uncovered > 0 && self.request.is_none_or(is_outdated)
     }
 
     /// Stops waiting for an answer. A late one still raises the lease.
@@ -115,6 +121,7 @@ impl Account {
         let serial = serials.next();
         if is_request {
             self.request = Some((serial, usage.wanted()));
+            self.requested_cost = usage.demand.next_cost;
         }
         Report {
             serial,

@@ -229,23 +229,24 @@ impl Leases {
             };
             counters.set_lease(row, lease);
             let own = counters.view(row).map_or(0, |view| view.own);
+            let unused = lease.ceiling.saturating_sub(own);
             if let Verdict::Exhausted { most } = grant.verdict
-                && !counters.waiting().deny_beyond(row, most.saturating_sub(own))
+                && !counters
+                    .waiting()
+                    .deny_beyond(row, most.saturating_sub(own), unused)
             {
                 // The same request would get the same answer.
                 let usage = Usage {
                     room: reading.room,
                     count: own,
-                    demand: counters.waiting().demand(row, lease.ceiling.saturating_sub(own)),
+                    demand: counters.waiting().demand(row, unused),
                 };
                 if usage.demand.uncovered > 0 {
                     holding.account.defer_request(&usage, &mut self.serials);
                 }
             }
             if lease.ceiling > reading.lease.ceiling {
-                counters
-                    .waiting()
-                    .rights_came(row, lease.ceiling.saturating_sub(own));
+                counters.waiting().rights_came(row, unused);
             }
         }
         let trigger = match grant.verdict {
@@ -266,9 +267,11 @@ impl Leases {
             self.holdings.set_timer(row, None);
             return counters.waiting().rights_came(row, u64::MAX);
         };
-        counters
-            .waiting()
-            .deny_beyond(row, reading.room.saturating_sub(reading.total()));
+        counters.waiting().deny_beyond(
+            row,
+            reading.room.saturating_sub(reading.total()),
+            reading.unused(),
+        );
         let usage = reading.usage(counters, row);
         let is_low = lease::is_low(
             usage.count,

@@ -117,7 +117,7 @@ impl Ledger {
         let is_kept = !is_new_term || now < entry.is_spent_until && !report.is_conditional;
         let granted = if is_kept { entry.covered } else { 0 };
         entry.covered = report.covered;
-        entry.covered += entry.usable(granted.saturating_sub(report.covered));
+        entry.covered += entry.retained(granted.saturating_sub(report.covered));
         if is_new_term {
             entry.lease = entry.covered;
         }
@@ -188,8 +188,11 @@ impl Ledger {
         let unmet =
             entries().filter(|entry| entry.report.val.next_cost <= free && !entry.must_report_again());
         let unmet = unmet.fold(0, |sum: u64, entry| sum.saturating_add(entry.unmet()));
+        // These nodes ask again in a round trip. A recall that starts now has returned the hits by then.
+        let repeating = entries().filter(|entry| entry.must_report_again());
+        let expected = repeating.fold(0, |sum: u64, entry| sum.saturating_add(entry.unmet()));
         // After a recall, at least half of the free hits that nobody waits for are in the pool.
-        let keep = free.saturating_sub(unmet) / (4 * cluster.nodes);
+        let keep = free.saturating_sub(unmet).saturating_sub(expected) / (4 * cluster.nodes);
         let is_renewing = |node| unmet == 0 && queue.iter().any(|(queued, _)| *queued == node);
         let mut holders = self.holders(2 * keep, cluster, now);
         holders.retain(|node| !is_renewing(*node));
@@ -210,7 +213,7 @@ impl Ledger {
             }
         }
         self.recall_lagging(total, cluster, now, grants);
-        if self.queue.is_empty() {
+        if self.queue.is_empty() && expected == 0 {
             holders.clear();
         }
         let waiting = self.queue.iter().filter_map(|(node, _)| self.entry(*node));
@@ -519,6 +522,15 @@ impl Entry {
             next_cost
         } else {
             0
+        }
+    }
+
+    /// Returns the part of the hits `in_transit` that stays covered after a new report. They were granted for whole requests, which
+    /// the node serves first, so later requests with other costs do not change it.
+    fn retained(&self, in_transit: u64) -> u64 {
+        match self.usable(in_transit) {
+            1.. if self.report.val.has_mixed_costs => in_transit.min(self.unmet()),
+            usable => usable,
         }
     }
 

@@ -75,14 +75,39 @@ fn assert_no_denied_request_fits(scenario: &Scenario, cluster: &Run) {
 
 #[test]
 fn a_burst_leaves_no_hits_of_a_window_for_a_denied_request() {
-    // With seed 106, a cheap request waits behind a costlier one whose hits another node takes.
-    let scenarios = seeds().chain([106]).map(|seed| {
+    let rare = [
+        106,   // a cheap request behind a costlier one whose hits another node takes
+        166,   // a cheap request that arrives while the arbiter completes the lease of a costlier one
+        858,   // a report with mixed costs while a grant is in transit
+        4_391, // several partial grants in a row
+        5_830, // like 166, with a recall
+    ];
+    let scenarios = seeds().chain(rare).map(|seed| {
         let rng = &mut SmallRng::seed_from_u64(!seed);
         let size = pick(rng, &[3, 12, 20, 200]);
         let costs = pick::<&[u32]>(rng, &[&[1, 2], &[1, 2, 3], &[1, 3, 3, 3]]);
         let interval = pick(rng, &[0, 100, 500]) * MS / 1_000;
         let times = (0..3 * size).map(|step| step * interval);
         scenario(seed, &[format!("{size}/hour")], costs, times)
+    });
+    assert_like_one_node_and(scenarios, assert_no_denied_request_fits);
+}
+
+#[test]
+fn requests_with_many_costs_leave_no_hits_of_a_window_for_a_denied_one() {
+    let rare = [
+        398,   // a recall that voids the grant for several requests
+        565,   // a cheap request behind one that replicated counts deny
+        9_474, // several partial grants in a row
+    ];
+    let scenarios = seeds().chain(rare).map(|seed| {
+        let rng = &mut SmallRng::seed_from_u64(!seed);
+        let largest = pick(rng, &[5, 10, 100, 4_000]);
+        let costs = Vec::from_iter((0..pick(rng, &[2, 4, 40])).map(|_| rng.random_range(1..=largest)));
+        let requests = pick(rng, &[2, 5, 20]);
+        let interval = pick(rng, &[0, 100, 500, 2_000]) * MS / 1_000;
+        let times = (0..pick(rng, &[3, 8]) * requests).map(|step| step * interval);
+        scenario(seed, &[format!("{}/hour", largest * requests)], &costs, times)
     });
     assert_like_one_node_and(scenarios, assert_no_denied_request_fits);
 }
