@@ -42,33 +42,33 @@ pub(crate) struct PoolReport {
     pub(crate) needs_decision: bool,
     /// The node wants to return to its implicit lease.
     pub(crate) is_closing: bool,
-    pub(crate) claims: Claims,
+    pub(crate) refunds: Refunds,
 }
 
 /// The tokens of requests that another limit can deny. A node reports zeros until its first refund.
 ///
 /// They add no bytes to a report. A frame carries them in its padding, which version 0.3.0 ignores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct Claims {
+pub(crate) struct Refunds {
     /// The part of [`PoolReport::used`] whose requests are undecided.
     pub(crate) pending: u64,
     /// All tokens that such requests have returned.
     pub(crate) refunded: u64,
 }
 
-impl Encode for Claims {
+impl Encode for Refunds {
     fn encode<E: Encoder>(&self, _: &mut E) -> Result<(), EncodeError> {
         Ok(())
     }
 }
 
-impl<Context> Decode<Context> for Claims {
+impl<Context> Decode<Context> for Refunds {
     fn decode<D: Decoder<Context = Context>>(_: &mut D) -> Result<Self, DecodeError> {
         Ok(Self::default())
     }
 }
 
-bincode::impl_borrow_decode!(Claims);
+bincode::impl_borrow_decode!(Refunds);
 
 /// The answer of an arbiter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]

@@ -23,7 +23,7 @@ pub use self::claim::Permit;
 pub(crate) use self::claim::SAVED_FROM;
 pub(super) use self::claim::{Claim, PoolRef, Reading, Wait};
 pub(crate) use self::level::{Gain, Level, Outstanding, Shape};
-pub(crate) use self::message::{Claims, PoolGrant, PoolRecall, PoolReport};
+pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport, Refunds};
 use self::state::Urgency;
 pub(super) use self::state::{ESTIMATE_LASTS, Progress};
 pub(crate) use self::state::{Pool, Queue, Sharing};

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use self::account::Account;
 use super::level::{Level, Outstanding, Shape};
-use super::message::Claims;
+use super::message::Refunds;
 use super::waiters::{Waiter, Waiters};
 use crate::limit::lease;
 use crate::limit::time::UnixMillis;
@@ -74,7 +74,7 @@ pub(crate) struct Pool {
     used: i64,
     /// The part of the spent tokens that no arbiter still has to learn of.
     charged: i64,
-    claims: Claims,
+    refunds: Refunds,
     spent_at: UnixMillis,
     /// With peers, the arbiter's last word less the tokens spent here since.
     level: Level,
@@ -330,14 +330,14 @@ impl Pool {
 
     /// Returns the tokens of a request that was not admitted.
     fn refund(&mut self, tokens: u64, sharing: Sharing) {
-        self.claims.pending = self.claims.pending.saturating_sub(tokens);
-        self.claims.refunded = self.claims.refunded.saturating_add(tokens);
+        self.refunds.pending = self.refunds.pending.saturating_sub(tokens);
+        self.refunds.refunded = self.refunds.refunded.saturating_add(tokens);
         let before = self.level;
         self.charge(-tokens.cast_signed(), sharing);
         if !sharing.is_shared() {
             // The bucket has refilled while requests held tokens. Those and its level must not exceed the burst.
             let outstanding = Outstanding {
-                tokens: self.claims.pending,
+                tokens: self.refunds.pending,
                 queued: self.queued_cost(),
                 transit: Duration::ZERO,
             };
@@ -349,8 +349,8 @@ impl Pool {
 
     /// Records that the request which took `tokens` is admitted.
     pub(super) fn commit(&mut self, tokens: u64) {
-        self.claims.pending = self.claims.pending.saturating_sub(tokens);
-        if self.claims.refunded > 0 && self.account.is_some() {
+        self.refunds.pending = self.refunds.pending.saturating_sub(tokens);
+        if self.refunds.refunded > 0 && self.account.is_some() {
             self.report_by(Urgency::NextTick);
         }
     }
@@ -476,7 +476,7 @@ impl Pool {
         self.level.spend(self.shape, cost.cast_signed());
         self.spent_at = now;
         if self.shape.is_bucket() {
-            self.claims.pending = self.claims.pending.saturating_add(cost);
+            self.refunds.pending = self.refunds.pending.saturating_add(cost);
         }
         if !sharing.is_shared() {
             (self.charged, self.is_level_saved) = (self.used, false);

@@ -2,7 +2,7 @@
 
 use bincode::{Decode, Encode};
 
-use crate::limit::pool::{Claims, PoolGrant, PoolRecall, PoolReport, Shape};
+use crate::limit::pool::{PoolGrant, PoolRecall, PoolReport, Refunds, Shape};
 use crate::limit::{KeyHash, RowKey, RuleId, UnixMillis};
 use crate::replica::ReplicaId;
 
@@ -82,10 +82,10 @@ pub(in crate::replication) enum LeaseMessage {
 }
 
 impl LeaseMessage {
-    /// Returns the claims of a report that has any.
-    fn claims(&self) -> Option<Claims> {
+    /// Returns the refunds of a report that has any.
+    fn refunds(&self) -> Option<Refunds> {
         match self {
-            Self::PoolReport(report) if report.claims != Claims::default() => Some(report.claims),
+            Self::PoolReport(report) if report.refunds != Refunds::default() => Some(report.refunds),
             _ => None,
         }
     }
@@ -179,16 +179,16 @@ struct WireMessage {
     message: LeaseMessage,
 }
 
-/// The [`Claims`] of the message at `index`. The padding has a list of them after the condition and the layout.
+/// The [`Refunds`] of the message at `index`. The padding has a list of them after the condition and the layout.
 #[derive(Encode, Decode)]
-struct WireClaims {
+struct WireRefunds {
     index: u64,
     pending: u64,
     refunded: u64,
 }
 
 /// The most that one entry adds to a frame, including the growth of the lengths of the list and the padding.
-const CLAIMS_BYTES_MAX: usize = 3 + 2 * 9 + 3 + 2;
+const REFUNDS_BYTES_MAX: usize = 3 + 2 * 9 + 3 + 2;
 
 impl WireMessage {
     fn new(row: &RowKey, message: LeaseMessage) -> Self {
@@ -293,42 +293,42 @@ pub(in crate::replication) fn lease_message_bytes(row: &RowKey, message: LeaseMe
         bincode::config::standard(),
     )
     .expect("counting bytes does not fail");
-    size.bytes_written + message.claims().map_or(0, |_| CLAIMS_BYTES_MAX)
+    size.bytes_written + message.refunds().map_or(0, |_| REFUNDS_BYTES_MAX)
 }
 
 fn encode_padding(frame: &LeaseFrame) -> Vec<u8> {
     let mut padding = Vec::new();
     if let Some(condition) = frame.condition {
-        let claims = (0..).zip(&frame.messages).filter_map(|(index, (_, message))| {
-            let Claims { pending, refunded } = message.claims()?;
-            Some(WireClaims {
+        let refunds = (0..).zip(&frame.messages).filter_map(|(index, (_, message))| {
+            let Refunds { pending, refunded } = message.refunds()?;
+            Some(WireRefunds {
                 index,
                 pending,
                 refunded,
             })
         });
-        let claims = Vec::from_iter(claims);
+        let refunds = Vec::from_iter(refunds);
         padding.push(condition as u8);
-        if frame.layout != Layout::default() || !claims.is_empty() {
+        if frame.layout != Layout::default() || !refunds.is_empty() {
             padding.push(frame.layout.0);
         }
-        if !claims.is_empty() {
-            wire::write(&claims, &mut padding);
+        if !refunds.is_empty() {
+            wire::write(&refunds, &mut padding);
         }
     }
     padding.resize(frame.padding.max(padding.len()), 0);
     padding
 }
 
-/// Adds the claims in the `padding` of a frame to its reports.
-fn decode_claims(padding: &[u8], frame: &mut LeaseFrame) -> Result<(), FrameError> {
+/// Adds the refunds in the `padding` of a frame to its reports.
+fn decode_refunds(padding: &[u8], frame: &mut LeaseFrame) -> Result<(), FrameError> {
     let Some(list) = padding
         .get(2..)
         .filter(|list| frame.condition.is_some() && !list.is_empty())
     else {
         return Ok(());
     };
-    for WireClaims {
+    for WireRefunds {
         index,
         pending,
         refunded,
@@ -338,8 +338,8 @@ fn decode_claims(padding: &[u8], frame: &mut LeaseFrame) -> Result<(), FrameErro
             .ok()
             .and_then(|at| frame.messages.get_mut(at))
         {
-            Some((_, LeaseMessage::PoolReport(report))) => report.claims = Claims { pending, refunded },
-            _ => return Err(FrameError::Bounds("claims")),
+            Some((_, LeaseMessage::PoolReport(report))) => report.refunds = Refunds { pending, refunded },
+            _ => return Err(FrameError::Bounds("refunds")),
         }
     }
     Ok(())
@@ -387,7 +387,7 @@ pub(in crate::replication) fn decode_leases(bytes: &[u8]) -> Result<LeaseFrame, 
         layout: Layout(frame.padding.get(1).copied().unwrap_or(0)),
         padding: frame.padding.len(),
     };
-    decode_claims(&frame.padding, &mut decoded)?;
+    decode_refunds(&frame.padding, &mut decoded)?;
     Ok(decoded)
 }
 
@@ -510,25 +510,25 @@ mod tests {
     }
 
     #[test]
-    fn claims_follow_in_the_padding_and_leave_the_messages_unchanged() {
-        let with = |claims| {
-            let report = |claims| PoolReport {
+    fn refunds_follow_in_the_padding_and_leave_the_messages_unchanged() {
+        let with = |refunds| {
+            let report = |refunds| PoolReport {
                 shape: Shape::slots(1),
-                claims,
+                refunds,
                 ..PoolReport::default()
             };
             let reports =
-                [Claims::default(), claims].map(|claims| (ROW, LeaseMessage::PoolReport(report(claims))));
+                [Refunds::default(), refunds].map(|refunds| (ROW, LeaseMessage::PoolReport(report(refunds))));
             LeaseFrame {
                 condition: Some(Condition::Ready),
                 ..frame(reports.to_vec())
             }
         };
-        let sent = with(Claims {
+        let sent = with(Refunds {
             pending: 7,
             refunded: 9,
         });
-        let (plain, mut bytes) = (encode_leases(&with(Claims::default())), encode_leases(&sent));
+        let (plain, mut bytes) = (encode_leases(&with(Refunds::default())), encode_leases(&sent));
         assert_eq!(
             bytes,
             [&plain[..plain.len() - 2], &[6, 1, 0, 1, 1, 7, 9]].concat()
@@ -536,7 +536,10 @@ mod tests {
         assert_eq!(decode_leases(&bytes).unwrap().messages, sent.messages);
         let index_at = bytes.len() - 3;
         bytes[index_at] = 2;
-        assert!(matches!(decode_leases(&bytes), Err(FrameError::Bounds("claims"))));
+        assert!(matches!(
+            decode_leases(&bytes),
+            Err(FrameError::Bounds("refunds"))
+        ));
     }
 
     #[test]

@@ -81,7 +81,10 @@ impl Entry {
         if self.is_stale || self.report.term == 0 {
             return 0;
         }
-        report.claims.refunded.saturating_sub(self.report.claims.refunded)
+        report
+            .refunds
+            .refunded
+            .saturating_sub(self.report.refunds.refunded)
     }
 
     /// Replaces the report with a newer one.
@@ -143,7 +146,7 @@ impl Entry {
     /// Returns whether the bucket can gain `tokens` before a remainder returns. Denials do not wait for such a remainder: with a steady
     /// supply of tokens, one would always be in transit.
     fn is_replaced_soon(&self, tokens: u64) -> bool {
-        let (shape, has_refunds) = (self.report.shape, self.report.claims.pending > 0);
+        let (shape, has_refunds) = (self.report.shape, self.report.refunds.pending > 0);
         shape.is_bucket() && (has_refunds || shape.refill_time(tokens) <= self.return_time)
     }
 
@@ -179,9 +182,9 @@ impl Entry {
     /// Returns the tokens that have left the bucket, but that no admitted request has used yet.
     pub(super) fn returnable(&self) -> u64 {
         // Other nodes do not report when they have used a grant.
-        let is_current = self.report.claims.refunded > 0 && !self.is_quiet;
+        let is_current = self.report.refunds.refunded > 0 && !self.is_quiet;
         let in_transit = if is_current { self.prepaid() } else { 0 };
-        in_transit.saturating_add(self.report.claims.pending)
+        in_transit.saturating_add(self.report.refunds.pending)
     }
 
     pub(super) fn held(&self, shape: Shape) -> u64 {

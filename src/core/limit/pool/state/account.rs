@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Pool, Sharing, Urgency};
 use crate::limit::lease;
 use crate::limit::pool::level::{Level, Shape};
-use crate::limit::pool::message::{Claims, PoolGrant, PoolReport};
+use crate::limit::pool::message::{PoolGrant, PoolReport, Refunds};
 use crate::limit::pool::waiters::Waiter;
 use crate::limit::time::UnixMillis;
 
@@ -149,16 +149,16 @@ impl Pool {
             has_queued: self.waiters.queued() > 0,
             needs_decision: self.waiters.queued() < self.waiters.len(),
             is_closing,
-            claims: self.reported_claims(),
+            refunds: self.reported_refunds(),
         }
     }
 
-    /// Returns no claims before the first refund, because the arbiter needs them only for refunds.
-    fn reported_claims(&self) -> Claims {
-        if self.claims.refunded > 0 {
-            self.claims
+    /// Returns zeros before the first refund, because the arbiter needs them only for refunds.
+    fn reported_refunds(&self) -> Refunds {
+        if self.refunds.refunded > 0 {
+            self.refunds
         } else {
-            Claims::default()
+            Refunds::default()
         }
     }
 
@@ -231,7 +231,7 @@ impl Pool {
             let account = self.open(sharing);
             account.unused = account.unused.min(implicit);
         }
-        let may_return = self.claims.refunded > 0 || self.waiters.has_mixed_costs();
+        let may_return = self.refunds.refunded > 0 || self.waiters.has_mixed_costs();
         if self.used != used && may_return {
             // Until the next report, the arbiter leaves room for these tokens in the bucket.
             self.report_by(Urgency::NextTick);
@@ -243,7 +243,7 @@ impl Pool {
         if self.account.as_ref().is_some_and(|account| !account.may_keep) {
             self.surrender();
         }
-        let is_in_use = self.waiters.len() > 0 || self.held() > 0 || self.reported_claims().pending > 0;
+        let is_in_use = self.waiters.len() > 0 || self.held() > 0 || self.reported_refunds().pending > 0;
         if is_closed && self.unreported == Urgency::Never && !is_in_use {
             (self.account, self.others) = (None, 0);
             if grant.may_keep {
