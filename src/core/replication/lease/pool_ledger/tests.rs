@@ -128,3 +128,26 @@ fn the_next_wait_covers_the_most_expensive_waiting_request() {
     pair.report_after(0);
     assert!(pair.ledger.next_wait() >= SHAPE.refill_time(9));
 }
+
+#[test]
+fn a_holder_stops_denying_by_its_last_level_when_it_returns_to_its_implicit_lease() {
+    for may_keep in [false, true] {
+        let mut pair = Pair::new();
+        let ticket = pair.request(5);
+        pair.exchange_after(0);
+        assert!(pair.end(ticket));
+        for grant in pair.report_after(0) {
+            let closing = PoolGrant {
+                may_keep,
+                is_closed: true,
+                ..grant
+            };
+            pair.pool.handle_grant(&closing, SHARING, pair.now.wall);
+        }
+        // Refunds on other nodes may have filled the bucket, and the arbiter no longer sends its level to this one.
+        let asks = pair
+            .pool
+            .enqueue((u64::MAX, SHAPE.capacity), None, SHARING, pair.now.wall);
+        assert_eq!(asks, may_keep);
+    }
+}
