@@ -99,6 +99,31 @@ impl Counters {
         }
     }
 
+    /// Returns the rows of the holds, the costs and the refunds of a client, if `key` is one of the last two.
+    pub(crate) fn settlement_rows(&self, key: &RowKey) -> Option<[RowKey; 3]> {
+        let holds = match self.special_role(key.rule)? {
+            Role::Settled => {
+                let holds = key.companion(Companion::Holds);
+                RowKey {
+                    key: self.toggle_generation(&holds),
+                    ..holds
+                }
+            }
+            Role::Companion(rule) if key.rule.companion_kind() == Some(Companion::Refunds) => {
+                RowKey { rule, ..*key }
+            }
+            _ => return None,
+        };
+        let Role::Holds(rule) = self.special_role(holds.rule)? else {
+            return None;
+        };
+        Some([
+            holds,
+            self.costs_of(&holds, rule),
+            holds.companion(Companion::Refunds),
+        ])
+    }
+
     /// Returns the most that the row of `key` may count, if `available` hits of the limit belong to its window.
     pub(crate) fn room(&self, key: &RowKey, available: u64) -> u64 {
         // A response counts its cost before it refunds its hold, so this order never misses both.

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::limit::{Now, RowRef};
+use crate::limit::{Now, RowKey, RowRef, RowView};
 
 use crate::replication::codec::Interval;
 use crate::replication::compose::{Composed, Composer};
@@ -67,6 +67,35 @@ impl Replication {
             return self.drop_row(row);
         };
         if view.replicated && view.own > view.published {
+            match self.counters.settlement_rows(&view.key).filter(|_| !view.bounded) {
+                Some(keys) => self.release_settlements(keys),
+                None => self.append(row, &view),
+            }
+        }
+    }
+
+    /// Releases the holds, the costs and the refunds of a client together, in that order. A peer that had only the refund of a
+    /// response would grant its hits again, and one that had only the cost would count it twice. Rows without new hits are
+    /// included, because their last frame may be lost or late.
+    fn release_settlements(&mut self, [holds, costs, refunds]: [RowKey; 3]) {
+        // Requests write the rows in the opposite order, so no refund is read without its cost.
+        let rows = [refunds, costs, holds].map(|key| {
+            let row = self.counters.find(&key)?;
+            Some((
+                row,
+                self.counters
+                    .view(row)
+                    .filter(|view| view.replicated && view.own > 0)?,
+            ))
+        });
+        for (row, view) in rows.into_iter().rev().flatten() {
+            self.settle_row(row, view.until);
+            self.append(row, &view);
+        }
+    }
+
+    fn append(&mut self, row: RowRef, view: &RowView) {
+        if let Some(state) = self.rows.get_mut(row) {
             self.counters.store_published(row, view.own);
             state.set_own_version(self.logs.of_mut(OWN).append(row, OWN));
             self.stats.rows_released += 1;
