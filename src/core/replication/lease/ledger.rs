@@ -175,8 +175,16 @@ impl Ledger {
         let mut queue = std::mem::take(&mut self.queue);
         queue.sort_by_key(|(node, _)| self.entry(*node).and_then(Entry::priority));
         let mut progress = SmallVec::<[bool; 8]>::new();
+        let mut is_pool_reserved = false;
         for (node, since) in &mut queue {
-            let has_gained = self.change(*node, &mut total, cluster, now, Entry::cover);
+            // A costly request can need the leases of several nodes, so those that it has preempted must not take them back.
+            let has_gained = self.change(*node, &mut total, cluster, now, |entry, most| {
+                !(is_pool_reserved && entry.priority().is_some()) && entry.cover(most)
+            });
+            let free = self.room.saturating_sub(total.spent);
+            is_pool_reserved |= self
+                .entry(*node)
+                .is_some_and(|entry| entry.unmet() > 0 && (2..=free).contains(&entry.report.val.next_cost));
             // Without any claim, only late answers to recalls are in the way. The node's own timeout admits its first request.
             if has_gained && cluster.lagging.is_empty() || total.claimed == 0 {
                 *since = now;
