@@ -245,11 +245,13 @@ impl Admission {
         self.limits.lease >= peer_timeout(limiter.counters().round_trip())
     }
 
-    /// Decides the windows again, with fresh deadlines.
-    fn restart_windows(&mut self, request: Request<'_>) {
+    /// Decides the windows again, with fresh deadlines. A request with a `reserved` place in the leases precedes later ones.
+    fn restart_windows(&mut self, request: Request<'_>, reserved: Option<Waiting<'static>>) {
         (self.lease_deadline, self.token_deadline, self.token_end) = (None, None, None);
         self.moves = 0;
+        self.place = reserved.map(|waiting| (Resource::Lease, waiting));
         self.decide(request);
+        self.place = None;
     }
 
     fn poll_windows(&mut self, request: Request<'_>, context: &mut Context<'_>) -> Poll<AdmissionEnd> {

@@ -434,9 +434,9 @@ impl Waiting<'_> {
             }
         }
         // What it was woken for and did not take, or not all of it, is for the next. Where nothing is left, that
-        // costs one decision in vain for each that was served.
+        // costs one decision in vain for each that was served. A costly request also frees the hits that it has reserved.
         let woken = self.call.lock().woken;
-        if self.is_retrying || woken == Some(Woken::Retry) {
+        if self.is_retrying || self.is_costly || woken == Some(Woken::Retry) {
             for row in &rows {
                 self.room.pass_on(*row, 0, |_| true);
             }

@@ -48,7 +48,7 @@ pub(super) struct Gated {
     attempts: u32,
     /// When it last found tokens of a bucket held by other requests, or else `started`.
     saw_holds_at: Duration,
-    /// Held from before the first pool that clients share until the windows are decided.
+    /// Held from before the first pool that needs it until the windows are decided.
     lease_place: Option<LeasePlace>,
     pub(super) deadline: Option<Duration>,
     pub(super) has_queued: bool,
@@ -328,9 +328,11 @@ impl Gated {
         self.pools[self.states.len()].pool = pool;
         let (counters, now) = (request.limiter.counters(), request.now);
         let queue = self.queue_of(request, charge.rule);
-        if let Some(limits) = self
+        if queue.is_some() {
+            self.lease_place = None;
+        } else if let Some(limits) = self
             .limits
-            .filter(|_| pool.is_common && queue.is_none() && self.lease_place.is_none())
+            .filter(|_| self.lease_place.is_none() && request.needs_leases_before(&charge, pool))
         {
             return Stage::Reserve(now.monotonic + lease_wait(request.limiter, limits));
         }
@@ -503,8 +505,10 @@ impl Gated {
 
     fn ask_windows(&mut self, admission: &mut Admission, request: Request<'_>) -> Stage {
         if self.limits.is_some() {
-            self.lease_place = None;
-            admission.restart_windows(request);
+            admission.restart_windows(
+                request,
+                self.lease_place.take().and_then(LeasePlace::into_waiting),
+            );
             return Stage::Windows;
         }
         let Request {

@@ -1,7 +1,8 @@
-//! The place of a request in the leases of its client's windows, while it waits for a pool that many clients share.
+//! The place of a request in the leases of its client's windows, while it waits for a pool.
 //!
 //! Windows are counted last, because counts cannot be taken back. Without this step, all requests of a client that its own
-//! window is about to deny would first take slots or tokens from the other clients.
+//! window is about to deny would first take slots or tokens from the other clients. Likewise, its costly requests would
+//! empty its own larger bucket, which would then deny the cheap ones that fit the window.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -12,7 +13,7 @@ use super::gated::Request;
 use crate::limit::counters::Short;
 use crate::limit::decision::{Charge, Decision, Outcome};
 use crate::limit::denial::unused_lease;
-use crate::limit::gate::is_common;
+use crate::limit::gate::{PoolEntry, is_common};
 use crate::limit::waiting::{Waiting, Woken};
 
 /// See the module.
@@ -22,6 +23,10 @@ pub(super) struct LeasePlace {
 }
 
 impl LeasePlace {
+    pub(super) fn into_waiting(self) -> Option<Waiting<'static>> {
+        self.waiting
+    }
+
     /// Waits until the leases cover the request, or a window denies it. While this is pending, the caller wakes replication.
     pub(super) fn poll(&mut self, request: Request<'_>, context: &mut Context<'_>) -> Poll<Option<Decision>> {
         let Request {
@@ -74,5 +79,20 @@ impl LeasePlace {
                 }
             }
         }
+    }
+}
+
+impl Request<'_> {
+    /// Returns whether the request could cause denials by `pool` with slots or tokens that it returns when a window denies it.
+    pub(super) fn needs_leases_before(self, charge: &Charge, pool: PoolEntry) -> bool {
+        // The sizes give all nodes the same order, unlike the remaining hits.
+        let is_window_smaller = || {
+            self.peek_windows()
+                .windows
+                .iter()
+                .any(|state| state.limit < pool.shape.capacity)
+        };
+        // A window that denies a single hit has no room for other requests either.
+        pool.is_common || pool.cost(charge) > 1 && is_window_smaller()
     }
 }

@@ -131,7 +131,7 @@ impl WaitingRoom {
         let mut lease = Unused(unused);
         // Each cost with the hits of the requests that have it.
         let mut kept = SmallVec::<[(u64, u64); COSTS_MAX]>::new();
-        let has_denied = self.deny_unless(row, |waiter| {
+        self.deny_unless(row, |waiter| {
             let ahead = kept.iter().filter(|(cost, _)| *cost <= waiter.hits);
             let fits = ahead.map(|(_, hits)| hits).sum::<u64>() + waiter.hits <= left;
             if fits && lease.cover(waiter) {
@@ -144,12 +144,7 @@ impl WaitingRoom {
                 }
             }
             fits
-        });
-        if has_denied && unused > 0 && self.has_costly() {
-            // A denied request may have reserved these hits.
-            self.rights_came(row, unused);
-        }
-        has_denied
+        })
     }
 
     /// Denies the requests for `row` that do not fit, in their order. Returns whether there were any.
