@@ -147,6 +147,25 @@ impl Level {
         self.missing = self.missing.max(room.min(missing_max));
     }
 
+    /// Like [`Level::leave_room`] for the `refunded` tokens, also if requests have since spent the refill that did not fit the
+    /// bucket. `surplus` is the result of the last call: the part of that refill which later refunds must still make up for.
+    pub(crate) fn discard_refunds(
+        &mut self,
+        shape: Shape,
+        outstanding: Outstanding,
+        refunded: Gain,
+        surplus: Gain,
+    ) -> Gain {
+        let mut bounded = *self;
+        bounded.leave_room(shape, outstanding, Gain::MAX);
+        let surplus = surplus.0.max(self.gain_over(bounded).0);
+        let discarded = surplus.min(refunded.0);
+        self.missing = self
+            .missing
+            .max((self.missing + discarded).min(Self::debt_max(shape)));
+        Gain((surplus - discarded).min(shape.units(outstanding.tokens)))
+    }
+
     /// Returns the level of a bucket that lacks as many tokens after its shape has changed `from` one `to` another.
     pub(crate) fn converted(self, from: Shape, to: Shape) -> Self {
         // At most 76 and 35 bits.

@@ -55,6 +55,8 @@ pub(super) struct PoolLedger {
     unseen: i64,
     /// The tokens that refunds have added to the level since the last allocation.
     refunded: Gain,
+    /// The refill that the bucket had room for only because undecided requests held tokens.
+    surplus: Gain,
     round: Option<Round>,
     next_round_at: Duration,
     contended_until: Duration,
@@ -110,6 +112,7 @@ impl PoolLedger {
             is_successor,
             unseen: 0,
             refunded: Gain::default(),
+            surplus: Gain::default(),
             round: None,
             next_round_at: Duration::ZERO,
             contended_until: Duration::ZERO,
@@ -308,12 +311,9 @@ impl PoolLedger {
     /// are granted and returned repeatedly would accumulate beyond the burst.
     fn bound_returns(&mut self, view: PoolCluster<'_>) {
         let refunded = std::mem::take(&mut self.refunded);
-        let is_affected = refunded != Gain::default()
-            || self
-                .entries
-                .iter()
-                .any(|entry| entry.charged_partial_grants() > 0);
-        if !is_affected || !self.shape.is_bucket() {
+        let surplus = std::mem::take(&mut self.surplus);
+        let may_return = |entry: &Entry| entry.charged_partial_grants() > 0 || entry.returnable() > 0;
+        if !self.shape.is_bucket() || refunded == Gain::default() && !self.entries.iter().any(may_return) {
             return;
         }
         let sum = |tokens: fn(&Entry) -> u64| {
@@ -334,7 +334,7 @@ impl PoolLedger {
             ..all
         };
         self.level.leave_room(self.shape, partial, Gain::MAX);
-        self.level.leave_room(self.shape, all, refunded);
+        self.surplus = self.level.discard_refunds(self.shape, all, refunded, surplus);
     }
 
     /// Marks only the nodes that the next round waits for, so that the assumed lease causes no denial.

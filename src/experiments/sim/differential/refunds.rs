@@ -43,8 +43,9 @@ fn scenario(seed: u64) -> Scenario {
 
 #[test]
 fn returned_tokens_do_not_add_to_the_burst() {
-    // With seed 381, refunds keep a partial grant in transit while an expensive request waits for its denial.
-    assert_like_one_node(seeds().chain([381]).map(scenario));
+    // With seed 381, refunds keep a partial grant in transit while an expensive request waits for its denial. With 1010, other
+    // requests spend the refill before the tokens return.
+    assert_like_one_node(seeds().chain([381, 1_010]).map(scenario));
 }
 
 /// Returns a scenario in which a client would stay within its bucket even without refunds. Some of its requests time out in the
