@@ -123,6 +123,11 @@ impl Link {
         }
     }
 
+    /// Returns to the shortest round trip. A peer answers late before it states that it lags, which would extend its timeout.
+    pub(super) fn discard_late_samples(&mut self) {
+        self.round_trip = self.fastest;
+    }
+
     /// The condition or the layout of this node has changed.
     pub(super) fn await_confirmation(&mut self, now: Duration) {
         self.unconfirmed_since = Some(now);

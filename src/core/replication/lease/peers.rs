@@ -435,6 +435,9 @@ impl Peers {
         let stated = |link: &Link| (link.condition(), link.layout(), link.is_legacy());
         let (was_suspected, before) = (link.is_suspected(), stated(link));
         link.handle_condition(frame.condition, frame.layout, frame.sent_at);
+        if link.condition() == Condition::Lagging && !is_behind {
+            link.discard_late_samples();
+        }
         if let Some(stamp) = frame.echo {
             let is_late = match link.condition() {
                 Condition::Ready => is_behind,

@@ -52,7 +52,12 @@ const RARE_SEEDS: [u64; 28] = [
 ];
 
 fn seeds() -> Range<u64> {
-    std::env::var("WEIR_SCENARIOS").map_or(SEEDS, |text| {
+    seeds_or(SEEDS)
+}
+
+/// Like [`seeds`], with a larger `default` for short scenarios whose faults are rare.
+fn seeds_or(default: Range<u64>) -> Range<u64> {
+    std::env::var("WEIR_SCENARIOS").map_or(default, |text| {
         let (from, to) = text.split_once("..").expect("WEIR_SCENARIOS is FROM..TO");
         from.parse().unwrap()..to.parse().unwrap()
     })
@@ -131,7 +136,8 @@ fn a_lagging_node_that_stalls_briefly_keeps_its_lease() {
 #[test]
 fn a_poll_for_slots_does_not_time_out_if_one_of_two_lagging_nodes_stalls() {
     assert_like_one_node_and(
-        seeds().map(Scenario::of_two_lagging_nodes),
+        // With seed 2037, the throttle has inflated the measured round trip to the node that stalls.
+        seeds().chain([2_037]).map(Scenario::of_two_lagging_nodes),
         |scenario, cluster| {
             let in_stall = |answer: &&Answer| scenario.arbiter_stall.contains(&answer.request.at);
             let answers = cluster.answers.iter().filter(in_stall);
