@@ -18,9 +18,9 @@ pub(super) struct Entry {
     pub(super) charged: i64,
     /// The part of the last grant that the node may return, until it has reported that grant.
     tentative: u64,
-    /// The largest reported cost since the node last had no grant in transit.
+    /// The largest reported cost since the node last had no grant in transit, or only one cost.
     largest_cost: u64,
-    /// In that time, it got a partial grant or a denial, or returned tokens. Later grants may not match its requests.
+    /// Since it last had no grant in transit, it got a partial grant or a denial, or returned tokens. Later grants may not match its requests.
     is_unaligned: bool,
     /// The node returns the remainder of the last grant within this time. Zero if it may keep that grant.
     return_time: Duration,
@@ -100,7 +100,12 @@ impl Entry {
         if self.in_transit() == 0 {
             (self.largest_cost, self.is_unaligned) = (0, false);
         }
-        self.largest_cost = self.largest_cost.max(report.next_cost);
+        let earlier_cost = if report.has_mixed_costs {
+            self.largest_cost
+        } else {
+            0
+        };
+        self.largest_cost = earlier_cost.max(report.next_cost);
         self.tentative = self.tentative.min(self.in_transit());
         if self.is_topped_up() && report.has_mixed_costs && self.in_transit() < report.wanted {
             // The requests have overtaken a top-up, which can end within one of them.
