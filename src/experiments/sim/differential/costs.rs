@@ -7,7 +7,7 @@ use rand::{Rng, SeedableRng};
 
 use super::run::{self, Run};
 use super::scenario::{Arrival, Fault, MS, Role, SECOND, START, Scenario, named, pick};
-use super::{assert_like_one_node, assert_like_one_node_and, seeds};
+use super::{assert_like_one_node, assert_like_one_node_and, seeds, seeds_or};
 
 /// Returns a scenario without a fault in which one client sends a request at each of `times`, to one node or to all.
 pub(super) fn scenario(
@@ -64,7 +64,9 @@ fn a_burst_is_decided_promptly_and_leaves_no_tokens_for_a_denied_request() {
 }
 
 fn assert_no_denied_request_fits(scenario: &Scenario, cluster: &Run) {
-    let left = scenario.allowance(1) - u64::from(admitted_hits(cluster));
+    let left = scenario
+        .allowance(1)
+        .saturating_sub(admitted_hits(cluster).into());
     let mut denied = cluster.answers.iter().filter(|answer| !answer.is_admitted());
     assert!(
         denied.all(|answer| u64::from(answer.request.cost) > left),
@@ -93,6 +95,17 @@ fn a_burst_leaves_no_hits_of_a_window_for_a_denied_request() {
     assert_like_one_node_and(scenarios, assert_no_denied_request_fits);
 }
 
+/// Returns a scenario in which a burst with up to 40 different costs exhausts a window.
+fn window_with_many_costs(seed: u64) -> Scenario {
+    let rng = &mut SmallRng::seed_from_u64(!seed);
+    let largest = pick(rng, &[5, 10, 100, 4_000]);
+    let costs = Vec::from_iter((0..pick(rng, &[2, 4, 40])).map(|_| rng.random_range(1..=largest)));
+    let requests = pick(rng, &[2, 5, 20]);
+    let interval = pick(rng, &[0, 100, 500, 2_000]) * MS / 1_000;
+    let times = (0..pick(rng, &[3, 8]) * requests).map(|step| step * interval);
+    scenario(seed, &[format!("{}/hour", largest * requests)], &costs, times)
+}
+
 #[test]
 fn requests_with_many_costs_leave_no_hits_of_a_window_for_a_denied_one() {
     let rare = [
@@ -100,21 +113,58 @@ fn requests_with_many_costs_leave_no_hits_of_a_window_for_a_denied_one() {
         565,   // a cheap request behind one that replicated counts deny
         9_474, // several partial grants in a row
     ];
-    let scenarios = seeds().chain(rare).map(|seed| {
+    let scenarios = seeds().chain(rare).map(window_with_many_costs);
+    assert_like_one_node_and(scenarios, assert_no_denied_request_fits);
+}
+
+#[test]
+fn responses_that_settle_holds_during_a_burst_neither_add_nor_remove_hits() {
+    let scenarios = seeds_or(0..500).map(|seed| {
+        let mut scenario = window_with_many_costs(seed);
+        scenario.rules[0].options.hits.statuses = vec!["401".parse().unwrap()];
+        scenario
+    });
+    assert_like_one_node_and(scenarios, assert_no_denied_request_fits);
+}
+
+/// Adds a rule with a `limit` of a size that never denies a request on one node.
+fn with_larger_limit(seed: u64, limit: fn(u64) -> String) -> Scenario {
+    let (mut scenario, rng) = (window_with_many_costs(seed), &mut SmallRng::seed_from_u64(seed));
+    let size = scenario.allowance(1) * pick(rng, &[10, 12, 15, 30]) / 10;
+    scenario.rules.push(named(rng, &[limit(size)]));
+    scenario
+}
+
+#[test]
+fn a_larger_window_denies_no_request_that_fits_the_smaller() {
+    let scenarios = seeds().map(|seed| with_larger_limit(seed, |size| format!("{size}/day")));
+    assert_like_one_node_and(scenarios, assert_no_denied_request_fits);
+}
+
+#[test]
+fn requests_that_need_the_leases_of_several_nodes_in_two_windows_are_decided() {
+    let scenarios = seeds_or(0..2_000).map(|seed| {
         let rng = &mut SmallRng::seed_from_u64(!seed);
-        let largest = pick(rng, &[5, 10, 100, 4_000]);
-        let costs = Vec::from_iter((0..pick(rng, &[2, 4, 40])).map(|_| rng.random_range(1..=largest)));
-        let requests = pick(rng, &[2, 5, 20]);
-        let interval = pick(rng, &[0, 100, 500, 2_000]) * MS / 1_000;
-        let times = (0..pick(rng, &[3, 8]) * requests).map(|step| step * interval);
-        scenario(seed, &[format!("{}/hour", largest * requests)], &costs, times)
+        let costs = [91, 151, 191, 272, 321, 339, 392, 488, 499, 526, 537, 593];
+        let times = (0..12).map(|_| rng.random_range(0..1_000) * MS / 1_000);
+        let mut scenario = scenario(seed, &["1000/hour".to_owned()], &costs, times);
+        scenario.rules.push(named(rng, &["1200/day".to_owned()]));
+        scenario
     });
     assert_like_one_node_and(scenarios, assert_no_denied_request_fits);
 }
 
 #[test]
+fn a_larger_bucket_denies_no_request_that_fits_the_window() {
+    let scenarios =
+        seeds_or(0..500).map(|seed| with_larger_limit(seed, |size| format!("{size}/day burst {size}")));
+    assert_like_one_node_and(scenarios, assert_no_denied_request_fits);
+}
+
+#[test]
 fn a_bucket_under_overload_admits_its_rate() {
-    let scenarios = seeds().map(|seed| {
+    // With seed 1766, cheap requests follow one that costs the whole burst.
+    let scenarios = seeds().chain([1_766]).map(|seed| {
         let rng = &mut SmallRng::seed_from_u64(!seed);
         let (rate, burst) = (pick(rng, &[50, 300, 700]), pick(rng, &[5, 20, 100]));
         let mut limits = vec![format!("{rate}/second burst {burst}")];
