@@ -52,14 +52,16 @@ fn start(me: u8) -> (Limiter, Replication) {
     (limiter, core)
 }
 
-fuzz_target!(|steps: Vec<(u8, bool, Vec<u8>)>| {
+fuzz_target!(|steps: Vec<(u8, bool, Vec<u8>, Vec<u8>)>| {
     let ((limiter, mut core), (_, mut peer)) = (start(NAMES[1]), start(NAMES[0]));
     let rule = limiter.rules()[0].id(limiter.rules()[0].windows[0].period);
     let mut now = Now {
         monotonic: Duration::ZERO,
         wall: UnixMillis(0),
     };
-    for (millis, is_oldest, message) in steps {
+    for (millis, is_oldest, message, mut padding) in steps {
+        // It has the condition, the layout and the refunds. A length up to 250 takes one byte.
+        padding.truncate(250);
         now.monotonic += Duration::from_millis(millis.into());
         // No timestamps and one message, about the row that the requests count in.
         let sender = NAMES[if is_oldest { 0 } else { 2 }];
@@ -70,7 +72,8 @@ fuzz_target!(|steps: Vec<(u8, bool, Vec<u8>)>| {
             &WINDOW,
             &[0; 16],
             &message,
-            &[0],
+            &[padding.len() as u8],
+            &padding,
         ]
         .concat();
         let _ = core.handle_datagram(&frame, now);
