@@ -270,9 +270,9 @@ impl HeldLog {
     /// Claims the stretch of `delta` once all in front of it is held, with the rows of it that are `waiting`.
     pub(super) fn claim(&mut self, delta: &Delta, waiting: Vec<(Version, Waiting)>, rows: &mut RowStore) {
         let interval = delta.interval;
-        // An empty place within a delta may be one that a row has left for a later one of the same delta.
+        // The row of an empty position can be anywhere up to `complete_at`, also in a later delta.
         if interval.to - interval.after != delta.rows.len() as u64 {
-            self.places.note_moved(interval.to);
+            self.places.note_moved(delta.complete_at);
         }
         let claimed = self
             .progress
@@ -493,4 +493,29 @@ impl HeldLogs {
 /// has places, since a stretch that was compacted counts only as a whole.
 fn pending_max(capacity: usize) -> usize {
     2 * (capacity + COMPACT_MIN)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::replica::{Generation, ReplicaId};
+
+    #[test]
+    fn a_relay_repeats_that_a_range_depends_on_a_later_one() {
+        let delta = Delta {
+            log: ReplicaId {
+                node: "a".parse().unwrap(),
+                generation: Generation(1),
+            },
+            interval: Interval { after: 0, to: 1 },
+            complete_at: 2,
+            paused: false,
+            rows: Vec::new(),
+        };
+        let mut log = HeldLog::new(OriginIndex(1));
+        log.claim(&delta, Vec::new(), &mut RowStore::default());
+        log.progress
+            .record(Interval { after: 1, to: 2 }, 2, Vec::new(), Waiting::join);
+        assert_eq!((log.held(), log.complete_at(0, 1)), (2, 2));
+    }
 }
