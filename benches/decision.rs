@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 use criterion::{Criterion, criterion_group, criterion_main};
 use dashmap::DashMap;
 use governor::{Quota, RateLimiter};
-use weir_core::limit::significance::Significance;
+use weir_core::limit::Significance;
 use weir_core::limit::{
     Charge, Hits, Identity, IdentityHasher, KeyHash, Limiter, Outcome, Period, RowKey, Rule, Shares,
     SyncMode, UnixMillis, Window,

@@ -19,7 +19,7 @@ use weir_cluster::fragment;
 use weir_cluster::keyring::Keyring;
 use weir_cluster::seal::Envelope;
 use weir_core::bounded::{Membership, ShareTable};
-use weir_core::limit::significance::Significance;
+use weir_core::limit::Significance;
 use weir_core::limit::{Charge, CountBy, Hits, KeyHash, Limiter, Now, Rule, SyncMode, UnixMillis};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_core::replication::codec::{Body, Delta, FRAME_VERSION, Frame, TransferKind, decode};

@@ -291,7 +291,7 @@ pub mod limit {
     }
 
     pub mod significance {
-        pub use weir_core::limit::significance::Significance;
+        pub use weir_core::limit::Significance;
     }
 }
 

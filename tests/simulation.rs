@@ -7,7 +7,7 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use weir_core::limit::significance::Significance;
+use weir_core::limit::Significance;
 use weir_core::limit::{Hits, KeyHash, Outcome, Rule, SyncMode};
 use weir_core::replication::ReplicationConfig;
 use weir_experiments::sim::{

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use weir_core::limit::significance::Significance;
+use weir_core::limit::Significance;
 use weir_core::limit::{Algorithm, Hits, KeyHash, Outcome, RowKey, Rule, SyncMode, UnixMillis};
 use weir_core::replication::ReplicationConfig;
 use weir_experiments::sim::{Fault, Link, World, WorldConfig};

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use ledger::Ledger;
 use serde_json::json;
-use weir_core::limit::significance::Significance;
+use weir_core::limit::Significance;
 use weir_core::limit::{
     Charge, Hits, Identity, IdentityHasher, KeyHash, Limiter, Now, Outcome, RowKey, Rule, SyncMode,
     UnixMillis,

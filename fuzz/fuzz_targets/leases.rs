@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libfuzzer_sys::fuzz_target;
-use weir_core::limit::significance::Significance;
+use weir_core::limit::Significance;
 use weir_core::limit::{Charge, Hits, KeyHash, Limiter, Now, Rule, SyncMode, UnixMillis, WaitLimits};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_core::replication::codec::FRAME_VERSION_LEASES;

@@ -19,7 +19,7 @@ use arbitrary::Unstructured;
 use input::{Op, Peers};
 use libfuzzer_sys::fuzz_target;
 use weir_core::bounded::{Membership, ShareTable};
-use weir_core::limit::significance::Significance;
+use weir_core::limit::Significance;
 use weir_core::limit::{Charge, CountBy, Hits, Limiter, Now, RowRef, Rule, SyncMode, UnixMillis};
 use weir_core::replication::codec;
 use weir_core::replication::{Replication, ReplicationConfig};

@@ -10,7 +10,7 @@ use crate::views::{
     ForgetView, LimitsView, ModeView, NodeState, NodeView, PeersView, ResetView, RosterView, RuleSource,
     RuleView, SelfView,
 };
-use weir_core::limit::significance::Significance;
+use weir_core::limit::Significance;
 use weir_core::limit::{Adjustment, Charge, Hits, KeyHash, Limiter, RowRef, Rule, UnixMillis};
 use weir_core::readings::{RowCount, RowCounts};
 use weir_core::replica::{Generation, ReplicaId};

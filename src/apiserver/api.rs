@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 use tokio::time::timeout;
-use weir_core::text::plain;
+use weir_rules::text::plain;
 
 use weir_kubernetes::Kind;
 

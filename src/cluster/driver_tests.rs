@@ -7,7 +7,7 @@ use crate::membership::MembershipCommand;
 use crate::seal::Envelope;
 use crate::transport::BoundSocket;
 use weir_core::bounded::{EstateRecord, RosterConfig, RosterRecord};
-use weir_core::limit::significance::Significance;
+use weir_core::limit::Significance;
 use weir_core::limit::{Charge, Hits, KeyHash, Limiter, Outcome, Rule, SyncMode};
 use weir_core::membership::ModeVersion;
 use weir_core::replica::Generation;

@@ -21,7 +21,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use weir_core::limit::significance::Significance;
+use weir_core::limit::Significance;
 use weir_core::limit::{Charge, Hits, KeyHash, Now, Outcome, Rule, UnixMillis};
 use weir_core::replication::{Replication, ReplicationConfig};
 

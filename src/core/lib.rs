@@ -2,7 +2,7 @@
 //!
 //! Start at [`limit::Limiter::check`], which decides a request. Then read:
 //!
-//! - [`limit`]: rules, keys, windows and counters.
+//! - [`limit`]: counters and the admission decision.
 //! - [`replica`]: node IDs, and the generations that distinguish restarts of a node.
 //! - [`replication`]: the state machine that replicates counters and grants leases, and its wire format.
 //! - [`bounded`]: the roster, shares and token transfers of bounded mode.
@@ -18,6 +18,11 @@ pub mod limit;
 pub mod membership;
 pub mod number;
 pub mod readings;
-pub mod replica;
 pub mod replication;
-pub mod text;
+
+pub use weir_rules::text;
+
+/// Node IDs, and the generations that distinguish restarts of a node.
+pub mod replica {
+    pub use weir_rules::{Generation, IdError, NodeId, ReplicaId};
+}

@@ -7,7 +7,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use weir_core::limit::UnixMillis;
+use weir_rules::UnixMillis;
 
 /// Time since 1970 (UTC). A clock before that is as wrong as one at 1970.
 #[must_use]

@@ -3,7 +3,7 @@
 //! An invalid window, option or list entry is removed, and the rest of the rule is enforced. `deny` is an access rule and fails
 //! closed: if a client that it names could otherwise get through, the rule's routes are closed.
 
-use weir_core::limit::Who;
+use weir_rules::Who;
 use weir_settings::config::ConfigError;
 use weir_settings::document::Item;
 

@@ -13,6 +13,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use weir_rules::{Now, UnixMillis};
+
 use self::gated::{Gated, Request};
 use super::decision::{Charge, Decision, Due, Outcome};
 use super::lead::Lead;
@@ -20,7 +22,6 @@ use super::lease::peer_timeout;
 use super::limiter::Limiter;
 use super::pool::Permit;
 use super::table::RuleTable;
-use super::time::{Now, UnixMillis};
 use super::waiting::{Waiting, Woken};
 
 /// A request outlasts the timeout of an arbiter, the next arbiter's timeout of the same node, and the round trips.
@@ -30,8 +31,6 @@ const LEASE_WAIT_TIMEOUTS: u32 = 3;
 const MOVES_MAX: u32 = 8;
 /// After a stall, waiting requests check this often whether the node has caught up.
 const STALL_RETRY: Duration = Duration::from_millis(5);
-/// A node can need tokens from several peers in turn.
-const TOKEN_WAIT_ROUND_TRIPS: u32 = 4;
 
 /// The longest waits of a request. Zero disables a wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +43,7 @@ pub struct WaitLimits {
 impl WaitLimits {
     /// The default of `sync.confirmation_wait`, and the cap of a wait for tokens that follows the round-trip time. Enough
     /// for 2.5 round trips between any two regions.
-    pub const CAP: Duration = Duration::from_secs(2);
+    pub const CAP: Duration = weir_rules::WAIT_MAX;
 
     const NONE: Self = Self {
         tokens: Duration::ZERO,
@@ -74,7 +73,7 @@ impl WaitLimits {
     /// Returns a wait for tokens that follows the round-trip time: `base` on a local network.
     #[must_use]
     pub fn for_tokens(base: Duration, round_trip: Duration) -> Duration {
-        (base + round_trip * TOKEN_WAIT_ROUND_TRIPS).min(Self::CAP)
+        weir_rules::token_wait(base, round_trip)
     }
 }
 

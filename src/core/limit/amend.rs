@@ -2,15 +2,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use smallvec::SmallVec;
+use weir_rules::{Rule, RuleId, UnixMillis, Windows};
 
-use super::key::RuleId;
-use super::rule::{Rule, WindowLimit};
 use super::schedule::Start;
-use super::time::UnixMillis;
-
-/// The windows of a rule.
-pub type Windows = SmallVec<[WindowLimit; 4]>;
 
 /// What was changed of one rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -120,8 +114,8 @@ impl Amended {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limit::significance::Significance;
     use crate::limit::{Charge, Hits, KeyHash, Limiter, SyncMode};
+    use weir_rules::Significance;
 
     const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
 

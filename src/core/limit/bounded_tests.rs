@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use proptest::prelude::*;
+use weir_rules::Significance;
 
 use super::tests::{ALICE, NOW, charge, is_admitted, limiter, remaining, row, rule};
 use super::*;
-use crate::limit::significance::Significance;
 
 /// A share for each limit.
 struct ByLimit(HashMap<u64, u64>);

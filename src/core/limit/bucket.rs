@@ -4,17 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use super::calendar::Qualifier;
+use weir_rules::{
+    Companion, KeyHash, LimitKind, Period, Qualifier, RuleId, RuleIds, SyncMode, UnixMillis, WindowLimit,
+};
+
 use super::clients::{ClientId, OverrideKind};
-use super::companion::Companion;
 use super::counters::Counters;
-use super::key::{KeyHash, RuleId, RuleIds};
-use super::mode::SyncMode;
 use super::pool::{PoolKey, Shape};
 use super::register::Registers;
-use super::rule::{LimitKind, WindowLimit};
-use super::time::UnixMillis;
-use super::window::Period;
 
 /// Changed limits of clients are collected for this long, because each update reads all of them.
 const CLIENTS_INTERVAL: Duration = Duration::from_millis(100);
@@ -309,5 +306,8 @@ pub(super) fn bucket_shape(rate: WindowLimit, burst: u64) -> Shape {
 
 #[cfg(test)]
 pub(crate) fn id_and_shape(rule: &super::Rule, rate: WindowLimit, burst: u64) -> (RuleId, Shape) {
-    (bucket_id(rule.ids(), rate.period), bucket_shape(rate, burst))
+    (
+        bucket_id(RuleIds::of_rule(rule), rate.period),
+        bucket_shape(rate, burst),
+    )
 }

@@ -1,12 +1,9 @@
 //! What is asked of the limiter, and what it answers.
 
 use smallvec::SmallVec;
+use weir_rules::{Hits, KeyHash, Period, UnixMillis, Window};
 
 use super::counters::{RowRef, Short};
-use super::key::KeyHash;
-use super::rule::Hits;
-use super::time::UnixMillis;
-use super::window::{Period, Window};
 
 /// One rule to charge for a request, and whom.
 #[derive(Clone, Copy, Debug)]
@@ -181,7 +178,7 @@ pub struct Decision {
     pub outcome: Outcome,
     /// Every window that was looked at, in the order of the charges.
     pub windows: SmallVec<[WindowState; 4]>,
-    /// Whether some counted row is due (see [`super::significance::Significance::is_due`]).
+    /// Whether some counted row is due (see [`weir_rules::Significance::is_due`]).
     pub due: Due,
     /// A row was made for it, or counted its first hit of this node: the moment to tell
     /// [`super::Limiter::names`] who its key is.

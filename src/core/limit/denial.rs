@@ -4,14 +4,12 @@
 use std::time::Duration;
 
 use smallvec::SmallVec;
+use weir_rules::{SyncMode, UnixMillis, Window};
 
 use super::counters::{Counters, Counts, RowRef, Short};
 use super::decision::{Decision, DenialReason, Due, Outcome, WindowState};
-use super::mode::SyncMode;
 use super::sliding::{self, Counted, Usage};
 use super::step::{Step, Stop, Terms, seconds_until};
-use super::time::UnixMillis;
-use super::window::Window;
 
 /// The `Retry-After` of a request that was denied while hits remain: they are reserved for requests in flight, or other
 /// nodes hold the tokens.

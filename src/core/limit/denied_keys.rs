@@ -3,10 +3,9 @@
 
 use std::sync::{Mutex, PoisonError};
 
+use weir_rules::{KeyHash, Period, UnixMillis, Window};
+
 use super::decision::WindowState;
-use super::key::KeyHash;
-use super::time::UnixMillis;
-use super::window::{Period, Window};
 
 const SETS: usize = 512;
 const WAYS: usize = 4;

@@ -4,22 +4,19 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use smallvec::SmallVec;
+use weir_rules::{
+    Companion, CountBy, KeyHash, KeyPart, LimitKind, Period, Qualifier, RowKey, Rule, RuleId, RuleIds,
+    SyncMode, UnixMillis,
+};
 
 use super::bucket::{Bucket, bucket_id, bucket_shape, client_shape};
-use super::calendar::Qualifier;
-use super::companion::Companion;
 use super::counters::Counters;
 use super::decision::{Charge, DenialReason, StateKind, WindowState};
-use super::key::{KeyHash, RowKey, RuleId, RuleIds};
-use super::mode::SyncMode;
 use super::pool::{PoolKey, PoolLimit, PoolRef, Queue, Reading, Shape};
 use super::register::Registers;
-use super::rule::{CountBy, KeyPart, LimitKind, Rule};
 use super::schedule::{Policy, Role, Schedule};
 use super::step::seconds_until;
 use super::table::WindowEntry;
-use super::time::UnixMillis;
-use super::window::Period;
 
 /// The `Retry-After` for a concurrency limit. The end of a request in flight cannot be predicted.
 const SLOT_RETRY: Duration = Duration::from_secs(1);
@@ -89,8 +86,8 @@ impl Gate {
             response_queue: None,
             ban: None,
             client_limits,
-            turn: rule.id_of("queue"),
-            ids: rule.ids(),
+            turn: RuleIds::of_rule(rule).of("queue"),
+            ids: RuleIds::of_rule(rule),
             qualifier: Qualifier::NONE,
             mode,
         };
@@ -100,19 +97,22 @@ impl Gate {
                 let is_common = is_common(&rule.count_by);
                 gate.pools.push(PoolEntry {
                     id,
-                    stable_id: if shape.is_bucket() { rule.id_of("rate") } else { id },
+                    stable_id: if shape.is_bucket() {
+                        RuleIds::of_rule(rule).of("rate")
+                    } else {
+                        id
+                    },
                     shape,
                     is_common,
                     mode,
                 });
             };
             match limit.kind() {
-                LimitKind::Window => {}
                 LimitKind::Bucket { burst } => {
                     add_pool(bucket_id(gate.ids, period), bucket_shape(*limit, burst));
                     gate.qualifier = Qualifier::of(period);
                 }
-                LimitKind::Concurrency => add_pool(rule.id_of("concurrent"), Shape::slots(hits)),
+                LimitKind::Concurrency => add_pool(gate.ids.of("concurrent"), Shape::slots(hits)),
                 LimitKind::Queue => {
                     gate.queue = Some(Queue {
                         wait: period.nominal(),
@@ -121,7 +121,9 @@ impl Gate {
                 }
                 LimitKind::Ban { duration } => {
                     // The bans of a dry run must not apply once the rule is enforced.
-                    let id = rule.id_of(if rule.options.shadow { "shadow-ban" } else { "ban" });
+                    let id = gate
+                        .ids
+                        .of(if rule.options.shadow { "shadow-ban" } else { "ban" });
                     let mut schedule = Schedule::from(Policy { limit: hits, mode });
                     schedule.role = Role::Companion(id);
                     let denials = WindowEntry::new(id.companion(Companion::Denials), period, schedule);
@@ -131,6 +133,8 @@ impl Gate {
                         denials,
                     });
                 }
+                // Windows are not part of the gate.
+                _ => {}
             }
         }
         let own = gate.queue.unwrap_or(RESPONSE_QUEUE);

@@ -6,17 +6,16 @@
 //! IETF's, if asked for: see `structured.rs`. On denial, `Retry-After` (RFC 9110, section 10.2.3).
 
 use std::cmp::Reverse;
-use std::fmt;
-use std::str::FromStr;
 
 use http::header::{HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
+use weir_rules::Period;
 
 use super::decision::{Decision, DenialReason, Outcome, WindowState};
-use super::rule_error::RuleError;
 use super::rules::Rules;
 use super::structured;
-use super::window::Period;
 use crate::number::header_value;
+
+pub use weir_rules::{HeaderSettings, HeaderStyle};
 
 static LIMIT: HeaderName = HeaderName::from_static("ratelimit-limit");
 static REMAINING: HeaderName = HeaderName::from_static("ratelimit-remaining");
@@ -46,73 +45,6 @@ impl FieldSink for HeaderMap {
     fn set_number(&mut self, name: &HeaderName, number: u64) {
         self.insert(name, header_value(number));
     }
-}
-
-/// Which headers tell of a limit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum HeaderStyle {
-    /// Kong's: `X-RateLimit-*` and `RateLimit-*`.
-    #[default]
-    Kong,
-    /// The structured fields `RateLimit` and `RateLimit-Policy` of the IETF's draft.
-    Ietf,
-    /// Both of them.
-    Both,
-    /// None, and no `Retry-After` either.
-    None,
-}
-
-impl HeaderStyle {
-    const ALL: [Self; 4] = [Self::Kong, Self::Ietf, Self::Both, Self::None];
-
-    /// The name in the configuration.
-    #[must_use]
-    pub fn label(self) -> &'static str {
-        match self {
-            Self::Kong => "kong",
-            Self::Ietf => "ietf",
-            Self::Both => "both",
-            Self::None => "none",
-        }
-    }
-
-    fn is_kong(self) -> bool {
-        matches!(self, Self::Kong | Self::Both)
-    }
-
-    fn is_ietf(self) -> bool {
-        matches!(self, Self::Ietf | Self::Both)
-    }
-}
-
-impl fmt::Display for HeaderStyle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.label())
-    }
-}
-
-impl FromStr for HeaderStyle {
-    type Err = RuleError;
-
-    fn from_str(text: &str) -> Result<Self, RuleError> {
-        let found = Self::ALL.into_iter().find(|style| style.label() == text);
-        found.ok_or_else(|| {
-            RuleError(format!(
-                "invalid header style `{text}`: expected `kong`, `ietf`, `both` or `none`"
-            ))
-        })
-    }
-}
-
-/// What a node tells clients of their limits.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct HeaderSettings {
-    /// Which headers tell of rules that do not say so themselves.
-    pub style: HeaderStyle,
-    /// Hides all of them, `Retry-After` too, as Kong's `hide_client_headers`: whatever rules say.
-    pub hidden: bool,
-    /// Denied clients are told which rule and window stopped them, and why.
-    pub explains_denials: bool,
 }
 
 /// What headers need of a set of rules, worked out once.
@@ -235,9 +167,11 @@ fn apply_styles(
     headers: &mut impl FieldSink,
 ) {
     let style = |window: &WindowState| names.style(window.rule, general);
-    apply_kongs(decision, names, |window| style(window).is_kong(), headers);
-    if decision.windows.iter().any(|window| style(window).is_ietf()) {
-        let told = decision.windows.iter().filter(|window| style(window).is_ietf());
+    let is_kong = |window: &WindowState| matches!(style(window), HeaderStyle::Kong | HeaderStyle::Both);
+    let is_ietf = |window: &WindowState| matches!(style(window), HeaderStyle::Ietf | HeaderStyle::Both);
+    apply_kongs(decision, names, is_kong, headers);
+    if decision.windows.iter().any(is_ietf) {
+        let told = decision.windows.iter().filter(|window| is_ietf(window));
         structured::apply(told, names, headers);
     }
     if let Outcome::Denied { window } = decision.outcome

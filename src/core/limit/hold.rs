@@ -6,16 +6,12 @@
 use std::sync::Arc;
 
 use smallvec::SmallVec;
+use weir_rules::{Companion, Hits, RowKey, SyncMode, UnixMillis};
 
-use super::companion::Companion;
 use super::counters::Counters;
 use super::decision::{Charge, WindowState};
-use super::key::RowKey;
-use super::mode::SyncMode;
 use super::pool::PoolRef;
-use super::rule::Hits;
 use super::step::Step;
-use super::time::UnixMillis;
 
 /// The hits that a request holds until its response is known.
 ///

@@ -16,11 +16,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::{ArcSwap, Guard};
 use smallvec::SmallVec;
+use weir_rules::{
+    Hits, KeyHash, Overflow, Period, RowKey, Rule, Significance, SyncMode, UnixMillis, Windows, WithoutShare,
+};
 
 pub use self::gates::{Ban, BanStats, KeyLoad};
 pub use self::usage::{Adjustment, KeyUsage};
 use super::admission::Admission;
-use super::amend::{Amended, Amendment, Windows};
+use super::amend::{Amended, Amendment};
 use super::counters::{Backoff, Counters, Counts, Taking};
 use super::decision::{Charge, Decision, DenialReason, Due, Outcome, WindowState};
 use super::denial::{denial, glance};
@@ -28,21 +31,15 @@ use super::denied_keys::DeniedKeys;
 use super::failing::Failing;
 use super::gate::Gate;
 use super::headers::HeaderNames;
-use super::key::{KeyHash, RowKey};
 use super::lead::Lead;
 use super::lease;
-use super::mode::{Overflow, SyncMode, WithoutShare};
 use super::names::KeyNames;
 use super::pool::Permit;
 use super::resets::ResetError;
-use super::rule::{Hits, Rule};
 use super::rules::Rules;
-use super::significance::Significance;
 use super::step::{Answer, Held, Hold, Step, Stop, Terms};
 use super::table::{RuleTable, WindowEntry};
-use super::time::UnixMillis;
 use super::waiting::Waiting;
-use super::window::Period;
 
 /// Decides requests against the rules, and counts what it admits.
 pub struct Limiter {

@@ -1,12 +1,10 @@
 //! Which client a key hash stands for, on the node that saw it: for the operator's eyes only.
 
 use std::collections::{HashMap, VecDeque};
-use std::fmt::{self, Write as _};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 
-use super::key::{Identity, KeyHash};
-use crate::text::is_plain;
+use weir_rules::{Identity, KeyHash};
 
 /// The readable names of the keys this node met most recently; the oldest go first.
 #[derive(Debug)]
@@ -23,9 +21,8 @@ struct Table {
 }
 
 impl KeyNames {
-    /// Longest name kept unless told otherwise, in bytes: a long path is still told apart, and a table of them stays
-    /// small.
-    pub const BYTES_MAX: usize = 128;
+    /// The default length of a name, in bytes.
+    pub const BYTES_MAX: usize = weir_rules::NAME_BYTES_MAX;
 
     /// A table of at most `keys_max` names.
     #[must_use]
@@ -90,44 +87,6 @@ impl KeyNames {
         // A panic while the lock was held can only have lost a name.
         let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
         table.names.get(&key).map(|name| name.to_string())
-    }
-}
-
-/// Takes text until its bound is reached, whole escapes at a time.
-struct Printable {
-    text: String,
-    bytes_max: usize,
-}
-
-impl fmt::Write for Printable {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        for c in text.chars() {
-            let start = self.text.len();
-            if !is_plain(c) {
-                self.text.extend(c.escape_default());
-            } else {
-                self.text.push(c);
-            }
-            if self.text.len() > self.bytes_max {
-                self.text.truncate(start);
-                return Err(fmt::Error);
-            }
-        }
-        Ok(())
-    }
-}
-
-impl Identity<'_> {
-    /// At most `bytes_max` of it, as people read it, with control characters escaped.
-    #[must_use]
-    pub fn printable(&self, bytes_max: usize) -> String {
-        let mut name = Printable {
-            text: String::new(),
-            bytes_max,
-        };
-        // An error says that the bound was reached, and what fits is wanted.
-        let _ = write!(name, "{self}");
-        name.text
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::time::Duration;
 
-use super::time::UnixMillis;
+use weir_rules::UnixMillis;
 
 /// A heartbeat is valid for this long: less than the time after which a peer writes off this node's leases.
 pub(crate) const STALL: Duration = Duration::from_millis(180);

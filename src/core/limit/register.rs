@@ -8,13 +8,10 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use super::companion::Companion;
+use weir_rules::{Companion, KeyHash, RowKey, RuleId, SyncMode, UnixMillis, Window};
+
 use super::counters::Counters;
-use super::key::{KeyHash, RowKey, RuleId};
-use super::mode::SyncMode;
 use super::pool::{Level, Shape};
-use super::time::UnixMillis;
-use super::window::Window;
 
 /// Lengths grow by a factor of four, from 64 seconds to 48 days.
 const CLASSES: usize = 9;

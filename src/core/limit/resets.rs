@@ -2,17 +2,14 @@
 //!
 //! A count cannot be set back: merging takes the maximum, so any old row that a peer, a relay or a replay brings
 //! would raise it again. Instead the client goes on under another key. Each window has a counter of its resets, a row
-//! like any other ([`RuleId::RESETS`]): replicated, summed over replicas, learned by who joins, and kept until its
+//! like any other (`RuleId::RESETS`): replicated, summed over replicas, learned by who joins, and kept until its
 //! window ends. What a client counts under is its key hashed with that sum. Old rows stay what they are, and nobody
 //! asks for them any more.
 //!
 //! Two operators who reset one client at once are counted as two resets: none of the counts that either meant is left.
 
-use siphasher::sip128::SipHasher24;
 use thiserror::Error;
-
-use super::key::{KeyHash, RowKey, RuleId};
-use super::window::{Period, Window};
+use weir_rules::Period;
 
 /// Why a client keeps its counts. Nothing changed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -31,51 +28,11 @@ pub enum ResetError {
     TooMany(u32),
 }
 
-impl RuleId {
-    /// Counts resets. Not the hash of any rule, but for one in 2^64.
-    pub const RESETS: Self = Self(u64::from_be_bytes(*b"w:resets"));
-
-    /// The counter of the resets of `key` under this rule in `window`. The lower half of its key is that of `key`.
-    #[must_use]
-    pub fn resets_of(self, key: KeyHash, window: Window) -> RowKey {
-        RowKey {
-            rule: Self::RESETS,
-            window,
-            key: self.swap_reset(key),
-        }
-    }
-
-    /// The client whose resets under this rule are counted under `key`, and the other way round.
-    #[must_use]
-    pub fn swap_reset(self, key: KeyHash) -> KeyHash {
-        KeyHash(key.0 ^ u128::from(self.0) << 64)
-    }
-}
-
-impl KeyHash {
-    /// What stands for this client once it was reset so often: SipHash-2-4-128 of both under a public key. As hard
-    /// to forge as the key itself.
-    #[must_use]
-    pub fn after_resets(self, resets: u64) -> Self {
-        if resets == 0 {
-            return self;
-        }
-        let mut bytes = [0; 24];
-        bytes[..16].copy_from_slice(&self.0.to_le_bytes());
-        bytes[16..].copy_from_slice(&resets.to_le_bytes());
-        Self(
-            SipHasher24::new_with_key(b"weir key resets\0")
-                .hash(&bytes)
-                .as_u128(),
-        )
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limit::significance::Significance;
-    use crate::limit::{Charge, Hits, Limiter, Outcome, Rule, SyncMode, UnixMillis};
+    use crate::limit::{Charge, Hits, KeyHash, Limiter, Outcome, RowKey, Rule, RuleId, SyncMode, UnixMillis};
+    use weir_rules::Significance;
 
     const CLIENT: KeyHash = KeyHash(0x1234_5678_9abc_def0_1234_5678_9abc_def0);
     const NOW: UnixMillis = UnixMillis(1_800_000_000_000);

@@ -3,7 +3,7 @@
 use std::ops::Index;
 use std::sync::Arc;
 
-use super::rule::Rule;
+use weir_rules::Rule;
 
 /// The rules in force. A rule keeps its place when others come and go, since whoever worked out the charges of a
 /// request by the former rules may yet ask for a decision: a place stands for no other rule in the change that

@@ -7,11 +7,7 @@
 use std::time::Duration;
 
 use smallvec::SmallVec;
-
-use super::key::RuleId;
-use super::mode::SyncMode;
-use super::time::UnixMillis;
-use super::window::Period;
+use weir_rules::{Period, RuleId, SyncMode, UnixMillis};
 
 /// What a rule says about a window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,9 +2,7 @@
 //!
 //! Owns the question, not the answer: who is a member of a window, and of how many, is decided by the roster.
 
-use super::key::KeyHash;
-use super::time::UnixMillis;
-use super::window::Window;
+use weir_rules::{KeyHash, UnixMillis, Window};
 
 /// Says how much of a limit this replica may spend before any peer grants it more (the escrow of O'Neil
 /// 1986).

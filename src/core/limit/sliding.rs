@@ -5,9 +5,9 @@
 //! most (1 + s)·L in any interval of s periods (s ≤ 1), and never denies a client whose requests of cost c are at
 //! least c/L periods apart, if c divides L. Pure.
 
+use weir_rules::{UnixMillis, Window};
+
 use super::counters::LAST_HIT_MAX;
-use super::time::UnixMillis;
-use super::window::Window;
 
 /// The hits that one window counted for a key.
 #[derive(Clone, Copy, Debug, Default)]

@@ -1,18 +1,14 @@
 //! One window asked for one charge: the steps that a decision is made of.
 
 use smallvec::SmallVec;
+use weir_rules::{KeyHash, Limit, Overflow, RowKey, SyncMode, UnixMillis, Window};
 
 use super::clients::ClientId;
 use super::counters::{Ask, CapacityLoss, Counters, Counts, OWN_MAX, Offer, Refusal, RowRef, Taking};
 use super::decision::{Charge, WindowState};
-use super::key::{KeyHash, RowKey};
 use super::lead::Lead;
-use super::mode::{Overflow, SyncMode};
-use super::rule::Limit;
 use super::sliding::{self, Usage};
 use super::table::WindowEntry;
-use super::time::UnixMillis;
-use super::window::Window;
 
 /// Times that a group may be closed under a decision whose clock is behind before it starts over.
 const TURNS_MAX: u32 = 16;

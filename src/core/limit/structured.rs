@@ -66,9 +66,9 @@ pub(super) fn string(text: &str) -> String {
 mod tests {
     use http::HeaderMap;
 
-    use crate::limit::significance::Significance;
     use crate::limit::tests::{NOW, charge};
     use crate::limit::{HeaderSettings, HeaderStyle, Limiter, Rule, SyncMode, headers};
+    use weir_rules::Significance;
 
     /// What a client gets after `requests` of a rule of this name.
     fn fields(name: &str, windows: &[&str], requests: usize) -> [String; 2] {

@@ -8,26 +8,23 @@ use std::sync::atomic::{AtomicU64, fence};
 
 use arc_swap::{ArcSwapOption, Guard};
 use smallvec::SmallVec;
+use weir_rules::{
+    Algorithm, Companion, CountBy, KeyHash, Period, Rule, RuleId, RuleIds, SyncMode, UnixMillis, Window,
+    WindowLimit,
+};
 
 use super::amend::Starts;
 use super::clients::{self, ClientId, ClientRules, RuleTraits};
-use super::companion::Companion;
 use super::counters::{Claim, Counters, Group};
 use super::decision::{Charge, WindowState};
 use super::failing::Failing;
 use super::gate::{Gate, ban_state};
 use super::headers::HeaderNames;
-use super::key::{KeyHash, RuleId};
 use super::lead::Lead;
-use super::mode::SyncMode;
-use super::options::Algorithm;
-use super::rule::{CountBy, Rule, WindowLimit};
 use super::rules::{Rules, is_same};
 use super::schedule::{Policy, Role, Schedule};
 use super::sliding::Usage;
 use super::step::{Step, Steps};
-use super::time::UnixMillis;
-use super::window::{Period, Window};
 
 /// The rules under one cluster-wide mode. Replaced as a whole.
 pub(super) struct RuleTable {
@@ -179,7 +176,9 @@ impl RuleTable {
                 mode: rule.mode_in(mode),
             };
             let traits = client_rules.traits_of(rule);
-            let lent = traits.shares_counters.then(|| rule.id_in_family(window.period));
+            let lent = traits
+                .shares_counters
+                .then(|| RuleIds::of_family(rule).of(&window.period.to_string()));
             let lent = lent.filter(|id| shared.contains(id));
             let id = lent.unwrap_or_else(|| rule.id(window.period));
             let slides = rule.options.algorithm == Algorithm::Sliding;
@@ -207,7 +206,7 @@ impl RuleTable {
                 varies,
                 client_limits,
                 is_borrowed: lent.is_some(),
-                failing: rule.options.fails.over(failing),
+                failing: failing.with(rule.options.fails),
                 ..WindowEntry::new(id, window.period, schedule)
             }
         };
@@ -392,7 +391,10 @@ fn shared_windows(rules: &Rules, client_rules: &ClientRules) -> HashSet<RuleId> 
     let tiers = rules
         .iter()
         .filter(|(_, rule)| client_rules.traits_of(rule).shares_counters);
-    let wanted = tiers.flat_map(|(_, tier)| tier.counted_windows().map(|it| tier.id_in_family(it.period)));
+    let wanted = tiers.flat_map(|(_, tier)| {
+        tier.counted_windows()
+            .map(|it| RuleIds::of_family(tier).of(&it.period.to_string()))
+    });
     let wanted: HashSet<_> = wanted.collect();
     let owners = rules.iter().filter(|_| !wanted.is_empty());
     let owned = owners.flat_map(|(_, rule)| rule.counted_windows().map(|it| rule.id(it.period)));

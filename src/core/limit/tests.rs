@@ -9,8 +9,8 @@ use std::time::Duration;
 use http::HeaderMap;
 use proptest::prelude::*;
 use smallvec::SmallVec;
+use weir_rules::Significance;
 
-use super::significance::Significance;
 use super::*;
 
 pub(super) const NOW: UnixMillis = UnixMillis(1_700_000_012_345);

@@ -337,8 +337,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::limit::significance::Significance;
     use crate::limit::{Charge, Hits, KeyHash, Limiter, Rule, SyncMode};
+    use weir_rules::Significance;
 
     const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
 

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use weir_rules::Significance;
 
 use super::*;
-use crate::limit::significance::Significance;
 use crate::limit::{Charge, Hits, KeyHash, Limiter, Outcome, Rule};
 
 const NOW: UnixMillis = UnixMillis(1_000_000);

@@ -204,9 +204,9 @@ mod tests {
 
     use super::super::{Replication, ReplicationConfig};
     use super::*;
-    use crate::limit::significance::Significance;
     use crate::limit::{Charge, Hits, Limiter, Now, RowKey, Rule};
     use crate::replica::{Generation, ReplicaId};
+    use weir_rules::Significance;
 
     const LOCAL: Policy = Policy {
         limit: 5,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::limit::significance::Significance;
+use weir_rules::Significance;
 
 /// What an operator may tune. Every default says why.
 #[derive(Clone, Debug, PartialEq)]

@@ -113,10 +113,10 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::limit::significance::Significance;
     use crate::limit::{Algorithm, Charge, Hits, KeyHash, Limiter, Now, Outcome, Rule, SyncMode};
     use crate::replica::Generation;
     use crate::replication::{Replication, ReplicationConfig};
+    use weir_rules::Significance;
 
     const NOON: UnixMillis = UnixMillis(1_767_614_400_000);
     const HOUR: Duration = Duration::from_secs(3_600);

@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::limit::significance::Significance;
+use weir_rules::Significance;
+
 use crate::limit::{RowRef, RowView, RuleId, SyncMode, UnixMillis};
 
 use super::config::ReplicationConfig;

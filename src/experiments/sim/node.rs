@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use weir_core::bounded::RosterConfig;
-use weir_core::limit::significance::Significance;
+use weir_core::limit::Significance;
 use weir_core::limit::{Limiter, Now, Rule, SyncMode, UnixMillis};
 use weir_core::replica::{Generation, NodeId, ReplicaId};
 use weir_core::replication::codec::DeltaRow;

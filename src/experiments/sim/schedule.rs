@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use weir_core::limit::significance::Significance;
+use weir_core::limit::Significance;
 use weir_core::limit::{Charge, Hits, KeyHash, Rule, SyncMode, WaitLimits, WindowLimit};
 use weir_core::replication::ReplicationConfig;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use weir_core::limit::significance::Significance;
+use weir_core::limit::Significance;
 use weir_core::limit::{Charge, Decision, Hits, KeyHash, Outcome, RowKey, Rule, SyncMode, UnixMillis};
 use weir_core::replication::codec::DeltaRow;
 use weir_core::replication::{Replication, ReplicationConfig};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use weir_core::replication::{LinkHealth, LinkState};
+use weir_rules::{LinkHealth, LinkState};
 
 use super::finding::{Finding, Urgency};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use weir_core::limit::UnixMillis;
+use weir_rules::UnixMillis;
 
 use super::finding::Urgency;
 use super::table::Problem;

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use weir_core::limit::SyncMode;
+use weir_rules::SyncMode;
 
 use super::burst_protection::Degradation;
 use super::finding::Urgency::{Note, Now, Soon};

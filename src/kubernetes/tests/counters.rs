@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use weir_core::limit::{CountBy, RuleScope, Tokens};
+use weir_rules::{CountBy, RuleScope, Tokens};
 
 use super::Cluster;
 use super::nginx::{cluster, ingress};

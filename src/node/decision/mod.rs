@@ -252,7 +252,7 @@ impl Decider {
 
 #[cfg(test)]
 mod tests {
-    use weir_core::limit::significance::Significance;
+    use weir_core::limit::Significance;
     use weir_core::limit::{Hits, KeyHash, Rule, SyncMode};
 
     use super::*;

@@ -35,7 +35,7 @@ pub async fn resync_after_pause<'c>(
 mod tests {
     use std::sync::{Arc, Mutex};
 
-    use weir_core::limit::significance::Significance;
+    use weir_core::limit::Significance;
     use weir_core::limit::{Hits, KeyHash, Rule, SyncMode};
     use weir_core::replica::{Generation, ReplicaId};
     use weir_core::replication::{Replication, ReplicationConfig};

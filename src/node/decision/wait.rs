@@ -199,7 +199,7 @@ impl<L: WaitLog + ?Sized> Drop for WaitRecord<'_, L> {
 mod tests {
     use std::sync::Arc;
 
-    use weir_core::limit::significance::Significance;
+    use weir_core::limit::Significance;
     use weir_core::limit::{Hits, KeyHash, RowRef, Rule, Short, SyncMode};
 
     use super::*;

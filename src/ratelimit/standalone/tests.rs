@@ -2,8 +2,8 @@
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
+use weir_core::limit::Significance;
 use weir_core::limit::SyncMode;
-use weir_core::limit::significance::Significance;
 
 use super::loader::Loader;
 use super::*;

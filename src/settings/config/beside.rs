@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use super::error::{At, ConfigErrors, Origin, Report};
 use super::{Config, ListenerConfig};
 use crate::consumers::{Consumer, CredentialHash};
-use weir_core::limit::RuleScope;
+use weir_rules::RuleScope;
 
 impl Config {
     /// This configuration, and beside it the listeners of `others` with all that they lead to. Requests of either's listeners

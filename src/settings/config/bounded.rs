@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::error::Report;
 use super::read::Found;
 use super::{BoundedConfig, Config};
-use weir_core::limit::{SyncMode, WindowLimit};
+use weir_rules::{SyncMode, WindowLimit};
 
 /// Above this, a crash costs its part of the limit for longer than operators wait.
 pub const LONG_WINDOW: Duration = Duration::from_secs(3600);

@@ -14,7 +14,7 @@ use super::scalars::{Wrong, shown, wrong};
 use super::settings::ratelimit as keys;
 use super::syntax::{sync_mode, window_limit};
 use super::{BoundedConfig, Config};
-use weir_core::limit::{CountBy, Limit, Period, Rule, SyncMode, WindowLimit};
+use weir_rules::{CountBy, Limit, Period, Rule, SyncMode, WindowLimit};
 
 /// Longest domain, key or value in bytes: such a text is part of a rule's name, which operators read.
 const TEXT_BYTES_MAX: usize = 256;
@@ -416,7 +416,7 @@ fn unit(text: &str) -> Result<Period, Wrong> {
     let period = if lower == "week" { "7d" } else { lower.as_str() };
     period
         .parse()
-        .or_else(|error: weir_core::limit::RuleError| wrong(error.to_string(), ""))
+        .or_else(|error: weir_rules::RuleError| wrong(error.to_string(), ""))
 }
 
 fn unit_text(period: Period) -> String {

@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::Config;
 use super::rules::digest_text;
-use weir_core::limit::Who;
+use weir_rules::Who;
 
 impl Config {
     /// The key that client identities are hashed with: the first 16 bytes of SHA-256 over the label

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::Config;
 use super::settings::{Absent, Key, REDACTED, ROOT, Settings, Values};
-use weir_core::limit::Period;
+use weir_rules::Period;
 
 impl Config {
     /// Every setting that has a value, defaults included, as a file would say it; secrets are replaced

@@ -7,7 +7,7 @@ use super::json::without_nulls;
 use super::read::Section;
 use super::traffic::Names;
 use super::{Config, Layer, rules};
-use weir_core::limit::{Rule, SyncMode, Windows};
+use weir_rules::{Rule, SyncMode, Windows};
 
 /// The rule, in the document that is checked.
 const RULE: &str = "rules[0]";
@@ -70,7 +70,7 @@ impl Config {
         }
         let windows = windows.iter().map(|text| text.parse());
         let mut limits = windows
-            .collect::<Result<_, weir_core::limit::RuleError>>()
+            .collect::<Result<_, weir_rules::RuleError>>()
             .map_err(|error| error.to_string())?;
         rules::kinds::inherit(&mut limits, &rule.windows);
         Ok(limits.into())

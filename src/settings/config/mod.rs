@@ -50,7 +50,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use crate::consumers::Consumer;
-use weir_core::replica::NodeId;
+use weir_rules::NodeId;
 
 pub use arguments::{Argument, ArgumentValues, arguments};
 pub use bounded::LONG_WINDOW;
@@ -106,7 +106,7 @@ pub use upstreams::{
     Balance, EjectionConfig, HashBy, HealthConfig, NoBalance, RetryConfig, StatusRange, Target,
     UpstreamConfig, UpstreamProtocol, UpstreamTls,
 };
-pub use weir_core::limit::WithoutShare;
+pub use weir_rules::WithoutShare;
 
 /// Everything a node needs to know, checked: holding one means it is valid.
 #[derive(Clone, Debug, PartialEq)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::secrets::reject_placeholder;
 use super::settings::Values;
-use weir_core::text::is_plain;
+use weir_rules::text::is_plain;
 
 /// Why a text is no value of the type, and what to do.
 #[derive(Clone, Debug, PartialEq, Eq)]

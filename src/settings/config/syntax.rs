@@ -10,7 +10,7 @@ use http::uri::Scheme;
 use super::Target;
 use super::error::did_you_mean;
 use super::scalars::{Wrong, integer, shown, socket_addr, wrong};
-use weir_core::limit::{CountBy, Hits, Overflow, RuleError, SyncMode, WindowLimit};
+use weir_rules::{CountBy, Hits, Overflow, RuleError, SyncMode, WindowLimit};
 
 /// Longest path of a route or target: far above any that a person writes.
 const PATH_BYTES_MAX: usize = 1024;

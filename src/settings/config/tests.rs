@@ -20,7 +20,7 @@ use proptest::prelude::*;
 
 pub(super) use self::secrets::load_with_secret;
 use super::*;
-use weir_core::limit::{CountBy, Period, RuleScope, SyncMode};
+use weir_rules::{CountBy, Period, RuleScope, SyncMode};
 
 const MINIMAL: &str = include_str!("../../../docs/examples/minimal.yaml");
 const THREE_NODES: &str = include_str!("../../../docs/examples/three-nodes.yaml");

@@ -12,7 +12,7 @@ use super::{
     BoundedConfig, DnsConfig, Surroundings, UpstreamConfig, consumers, maxima, routes, rules, upstreams,
 };
 use crate::consumers::Consumer;
-use weir_core::limit::{Rule, SyncMode, Who};
+use weir_rules::{Rule, SyncMode, Who};
 
 /// Most unknown names for which the nearest known one is looked for, as it is held against all: more is not shown at once.
 const NEAREST_MAX: usize = 100;

@@ -1,6 +1,6 @@
 //! Which consumers may call a route.
 
-use weir_core::limit::Who;
+use weir_rules::Who;
 
 use super::directory::{Caller, Directory};
 

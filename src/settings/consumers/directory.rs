@@ -13,7 +13,7 @@ use super::published::PublishedKeys;
 use super::source::{Presented, Source};
 use super::token::TokenTerms;
 use super::{Claims, Consumer, CredentialHash, Rejection, TokenRejection};
-use weir_core::limit::UnixMillis;
+use weir_rules::UnixMillis;
 
 const CONSUMER_ID: HeaderName = HeaderName::from_static("x-consumer-id");
 const CONSUMER_CUSTOM_ID: HeaderName = HeaderName::from_static("x-consumer-custom-id");

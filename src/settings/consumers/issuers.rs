@@ -10,7 +10,7 @@ use super::published::PublishedKeys;
 use super::tenant::{PLACEHOLDER, Tenant};
 use super::token::{Token, TokenTerms};
 use super::{Claims, Consumer, CredentialHash, Issuer, TokenRejection};
-use weir_core::limit::UnixMillis;
+use weir_rules::UnixMillis;
 
 /// All issuers, by name.
 #[derive(Debug, Default)]

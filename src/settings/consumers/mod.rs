@@ -40,7 +40,7 @@ pub use token::{TOKEN_BYTES_MAX, TokenTerms, TokenTimes};
 pub use token_key::{NoKey, TokenKey};
 pub use token_place::TokenPlace;
 
-use weir_core::limit::Who;
+use weir_rules::Who;
 
 /// Somebody who uses an API, as an operator knows him.
 #[derive(Clone, Debug, PartialEq, Eq)]

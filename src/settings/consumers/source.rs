@@ -11,7 +11,7 @@ use thiserror::Error;
 
 use super::credential::{CREDENTIAL_BYTES_MAX, CredentialHash};
 use super::token_place::TokenPlace;
-use weir_core::limit::{FormText, without_parameter};
+use weir_rules::{FormText, without_parameter};
 
 /// Some clients leave out the padding.
 pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(

@@ -10,7 +10,7 @@ use super::rejection::TokenRejection;
 use super::signature_cache::is_signed_by_any;
 use super::source::BASE64_URL;
 use super::token_key::{Signed, TokenKey};
-use weir_core::limit::UnixMillis;
+use weir_rules::UnixMillis;
 
 /// Longest token that is looked at, in bytes: those with the groups of a large company have half of it.
 pub const TOKEN_BYTES_MAX: usize = 16 * 1024;

@@ -7,7 +7,7 @@ use http::header::{AUTHORIZATION, COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue};
 
 use super::source::{after_scheme, only};
-use weir_core::limit::FormText;
+use weir_rules::FormText;
 
 /// Where a request may have a signed token.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::config::{RouteAction, RouteConfig};
-use weir_core::limit::SyncMode;
+use weir_rules::SyncMode;
 
 const TUTORIAL: &str = include_str!("../../../docs/examples/kong.yml");
 const CONVERTED: &str = include_str!("../../../docs/examples/from-kong.yaml");

@@ -8,6 +8,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use smallvec::SmallVec;
+use weir_rules::Now;
 
 use super::reserve::LeasePlace;
 use super::{Admission, AdmissionEnd, WaitLimits, lease_wait};
@@ -18,7 +19,6 @@ use crate::limit::lead::Lead;
 use crate::limit::limiter::Limiter;
 use crate::limit::pool::{Claim, ESTIMATE_LASTS, Permit, Progress, Queue, Wait};
 use crate::limit::table::RuleTable;
-use crate::limit::time::Now;
 
 /// A queued request retries at least this often while a window's room depends on other requests or nodes.
 const TRANSIENT_RETRY: Duration = Duration::from_millis(20);

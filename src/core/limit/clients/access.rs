@@ -5,19 +5,18 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use weir_rules::{
+    Hits, Identity, KeyHash, LimitKind, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, WindowLimit,
+};
+
 use super::record::{ClientId, LimitList, Override, OverrideKind, Profile, TierHistory};
 use super::table::{LOCAL, ReadOptions};
 use super::{
     ClientRules, ClientStore, LIMITED_NAMES_MAX, OVERRIDES_MAX, RuleTraits, TraitsByRule, family_id,
 };
 use crate::limit::decision::{Charge, Decision, WindowState};
-use crate::limit::key::{Identity, KeyHash, RowKey, RuleId};
 use crate::limit::limiter::Limiter;
-use crate::limit::mode::SyncMode;
-use crate::limit::rule::{Hits, LimitKind, Rule, WindowLimit};
 use crate::limit::table::{ClientEntry, RuleTable};
-use crate::limit::time::UnixMillis;
-use crate::limit::window::Period;
 
 /// The name of a client that is limited for less than this is not replicated. Peers can ask for it meanwhile.
 const LASTING: Duration = Duration::from_secs(60);

@@ -13,16 +13,16 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
-
-use super::key::RuleId;
-use super::rule::{CountBy, Rule};
 
 pub use self::access::{Clients, TooManyOverrides};
 pub use self::record::{ClientId, LimitList, Override, OverrideKind};
 pub use self::survey::{Answer, KeyDenials, KeyRequests, Question, search_term};
 pub(crate) use self::table::{ReadOptions, Stream};
+pub use weir_rules::{RuleTraits, TraitsByRule, family_name};
+
+use weir_rules::{CountBy, Rule, RuleId, RuleIds};
 
 use self::record::Profile;
 use self::table::Table;
@@ -33,22 +33,6 @@ pub const OVERRIDES_MAX: usize = 50_000;
 const LIMITED_NAMES_MAX: usize = 65_536;
 /// Parts of header and parameter names that suggest a credential.
 const CREDENTIAL_WORDS: [&str; 7] = ["auth", "cookie", "key", "password", "secret", "session", "token"];
-
-/// The properties of a rule that the limiter needs, and that the released [`Rule`] has no field for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RuleTraits {
-    /// Every count and name is replicated, and the previous window is kept.
-    pub reports: bool,
-    /// It is a tier that counts in the windows of its rule.
-    pub shares_counters: bool,
-    /// The tier of each client's last request is replicated.
-    pub tracks_tier: bool,
-    /// Its key is a location that authentication reads credentials from.
-    pub counts_credentials: bool,
-}
-
-/// The traits of rules and tiers by name. An unlisted one has the default.
-pub type TraitsByRule = HashMap<String, RuleTraits>;
 
 /// The inputs of a rule table that concern single clients.
 #[derive(Clone, Default)]
@@ -108,19 +92,13 @@ impl ClientStore {
 /// Returns the ID that a rule and all its tiers have in common.
 #[must_use]
 pub fn family_id(rule: &Rule) -> RuleId {
-    RuleId::new(family_name(rule), &rule.count_by.to_string(), "clients")
-}
-
-/// Returns the name of `rule`, or of the rule whose tier it is.
-#[must_use]
-pub fn family_name(rule: &Rule) -> &str {
-    rule.overrides.as_ref().unwrap_or(&rule.name)
+    RuleIds::of_family(rule).of("clients")
 }
 
 /// Returns the ID by which nodes refer to one rule or tier.
 #[must_use]
 pub fn tier_id(rule: &Rule) -> RuleId {
-    rule.id_of("tier")
+    RuleIds::of_rule(rule).of("tier")
 }
 
 /// Returns whether the keys of `rule` stand for a part of the service, such as a route, instead of a client.

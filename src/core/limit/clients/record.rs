@@ -6,11 +6,9 @@ use bincode::de::Decoder;
 use bincode::enc::Encoder;
 use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
+use weir_rules::{KeyHash, RuleId, UnixMillis, WindowLimit};
 
 use super::table::Record;
-use crate::limit::key::{KeyHash, RuleId};
-use crate::limit::rule::WindowLimit;
-use crate::limit::time::UnixMillis;
 
 /// How long an inactive override is kept, so that an older one from a snapshot or a partitioned node cannot return.
 const RETENTION: Duration = Duration::from_secs(35 * 86_400);

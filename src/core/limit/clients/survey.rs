@@ -5,14 +5,12 @@ use std::collections::{HashMap, HashSet};
 
 use bincode::{Decode, Encode};
 use siphasher::sip128::SipHasher24;
+use weir_rules::{Hits, KeyHash, UnixMillis};
 
 use super::record::{Override, OverrideKind};
 use super::table::Record as _;
 use super::{Clients, tier_id};
 use crate::limit::decision::Charge;
-use crate::limit::key::KeyHash;
-use crate::limit::rule::Hits;
-use crate::limit::time::UnixMillis;
 
 /// The most memory that decoding a question or an answer may claim.
 const DECODED_BYTES_MAX: usize = 1 << 20;

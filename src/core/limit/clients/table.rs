@@ -7,10 +7,9 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use bincode::{Decode, Encode};
+use weir_rules::{KeyHash, RuleId, UnixMillis};
 
 use super::record::ClientId;
-use crate::limit::key::{KeyHash, RuleId};
-use crate::limit::time::UnixMillis;
 
 /// The most log entries that one batch covers.
 const BATCH_ENTRIES_MAX: usize = 64;

@@ -5,11 +5,11 @@ use std::time::Duration;
 use proptest::prelude::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use weir_rules::Significance;
 
 use super::record::{Profile, TierHistory};
 use super::table::Record;
 use super::*;
-use crate::limit::significance::Significance;
 use crate::limit::{
     Charge, DenialReason, Hits, Identity, KeyHash, Limiter, Now, Outcome, Period, RowKey, SyncMode,
     UnixMillis,

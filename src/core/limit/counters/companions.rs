@@ -3,13 +3,11 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
+use weir_rules::{Companion, RowKey, RuleId, SyncMode, UnixMillis};
+
 use super::{Claim, Counters, Counts, OWN_MAX, RowRef};
-use crate::limit::companion::Companion;
-use crate::limit::key::{RowKey, RuleId};
-use crate::limit::mode::SyncMode;
 use crate::limit::register::BanClasses;
 use crate::limit::schedule::{Policy, Role};
-use crate::limit::time::UnixMillis;
 
 /// The companions that may exist. A node without any skips the lookups.
 #[derive(Default)]

@@ -5,11 +5,9 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use weir_rules::{Companion, KeyHash, RowKey, SyncMode, UnixMillis};
+
 use super::{Counters, Counts};
-use crate::limit::companion::Companion;
-use crate::limit::key::{KeyHash, RowKey};
-use crate::limit::mode::SyncMode;
-use crate::limit::time::UnixMillis;
 
 /// Odd, so that each generation has its own key: 2³² divided by the golden ratio.
 const SPREAD: u32 = 0x9e37_79b9;

@@ -8,14 +8,11 @@ use std::sync::{Arc, OnceLock};
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use crossbeam_queue::SegQueue;
+use weir_rules::{Companion, KeyHash, RuleId, UnixMillis, Window};
 
 use super::evicted::EvictedCounts;
 use super::slot::{Counts, OWN_MAX};
-use crate::limit::companion::Companion;
-use crate::limit::key::{KeyHash, RuleId};
 use crate::limit::register::level_worth;
-use crate::limit::time::UnixMillis;
-use crate::limit::window::Window;
 
 /// One (rule, window).
 #[derive(Debug)]
@@ -44,7 +41,7 @@ impl Group {
             window,
             until: AtomicU64::new(until.0),
             index,
-            salt: rule.salt(window),
+            salt: weir_rules::table_salt(rule, window),
             rows: AtomicU32::new(0),
             evicted: OnceLock::new(),
             is_local: AtomicBool::new(false),

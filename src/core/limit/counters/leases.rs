@@ -4,10 +4,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
+use weir_rules::UnixMillis;
+
 use super::{Counters, RowRef};
 use crate::limit::lead::Lead;
 use crate::limit::lease::{self, Lease};
-use crate::limit::time::UnixMillis;
 
 /// The lease parameters that apply to all rows.
 #[derive(Default)]

@@ -36,6 +36,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
+use weir_rules::{Companion, Hits, KeyHash, Limit, RowKey, RuleId, SyncMode, UnixMillis, Window};
+
 use self::companions::CompanionUse;
 pub(super) use self::group::{Claim, Group};
 use self::leases::LeaseTerms;
@@ -48,19 +50,13 @@ use self::rows::{Made, Newborn, Reading, Rows};
 pub(super) use self::slot::{Ask, Counts, LAST_HIT_MAX, OWN_MAX, Offer, Taking};
 pub use self::view::{CounterStats, RowRef, RowView, TableFull};
 use super::clients::ClientStore;
-use super::companion::Companion;
-use super::key::{KeyHash, RowKey, RuleId};
 use super::lead::Lead;
-use super::mode::SyncMode;
 use super::pool::Pools;
 use super::pulse::Pulse;
-use super::rule::{Hits, Limit};
 use super::schedule::{Policy, Role, Schedule};
 use super::shares::Shares;
 use super::sliding::{self, Usage};
-use super::time::UnixMillis;
 use super::waiting::WaitingRoom;
-use super::window::Window;
 
 /// The table of rows.
 pub struct Counters {

@@ -8,11 +8,9 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use smallvec::SmallVec;
+use weir_rules::{Period, RuleId, UnixMillis, Window};
 
-use crate::limit::key::RuleId;
 use crate::limit::schedule::{Policy, Role, Schedule};
-use crate::limit::time::UnixMillis;
-use crate::limit::window::{Period, Window};
 
 /// By the (rule, period) that they are for.
 type Schedules = HashMap<RuleId, Schedule>;

@@ -6,7 +6,7 @@
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
-use crate::limit::key::KeyHash;
+use weir_rules::KeyHash;
 
 /// Places of the filter: 4 KiB. With a hundred resets, one client in ten looks in vain.
 const PLACES: usize = 1024;

@@ -9,13 +9,11 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use arc_swap::ArcSwap;
 use crossbeam_queue::ArrayQueue;
+use weir_rules::{KeyHash, UnixMillis, Window};
 
 use super::view::RowRef;
-use crate::limit::key::KeyHash;
 use crate::limit::shares::{NoShares, Shares};
-use crate::limit::time::UnixMillis;
 use crate::limit::waiting::WaitingRoom;
-use crate::limit::window::Window;
 
 /// A row that holds too few rights for a request, while the limit is not known to be reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

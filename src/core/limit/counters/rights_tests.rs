@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Barrier};
 use std::thread;
 
+use weir_rules::KeyHash;
+
 use super::tests::{NOW, Table, key, row_key, schedules, together, window};
 use super::*;
-use crate::limit::key::KeyHash;
 use crate::limit::shares::Shares;
 
 const LIMIT: u64 = 10_000;

@@ -34,6 +34,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicU32, AtomicU64};
 
+use weir_rules::{KeyHash, UnixMillis, Window};
+
 use self::eviction::Inspected;
 use super::changed::Changed;
 use super::group::{Group, GroupGuard, Groups};
@@ -43,10 +45,7 @@ use super::resets::Resets;
 use super::slot::{Ask, Counts, Offer, Slot, State, Taking};
 use super::slots::Slots;
 use super::view::RowRef;
-use crate::limit::key::KeyHash;
-use crate::limit::time::UnixMillis;
 use crate::limit::waiting::WaitingRoom;
-use crate::limit::window::Window;
 
 /// Every row of the table.
 pub(super) struct Rows {

@@ -8,9 +8,9 @@ use std::thread;
 
 use crdts::{CmRDT, CvRDT, Dot, GCounter};
 use proptest::prelude::*;
+use weir_rules::{KeyHash, Limit};
 
 use super::*;
-use crate::limit::key::KeyHash;
 
 pub(super) const RULE: RuleId = RuleId(7);
 pub(super) const NOW: UnixMillis = UnixMillis(60_500);
@@ -24,7 +24,7 @@ pub(super) fn window(start: u64) -> Window {
 
 /// A well-mixed hash, as real keys have.
 pub(super) fn key(n: u64) -> KeyHash {
-    let id = |domain| u128::from(RuleId(domain).salt(window(n)) as u64);
+    let id = |domain| u128::from(weir_rules::table_salt(RuleId(domain), window(n)) as u64);
     KeyHash(id(1) << 64 | id(2))
 }
 
@@ -212,8 +212,6 @@ proptest! {
         }
     }
 }
-
-use crate::limit::rule::Limit;
 
 fn num(counter: &GCounter<u8>) -> u128 {
     counter.read().to_string().parse().unwrap()

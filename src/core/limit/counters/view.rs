@@ -1,8 +1,6 @@
 //! Rows and the table as those see them who do not decide: replication, the roster and metrics.
 
-use crate::limit::key::RowKey;
-use crate::limit::mode::SyncMode;
-use crate::limit::time::UnixMillis;
+use weir_rules::{RowKey, SyncMode, UnixMillis};
 
 /// Names a row for as long as it lives: a slot of the table and the epoch of its present tenant. Once
 /// the row is evicted or forgotten, every use of the reference returns `None`.

@@ -3,16 +3,15 @@
 use std::collections::HashMap;
 use std::sync::atomic::Ordering::Relaxed;
 
+use weir_rules::{Companion, KeyHash, RowKey, UnixMillis};
+
 use super::Limiter;
 use crate::limit::clients::OverrideKind;
-use crate::limit::companion::Companion;
 use crate::limit::decision::{Charge, Decision, DenialReason, Due, Outcome, WindowState};
 use crate::limit::gate::Gate;
-use crate::limit::key::{KeyHash, RowKey};
 use crate::limit::lead::Lead;
 use crate::limit::step::{Step, seconds_until};
 use crate::limit::table::{RuleTable, WindowEntry};
-use crate::limit::time::UnixMillis;
 
 /// An active ban.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,18 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use smallvec::SmallVec;
+use weir_rules::{Companion, Hits, KeyHash, RowKey, SyncMode, UnixMillis};
 
 use super::Limiter;
-use crate::limit::companion::Companion;
 use crate::limit::counters::Counts;
 use crate::limit::decision::{Charge, Decision, Due, Outcome, WindowState};
 use crate::limit::hold::Reservation;
-use crate::limit::key::{KeyHash, RowKey};
 use crate::limit::lead::Lead;
-use crate::limit::mode::SyncMode;
-use crate::limit::rule::Hits;
 use crate::limit::step::Step;
-use crate::limit::time::UnixMillis;
 
 /// A change of the usage of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

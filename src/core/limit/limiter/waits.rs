@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use weir_rules::UnixMillis;
+
 use super::Limiter;
 use crate::limit::counters::{RowRef, Short};
 use crate::limit::decision::{Charge, Decision};
@@ -10,7 +12,6 @@ use crate::limit::lead::Lead;
 use crate::limit::lease;
 use crate::limit::step::{Step, Stop};
 use crate::limit::table::RuleTable;
-use crate::limit::time::UnixMillis;
 use crate::limit::waiting::{Waiting, WaitingRoom};
 
 impl Limiter {
@@ -162,8 +163,8 @@ mod tests {
 
     use super::*;
     use crate::limit::lease::Lease;
-    use crate::limit::significance::Significance;
     use crate::limit::{Admission, Hits, KeyHash, Now, Outcome, Rule, SyncMode, WaitLimits};
+    use weir_rules::Significance;
 
     fn charge(cost: u32) -> [Charge; 1] {
         [Charge {

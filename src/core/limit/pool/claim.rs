@@ -6,15 +6,14 @@ use std::task::Waker;
 use std::time::Duration;
 
 use smallvec::SmallVec;
+use weir_rules::{SyncMode, UnixMillis};
 
 use super::level::{Level, Shape};
 use super::state::{Pool, Progress, Queue, Sharing};
 use super::{Entry, PoolKey};
 use crate::limit::counters::Counters;
 use crate::limit::gate::Holds;
-use crate::limit::mode::SyncMode;
 use crate::limit::register::Registers;
-use crate::limit::time::UnixMillis;
 
 /// The level of a bucket is replicated once it takes longer to refill than this, the shortest `Retry-After`. Arbiters remember a
 /// key for at least as long.

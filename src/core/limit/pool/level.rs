@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-
-use crate::limit::time::UnixMillis;
+use weir_rules::UnixMillis;
 
 /// Threads read the clock at slightly different times. A clock that is further behind was set back.
 const CLOCK_JITTER: Duration = Duration::from_secs(1);

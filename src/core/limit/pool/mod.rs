@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use crossbeam_queue::SegQueue;
+use weir_rules::{KeyHash, RuleId, UnixMillis};
 
 pub use self::claim::Permit;
 pub(crate) use self::claim::SAVED_FROM;
@@ -29,8 +30,6 @@ pub(super) use self::state::{ESTIMATE_LASTS, Progress};
 pub(crate) use self::state::{Pool, Queue, Sharing};
 use super::bucket::{Bucket, Buckets, Qualifiers, client_shape};
 use super::counters::Counters;
-use super::key::{KeyHash, RuleId};
-use super::time::UnixMillis;
 
 const SHARDS: usize = 64;
 /// A pool takes about four times the memory of a counter row.

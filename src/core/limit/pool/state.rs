@@ -8,12 +8,13 @@ mod account;
 use std::task::Waker;
 use std::time::Duration;
 
+use weir_rules::UnixMillis;
+
 use self::account::Account;
 use super::level::{Level, Outstanding, Shape};
 use super::message::Refunds;
 use super::waiters::{Waiter, Waiters};
 use crate::limit::lease;
-use crate::limit::time::UnixMillis;
 
 /// A node denies requests by the arbiter's last word on a bucket for this long. Then it asks again, because other nodes
 /// may have returned tokens.

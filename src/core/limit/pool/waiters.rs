@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::hash::{Hash, Hasher};
 use std::task::Waker;
 
-use crate::limit::time::UnixMillis;
+use weir_rules::UnixMillis;
 
 /// See the module. A request that is neither waiting nor denied has been served.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

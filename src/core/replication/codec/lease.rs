@@ -7,10 +7,7 @@ use crate::limit::{KeyHash, RowKey, RuleId, UnixMillis};
 use crate::replica::ReplicaId;
 
 use super::wire::{self, WireReplica};
-use super::{COUNT_MAX, FrameError, WINDOW_MILLIS_MAX};
-
-/// The version of frames that carry leases.
-pub const FRAME_VERSION_LEASES: u8 = 5;
+use super::{COUNT_MAX, FRAME_VERSION_LEASES, FrameError, WINDOW_MILLIS_MAX};
 
 /// The most bytes that a frame needs besides its messages and [`super::frame_bytes`]: two timestamps, and the padding's
 /// length or a condition with its layout.

@@ -29,19 +29,14 @@ pub(super) use lease::{
     Condition, LEASE_HEADER_BYTES_MAX, Layout, LeaseFrame, LeaseGrant, LeaseMessage, Report, Verdict,
     decode_leases, encode_leases, lease_message_bytes,
 };
-pub use lease::{FRAME_VERSION_LEASES, describe_leases, has_leases};
+pub use lease::{describe_leases, has_leases};
 pub use size::{
     delta_bytes, digest_bytes, entry_bytes, frame_bytes, grants_bytes, group_bytes, row_bytes, transfer_bytes,
 };
+pub use weir_rules::{FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, WINDOW_MILLIS_MAX};
 
 /// The newest version in which rows, digests and transfers are written; sent once every live peer understands it.
 pub const FRAME_VERSION: u8 = 3;
-
-/// The newest version of frames that this node understands.
-pub const FRAME_VERSION_NEWEST: u8 = FRAME_VERSION_LEASES;
-
-/// The oldest version that is still understood.
-pub const FRAME_VERSION_MIN: u8 = 1;
 
 /// The first version in which rights to bounded rows move: grants and transfers.
 pub const FRAME_VERSION_RIGHTS: u8 = 3;
@@ -63,9 +58,6 @@ pub const VERSION_MAX: Version = 1 << 48;
 /// Most takers that one replica grants rights of one row to. A row with all of them takes 400 bytes: it still
 /// fits every frame, and a node seldom asks more than three peers.
 pub const GRANTS_MAX: usize = 16;
-
-/// Longest window a row may name: a leap year, plus a day for a time zone that changes its offset in that year.
-pub const WINDOW_MILLIS_MAX: u64 = 367 * 86_400_000;
 
 /// A position in a replica's version log. Versions are contiguous and start at 1; 0 means "nothing yet".
 pub type Version = u64;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::limit::{Now, UnixMillis};
-use crate::replica::ReplicaId;
+use weir_rules::{LinkHealth, LinkState, Now, UnixMillis};
+
 use crate::replication::origin::Origins;
 
 use super::Leases;
@@ -58,31 +58,6 @@ impl LeaseHealth {
     }
 }
 
-/// The path to one live peer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct LinkHealth {
-    /// The peer.
-    pub peer: ReplicaId,
-    /// The smoothed round-trip time; `None` until it has been measured.
-    pub round_trip: Option<Duration>,
-    /// Whether leases work over this path.
-    pub state: LinkState,
-}
-
-/// Whether leases work over a path.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum LinkState {
-    /// They do.
-    Healthy,
-    /// Membership hears of the peer, possibly through others, but probes get no answer.
-    Unreachable,
-    /// Small probes are answered, and full-size ones are not.
-    DropsLargeDatagrams,
-    /// One of the two nodes uses a frame version without leases.
-    Unsupported,
-}
-
 impl Leases {
     pub(in crate::replication) fn health(&self, origins: &Origins, now: Now) -> LeaseHealth {
         let links = origins.live().map(|(index, origin)| {
@@ -95,11 +70,7 @@ impl Leases {
                 Some(link) if link.drops_large() => LinkState::DropsLargeDatagrams,
                 Some(_) => LinkState::Healthy,
             };
-            LinkHealth {
-                peer: origin.id().clone(),
-                round_trip: link.and_then(Link::round_trip),
-                state,
-            }
+            LinkHealth::new(origin.id().clone(), link.and_then(Link::round_trip), state)
         });
         LeaseHealth {
             links: links.collect(),

@@ -37,7 +37,7 @@ use crate::replica::ReplicaId;
 
 use self::account::Serials;
 use self::arbiters::Arbiters;
-pub use self::health::{LeaseHealth, LinkHealth, LinkState};
+pub use self::health::LeaseHealth;
 use self::holder::{Holding, Trigger};
 use self::ledger::{Cluster, Ledger};
 use self::monitor::Monitor;

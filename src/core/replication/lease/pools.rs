@@ -6,7 +6,8 @@ mod aliases;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use crate::limit::calendar::Qualifier;
+use weir_rules::Qualifier;
+
 use crate::limit::pool::{PoolKey, PoolReport, SAVED_FROM, Shape};
 use crate::limit::{Counters, Now, RowKey, UnixMillis, Window};
 use crate::replication::codec::LeaseMessage;

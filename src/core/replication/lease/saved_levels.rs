@@ -112,8 +112,8 @@ pub(super) fn registers(counters: &Counters, PoolKey { rule, key }: PoolKey) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limit::significance::Significance;
     use crate::limit::{Limiter, Rule};
+    use weir_rules::Significance;
 
     #[test]
     fn under_a_legacy_arbiter_a_change_of_units_keeps_the_lower_level() {

@@ -1,6 +1,7 @@
 //! Takes in the rows that request threads changed or wait for.
 
-use crate::limit::companion::Companion;
+use weir_rules::Companion;
+
 use crate::limit::{Now, RowRef, RowView, SyncMode, UnixMillis, lease};
 
 use crate::replication::push_load::UNBATCHED_NODES_MAX;

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
+use weir_rules::Significance;
 
 use crate::bounded::{Membership, ShareTable};
-use crate::limit::significance::Significance;
 use crate::limit::{
     Charge, Hits, KeyHash, Limiter, Now, Outcome, Rule, SyncMode, UnixMillis, Waiting, Window, Woken,
 };

@@ -10,7 +10,7 @@ use crate::config::scalars::{Wrong, shown, word, wrong};
 use crate::config::settings::consumers::{EACH_KIND, HIDE_CREDENTIALS, LEEWAY, LIFETIME_MAX, OPTIONS_PASS};
 use crate::config::traffic::Names;
 use crate::consumers::{AuthConfig, Source, TokenTerms, TokenTimes};
-use weir_core::limit::{RuleError, Who};
+use weir_rules::{RuleError, Who};
 
 /// Reads how requests prove whom they are from: `on` for the usual ways, `off` for none, or a section. `None` when it is
 /// absent.

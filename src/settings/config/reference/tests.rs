@@ -8,9 +8,10 @@ use super::schema::{json_of, json_schema};
 use crate::config::settings::{Absent, Form, Key, ROOT, Settings, Values, share};
 use crate::config::tests::examples;
 use crate::config::{Config, ConfigErrors};
-use weir_core::limit::significance::Significance;
-use weir_core::limit::{HeaderSettings, IpPrefixes, KeyNames, Overflow, SyncMode, WithoutShare};
-use weir_core::replication::codec::FRAME_VERSION_NEWEST;
+use weir_rules::{
+    FRAME_VERSION_NEWEST, HeaderSettings, IpPrefixes, NAME_BYTES_MAX, Overflow, Significance, SyncMode,
+    WithoutShare,
+};
 
 /// No key is like it, so that the readers answer with all that they know.
 const UNKNOWN: &str = "a-key-that-no-section-will-ever-have";
@@ -204,7 +205,7 @@ fn the_core_starts_from_the_same_defaults() {
     assert_eq!(config.limits.headers, HeaderSettings::default());
     assert_eq!(config.limits.overflow, Overflow::default());
     assert_eq!(config.limits.ip_prefixes, IpPrefixes::default());
-    assert_eq!(config.limits.name_bytes, KeyNames::BYTES_MAX);
+    assert_eq!(config.limits.name_bytes, NAME_BYTES_MAX);
     assert_eq!(config.bounded.when_without_share, WithoutShare::default());
 }
 

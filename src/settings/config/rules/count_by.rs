@@ -6,7 +6,7 @@ use crate::config::read::Section;
 use crate::config::scalars::{Wrong, shown, wrong};
 use crate::config::settings::rules as keys;
 use crate::config::syntax::count_by;
-use weir_core::limit::{CountBy, Missing};
+use weir_rules::{CountBy, Missing};
 
 /// What the keys say.
 pub(super) struct By {

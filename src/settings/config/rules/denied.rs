@@ -8,7 +8,7 @@ use crate::config::error::Report;
 use crate::config::read::Section;
 use crate::config::routes::values::{changed_header, header_value};
 use crate::config::scalars::{Wrong, integer, wrong};
-use weir_core::limit::DeniedAnswer;
+use weir_rules::DeniedAnswer;
 
 /// Longest message: a page of text.
 const MESSAGE_BYTES_MAX: usize = 4096;

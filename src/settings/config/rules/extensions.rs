@@ -7,8 +7,7 @@ use serde_json::Value;
 
 use crate::config::{Config, RouteConfig};
 use crate::consumers::{Source, TokenPlace};
-use weir_core::limit::clients::{RuleTraits, TraitsByRule, family_name};
-use weir_core::limit::{CountBy, Hits, Rule, RuleError};
+use weir_rules::{CountBy, Hits, Rule, RuleError, RuleTraits, TraitsByRule, family_name};
 
 /// Selects requests by a value that authentication or TLS has verified.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use http::HeaderName;
 
-use weir_core::limit::{CountBy, Rule, Who};
+use weir_rules::{CountBy, Rule, Who};
 
 /// Returns the headers by which `rule` selects, counts or charges requests, each with the key that names it.
 #[doc(hidden)]

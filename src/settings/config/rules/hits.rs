@@ -14,7 +14,7 @@ use crate::config::scalars::Wrong;
 use crate::config::settings::rules as keys;
 use crate::config::syntax::{hits, rule_text};
 use crate::config::traffic::Names;
-use weir_core::limit::{Hits, RequestHits, RuleScope, Statuses, TokenCost, WindowLimit};
+use weir_rules::{Hits, RequestHits, RuleScope, Statuses, TokenCost, WindowLimit};
 
 /// What a rule says of the hits of its requests.
 pub(super) struct WrittenHits {

@@ -10,7 +10,7 @@ use crate::config::read::{Found, Section};
 use crate::config::scalars::{duration, integer};
 use crate::config::settings::rules as keys;
 use crate::config::syntax::window_limit;
-use weir_core::limit::{Limit, LimitKind, RuleError, WindowLimit};
+use weir_rules::{Limit, LimitKind, RuleError, WindowLimit};
 
 /// The keys that this module reads and writes.
 pub(in crate::config) const KEYS: [&str; 5] = ["rate", "burst", "concurrent", "queue", "ban"];

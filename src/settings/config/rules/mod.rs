@@ -24,7 +24,7 @@ use super::read::Section;
 use super::settings::rules as keys;
 use super::syntax::sync_mode;
 use super::traffic::{Names, unique_name};
-use weir_core::limit::{Rule, SyncMode};
+use weir_rules::{Rule, SyncMode};
 
 pub use extensions::{Extensions, RuleExtension, Selector};
 pub use headers::{headers_of_clients, headers_of_rule};

@@ -11,7 +11,7 @@ use crate::config::settings::bounded::without_share;
 use crate::config::settings::rules as keys;
 use crate::config::suggestions;
 use crate::config::syntax::{overflow, rule_text};
-use weir_core::limit::{Algorithm, FailPolicy, Hits, RequestHits, Rule, RuleOptions, SyncMode, WindowLimit};
+use weir_rules::{Algorithm, FailPolicy, Hits, RequestHits, Rule, RuleOptions, SyncMode, WindowLimit};
 
 /// Reads the options of a rule that is decided by `mode`.
 pub(super) fn read(

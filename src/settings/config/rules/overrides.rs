@@ -9,7 +9,7 @@ use crate::config::error::Report;
 use crate::config::read::{Found, Section};
 use crate::config::scalars::{Wrong, shown, wrong};
 use crate::config::traffic::{Names, unique_name};
-use weir_core::limit::{Rule, SyncMode, Who, WindowLimit};
+use weir_rules::{Rule, SyncMode, Who, WindowLimit};
 
 /// Why bounded mode cannot honor `counters: shared`.
 pub(in crate::config) const SHARED_IN_BOUNDED: &str =

@@ -7,7 +7,7 @@ use crate::config::RouteConfig;
 use crate::config::error::{At, Report, did_you_mean};
 use crate::config::read::Found;
 use crate::consumers::Source;
-use weir_core::limit::{CountBy, KeyPart, Missing, RuleScope, Who};
+use weir_rules::{CountBy, KeyPart, Missing, RuleScope, Who};
 
 /// What rules may apply to.
 #[derive(Clone, Copy)]

@@ -5,7 +5,7 @@ use crate::config::maxima;
 use crate::config::read::Section;
 use crate::config::scalars::plain_name;
 use crate::config::traffic::Names;
-use weir_core::limit::RuleScope;
+use weir_rules::RuleScope;
 
 /// Reads the keys.
 pub(super) fn read(section: &mut Section<'_>, names: &mut Names, report: &Report) -> RuleScope {

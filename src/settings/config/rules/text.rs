@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{kinds, options};
-use weir_core::limit::{CountBy, Missing, Rule, RuleScope, Who};
+use weir_rules::{CountBy, Missing, Rule, RuleScope, Who};
 
 /// The rules of a file, as it would say them.
 pub(in crate::config) fn all_to_json(rules: &[Rule]) -> Value {

@@ -9,7 +9,7 @@ use crate::config::error::Report;
 use crate::config::read::Section;
 use crate::config::scalars::{Wrong, shown, word, wrong};
 use crate::config::settings::rules::PRICE_MAX;
-use weir_core::limit::{Price, TokenCost};
+use weir_rules::{Price, TokenCost};
 
 /// More than the largest providers offer.
 const MODELS_MAX: usize = 10_000;
@@ -167,7 +167,7 @@ fn to_json(cost: &TokenCost) -> (Value, Value) {
 #[cfg(test)]
 mod tests {
     use crate::config::Config;
-    use weir_core::limit::{SyncMode, Tokens};
+    use weir_rules::{SyncMode, Tokens};
 
     fn read(hits: &str, more: &str) -> Result<Config, String> {
         let rule = format!("{{name: r, windows: 1M/day, hits: {{{hits}}}{more}}}");

@@ -7,7 +7,7 @@ use crate::config::routes::values::exact_path;
 use crate::config::scalars::{Wrong, plain_name, shown, wrong};
 use crate::config::traffic::Names;
 use crate::path::EscapedSlashes;
-use weir_core::limit::{RuleError, Who};
+use weir_rules::{RuleError, Who};
 
 /// Longest text that names somebody, in bytes: a header's value may be a token.
 const WHO_BYTES_MAX: usize = 1024;

@@ -5,7 +5,7 @@ use crate::config::error::Report;
 use crate::config::read::{Found, Section};
 use crate::config::syntax::rule_text;
 use crate::config::{BoundedConfig, bounded};
-use weir_core::limit::{SyncMode, WindowLimit};
+use weir_rules::{SyncMode, WindowLimit};
 
 /// Most windows of one rule: the six of the calendar, and room for as many of other lengths.
 const WINDOWS_MAX: usize = 12;

@@ -12,7 +12,7 @@ use crate::config::error::{Report, did_you_mean};
 use crate::config::json::{text, text_or};
 use crate::config::read::Section;
 use crate::config::scalars::{Wrong, shown, wrong};
-use weir_core::limit::{WaitLimits, WithoutShare};
+use weir_rules::{WithoutShare, token_wait};
 
 /// How the bounded mode behaves. In use only where the mode is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ impl BoundedConfig {
     #[must_use]
     pub fn wait_at(&self, round_trip: Duration) -> Duration {
         if self.wait_follows_round_trip {
-            WaitLimits::for_tokens(self.wait, round_trip)
+            token_wait(self.wait, round_trip)
         } else {
             self.wait
         }

@@ -11,7 +11,7 @@ use crate::config::error::Report;
 use crate::config::read::Section;
 use crate::config::rules::{self, Everywhere};
 use crate::config::syntax::{overflow, rule_text};
-use weir_core::limit::{HeaderSettings, HeaderStyle, IpPrefixes, Overflow, Rule, Who};
+use weir_rules::{HeaderSettings, HeaderStyle, IpPrefixes, Overflow, Rule, Who};
 
 /// The rules and the bounds of counting.
 #[derive(Clone, Debug, PartialEq)]

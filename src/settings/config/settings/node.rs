@@ -9,7 +9,7 @@ use crate::config::check::Surroundings;
 use crate::config::error::{At, Origin, Report};
 use crate::config::read::Section;
 use crate::config::scalars::{Wrong, shown, wrong};
-use weir_core::replica::NodeId;
+use weir_rules::NodeId;
 
 pub(super) static NODE_ID: Setting<NodeId> = key("node_id", Text(&NODE_NAME))
     .means("Unique node ID. Keep it stable across restarts.")

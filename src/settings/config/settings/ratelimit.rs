@@ -17,7 +17,7 @@ use crate::config::error::Report;
 use crate::config::read::Section;
 use crate::config::scalars::{secret, socket_addr};
 use crate::config::{Config, Redacted};
-use weir_core::limit::{Rule, SyncMode};
+use weir_rules::{Rule, SyncMode};
 
 /// The rate limit service.
 #[derive(Clone, PartialEq, Eq, Default)]

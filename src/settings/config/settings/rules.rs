@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use weir_core::limit::Hits;
+use weir_rules::Hits;
 
 use super::bounded::WITHOUT_SHARE_WORDS;
 use super::forms::{

@@ -14,7 +14,7 @@ use crate::config::error::{At, Report};
 use crate::config::json::text;
 use crate::config::read::Section;
 use crate::config::syntax::path;
-use weir_core::limit::SyncMode;
+use weir_rules::SyncMode;
 
 /// Shorter windows are not kept: they are over, or nearly, by the time that a cluster is up again.
 pub const KEPT_WINDOW_MIN: Duration = Duration::from_secs(3_600);

@@ -10,9 +10,7 @@ use super::values::share;
 use crate::config::json::text;
 use crate::config::read::Section;
 use crate::config::syntax::sync_mode;
-use weir_core::limit::SyncMode;
-use weir_core::limit::significance::Significance;
-use weir_core::replication::codec::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST};
+use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, Significance, SyncMode};
 
 /// How counters are shared.
 #[derive(Clone, Debug, PartialEq)]
@@ -150,7 +148,7 @@ static CONFIRMATION_WAIT: Setting<Duration> = key("confirmation_wait", Between("
         "Burst protection in `gossip` mode: upper bound on the wait for a lease. Below it, the timeout \
          follows the measured round-trip time. `0s` disables waiting (pure eventual consistency).",
     )
-    // `WaitLimits::CAP`.
+    // `weir_rules::WAIT_MAX`.
     .or("2s")
     .flag("--confirmation-wait", "DURATION")
     .help("Maximum time a request waits for a lease in gossip mode; 0s disables waiting")

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{errors, with_base};
 use crate::config::{Config, WithoutShare};
-use weir_core::limit::{Overflow, SyncMode};
+use weir_rules::{Overflow, SyncMode};
 
 fn load(text: &str) -> Config {
     Config::from_yaml("w.yaml", &with_base(text)).unwrap()

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::consumers::{CredentialHash, CredentialKind};
-use weir_core::limit::{Missing, Who};
+use weir_rules::{Missing, Who};
 
 const COUNT_BY: &str = include_str!("../../../../docs/examples/count-by.yaml");
 const CONSUMERS: &str = include_str!("../../../../docs/examples/consumers.yaml");

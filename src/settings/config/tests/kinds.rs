@@ -2,7 +2,7 @@
 
 use super::{errors, with_base};
 use crate::config::Config;
-use weir_core::limit::{Rule, SyncMode};
+use weir_rules::{Rule, SyncMode};
 
 fn load(rules: &str) -> Config {
     Config::from_yaml("w.yaml", &with_base(&format!("rules:\n{rules}\n"))).unwrap()

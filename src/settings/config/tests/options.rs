@@ -4,7 +4,7 @@ use http::{HeaderMap, Method, StatusCode};
 
 use super::{errors, with_base};
 use crate::config::Config;
-use weir_core::limit::{Algorithm, HeaderStyle, Overflow, SyncMode, WithoutShare};
+use weir_rules::{Algorithm, HeaderStyle, Overflow, SyncMode, WithoutShare};
 
 const EXAMPLES: [&str; 6] = [
     include_str!("../../../../docs/examples/sliding.yaml"),

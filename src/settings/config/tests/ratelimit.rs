@@ -2,7 +2,7 @@
 
 use super::errors;
 use crate::config::{Config, DescriptorLimit};
-use weir_core::limit::CountBy;
+use weir_rules::CountBy;
 
 fn with_descriptors(text: &str) -> String {
     format!("node_id: a\nratelimit: {{domains: [{{domain: edge, descriptors: [\n{text}]}}]}}\n")

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::Warnings;
 use super::rules::positioned;
 use crate::config::{Config, Selector, shown};
-use weir_core::limit::KeyPart;
+use weir_rules::KeyPart;
 
 /// The shortest calendar month.
 const MONTH: Duration = Duration::from_secs(28 * 86_400);

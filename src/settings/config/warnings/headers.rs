@@ -10,7 +10,7 @@ use super::Warnings;
 use super::rules::{applies_to, positioned};
 use crate::config::{Config, Forward, RouteConfig, headers_of_clients, headers_of_rule};
 use crate::consumers::FIELDS as CONSUMER_HEADERS;
-use weir_core::limit::{CountBy, RuleScope};
+use weir_rules::{CountBy, RuleScope};
 
 /// Headers that name the client's address.
 const ADDRESS_HEADERS: [&str; 5] = [

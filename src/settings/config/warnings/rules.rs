@@ -6,8 +6,7 @@ use super::Warnings;
 use super::authentication::accepts_tokens;
 use super::paths::pattern_syntax;
 use crate::config::{Config, PathMatch, RouteConfig, shown};
-use weir_core::limit::{CountBy, KeyPart, LimitKind, Rule, RuleScope, Who};
-use weir_core::replication::codec::FRAME_VERSION_LEASES;
+use weir_rules::{CountBy, FRAME_VERSION_LEASES, KeyPart, LimitKind, Rule, RuleScope, Who};
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     let limits = &config.limits;

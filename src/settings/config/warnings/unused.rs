@@ -4,7 +4,7 @@ use super::Warnings;
 use super::rules::positioned;
 use crate::config::{ClientAuth, Config, RouteConfig, UpstreamConfig};
 use crate::consumers::{Source, TokenTimes};
-use weir_core::limit::SyncMode;
+use weir_rules::SyncMode;
 
 /// A condition, the keys that have no effect while it holds, and the reason.
 type Disabled<'d> = (bool, &'d [&'d str], &'d str);

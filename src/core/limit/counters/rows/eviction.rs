@@ -7,14 +7,13 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use smallvec::SmallVec;
+use weir_rules::{Companion, UnixMillis};
 
 use super::{ROUNDS_MAX, Rows};
-use crate::limit::companion::Companion;
 use crate::limit::counters::group::{Group, GroupGuard};
 use crate::limit::counters::index::{Entry, Place};
 use crate::limit::counters::losses::CapacityLoss;
 use crate::limit::counters::slot::{Counts, State};
-use crate::limit::time::UnixMillis;
 
 /// Slots sampled besides those of the key's own index buckets. In a full table four fifths of them have a row, and the
 /// smallest of 25 is among the smallest 3% at the median.

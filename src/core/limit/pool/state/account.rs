@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use weir_rules::UnixMillis;
+
 use super::{Pool, Sharing, Urgency};
 use crate::limit::lease;
 use crate::limit::pool::level::{Level, Shape};
 use crate::limit::pool::message::{PoolGrant, PoolReport, Refunds};
 use crate::limit::pool::waiters::Waiter;
-use crate::limit::time::UnixMillis;
 
 /// An idle node asks to return to its implicit lease at most this often while the pool stays exhausted.
 const CLOSE_INTERVAL: Duration = Duration::from_secs(5);

@@ -2,9 +2,9 @@
 
 use std::str::FromStr;
 
+use super::error::RuleError;
 use super::kind::LimitKind;
-use crate::limit::rule_error::RuleError;
-use crate::limit::window::Period;
+use crate::time::Period;
 
 /// The most hits a window admits: 1 to [`Limit::MAX`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -4,9 +4,9 @@ use std::fmt;
 use std::time::Duration;
 
 use super::amount::{Limit, WindowLimit, number_of};
-use crate::limit::mode::SyncMode;
-use crate::limit::rule_error::RuleError;
-use crate::limit::window::{DurationText, Period};
+use super::error::RuleError;
+use crate::cluster::SyncMode;
+use crate::time::{DurationText, Period};
 
 /// The meaning of the number and the period of a [`WindowLimit`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -10,7 +10,7 @@ use jiff::civil::Date;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use siphasher::sip::SipHasher13;
 
-use super::rule_error::RuleError;
+use crate::rule::RuleError;
 
 /// A time zone, as an index into [`ZONES`]. Indexes differ between versions, so only the name is stored or sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,12 +6,8 @@ use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 
-use super::failing::FailPolicy;
-use super::headers::HeaderStyle;
-use super::mode::SyncMode;
-use super::request_hits::RequestHits;
-use super::rule::{Hits, Rule};
-use super::rule_error::RuleError;
+use super::{HeaderStyle, Hits, RequestHits, Rule, RuleError};
+use crate::cluster::{Overflow, SyncMode, WithoutShare};
 
 /// How a limit treats the window before the one in progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -38,6 +34,15 @@ pub struct RuleOptions {
     pub headers: Option<HeaderStyle>,
     /// What becomes of requests that its mode cannot decide.
     pub fails: FailPolicy,
+}
+
+/// A rule's overrides of the cluster's settings for requests that its sync mode cannot decide.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FailPolicy {
+    /// For requests that find no room to count in.
+    pub overflow: Option<Overflow>,
+    /// For requests while this replica has taken no share of their window.
+    pub without_share: Option<WithoutShare>,
 }
 
 /// What a denied client is told. The default is what Kong's `rate-limiting` says.

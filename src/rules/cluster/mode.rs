@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::rule_error::RuleError;
+use crate::rule::RuleError;
 
 /// How the nodes of a cluster keep one limit together, in the order of what they promise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

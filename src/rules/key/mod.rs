@@ -1,15 +1,22 @@
 //! What is counted: identities, and the hashes that stand for them on the wire.
 
+mod companion;
+mod printable;
+mod query_param;
+mod resets;
+
 use std::fmt;
 use std::hash::Hasher as _;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use siphasher::sip::SipHasher24 as RuleHasher;
 use siphasher::sip128::{Hasher128 as _, SipHasher24};
 
-use super::query_param::FormText;
-use super::window::Window;
+use crate::time::Window;
+
+pub use companion::Companion;
+pub use printable::NAME_BYTES_MAX;
+pub use query_param::{FormText, without_parameter};
 
 /// Names one (rule, window length) pair: the stable hash of the rule's name, what it counts by and the
 /// period. Not of the limit or the sync mode, so that those can change without losing counts.
@@ -108,54 +115,17 @@ pub struct IdentityHasher {
 }
 
 /// The key of hashes that hide nothing and need only be the same everywhere, in every version.
-const PUBLIC_KEY: &[u8; 16] = b"weir public hash";
+pub(crate) const PUBLIC_KEY: &[u8; 16] = b"weir public hash";
 
-impl RuleId {
-    /// The id of a rule over one period, from the texts that identify it. Each is hashed with its
-    /// length, so that no two triples run together.
-    pub(super) fn new(name: &str, count_by: &str, period: &str) -> Self {
-        RuleIds::new(name, count_by).of(period)
-    }
-
-    /// What spreads the keys of one (rule, window) over the counter table.
-    pub(super) fn salt(self, window: Window) -> u128 {
-        let mut bytes = [0; 24];
-        bytes[..8].copy_from_slice(&self.0.to_le_bytes());
-        bytes[8..16].copy_from_slice(&window.start.0.to_le_bytes());
-        bytes[16..].copy_from_slice(&window.end.0.to_le_bytes());
-        SipHasher24::new_with_key(PUBLIC_KEY).hash(&bytes).as_u128()
-    }
+/// Returns the value that spreads the keys of one rule and window over the counter table.
+#[must_use]
+pub fn table_salt(rule: RuleId, window: Window) -> u128 {
+    let mut bytes = [0; 24];
+    bytes[..8].copy_from_slice(&rule.0.to_le_bytes());
+    bytes[8..16].copy_from_slice(&window.start.0.to_le_bytes());
+    bytes[16..].copy_from_slice(&window.end.0.to_le_bytes());
+    SipHasher24::new_with_key(PUBLIC_KEY).hash(&bytes).as_u128()
 }
-
-/// Derives the IDs of the limits that one rule has or could have.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct RuleIds(RuleHasher);
-
-impl RuleIds {
-    pub(super) fn new(name: &str, count_by: &str) -> Self {
-        Self(RuleHasher::new_with_key(PUBLIC_KEY))
-            .with(name)
-            .with(count_by)
-    }
-
-    pub(super) fn of(self, limit: &str) -> RuleId {
-        RuleId(self.with(limit).0.finish())
-    }
-
-    fn with(mut self, text: &str) -> Self {
-        self.0.write(&(text.len() as u64).to_le_bytes());
-        self.0.write(text.as_bytes());
-        self
-    }
-}
-
-impl PartialEq for RuleIds {
-    fn eq(&self, other: &Self) -> bool {
-        self.0.finish() == other.0.finish()
-    }
-}
-
-impl Eq for RuleIds {}
 
 impl IdentityHasher {
     /// A hasher under the cluster's identity key.
@@ -258,7 +228,7 @@ impl fmt::Debug for IdentityHasher {
     }
 }
 
-/// As the operator sees it. Not escaped: see [`super::KeyNames`].
+/// As the operator sees it. Not escaped: see [`Identity::printable`].
 impl fmt::Display for Identity<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -310,6 +280,7 @@ mod tests {
     use std::collections::HashSet;
 
     use super::*;
+    use crate::RuleIds;
 
     #[test]
     fn an_address_is_one_client_in_both_of_its_spellings() {
@@ -418,9 +389,9 @@ mod tests {
         let address = hasher.hash(&Identity::Ip("192.0.2.1".parse().unwrap()));
         let reference = SipHasher24::new_with_key(b"0123456789abcdef").hash(&[1, 192, 0, 2, 1]);
         assert_eq!(address.0, reference.as_u128());
-        assert_ne!(RuleId::new("ab", "c", "d"), RuleId::new("a", "bc", "d"));
+        assert_ne!(RuleIds::new("ab", "c").of("d"), RuleIds::new("a", "bc").of("d"));
         assert_eq!(
-            RuleId::new("per-client", "ip", "minute").to_string(),
+            RuleIds::new("per-client", "ip").of("minute").to_string(),
             "4d44dcc91511ab60"
         );
     }

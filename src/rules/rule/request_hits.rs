@@ -6,8 +6,8 @@ use std::str::FromStr;
 
 use http::{HeaderMap, HeaderName, Method, StatusCode};
 
-use super::rule::Hits;
-use super::rule_error::RuleError;
+use super::amount::Hits;
+use super::error::RuleError;
 
 /// Where the hits of a request come from, beyond the number that its rule gives for all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use http::HeaderName;
 use ipnet::IpNet;
 
-use crate::limit::rule_error::RuleError;
+use super::error::RuleError;
 
 /// Somebody whom a rule names.
 #[derive(Clone, PartialEq, Eq, Hash)]

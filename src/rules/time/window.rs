@@ -9,8 +9,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use super::calendar::Calendar;
-use super::rule_error::RuleError;
-use super::time::UnixMillis;
+use super::instant::UnixMillis;
+use crate::rule::RuleError;
 
 /// How a limit cuts time into windows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -164,7 +164,7 @@ impl fmt::Display for Period {
 }
 
 /// A duration without spaces. Days are the largest unit: humantime would write 31 days as a month of 30.44 and a remainder.
-pub(super) struct DurationText(pub(super) Duration);
+pub(crate) struct DurationText(pub(crate) Duration);
 
 impl fmt::Display for DurationText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -3,12 +3,12 @@
 //! They need no frame or snapshot format of their own, and nodes that do not know them relay them like the rows of an
 //! unknown rule.
 
-use super::key::{RowKey, RuleId};
+use super::{RowKey, RuleId};
 
 /// The contents of a companion row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub(crate) enum Companion {
+pub enum Companion {
     /// Hits that were returned. Usage is the count minus the refunds.
     Refunds = b'f',
     /// The hits of all holds. Each is refunded when its response counts the actual cost in the limit's own row. For a
@@ -45,17 +45,24 @@ impl Companion {
     ];
 
     /// Returns whether the value of a row is the maximum of the replicas' counts instead of their sum.
-    pub(crate) fn is_register(self) -> bool {
+    #[must_use]
+    pub fn is_register(self) -> bool {
         matches!(self, Self::Level | Self::Ban | Self::Lift | Self::Generation)
     }
 }
 
 impl RuleId {
-    pub(crate) fn companion(self, kind: Companion) -> Self {
+    /// Returns the ID of this limit's companion rows of `kind`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn companion(self, kind: Companion) -> Self {
         Self((PREFIX << 8 | kind as u64) << KIND_SHIFT | self.0 & ((1 << KIND_SHIFT) - 1))
     }
 
-    pub(crate) fn companion_kind(self) -> Option<Companion> {
+    /// Returns the contents of its rows, if they are companion rows.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn companion_kind(self) -> Option<Companion> {
         let tag = self.0 >> KIND_SHIFT;
         if tag >> 8 != PREFIX {
             return None;
@@ -71,7 +78,10 @@ impl RuleId {
 }
 
 impl RowKey {
-    pub(crate) fn companion(&self, kind: Companion) -> Self {
+    /// Returns the key of this row's companion of `kind`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn companion(&self, kind: Companion) -> Self {
         Self {
             rule: self.rule.companion(kind),
             ..*self

@@ -13,10 +13,10 @@ use std::time::Duration;
 use jiff::civil::Date;
 use jiff::{Timestamp, ToSpan as _};
 
-use super::rule_error::RuleError;
-use super::time::UnixMillis;
+use super::instant::UnixMillis;
 use super::window::{Period, Window};
 use super::zone::Zone;
+use crate::rule::RuleError;
 
 /// The first byte of a packed billing period.
 const TAG: u8 = 0xca;
@@ -42,13 +42,16 @@ pub(super) struct Calendar {
 /// The time zone and the start day of a period, as nodes exchange them: 27 bits of the zone's hash, and 5 for the day. Zero
 /// stands for a period with neither.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Qualifier(pub(crate) u32);
+pub struct Qualifier(pub u32);
 
 impl Qualifier {
-    pub(crate) const NONE: Self = Self(0);
+    /// A period in UTC without a start day.
+    pub const NONE: Self = Self(0);
     const DAY_BITS: u32 = 5;
 
-    pub(super) fn of(period: Period) -> Self {
+    /// Returns the qualifier of `period`.
+    #[must_use]
+    pub fn of(period: Period) -> Self {
         let calendar = Calendar::unpack(period).filter(|calendar| calendar.unqualified() != period);
         calendar.map_or(Self::NONE, |calendar| {
             Self::new(calendar.zone, calendar.first_day)
@@ -60,7 +63,8 @@ impl Qualifier {
     }
 
     /// Returns the calendar period with this qualifier and a nominal `length`, if there is one. Searches all zones.
-    pub(super) fn period(self, length: Duration) -> Option<Period> {
+    #[must_use]
+    pub fn period(self, length: Duration) -> Option<Period> {
         let mut units = [Unit::Day, Unit::Week, Unit::Month, Unit::Year]
             .into_iter()
             .map(Calendar::utc);

@@ -2,20 +2,36 @@
 
 mod amount;
 mod count_by;
+mod error;
+mod header_style;
+mod ids;
 mod kind;
+mod options;
+mod request_hits;
+mod token_cost;
+mod traits;
 mod who;
 
 use smallvec::SmallVec;
 
-use super::key::{IpPrefixes, RuleId, RuleIds};
-use super::mode::SyncMode;
-use super::options::RuleOptions;
-use super::window::Period;
+use crate::cluster::SyncMode;
+use crate::key::{IpPrefixes, RuleId};
+use crate::time::Period;
 
 pub use amount::{Hits, Limit, WindowLimit};
 pub use count_by::{Combination, CountBy, KeyPart};
+pub use error::RuleError;
+pub use header_style::{HeaderSettings, HeaderStyle};
+pub use ids::RuleIds;
 pub use kind::LimitKind;
+pub use options::{Algorithm, DeniedAnswer, FailPolicy, RuleOptions};
+pub use request_hits::{RequestHits, Statuses};
+pub use token_cost::{Price, TokenCost, Tokens};
+pub use traits::{RuleTraits, TraitsByRule, family_name};
 pub use who::Who;
+
+/// The windows of a rule.
+pub type Windows = SmallVec<[WindowLimit; 4]>;
 
 /// Which requests a rule applies to.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Default)]
@@ -105,21 +121,7 @@ impl Rule {
     /// The identity of this rule's counters over `period`.
     #[must_use]
     pub fn id(&self, period: Period) -> RuleId {
-        self.id_of(&period.to_string())
-    }
-
-    /// Like [`Rule::id`], for the rule whose tier this is.
-    pub(super) fn id_in_family(&self, period: Period) -> RuleId {
-        let name = super::clients::family_name(self);
-        RuleId::new(name, &self.count_by.to_string(), &period.to_string())
-    }
-
-    pub(super) fn id_of(&self, limit: &str) -> RuleId {
-        self.ids().of(limit)
-    }
-
-    pub(super) fn ids(&self) -> RuleIds {
-        RuleIds::new(&self.name, &self.count_by.to_string())
+        RuleIds::of_rule(self).of(&period.to_string())
     }
 
     /// Returns its fixed or sliding windows, without the other kinds of limits.

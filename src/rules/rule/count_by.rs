@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use http::HeaderName;
 
-use crate::limit::rule_error::RuleError;
+use super::error::RuleError;
 
 /// The key of a rule.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

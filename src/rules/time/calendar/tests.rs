@@ -2,9 +2,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::*;
-use crate::limit::tests::{charge, is_admitted, limiter, rule};
-use crate::limit::{Algorithm, HeaderNames, HeaderSettings, Limiter, SyncMode, WindowLimit, headers};
-use crate::replication::codec::WINDOW_MILLIS_MAX;
+use crate::{WINDOW_MILLIS_MAX, WindowLimit};
 
 fn at(text: &str) -> UnixMillis {
     let timestamp: Timestamp = text.parse().unwrap();
@@ -145,43 +143,6 @@ fn the_fingerprint_follows_the_offsets_of_a_zone() {
     assert_ne!(of("day@Europe/Berlin"), of("day@Africa/Lagos"));
     assert_ne!(of("day@Asia/Tokyo"), of("day@Africa/Lagos"));
     assert_eq!([of("week"), of("month")], [None, None]);
-}
-
-fn admitted(limiter: &Limiter, instant: &str) -> usize {
-    let admits = |_: &_| is_admitted(&limiter.check(&[charge(0)], at(instant)));
-    (0..100).take_while(admits).count()
-}
-
-#[test]
-fn a_quota_resets_at_local_midnight_and_headers_name_its_unit() {
-    let windows = ["3/day@Europe/Berlin", "8/week", "9/month-from-15@Europe/Berlin"];
-    let limiter = limiter(vec![rule("a", &windows)], SyncMode::Gossip);
-    assert_eq!(admitted(&limiter, "2027-03-28T00:00+01"), 3);
-    let denied = limiter.check(&[charge(0)], at("2027-03-28T00:00+01"));
-    let mut fields = http::HeaderMap::new();
-    let names = HeaderNames::new(&limiter.rules());
-    headers::apply(&denied, &names, HeaderSettings::default(), &mut fields);
-    for (name, value) in [
-        ("x-ratelimit-remaining-day", 0),
-        ("x-ratelimit-remaining-week", 5),
-        ("x-ratelimit-remaining-month", 6),
-        ("retry-after", 23 * 3600),
-    ] {
-        assert_eq!(fields[name], value.to_string(), "{name}");
-    }
-    assert_eq!(admitted(&limiter, "2027-03-28T23:59:59+02"), 0);
-    assert_eq!(admitted(&limiter, "2027-03-29T00:00+02"), 3);
-}
-
-#[test]
-fn a_sliding_day_is_weighted_by_its_actual_length() {
-    let mut rule = rule("a", &["46/day@Europe/Berlin"]);
-    rule.options.algorithm = Algorithm::Sliding;
-    let limiter = limiter(vec![rule], SyncMode::Gossip);
-    assert_eq!(admitted(&limiter, "2027-03-27T12:00+01"), 46);
-    assert_eq!(admitted(&limiter, "2027-03-28T00:00+01"), 0);
-    // 12 of this day's 23 hours have passed.
-    assert_eq!(admitted(&limiter, "2027-03-28T13:00+02"), 24);
 }
 
 fn periods() -> impl Strategy<Value = Period> {

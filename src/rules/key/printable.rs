@@ -1,0 +1,47 @@
+//! Identities as bounded text that is safe to print.
+
+use std::fmt::{self, Write as _};
+
+use super::Identity;
+use crate::text::is_plain;
+
+/// The default length of a client's name, in bytes. It distinguishes long paths, and keeps a table of names small.
+pub const NAME_BYTES_MAX: usize = 128;
+
+/// Takes text until its bound is reached, whole escapes at a time.
+struct Printable {
+    text: String,
+    bytes_max: usize,
+}
+
+impl fmt::Write for Printable {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        for c in text.chars() {
+            let start = self.text.len();
+            if !is_plain(c) {
+                self.text.extend(c.escape_default());
+            } else {
+                self.text.push(c);
+            }
+            if self.text.len() > self.bytes_max {
+                self.text.truncate(start);
+                return Err(fmt::Error);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Identity<'_> {
+    /// At most `bytes_max` of it, as people read it, with control characters escaped.
+    #[must_use]
+    pub fn printable(&self, bytes_max: usize) -> String {
+        let mut name = Printable {
+            text: String::new(),
+            bytes_max,
+        };
+        // An error says that the bound was reached, and what fits is wanted.
+        let _ = write!(name, "{self}");
+        name.text
+    }
+}

@@ -1,0 +1,27 @@
+//! Properties of a rule that concern single clients and tiers.
+
+use std::collections::HashMap;
+
+use super::Rule;
+
+/// The properties of a rule that the limiter needs, and that the released [`Rule`] has no field for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RuleTraits {
+    /// Every count and name is replicated, and the previous window is kept.
+    pub reports: bool,
+    /// It is a tier that counts in the windows of its rule.
+    pub shares_counters: bool,
+    /// The tier of each client's last request is replicated.
+    pub tracks_tier: bool,
+    /// Its key is a location that authentication reads credentials from.
+    pub counts_credentials: bool,
+}
+
+/// The traits of rules and tiers by name. An unlisted one has the default.
+pub type TraitsByRule = HashMap<String, RuleTraits>;
+
+/// Returns the name of `rule`, or of the rule whose tier it is.
+#[must_use]
+pub fn family_name(rule: &Rule) -> &str {
+    rule.overrides.as_ref().unwrap_or(&rule.name)
+}
