@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use weir_core::limit::{Hits, KeyHash, Rule, SyncMode, UnixMillis};
-use weir_experiments::sim::{World, WorldConfig};
+use weir_sim::{World, WorldConfig};
 
 #[path = "support/machine.rs"]
 mod machine;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
 
-use weir_experiments::sim::{
+use weir_sim::{
     BoundedReport, BoundedSchedule, FaultReport, Schedule, ScheduleReport, Violation, WaitReport,
     run_bounded, run_schedule,
 };

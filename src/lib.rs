@@ -388,7 +388,7 @@ pub mod replication {
 #[cfg(feature = "experiments")]
 #[doc(hidden)]
 pub mod sim {
-    pub use weir_experiments::sim::{
+    pub use weir_sim::{
         Arrival, BoundedReport, BoundedSchedule, BoundedWorld, Convergence, Fault, FaultReport, Flood, Link,
         Network, Oracle, Pattern, Plan, PlanError, PlanOutcome, PlanReport, Request, ResetReport, Sabotage,
         Schedule, ScheduleReport, Spread, Violation, WaitReport, Waits, World, WorldConfig, run_bounded,

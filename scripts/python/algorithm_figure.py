@@ -1,4 +1,4 @@
-"""Draws docs/figures/algorithms.svg from the measurements of src/experiments/sim/algorithm_tests.rs."""
+"""Draws docs/figures/algorithms.svg from the measurements of src/sim/tests/algorithms.rs."""
 
 import json
 import sys

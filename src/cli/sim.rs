@@ -8,7 +8,7 @@ use comfy_table::{CellAlignment, Table, presets};
 use weir_core::limit::{SyncMode, WindowLimit};
 
 use super::args::SimArgs;
-use weir_experiments::sim::{Plan, PlanOutcome, PlanReport};
+use weir_sim::{Plan, PlanOutcome, PlanReport};
 
 /// The default of `--delay`.
 const DEFAULT_DELAY: Duration = Duration::from_millis(1);

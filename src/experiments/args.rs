@@ -9,7 +9,7 @@ use clap::Args;
 
 use weir_core::limit::{SyncMode, WindowLimit};
 
-use crate::sim::Pattern;
+use weir_sim::Pattern;
 
 pub use self::compare::{CompareArgs, ReferenceArgs};
 

@@ -16,8 +16,8 @@ const EXPORTS: [&str; 2] = [include_str!("v0_3_0.txt"), include_str!("unreleased
 /// Types that appear in released signatures but have no public path. Update a path here when its type moves.
 mod unnamed {
     pub(crate) use {
-        weir_cluster::snapshot as cluster, weir_core::membership as core,
-        weir_experiments::sim as experiments, weir_io::metrics as io, weir_settings::document as settings,
+        weir_cluster::snapshot as cluster, weir_core::membership as core, weir_io::metrics as io,
+        weir_settings::document as settings, weir_sim as experiments,
     };
 
     pub(crate) mod kubernetes {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::compare::{Contestant, Fault, Pattern};
-use crate::exact::UPSTREAM_DELAY;
 use weir_core::limit::{CountBy, LimitKind, Period, WindowLimit};
+use weir_sim::exact::UPSTREAM_DELAY;
 
 /// Flags of `weir compare`.
 #[derive(Clone, Debug, Args)]

@@ -29,10 +29,10 @@ use anyhow::{Context as _, ensure};
 pub use self::fault::Fault;
 pub use self::plan::{Contestant, Pattern};
 use crate::args::CompareArgs;
-use crate::exact;
 use crate::lab::interruption;
 use weir_client::mode;
 use weir_core::limit::{LimitKind, SyncMode, WindowLimit};
+use weir_sim::exact;
 
 use progress::ProgressLine;
 use report::Comparison;

@@ -9,10 +9,10 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
 
 use crate::args::CompareArgs;
-use crate::exact::ExactLimiter;
 use crate::lab::{Processes, Upstream, wall_clock};
 use weir_client::mode;
 use weir_core::limit::{SyncMode, UnixMillis};
+use weir_sim::exact::ExactLimiter;
 
 use super::fault::{self, Fault};
 use super::gossip::{self, Sample};

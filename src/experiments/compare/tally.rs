@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use weir_core::limit::{UnixMillis, Window};
 
-use crate::exact::ExactLimiter;
+use weir_sim::exact::ExactLimiter;
 
 use super::traffic::{Exchange, ExchangeOutcome};
 

@@ -10,11 +10,11 @@ use serde_json::json;
 
 use weir_core::limit::{Algorithm, Charge, Hits, KeyHash, Outcome, Rule, SyncMode, UnixMillis, WaitLimits};
 
-use super::fault::Fault;
-use super::network::Link;
-use super::node::EPOCH;
-use super::waits::Request;
-use super::world::{World, WorldConfig};
+use crate::fault::Fault;
+use crate::network::Link;
+use crate::node::EPOCH;
+use crate::waits::Request;
+use crate::world::{World, WorldConfig};
 
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);

@@ -3,9 +3,8 @@
 //! prints its seed and the last lines of its trace.
 
 use weir_core::limit::WindowLimit;
-use weir_experiments::sim::{
-    BoundedReport, BoundedSchedule, FaultReport, Sabotage, Spread, WaitReport, run_bounded,
-};
+
+use crate::{BoundedReport, BoundedSchedule, FaultReport, Sabotage, Spread, WaitReport, run_bounded};
 
 fn env(name: &str, default: u64) -> u64 {
     std::env::var(name)

@@ -9,7 +9,8 @@ use rand::{Rng, SeedableRng};
 use weir_core::limit::Significance;
 use weir_core::limit::{Algorithm, Hits, KeyHash, Outcome, RowKey, Rule, SyncMode, UnixMillis};
 use weir_core::replication::ReplicationConfig;
-use weir_experiments::sim::{Fault, Link, World, WorldConfig};
+
+use crate::{Fault, Link, World, WorldConfig};
 
 const CLIENT: KeyHash = KeyHash(1);
 

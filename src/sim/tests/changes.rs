@@ -9,8 +9,8 @@ use rand::{Rng, SeedableRng};
 use weir_core::limit::clients::{ClientId, OverrideKind, family_id};
 use weir_core::limit::{Charge, Hits, KeyHash, UnixMillis};
 
-use super::pool_tests::{Cluster, MS, SECOND, rule};
-use super::waits::Request;
+use super::pools::{Cluster, MS, SECOND, rule};
+use crate::waits::Request;
 
 /// No bucket gains a token during a test. The rates need registers of three lengths.
 const HOURLY_RATES: [u64; 5] = [2, 5, 9, 10, 20];

@@ -10,10 +10,10 @@ use weir_core::limit::{
     WaitLimits,
 };
 
-use super::fault::Fault;
-use super::network::Link;
-use super::waits::Request;
-use super::world::{World, WorldConfig};
+use crate::fault::Fault;
+use crate::network::Link;
+use crate::waits::Request;
+use crate::world::{World, WorldConfig};
 
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);

@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use weir_core::limit::{Hits, KeyHash, Rule, SyncMode};
-use weir_experiments::sim::{Fault, Link, World, WorldConfig};
+
+use crate::{Fault, Link, World, WorldConfig};
 
 /// Versions of one log that a frame of an hourly rule tells of, about.
 const VERSIONS_A_FRAME: u64 = 50;

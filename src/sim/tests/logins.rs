@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use weir_core::limit::Rule;
 
-use super::pool_tests::{Cluster, MS, SECOND, charge, rule};
-use super::waits::{Exchange, Request};
+use super::pools::{Cluster, MS, SECOND, charge, rule};
+use crate::waits::{Exchange, Request};
 
 /// Returns a rule that counts failed logins.
 fn login(limit: &str) -> Rule {

@@ -8,20 +8,27 @@ use anyhow::{bail, ensure};
 use weir_core::limit::{LimitKind, SyncMode, WindowLimit};
 
 /// The default of `--upstream-delay`.
-pub(crate) const UPSTREAM_DELAY: Duration = Duration::from_millis(500);
+pub const UPSTREAM_DELAY: Duration = Duration::from_millis(500);
 
 /// The state of one client.
 #[derive(Clone, Debug)]
-pub(crate) enum ExactLimiter {
+pub enum ExactLimiter {
     /// Times are in nanoseconds multiplied by `rate`, so that the cost of a token is an integer.
     Bucket {
+        /// Tokens per period.
         rate: u128,
+        /// The time to refill one token.
         token: u128,
+        /// The size of the bucket, in tokens.
         burst: u128,
+        /// When the bucket will be full.
         full_at: u128,
     },
+    /// A limit on requests in flight.
     Concurrency {
+        /// The most requests in flight.
         limit: u64,
+        /// The duration of each request.
         upstream_delay: Duration,
         /// When the requests in flight end, in order.
         ends: VecDeque<Duration>,
@@ -30,7 +37,7 @@ pub(crate) enum ExactLimiter {
 
 impl ExactLimiter {
     /// Returns a full bucket or an idle concurrency limit; `None` for other kinds of limits.
-    pub(crate) fn new(limit: WindowLimit, upstream_delay: Duration) -> Option<Self> {
+    pub fn new(limit: WindowLimit, upstream_delay: Duration) -> Option<Self> {
         match limit.kind() {
             LimitKind::Bucket { burst } => Some(Self::Bucket {
                 rate: limit.limit.hits().into(),
@@ -48,7 +55,7 @@ impl ExactLimiter {
     }
 
     /// Decides a request that arrives `at` this time. Times must not decrease.
-    pub(crate) fn admits(&mut self, at: Duration) -> bool {
+    pub fn admits(&mut self, at: Duration) -> bool {
         match self {
             Self::Bucket {
                 rate,
@@ -81,7 +88,7 @@ impl ExactLimiter {
 }
 
 /// Checks that there is a reference for `limit`, and that `upstream_delay` has an effect if it is set.
-pub(crate) fn check_limit(limit: WindowLimit, upstream_delay: Option<Duration>) -> anyhow::Result<()> {
+pub fn check_limit(limit: WindowLimit, upstream_delay: Option<Duration>) -> anyhow::Result<()> {
     ensure!(
         limit.is_window() || ExactLimiter::new(limit, Duration::ZERO).is_some(),
         "--limit `{limit}` is not a limit by itself and cannot be measured: use a value such as `100/10s`, \
@@ -95,7 +102,7 @@ pub(crate) fn check_limit(limit: WindowLimit, upstream_delay: Option<Duration>) 
 }
 
 /// Checks that `mode` can enforce `limit`.
-pub(crate) fn check_mode(limit: WindowLimit, mode: SyncMode) -> anyhow::Result<()> {
+pub fn check_mode(limit: WindowLimit, mode: SyncMode) -> anyhow::Result<()> {
     if let Some((_, reason)) = limit.objection_to(mode) {
         bail!("cannot enforce `{limit}`: {reason}");
     }

@@ -6,11 +6,10 @@ use std::time::Duration;
 use weir_core::limit::{Charge, CountBy, Hits, KeyHash, SyncMode, WaitLimits, WindowState};
 
 use super::scenario::{Arrival, Fault, MS, Role, SECOND, Scenario};
-use crate::sim;
-use crate::sim::cpu::{Cpu, DEAD_AFTER};
-use crate::sim::network::Link;
-use crate::sim::waits::{Exchange, Request};
-use crate::sim::world::{World, WorldConfig};
+use crate::cpu::{Cpu, DEAD_AFTER};
+use crate::network::Link;
+use crate::waits::{Exchange, Request};
+use crate::world::{World, WorldConfig};
 
 /// The CPU time per byte of a datagram, in a crowd and otherwise. A crowd is a tenth of the size that overloads real nodes,
 /// and each of its messages costs ten times as much.
@@ -46,7 +45,7 @@ enum Step {
     Request(usize),
     ChangeRules(usize),
     Membership,
-    Inject(sim::Fault),
+    Inject(crate::Fault),
 }
 
 struct Player<'s> {
@@ -199,10 +198,10 @@ impl Player<'_> {
                 self.plan(during.end, Step::Membership);
             }
             _ if self.world.nodes.len() == 1 => {}
-            Fault::Join => self.plan(during.start, Step::Inject(sim::Fault::Join)),
+            Fault::Join => self.plan(during.start, Step::Inject(crate::Fault::Join)),
             Fault::Leave => {
                 let node = self.scenario.faulty_node;
-                self.plan(during.start, Step::Inject(sim::Fault::Crash { node }));
+                self.plan(during.start, Step::Inject(crate::Fault::Crash { node }));
             }
             _ => {}
         }

@@ -3,31 +3,20 @@
 //! Deterministic: one seed decides every delay, loss, fault and request, so a run can be repeated to the
 //! event. Owns the virtual world; the code under test is the code that production runs.
 
-#[cfg(test)]
-mod algorithm_tests;
 mod bounded;
-#[cfg(test)]
-mod burst_tests;
-#[cfg(test)]
-mod capacity_tests;
-#[cfg(test)]
-mod change_tests;
 mod converge;
 mod cpu;
 #[cfg(test)]
 mod differential;
+pub mod exact;
 mod fault;
 mod flood;
 mod judge;
-#[cfg(test)]
-mod login_tests;
 mod network;
 mod node;
 mod operator;
 mod oracle;
 mod plan;
-#[cfg(test)]
-mod pool_tests;
 mod promise;
 mod repairs;
 mod resets;
@@ -36,6 +25,8 @@ mod sabotage;
 mod schedule;
 mod slots;
 mod steward;
+#[cfg(test)]
+mod tests;
 mod waits;
 mod watch;
 mod world;

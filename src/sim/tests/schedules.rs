@@ -10,7 +10,8 @@ use rand::{Rng, SeedableRng};
 use weir_core::limit::Significance;
 use weir_core::limit::{Hits, KeyHash, Outcome, Rule, SyncMode};
 use weir_core::replication::ReplicationConfig;
-use weir_experiments::sim::{
+
+use crate::{
     Fault, FaultReport, Flood, Link, Schedule, ScheduleReport, World, WorldConfig, run_resets, run_schedule,
 };
 

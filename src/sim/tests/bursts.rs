@@ -9,10 +9,10 @@ use rand::{Rng, SeedableRng};
 use weir_core::limit::{Algorithm, Charge, Hits, KeyHash, Rule, SyncMode, UnixMillis, WaitLimits};
 use weir_core::replication::LinkState;
 
-use super::fault::Fault;
-use super::network::Link;
-use super::waits::{Request, WaitReport};
-use super::world::{World, WorldConfig};
+use crate::fault::Fault;
+use crate::network::Link;
+use crate::waits::{Request, WaitReport};
+use crate::world::{World, WorldConfig};
 
 const MS: Duration = Duration::from_millis(1);
 

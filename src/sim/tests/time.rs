@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use weir_core::bounded::RosterConfig;
 use weir_core::limit::{Charge, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
-use weir_experiments::sim::{BoundedWorld, Fault, Request, Schedule, World, WorldConfig, run_schedule};
+
+use crate::{BoundedWorld, Fault, Request, Schedule, World, WorldConfig, run_schedule};
 
 const LIMIT: u64 = 20;
 

@@ -10,7 +10,7 @@ use weir_core::limit::{CountBy, LimitKind, Rule, WindowLimit, WindowState};
 
 use super::run::{Answer, Run};
 use super::scenario::{Fault, MS, Role, SECOND, Scenario};
-use crate::sim::cpu::{DEAD_AFTER, QUOTA_PERIOD};
+use crate::cpu::{DEAD_AFTER, QUOTA_PERIOD};
 
 /// Limits are exact again this long after a fault.
 const RECOVERY: Duration = Duration::from_secs(2);
