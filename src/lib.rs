@@ -265,7 +265,7 @@ pub mod consumers {
 
 #[doc(hidden)]
 pub mod kong {
-    pub use weir_settings::kong::{
+    pub use weir_kong::{
         Conversion, Converted, KONG_FILE_BYTES_MAX, LIMITING, Policies, Source, Summary, Variables,
         beginning, convert, convert_all, convert_tree, redirect_to,
     };

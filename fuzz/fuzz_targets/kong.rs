@@ -4,7 +4,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use weir_settings::config::{Config, Surroundings};
-use weir_settings::kong::{Policies, convert};
+use weir_kong::{Policies, convert};
 
 fuzz_target!(|text: &str| {
     let Ok(conversion) = convert("kong.yml", text, Policies::Followed) else {

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use super::args::{CheckArgs, UnknownVariables};
 use super::inspect::Inspection;
 use weir_client::output::{complain, print, print_json};
+use weir_kong::Summary;
 use weir_settings::config::{Config, ConfigError, Origin};
-use weir_settings::kong::Summary;
 
 /// Prints `FILE: ok` with a summary, or every error, and returns the exit code: 0 or 1. Warnings go to standard error, and so
 /// does what became of Kong's routes; only with `--strict` that changes something about it.

@@ -7,8 +7,8 @@ use anyhow::Context as _;
 
 use super::args::{ConvertCommand, KongArgs, read_kong};
 use weir_client::output::complain;
+use weir_kong::{Conversion, Policies};
 use weir_settings::config::FILE_BYTES_MAX;
-use weir_settings::kong::{Conversion, Policies};
 
 /// Writes the converted file to standard output or where it is told to, and on standard error what has no equivalent, and
 /// what became of the routes. Returns 1 when the file cannot be converted, after every error in it, and nothing is written

@@ -14,9 +14,9 @@ pub(crate) mod service_annotations;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use weir_kong::{Converted, Policies, convert_tree};
 use weir_settings::config::{ConfigError, ConfigErrors, Origin};
 use weir_settings::document::Item;
-use weir_settings::kong::{Converted, Policies, convert_tree};
 
 use crate::answer::Options;
 use crate::conditions::Problem;

@@ -151,12 +151,14 @@ impl Item {
     }
 
     /// The keys of this section.
-    pub(super) fn keys(&self) -> impl Iterator<Item = &str> {
+    #[doc(hidden)]
+    pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.entries().map(|(key, _)| key)
     }
 
     /// Adds to the list under `key`, which may not be there yet, what of `names` it does not have in any case.
-    pub(super) fn extend(&mut self, key: &str, names: impl IntoIterator<Item = String>) {
+    #[doc(hidden)]
+    pub fn extend(&mut self, key: &str, names: impl IntoIterator<Item = String>) {
         let mut items = match self.get(key).map(|item| &item.kind) {
             Some(Kind::List(items)) => items.clone(),
             _ => Vec::new(),
@@ -187,7 +189,9 @@ impl Item {
         Layer::of(self.into_node())
     }
 
-    pub(super) fn into_node(self) -> Node {
+    /// Converts it to a syntax tree.
+    #[doc(hidden)]
+    pub fn into_node(self) -> Node {
         let entry = |(key, item): (String, Self)| Entry {
             key: key.into(),
             key_origin: item.origin.clone(),
@@ -405,7 +409,7 @@ mod tests {
                 document.put(format!("k{at}"), item);
             }
             let text = document.to_yaml();
-            let read = crate::config::parse("t", &text, crate::kong::BOUNDS);
+            let read = crate::config::parse("t", &text, crate::config::BOUNDS);
             let read = read.map_err(|error| TestCaseError::fail(format!("{error}\n{text}")))?;
             prop_assert_eq!(bare(&read), bare(&document.into_node()), "{}", text);
         }

@@ -7,7 +7,6 @@
 //! - [`client_ip`] determines the client address behind trusted proxies.
 //! - [`consumers`] authenticates requests.
 //! - [`document`] builds a configuration in code.
-//! - [`kong`] translates Kong's declarative configuration.
 //! - [`yaml`] bounds the size, depth and aliases of YAML input.
 //!
 //! Without the Cargo feature `gateway`, the same configurations are accepted, but password hashes, JWT keys and log filters are not
@@ -26,7 +25,5 @@ pub mod client_ip;
 pub mod config;
 pub mod consumers;
 pub mod document;
-#[cfg(feature = "gateway")]
-pub mod kong;
 pub mod path;
 pub mod yaml;

@@ -6,11 +6,11 @@ use super::kong::read_kong;
 use super::secrets;
 use super::text::{error, read_text, whole_file};
 use super::{RunArgs, UnknownVariables};
+use weir_kong::{Policies, Summary};
 use weir_settings::config::{
     ArgumentValues, CONSUMERS_FILE_BYTES_MAX, Config, ConfigError, ConfigErrors, FILE_BYTES_MAX, Layer,
     Origin, Surroundings, arguments,
 };
-use weir_settings::kong::{Policies, Summary};
 
 /// A validated configuration with its sources.
 #[derive(Clone, Debug)]

@@ -3,9 +3,9 @@
 use regex_syntax::ast::Ast;
 use regex_syntax::ast::parse::Parser;
 
+use weir_kong::beginning;
 use weir_settings::config::{Pattern, plain_beginning};
 use weir_settings::document::Item;
-use weir_settings::kong::beginning;
 
 use super::encoding::{
     PatternSource, encoded, for_normalized_paths, literal_percent_matches, matches, refuse_spellings,

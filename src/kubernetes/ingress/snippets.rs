@@ -9,9 +9,9 @@ use regex_syntax::ParserBuilder;
 use regex_syntax::hir::literal::{Extractor, Literal};
 use regex_syntax::hir::{Hir, Look};
 
+use weir_kong::beginning;
 use weir_settings::config::plain_beginning;
 use weir_settings::document::Item;
-use weir_settings::kong::beginning;
 
 use super::encoding::{PatternSource, for_normalized_paths, matches};
 use super::nginx::{Location, Reply, Rewrite};

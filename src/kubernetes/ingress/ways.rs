@@ -2,9 +2,9 @@
 
 use regex_syntax::ParserBuilder;
 
+use weir_kong::redirect_to;
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
-use weir_settings::kong::redirect_to;
 
 use super::nginx::{AuthService, Canary, Cookie, Headers, ProxyTls, SnippetRoutes, Variables};
 use crate::backends::{Tuning, Upstream};

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use weir_settings::yaml;
 
+use weir_kong::LIMITING;
 use weir_settings::config::ConfigError;
 use weir_settings::document::Item;
-use weir_settings::kong::LIMITING;
 
 use super::UNREADABLE;
 use crate::answer::Options;

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use super::*;
-use weir_settings::kong::{Policies, convert};
+use weir_kong::{Policies, convert};
 
 const GET: &str = "GET /p HTTP/1.1\r\nHost: a\r\n\r\n";
 

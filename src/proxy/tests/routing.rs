@@ -378,7 +378,7 @@ async fn kong_routes_send_the_stripped_prefix_unless_a_trusted_proxy_has_set_one
          \x20 - {{name: keeps, paths: [/keep], strip_path: false}}\n  - {{name: root, paths: [/]}}\n",
         upstream.address
     );
-    let converted = weir_settings::kong::convert("kong.yml", &kong, weir_settings::kong::Policies::Followed);
+    let converted = weir_kong::convert("kong.yml", &kong, weir_kong::Policies::Followed);
     let yaml = format!("node_id: a\nlisten: 127.0.0.1:0\n{}", converted.unwrap().yaml);
     let gateway = Gateway::run(&yaml, quiet());
     let forged = "X-Forwarded-Prefix: /outer\r\n";

@@ -127,18 +127,18 @@ impl fmt::Display for ConfigErrors {
 
 /// Collects errors while the rest is read on.
 #[derive(Debug, Default)]
-pub(crate) struct Report {
+pub struct Report {
     errors: std::cell::RefCell<Vec<ConfigError>>,
 }
 
 impl Report {
     /// Notes an error.
-    pub(crate) fn push(&self, error: ConfigError) {
+    pub fn push(&self, error: ConfigError) {
         self.errors.borrow_mut().push(error);
     }
 
     /// Notes that the value at `at` is wrong.
-    pub(crate) fn wrong(&self, at: &At, problem: impl Into<String>, remedy: impl Into<String>) {
+    pub fn wrong(&self, at: &At, problem: impl Into<String>, remedy: impl Into<String>) {
         self.push(ConfigError {
             origin: at.origin.clone(),
             key: at.key.clone(),
@@ -166,7 +166,7 @@ impl Report {
     }
 
     /// The errors noted, sorted by where they were written, or `None`.
-    pub(crate) fn into_errors(self) -> Option<ConfigErrors> {
+    pub fn into_errors(self) -> Option<ConfigErrors> {
         let mut errors = self.errors.into_inner();
         errors.sort_by(|a, b| a.origin.cmp(&b.origin));
         // What is read twice is told of once.
@@ -179,16 +179,16 @@ impl Report {
 
 /// The place of a value: where it was written and the key it has.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct At {
+pub struct At {
     /// Where it was written.
-    pub(crate) origin: Origin,
+    pub origin: Origin,
     /// Its key.
-    pub(crate) key: String,
+    pub key: String,
 }
 
 impl At {
     /// The place of `key` in the section at this place.
-    pub(crate) fn child(&self, key: &str) -> Self {
+    pub fn child(&self, key: &str) -> Self {
         Self {
             origin: self.origin.clone(),
             key: self.key_of_child(key),
@@ -196,7 +196,7 @@ impl At {
     }
 
     /// What `key` in the section at this place is called in whole.
-    pub(crate) fn key_of_child(&self, key: &str) -> String {
+    pub fn key_of_child(&self, key: &str) -> String {
         match self.key.as_str() {
             "" => key.to_owned(),
             parent => [parent, key].join("."),
@@ -218,6 +218,6 @@ pub fn nearest<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> Opti
 }
 
 /// [`nearest`], as a remedy; empty when none is near.
-pub(crate) fn did_you_mean<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> String {
+pub fn did_you_mean<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> String {
     nearest(text, names).map_or_else(String::new, |name| format!("did you mean `{name}`?"))
 }

@@ -11,7 +11,7 @@ use granit_parser::{Event, Marker, Parser, ScalarStyle, ScanError};
 
 use super::error::{ConfigError, Origin};
 use super::layer::{Entry, Node, Value};
-pub(crate) use crate::yaml::Bounds;
+pub use crate::yaml::Bounds;
 use crate::yaml::Budget;
 
 /// Largest configuration file: ten thousand routes and as many upstreams with long names are half of it.
@@ -31,7 +31,7 @@ pub(crate) const BOUNDS: Bounds = Bounds {
 };
 
 /// Reads one YAML document; an empty one is an empty map.
-pub(crate) fn parse(name: &str, text: &str, bounds: Bounds) -> Result<Node, ConfigError> {
+pub fn parse(name: &str, text: &str, bounds: Bounds) -> Result<Node, ConfigError> {
     let documents = parse_documents(name, text, bounds)?;
     if let Some(second) = documents.get(1) {
         return Err(ConfigError {
@@ -46,15 +46,15 @@ pub(crate) fn parse(name: &str, text: &str, bounds: Bounds) -> Result<Node, Conf
 }
 
 /// One of the documents of a file.
-pub(crate) struct Document {
+pub struct Document {
     /// Where it begins: at its dashes, if it has them.
-    pub(crate) begins: Origin,
+    pub begins: Origin,
     /// What it says; a map where it says nothing.
-    pub(crate) root: Node,
+    pub root: Node,
 }
 
 /// Reads all YAML documents of a text.
-pub(crate) fn parse_documents(name: &str, text: &str, bounds: Bounds) -> Result<Vec<Document>, ConfigError> {
+pub fn parse_documents(name: &str, text: &str, bounds: Bounds) -> Result<Vec<Document>, ConfigError> {
     let mut builder = Builder::new(name);
     let mut budget = Budget::new(bounds);
     if let Err(exceeded) = budget.begin(text) {

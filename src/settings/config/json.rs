@@ -20,7 +20,8 @@ impl Config {
     }
 
     /// The same with its secrets, but for the hashes of credentials: for who reads it back, and for nobody's eyes.
-    pub(crate) fn written(&self) -> Value {
+    #[doc(hidden)]
+    pub fn written(&self) -> Value {
         self.section_json(&ROOT)
     }
 

@@ -24,26 +24,35 @@ pub struct Layer {
 
 /// One value and where it was written.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Node {
-    pub(crate) origin: Origin,
-    pub(crate) value: Value,
+pub struct Node {
+    /// The position in the input.
+    pub origin: Origin,
+    /// The contents.
+    pub value: Value,
 }
 
 /// A value as YAML has it. Scalars stay texts: whether `007` is a number is for its reader to say.
 #[derive(Clone, PartialEq)]
-pub(crate) enum Value {
+pub enum Value {
+    /// No value.
     Null,
+    /// A string, number or boolean.
     Scalar(Arc<str>),
+    /// A sequence.
     List(Vec<Node>),
+    /// A mapping, in the order of the input.
     Map(Vec<Entry>),
 }
 
 /// One key of a map and its value.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Entry {
-    pub(crate) key: Arc<str>,
-    pub(crate) key_origin: Origin,
-    pub(crate) node: Node,
+pub struct Entry {
+    /// The key.
+    pub key: Arc<str>,
+    /// The position of the key.
+    pub key_origin: Origin,
+    /// The value.
+    pub node: Node,
 }
 
 /// Without the texts, of which any may be a secret.
@@ -243,14 +252,16 @@ impl Layer {
 }
 
 impl Node {
-    pub(crate) fn scalar(origin: Origin, text: &str) -> Self {
+    /// Returns a scalar.
+    pub fn scalar(origin: Origin, text: &str) -> Self {
         Self {
             origin,
             value: Value::Scalar(text.into()),
         }
     }
 
-    pub(crate) fn map(origin: Origin) -> Self {
+    /// Returns an empty mapping.
+    pub fn map(origin: Origin) -> Self {
         Self {
             origin,
             value: Value::Map(Vec::new()),
@@ -270,7 +281,7 @@ impl Node {
     }
 
     /// What kind of value it is, for messages.
-    pub(crate) fn kind(&self) -> &'static str {
+    pub fn kind(&self) -> &'static str {
         match self.value {
             Value::Null => "no value",
             Value::Scalar(_) => "a single value",
@@ -290,14 +301,15 @@ impl Node {
     }
 
     /// The place of this node under `key`.
-    pub(crate) fn at(&self, key: String) -> At {
+    pub fn at(&self, key: String) -> At {
         At {
             origin: self.origin.clone(),
             key,
         }
     }
 
-    pub(crate) fn is_empty_list(&self) -> bool {
+    /// Returns whether it is null or an empty list.
+    pub fn is_empty_list(&self) -> bool {
         matches!(&self.value, Value::Null) || matches!(&self.value, Value::List(nodes) if nodes.is_empty())
     }
 

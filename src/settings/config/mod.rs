@@ -60,13 +60,12 @@ pub use consumers::CONSUMERS_FILE_BYTES_MAX;
 #[doc(hidden)]
 pub use counter_names::CounterNames;
 pub use descriptors::{DescriptorConfig, DescriptorLimit, DescriptorOptions, DomainConfig};
-pub(crate) use error::{At, Report, did_you_mean};
-pub use error::{ConfigError, ConfigErrors, Origin, nearest};
-pub use file::FILE_BYTES_MAX;
-pub(crate) use file::{Bounds, parse, parse_documents};
+pub use error::{At, ConfigError, ConfigErrors, Origin, Report, did_you_mean, nearest};
+#[cfg(test)]
+pub(crate) use file::BOUNDS;
+pub use file::{Bounds, Document, FILE_BYTES_MAX, parse, parse_documents};
 pub use identity::has_other_identities;
-pub use layer::Layer;
-pub(crate) use layer::{Entry, Node, Value};
+pub use layer::{Entry, Layer, Node, Value};
 pub use pem::PemSource;
 pub use reference::{json_schema, rule_object_schema, rule_of_object};
 #[doc(hidden)]
@@ -81,7 +80,7 @@ pub use routes::{
 pub use routes::{literal_prefix, plain_beginning};
 #[doc(hidden)]
 pub use rules::{Extensions, RuleExtension, Selector, TokenCosts, headers_of_clients, headers_of_rule};
-pub(crate) use scalars::shown;
+pub use scalars::shown;
 #[doc(hidden)]
 pub use secrets::SecretSources;
 pub use settings::access_log::{AccessLogConfig, AccessLogFormat, AccessLogPath};

@@ -83,7 +83,7 @@ impl<T: FromText> FromText for Option<T> {
 }
 
 /// `text` fit for a message: short, and without what would garble a terminal.
-pub(crate) fn shown(text: &str) -> String {
+pub fn shown(text: &str) -> String {
     const CHARS_MAX: usize = 80;
     // Every key of every route comes by here.
     if text.len() <= CHARS_MAX && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {

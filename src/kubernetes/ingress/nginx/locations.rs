@@ -3,9 +3,9 @@
 use regex_syntax::ast::Ast;
 use regex_syntax::ast::parse::Parser;
 
+use weir_kong::redirect_to;
 use weir_settings::config::{Origin, Pattern};
 use weir_settings::document::Item;
-use weir_settings::kong::redirect_to;
 
 use super::snippet::Directive;
 use super::table::Scope;

@@ -1,7 +1,7 @@
 //! Redirects, rewrites, aliases and CORS.
 
+use weir_kong::redirect_to;
 use weir_settings::document::Item;
-use weir_settings::kong::redirect_to;
 
 use super::{Annotations, PREFIX};
 use crate::filters::origin_match;

@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
-use weir_settings::kong::{Policies, convert};
+use weir_kong::{Policies, convert};
 use weir_settings::path::below;
 
 #[derive(Clone, Debug)]

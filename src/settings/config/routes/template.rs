@@ -124,7 +124,8 @@ impl Template {
     }
 
     /// Whether some of it looks like a part that is worked out, and is none.
-    pub(crate) fn has_other_parts(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_other_parts(&self) -> bool {
         let is_other = |part: &Part| matches!(part, Part::Text(text) if text.contains(MARK));
         self.parts.iter().any(is_other)
     }

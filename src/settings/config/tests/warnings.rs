@@ -233,18 +233,6 @@ fn effective_settings_and_the_examples_get_no_warning() {
 }
 
 #[test]
-fn https_only_routes_of_kong_share_one_warning() {
-    let kong = "_format_version: '3.0'\nservices:\n- {name: s, url: 'http://h', routes: [\
-        {name: a, paths: [/a], protocols: [https]}, {name: b, paths: [/b], protocols: [https]}]}";
-    let converted = crate::kong::convert("kong.yml", kong, crate::kong::Policies::Followed).unwrap();
-    let found = warnings(&converted.yaml);
-    assert!(
-        matches!(&found[..], [one] if one.contains("and 1 more require HTTPS")),
-        "{found:#?}"
-    );
-}
-
-#[test]
 fn passthrough_that_would_bypass_its_own_route_is_an_error() {
     for (keys, expected) in [
         ("basic_auth: {users: 'a:{PLAIN}b'}", "would bypass"),

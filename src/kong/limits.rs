@@ -6,7 +6,7 @@ use super::groups;
 use super::model::{Model, Plugin};
 use super::names::Names;
 use super::source::Notes;
-use crate::config::shown;
+use weir_settings::config::shown;
 
 /// The periods of `rate-limiting`.
 const PERIODS: [&str; 6] = ["second", "minute", "hour", "day", "month", "year"];

@@ -7,7 +7,7 @@ use super::names::Names;
 use super::order::{Host, Path, Unit, priorities};
 use super::source::Notes;
 use super::transform::works_out_path;
-use crate::config::At;
+use weir_settings::config::At;
 
 /// Most ways to be taken that all routes may have together: their order is found by comparing each with each.
 const UNITS_MAX: usize = 5_000;

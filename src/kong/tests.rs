@@ -8,11 +8,11 @@ mod transformers;
 use proptest::prelude::*;
 
 use super::*;
-use crate::config::{RouteAction, RouteConfig};
 use weir_rules::SyncMode;
+use weir_settings::config::{RouteAction, RouteConfig};
 
-const TUTORIAL: &str = include_str!("../../../docs/examples/kong.yml");
-const CONVERTED: &str = include_str!("../../../docs/examples/from-kong.yaml");
+const TUTORIAL: &str = include_str!("../../docs/examples/kong.yml");
+const CONVERTED: &str = include_str!("../../docs/examples/from-kong.yaml");
 const CONSUMERS: &str = include_str!("tests/consumers.yml");
 const EVERYTHING: &str = include_str!("tests/everything.yml");
 
@@ -235,7 +235,7 @@ fn consumers_keep_their_keys_and_the_limits_that_kong_takes_for_them() {
     assert!(findings[0].ends_with("the consumer is skipped, so its credentials are rejected"));
     // As `printf alice-key | sha256sum` has it.
     let yaml = convert("kong.yml", CONSUMERS, Policies::Followed).unwrap().yaml;
-    assert!(yaml.contains(&crate::consumers::CredentialHash::of_key(b"alice-key").to_string()));
+    assert!(yaml.contains(&weir_settings::consumers::CredentialHash::of_key(b"alice-key").to_string()));
     assert!(!yaml.contains("alice-key"), "{yaml}");
 }
 
@@ -563,7 +563,7 @@ fn what_deck_says_of_all_records_of_a_kind_holds_where_they_say_nothing() {
         RouteAction::Forward(forward) => (forward.path.is_some(), forward.host.clone()),
         other => panic!("{other:?}"),
     };
-    let preserved = crate::config::UpstreamHost::Preserved;
+    let preserved = weir_settings::config::UpstreamHost::Preserved;
     assert_eq!(
         [path("a"), path("b")],
         [(false, preserved.clone()), (true, preserved)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::document::Item;
 use super::services::duration;
 use super::source::{Notes, Record};
-use crate::config::shown;
+use weir_settings::config::shown;
 
 /// Statuses that make a server unhealthy unless the file has others: those of checks, and those of requests.
 const FAILED_CHECKS: [u16; 8] = [404, 429, 500, 501, 502, 503, 504, 505];

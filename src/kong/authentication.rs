@@ -5,7 +5,7 @@ use super::document::Item;
 use super::groups;
 use super::model::{Model, Plugin};
 use super::source::{Notes, Record};
-use crate::config::shown;
+use weir_settings::config::shown;
 
 /// Plugins that ask who calls, in the order in which Kong runs them.
 pub(super) const KINDS: [&str; 3] = ["jwt", "key-auth", "basic-auth"];

@@ -6,7 +6,7 @@ use super::health::put_health;
 use super::model::{Entity, Model};
 use super::names::Names;
 use super::source::{Notes, Record};
-use crate::config::shown;
+use weir_settings::config::shown;
 
 /// What Kong waits for unless told otherwise, in milliseconds.
 const TIMEOUT: u64 = 60_000;

@@ -12,7 +12,7 @@ use super::expression::{self, Comparison};
 use super::order::{Host, Path, Unit};
 use super::pattern::for_encoded_paths;
 use super::source::{Notes, Record};
-use crate::config::{At, Pattern, plain_beginning, shown};
+use weir_settings::config::{At, Pattern, plain_beginning, shown};
 
 /// Routes with an expression go before all others, by their priority.
 const EXPRESSION_BITS: u64 = 0xff << 56;

@@ -32,11 +32,7 @@ mod transform;
 #[cfg(test)]
 mod tests;
 
-use crate::config::{Config, ConfigError, ConfigErrors, Layer, Node, Surroundings};
-use crate::document::{self, Item};
 use converter::Converter;
-#[cfg(test)]
-pub(crate) use files::BOUNDS;
 pub use files::KONG_FILE_BYTES_MAX;
 pub use limits::KINDS as LIMITING;
 use model::Model;
@@ -45,6 +41,8 @@ pub use plugins::redirect_to;
 pub use routes::beginning;
 use source::Notes;
 pub use summary::Summary;
+use weir_settings::config::{Config, ConfigError, ConfigErrors, Layer, Node, Surroundings};
+use weir_settings::document::{self, Item};
 
 /// What becomes of the `policy` of Kong's limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -19,7 +19,7 @@ use super::services::{Service, services};
 use super::source::Notes;
 use super::summary::Outline;
 use super::transform::{self, path_template};
-use crate::config::{At, Origin};
+use weir_settings::config::{At, Origin};
 
 /// The requests that have a limit: of which consumers, and for which draft.
 type Taken<'s> = HashSet<((Option<usize>, Option<usize>), &'s str)>;

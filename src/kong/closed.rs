@@ -5,7 +5,7 @@ use super::model::Plugin;
 use super::plugins::{Part, part};
 use super::routes::{Draft, Way};
 use super::transform::path_template;
-use crate::config::Origin;
+use weir_settings::config::Origin;
 
 /// What keeps a route closed.
 pub(super) struct Closure<'m> {

@@ -9,7 +9,7 @@ use super::lua;
 use super::model::Plugin;
 use super::source::Notes;
 use super::transform;
-use crate::config::{AgentPattern, Origin, refused_header, shown};
+use weir_settings::config::{AgentPattern, Origin, refused_header, shown};
 
 /// The name that Kong gives its header of a correlation id.
 const CORRELATION_HEADER: &str = "Kong-Request-ID";

@@ -4,8 +4,8 @@ use super::document::Item;
 use super::groups::beside;
 use super::model::{Entity, Model};
 use super::source::{Notes, Record};
-use crate::config::shown;
-use crate::consumers::TokenKey;
+use weir_settings::config::shown;
+use weir_settings::consumers::TokenKey;
 
 /// Who signs tokens for `consumer`.
 pub(super) fn issuers<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec<Item> {

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use super::authentication;
 use super::plugins::may_bar;
 use super::source::{Defaults, Notes, Record};
-use crate::config::{At, Node, shown};
+use weir_settings::config::{At, Node, shown};
 
 /// Versions of the format whose paths are regular expressions without a mark (Kong before 3.0).
 const UNMARKED_PATTERNS: [&str; 2] = ["1.1", "2.1"];

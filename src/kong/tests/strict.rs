@@ -92,7 +92,7 @@ fn a_path_that_is_worked_out_is_the_one_that_kong_asks_for_or_none() {
         ));
         match &route(&config, "r").action {
             RouteAction::Forward(forward) => match forward.path.as_ref().unwrap() {
-                crate::config::PathChange::Regex(pattern, replacement) => replacement
+                weir_settings::config::PathChange::Regex(pattern, replacement) => replacement
                     .expand(pattern, "/users/77/basket")
                     .unwrap_or_default(),
                 other => panic!("{other:?}"),
@@ -131,7 +131,7 @@ fn expressions_that_say_the_same_as_lists_go_before_these() {
         "{root:?}"
     );
     assert!(
-        matches!(&root.path, crate::config::PathMatch::Regex(path) if path.matches(b"/rest/") && !path.matches(b"/rest/a"))
+        matches!(&root.path, weir_settings::config::PathMatch::Regex(path) if path.matches(b"/rest/") && !path.matches(b"/rest/a"))
     );
     let found = errors(&file(
         "url: 'http://h', routes: [{name: r, expression: 'net.src.ip == 1.1.1.1', plugins: [{name: key-auth}]}]",
@@ -258,4 +258,22 @@ fn a_path_with_a_name_in_braces_is_none_and_the_remedy_is_one() {
     );
     let found = errors(&text);
     assert!(found.contains("use `~/users/(?<id>[^/]+)/baskets`"), "{found}");
+}
+
+#[test]
+fn https_only_routes_of_kong_share_one_warning() {
+    let kong = "_format_version: '3.0'\nservices:\n- {name: s, url: 'http://h', routes: [\
+        {name: a, paths: [/a], protocols: [https]}, {name: b, paths: [/b], protocols: [https]}]}";
+    let converted = crate::convert("kong.yml", kong, crate::Policies::Followed).unwrap();
+    let layer = Layer::from_yaml("w.yaml", &converted.yaml).unwrap();
+    let surroundings = Surroundings {
+        host_name: Some("a".to_owned()),
+        ..Surroundings::default()
+    };
+    let config = Config::resolve(layer.clone(), &surroundings).unwrap();
+    let found: Vec<_> = config.warnings(&layer).iter().map(ToString::to_string).collect();
+    assert!(
+        matches!(&found[..], [one] if one.contains("and 1 more require HTTPS")),
+        "{found:#?}"
+    );
 }

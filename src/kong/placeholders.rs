@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 
 use super::files::BOUNDS;
-use crate::config::{Entry, Node, Origin, Value, parse, shown};
+use weir_settings::config::{Entry, Node, Origin, Value, parse, shown};
 
 /// Looks up a variable of the environment.
 pub type Variables<'v> = &'v dyn Fn(&str) -> Option<String>;

@@ -6,7 +6,7 @@ use super::issuers::issuers;
 use super::model::{Entity, Model, Plugin};
 use super::plugins::may_bar;
 use super::source::Notes;
-use crate::consumers::CredentialHash;
+use weir_settings::consumers::CredentialHash;
 
 /// Digits of the SHA-1 that Kong keeps of a password.
 const HASHED_CHARS: usize = 40;

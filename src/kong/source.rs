@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use super::placeholders::missing;
-use crate::config::{At, ConfigError, ConfigErrors, Entry, Node, Report, Value, did_you_mean, shown};
+use weir_settings::config::{At, ConfigError, ConfigErrors, Entry, Node, Report, Value, did_you_mean, shown};
 
 /// What a conversion has to say.
 #[derive(Default)]

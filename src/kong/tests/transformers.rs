@@ -1,7 +1,7 @@
 //! What transformers and functions change of requests, as far as Weir can say it.
 
 use super::*;
-use crate::config::PathChange;
+use weir_settings::config::PathChange;
 
 fn with_plugins(plugins: &str) -> (serde_json::Value, Vec<String>) {
     let text = format!(

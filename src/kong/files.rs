@@ -1,7 +1,7 @@
 //! Several files as one, and files that hold Kong's among other things.
 
 use super::Source;
-use crate::config::{Bounds, ConfigError, ConfigErrors, Entry, Node, Value, parse, parse_documents};
+use weir_settings::config::{Bounds, ConfigError, ConfigErrors, Entry, Node, Value, parse, parse_documents};
 
 /// Largest of Kong's files: an export has every field of every record, and five hundred routes take more than a megabyte.
 pub const KONG_FILE_BYTES_MAX: usize = 32 << 20;

@@ -7,7 +7,7 @@ use super::document::Item;
 use super::model::Plugin;
 use super::routes::{Draft, beginning};
 use super::source::{Notes, Record};
-use crate::config::{Pattern, Replacement, Template, refused_header, shown};
+use weir_settings::config::{Pattern, Replacement, Template, refused_header, shown};
 
 /// What Kong does to a name, in its order, with what Weir calls it.
 const KINDS: [(&str, &str); 5] = [
