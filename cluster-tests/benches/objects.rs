@@ -13,7 +13,6 @@ use http::Method;
 use hyper::StatusCode;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
-use weir_kubernetes::Kind;
 
 const NODES: usize = 3;
 const ROUTES: [usize; 2] = [10, 5_000];
@@ -65,7 +64,7 @@ async fn measure(routes: usize) {
     let mut times = Vec::new();
     for change in 1..=CHANGES {
         let route = change * routes / (CHANGES + 1);
-        server.put(Kind::HttpRoute, "shop", &format!("r{route}"), spec(route, change));
+        server.put("HTTPRoute", "shop", &format!("r{route}"), spec(route, change));
         let since = Instant::now();
         for gateway in &gateways {
             while status(*gateway, route, change).await != StatusCode::OK {
@@ -137,17 +136,17 @@ fn furnish(server: &Server, routes: usize, upstream: SocketAddr) {
         "ports": [{"port": upstream.port()}],
         "endpoints": [{"addresses": [upstream.ip().to_string()]}],
     });
-    server.put(Kind::EndpointSlice, "shop", "app", slice);
+    server.put("EndpointSlice", "shop", "app", slice);
     let target = json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "web"});
     let limits = json!({"spec": {"targetRefs": [target], "rules": [{"windows": "1000000/minute"}]}});
-    server.put(Kind::LimitPolicy, "shop", "most", limits);
+    server.put("LimitPolicy", "shop", "most", limits);
     for route in 0..routes {
-        server.put(Kind::HttpRoute, "shop", &format!("r{route}"), spec(route, 0));
+        server.put("HTTPRoute", "shop", &format!("r{route}"), spec(route, 0));
     }
     let start = json!({
         "matches": [{"path": {"type": "Exact", "value": "/"}}],
         "backendRefs": [{"name": "app", "port": 80}],
     });
     let start = json!({"spec": {"parentRefs": [{"name": "web"}], "rules": [start]}});
-    server.put(Kind::HttpRoute, "shop", "start", start);
+    server.put("HTTPRoute", "shop", "start", start);
 }

@@ -6,6 +6,8 @@
     reason = "a test ends where it asks for what is not there"
 )]
 
+mod resource;
+
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -28,7 +30,8 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
-use weir_kubernetes::{Kind, Name};
+
+pub use self::resource::Name;
 
 /// How often a watch says how far it is.
 const BOOKMARKS: Duration = Duration::from_millis(50);
@@ -223,8 +226,8 @@ impl Server {
     }
 
     /// What goes wrong with objects of `kind` from now on.
-    pub fn set_fault(&self, kind: Kind, fault: impl Into<Option<Fault>>) {
-        let plural = kind.resource().plural.to_owned();
+    pub fn set_fault(&self, kind: &str, fault: impl Into<Option<Fault>>) {
+        let plural = resource::of(kind).plural.to_owned();
         let mut store = self.store();
         match fault.into() {
             Some(fault) => drop(store.faults.insert(plural, fault)),
@@ -247,10 +250,10 @@ impl Server {
     }
 
     /// How often a fault of `kind` did something so far.
-    pub fn fired(&self, kind: Kind) -> usize {
+    pub fn fired(&self, kind: &str) -> usize {
         self.store()
             .fired
-            .get(kind.resource().plural)
+            .get(resource::of(kind).plural)
             .copied()
             .unwrap_or_default()
     }
@@ -264,8 +267,8 @@ impl Server {
     }
 
     /// Puts an object there, as `kubectl apply` does.
-    pub fn put(&self, kind: Kind, namespace: &str, name: &str, rest: Value) {
-        let resource = kind.resource();
+    pub fn put(&self, kind: &str, namespace: &str, name: &str, rest: Value) {
+        let resource = resource::of(kind);
         let mut object = rest;
         object["apiVersion"] = match resource.group {
             "" => json!(resource.version),
@@ -292,12 +295,12 @@ impl Server {
     /// Makes the Gateway `web` and the Service `app` in the namespace `shop`.
     pub fn put_gateway(&self) {
         let class = json!({"spec": {"controllerName": "weir-gateway.github.io/gateway"}});
-        self.put(Kind::GatewayClass, "", "weir", class);
+        self.put("GatewayClass", "", "weir", class);
         let listener = json!({"name": "http", "port": 80, "protocol": "HTTP"});
         let gateway = json!({"spec": {"gatewayClassName": "weir", "listeners": [listener]}});
-        self.put(Kind::Gateway, "shop", "web", gateway);
+        self.put("Gateway", "shop", "web", gateway);
         self.put(
-            Kind::Service,
+            "Service",
             "shop",
             "app",
             json!({"spec": {"ports": [{"port": 80}]}}),
@@ -305,8 +308,8 @@ impl Server {
     }
 
     /// Removes an object.
-    pub fn delete(&self, kind: Kind, name: &Name) {
-        let plural = kind.resource().plural;
+    pub fn delete(&self, kind: &str, name: &Name) {
+        let plural = resource::of(kind).plural;
         let mut store = self.store();
         let object = store.objects.get(&(plural.to_owned(), name.clone())).cloned();
         if let Some(object) = object {
@@ -422,7 +425,7 @@ impl Server {
     /// Each kind that is known: the group and version, and the plural.
     fn known(&self) -> Vec<(String, &'static str)> {
         let store = self.store();
-        let resources = Kind::ALL.into_iter().map(Kind::resource);
+        let resources = resource::RESOURCES.into_iter();
         let known = resources.filter(|resource| {
             !matches!(
                 store.faults.get(resource.plural),

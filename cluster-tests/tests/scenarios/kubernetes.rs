@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use cluster_tests::api_server::Name;
 use cluster_tests::api_server::{Server, kubeconfig};
 use cluster_tests::client::fetch;
 use cluster_tests::service::Endpoints;
@@ -9,7 +10,6 @@ use cluster_tests::traffic::Traffic;
 use cluster_tests::{Client, Cluster, DEADLINE, Network, Upstream, wait_until};
 use hyper::StatusCode;
 use serde_json::{Value, json};
-use weir_kubernetes::{Kind, Name};
 
 /// The first port of the pods that a Gateway gets.
 const PORT: u16 = 10_000;
@@ -41,11 +41,11 @@ async fn launch(folder: &std::path::Path) -> Cluster {
 fn furnish(server: &Server, upstream: SocketAddr) {
     server.put_gateway();
     stand_behind(server, &[upstream]);
-    server.put(Kind::HttpRoute, "shop", "app", route("/"));
+    server.put("HTTPRoute", "shop", "app", route("/"));
     let target = json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "app"});
     let rule = json!({"by": "header:x-client", "windows": "5/year"});
     let limits = json!({"spec": {"targetRefs": [target], "rules": [rule]}});
-    server.put(Kind::LimitPolicy, "shop", "five", limits);
+    server.put("LimitPolicy", "shop", "five", limits);
 }
 
 /// Has the Service lead to `pods`, each of which has a port of its own.
@@ -61,7 +61,7 @@ fn stand_behind(server: &Server, pods: &[SocketAddr]) {
             "ports": port.into_iter().collect::<Vec<_>>(),
             "endpoints": endpoints.iter().map(endpoint).collect::<Vec<_>>(),
         });
-        server.put(Kind::EndpointSlice, "shop", &format!("app-{place}"), slice);
+        server.put("EndpointSlice", "shop", &format!("app-{place}"), slice);
     }
 }
 
@@ -123,7 +123,7 @@ async fn one_limit_of_an_object_holds_over_all_nodes_and_outlives_the_api_server
         StatusCode::TOO_MANY_REQUESTS
     );
 
-    server.put(Kind::HttpRoute, "shop", "app", route("/moved"));
+    server.put("HTTPRoute", "shop", "app", route("/moved"));
     server.set_away(false);
     for host in hosts {
         wait_until("the change is in force", DEADLINE, async || {
@@ -153,7 +153,7 @@ async fn pods_are_replaced_behind_a_route_without_a_request_that_fails() {
     let addresses = |pods: &[Upstream]| pods.iter().map(Upstream::address).collect::<Vec<_>>();
     furnish(&server, pods[0].address());
     stand_behind(&server, &addresses(&pods));
-    server.delete(Kind::LimitPolicy, &Name::new("shop", "five"));
+    server.delete("LimitPolicy", &Name::new("shop", "five"));
     cluster.formed().await;
     let gateways = [0, 1].map(|node| (cluster.network().host(node).address(), PORT).into());
     let mut traffic = Traffic::start(2, &Endpoints::fixed(&gateways));
@@ -182,9 +182,9 @@ async fn a_route_switches_between_services_without_a_failed_request() {
         Upstream::start_at(Network::TEST.into()).await,
     );
     furnish(&server, blue.address());
-    server.delete(Kind::LimitPolicy, &Name::new("shop", "five"));
+    server.delete("LimitPolicy", &Name::new("shop", "five"));
     server.put(
-        Kind::Service,
+        "Service",
         "shop",
         "green",
         json!({"spec": {"ports": [{"port": 80}]}}),
@@ -194,7 +194,7 @@ async fn a_route_switches_between_services_without_a_failed_request() {
         "ports": [{"port": green.address().port()}],
         "endpoints": [{"addresses": [green.address().ip().to_string()]}],
     });
-    server.put(Kind::EndpointSlice, "shop", "green", slice);
+    server.put("EndpointSlice", "shop", "green", slice);
     cluster.formed().await;
     let gateway = (cluster.network().host(0).address(), PORT).into();
     let mut traffic = Traffic::start(2, &Endpoints::fixed(&[gateway]));
@@ -202,7 +202,7 @@ async fn a_route_switches_between_services_without_a_failed_request() {
         let mut switched = route("/");
         switched["spec"]["rules"][0]["backendRefs"][0]["name"] = json!(service);
         let before = pod.count(Traffic::IDENTITY);
-        server.put(Kind::HttpRoute, "shop", "app", switched);
+        server.put("HTTPRoute", "shop", "app", switched);
         wait_until("the switch takes effect", DEADLINE, async || {
             let received = pod.count(Traffic::IDENTITY) - before;
             if received > 10 {
@@ -250,7 +250,7 @@ async fn an_invalid_file_blocks_no_change_and_an_invalid_window_is_reported() {
 
     let rule = json!({"windows": ["1/year", "9/fortnight"]});
     let limits = json!({"spec": {"targetRefs": [{"kind": "Service", "name": "app"}], "rules": [rule]}});
-    server.put(Kind::LimitPolicy, "shop", "five", limits);
+    server.put("LimitPolicy", "shop", "five", limits);
     let host = cluster.network().host(0).address();
     wait_until("the valid window is enforced", DEADLINE, async || {
         let limit = fetch((host, PORT).into(), "/")

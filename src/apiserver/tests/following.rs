@@ -23,7 +23,7 @@ async fn lists_come_in_pages_and_changes_after_them() {
     furnish(&server);
     for route in 0..600 {
         server.put(
-            Kind::HttpRoute,
+            "HTTPRoute",
             "shop",
             &format!("route-{route}"),
             json!({"spec": {"change": 0}}),
@@ -36,9 +36,9 @@ async fn lists_come_in_pages_and_changes_after_them() {
         .iter()
         .filter(|call| call.plural == "httproutes" && call.query.contains_key("continue"));
     assert_eq!(pages.count(), 2);
-    server.put(Kind::HttpRoute, "shop", "a", json!({"spec": {"change": 1}}));
-    server.delete(Kind::HttpRoute, &Name::new("shop", "b"));
-    server.put(Kind::HttpRoute, "shop", "new", json!({"spec": {"change": 1}}));
+    server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
+    server.delete("HTTPRoute", &ApiName::new("shop", "b"));
+    server.put("HTTPRoute", "shop", "new", json!({"spec": {"change": 1}}));
     node.knows_all_of(&server).await;
     let lists = server.calls();
     let lists = lists
@@ -51,12 +51,12 @@ async fn lists_come_in_pages_and_changes_after_them() {
 async fn a_list_whose_pages_are_lost_comes_at_once() {
     let server = Server::start().await;
     for route in 0..300 {
-        server.put(Kind::HttpRoute, "shop", &format!("route-{route}"), json!({}));
+        server.put("HTTPRoute", "shop", &format!("route-{route}"), json!({}));
     }
-    server.set_fault(Kind::HttpRoute, Fault::LostPages);
+    server.set_fault("HTTPRoute", Fault::LostPages);
     let node = Node::start(options(&server).await);
     node.knows_all_of(&server).await;
-    assert!(server.fired(Kind::HttpRoute) > 0);
+    assert!(server.fired("HTTPRoute") > 0);
 }
 
 #[tokio::test]
@@ -66,18 +66,15 @@ async fn no_change_is_missed_by_a_watch_that_ends_breaks_or_falls_silent() {
         furnish(&server);
         let node = Node::start(options(&server).await);
         node.knows_all_of(&server).await;
-        server.set_fault(Kind::HttpRoute, fault);
+        server.set_fault("HTTPRoute", fault);
         for change in 1..4 {
-            server.put(Kind::HttpRoute, "shop", "a", json!({"spec": {"change": change}}));
-            server.put(Kind::HttpRoute, "shop", &format!("new-{change}"), json!({}));
-            let fired = server.fired(Kind::HttpRoute);
-            until("the fault does something", || {
-                server.fired(Kind::HttpRoute) > fired
-            })
-            .await;
+            server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": change}}));
+            server.put("HTTPRoute", "shop", &format!("new-{change}"), json!({}));
+            let fired = server.fired("HTTPRoute");
+            until("the fault does something", || server.fired("HTTPRoute") > fired).await;
         }
         if fault != Fault::Silent {
-            server.set_fault(Kind::HttpRoute, None);
+            server.set_fault("HTTPRoute", None);
         }
         node.knows_all_of(&server).await;
     }
@@ -90,40 +87,37 @@ async fn versions_that_are_forgotten_lead_to_another_list() {
     let node = Node::start(options(&server).await);
     node.knows_all_of(&server).await;
     server.set_away(true);
-    server.delete(Kind::HttpRoute, &Name::new("shop", "a"));
-    server.put(Kind::HttpRoute, "shop", "new", json!({}));
+    server.delete("HTTPRoute", &ApiName::new("shop", "a"));
+    server.put("HTTPRoute", "shop", "new", json!({}));
     server.compact();
     server.set_away(false);
     node.knows_all_of(&server).await;
-    assert!(server.fired(Kind::HttpRoute) > 0);
+    assert!(server.fired("HTTPRoute") > 0);
 }
 
 #[tokio::test]
 async fn a_node_waits_for_required_kinds_and_does_without_the_others() {
     let server = Server::start().await;
     furnish(&server);
-    server.set_fault(Kind::Secret, Fault::Code(403));
-    server.set_fault(Kind::Ingress, Fault::Code(403));
-    server.set_fault(Kind::KongPlugin, Fault::UnknownAndForbidden);
+    server.set_fault("Secret", Fault::Code(403));
+    server.set_fault("Ingress", Fault::Code(403));
+    server.set_fault("KongPlugin", Fault::UnknownAndForbidden);
     let mut options = options(&server).await;
     options.pace.patience = Duration::from_millis(100);
     let node = Node::start(options);
     until("Secrets are refused for longer than the node's patience", || {
-        server.fired(Kind::Secret) > 10 && node.handle.metrics().forbidden() == ["secrets"]
+        server.fired("Secret") > 10 && node.handle.metrics().forbidden() == ["secrets"]
     })
     .await;
     assert_eq!(node.standing(), Standing::Waiting);
-    server.set_fault(Kind::Secret, None);
+    server.set_fault("Secret", None);
     node.knows_all_of(&server).await;
     // A right that is lost again takes nothing away.
-    server.set_fault(Kind::Secret, Fault::Code(403));
+    server.set_fault("Secret", Fault::Code(403));
     server.set_away(true);
     server.set_away(false);
-    let fired = server.fired(Kind::Secret);
-    until("Secrets are refused again", || {
-        server.fired(Kind::Secret) > fired + 2
-    })
-    .await;
+    let fired = server.fired("Secret");
+    until("Secrets are refused again", || server.fired("Secret") > fired + 2).await;
     assert_eq!(node.names(Kind::Secret), ["shop/tls"]);
 }
 
@@ -131,11 +125,11 @@ async fn a_node_waits_for_required_kinds_and_does_without_the_others() {
 async fn a_kind_that_the_cluster_does_not_know_is_looked_for_until_it_does() {
     let server = Server::start().await;
     furnish(&server);
-    server.set_fault(Kind::GrpcRoute, Fault::Unknown);
+    server.set_fault("GRPCRoute", Fault::Unknown);
     let node = Node::start(options(&server).await);
     node.knows_all_of(&server).await;
-    server.put(Kind::GrpcRoute, "shop", "calls", json!({}));
-    server.set_fault(Kind::GrpcRoute, None);
+    server.put("GRPCRoute", "shop", "calls", json!({}));
+    server.set_fault("GRPCRoute", None);
     node.knows_all_of(&server).await;
 }
 
@@ -145,13 +139,13 @@ async fn a_404_of_whoever_stands_before_the_api_server_empties_nothing() {
     furnish(&server);
     let node = Node::start(options(&server).await);
     node.knows_all_of(&server).await;
-    server.set_fault(Kind::HttpRoute, Fault::Code(404));
+    server.set_fault("HTTPRoute", Fault::Code(404));
     server.set_away(true);
     server.set_away(false);
-    until("routes are asked for", || server.fired(Kind::HttpRoute) > 3).await;
+    until("routes are asked for", || server.fired("HTTPRoute") > 3).await;
     assert_eq!(node.names(Kind::HttpRoute), ["shop/a", "shop/b"]);
-    server.delete(Kind::HttpRoute, &Name::new("shop", "a"));
-    server.set_fault(Kind::HttpRoute, None);
+    server.delete("HTTPRoute", &ApiName::new("shop", "a"));
+    server.set_fault("HTTPRoute", None);
     node.knows_all_of(&server).await;
 }
 
@@ -159,7 +153,7 @@ async fn a_404_of_whoever_stands_before_the_api_server_empties_nothing() {
 async fn a_server_that_has_too_much_to_do_is_asked_again() {
     let server = Server::start().await;
     furnish(&server);
-    server.set_fault(Kind::HttpRoute, Fault::Throttled);
+    server.set_fault("HTTPRoute", Fault::Throttled);
     let options = options(&server).await;
     let request = requests(Kind::HttpRoute, None)
         .list(&ListParams::default())
@@ -169,8 +163,8 @@ async fn a_server_that_has_too_much_to_do_is_asked_again() {
         .await;
     assert_eq!(answer.unwrap_err().retry_after(), Some(Duration::from_secs(1)));
     let node = Node::start(options);
-    until("it is asked", || server.fired(Kind::HttpRoute) > 0).await;
-    server.set_fault(Kind::HttpRoute, None);
+    until("it is asked", || server.fired("HTTPRoute") > 0).await;
+    server.set_fault("HTTPRoute", None);
     node.knows_all_of(&server).await;
 }
 
@@ -193,7 +187,7 @@ async fn an_api_server_that_is_away_empties_nothing() {
         errors
     };
     until("every kind is missed", || errors() >= Kind::ALL.len()).await;
-    server.delete(Kind::HttpRoute, &Name::new("shop", "a"));
+    server.delete("HTTPRoute", &ApiName::new("shop", "a"));
     assert_eq!(*node.seen.borrow(), before);
     assert_eq!(node.standing(), Standing::Synced);
     server.set_away(false);
@@ -222,14 +216,14 @@ async fn a_start_without_the_api_server_is_by_the_copy_on_disk() {
     let node = Node::start(options.clone());
     until("the copy is in use", || node.standing() == Standing::Copy).await;
     assert_eq!(*node.seen.borrow(), before);
-    server.delete(Kind::HttpRoute, &Name::new("shop", "a"));
+    server.delete("HTTPRoute", &ApiName::new("shop", "a"));
     server.set_away(false);
     node.knows_all_of(&server).await;
     node.handle.stop().await;
 
     // One that is damaged is no reason not to start. It is looked at before a node does without what it may not see.
     fs::write(folder.path().join("objects"), "weir").unwrap();
-    server.set_fault(Kind::Ingress, Fault::Code(403));
+    server.set_fault("Ingress", Fault::Code(403));
     let node = Node::start(options);
     until("the API server is believed", || {
         node.standing() == Standing::Synced
@@ -242,15 +236,10 @@ async fn a_start_without_the_api_server_is_by_the_copy_on_disk() {
 async fn only_what_may_be_needed_is_asked_for() {
     let server = Server::start().await;
     furnish(&server);
-    server.put(
-        Kind::Secret,
-        "shop",
-        "release",
-        json!({"type": "helm.sh/release.v1"}),
-    );
-    server.put(Kind::HttpRoute, "other", "c", json!({}));
-    server.put(Kind::Service, "weir", "own", json!({}));
-    server.put(Kind::Service, "other", "theirs", json!({}));
+    server.put("Secret", "shop", "release", json!({"type": "helm.sh/release.v1"}));
+    server.put("HTTPRoute", "other", "c", json!({}));
+    server.put("Service", "weir", "own", json!({}));
+    server.put("Service", "other", "theirs", json!({}));
     let mut options = options(&server).await;
     options.namespaces = vec!["shop".to_owned()];
     let node = Node::start(options);
@@ -260,12 +249,12 @@ async fn only_what_may_be_needed_is_asked_for() {
     assert_eq!(node.names(Kind::Service), ["shop/cart", "weir/own"]);
     assert_eq!(node.names(Kind::Namespace), ["shop"]);
     server.put(
-        Kind::Secret,
+        "Secret",
         "shop",
         "release",
         json!({"type": "helm.sh/release.v1", "data": {}}),
     );
-    server.put(Kind::Secret, "shop", "last", json!({}));
+    server.put("Secret", "shop", "last", json!({}));
     until("the last Secret is known", || {
         node.names(Kind::Secret).contains(&"shop/last".to_owned())
     })
@@ -278,7 +267,7 @@ async fn secrets_are_loaded_together_with_the_first_reference_and_dropped_with_t
     let server = Server::start().await;
     for kind in [Kind::Secret, Kind::ConfigMap] {
         for name in ["unrelated", "web"] {
-            server.put(kind, "team", name, json!({"data": {"a": "1"}}));
+            server.put(kind.resource().kind, "team", name, json!({"data": {"a": "1"}}));
         }
     }
     let name = Name::new("team", "web");
@@ -290,20 +279,20 @@ async fn secrets_are_loaded_together_with_the_first_reference_and_dropped_with_t
         Answer::default()
     });
     until("the node is synced", || node.standing() == Standing::Synced).await;
-    server.put(Kind::Gateway, "team", "web", json!({}));
+    server.put("Gateway", "team", "web", json!({}));
     until("the Secret is loaded", || {
         node.names(Kind::Secret) == ["team/web"]
     })
     .await;
-    server.put(Kind::Secret, "team", "unrelated", json!({"data": {"a": "2"}}));
-    server.put(Kind::Secret, "team", "web", json!({"data": {"a": "2"}}));
+    server.put("Secret", "team", "unrelated", json!({"data": {"a": "2"}}));
+    server.put("Secret", "team", "web", json!({"data": {"a": "2"}}));
     until("the Secret is updated", || {
         let seen = node.seen.borrow();
         seen.get(Kind::Secret, &name)
             .is_some_and(|secret| secret.to_value()["data"]["a"] == "2")
     })
     .await;
-    server.delete(Kind::Gateway, &name);
+    server.delete("Gateway", &api_name(&name));
     until("the Secret is dropped", || node.names(Kind::Secret).is_empty()).await;
     assert!(!*was_torn.borrow() && node.names(Kind::ConfigMap).is_empty());
     for call in server
@@ -392,13 +381,13 @@ async fn after_any_faults_the_node_knows_what_a_fresh_list_would_tell() {
         let name = format!("object-{}", rng.random_range(0..20));
         match rng.random_range(0..20) {
             0..10 => server.put(
-                kind,
+                kind.resource().kind,
                 "shop",
                 &name,
                 json!({"spec": {"change": rng.random::<u32>()}}),
             ),
-            10..15 => server.delete(kind, &Name::new("shop", name)),
-            15..18 => server.set_fault(kind, *faults.choose(rng).unwrap()),
+            10..15 => server.delete(kind.resource().kind, &ApiName::new("shop", name)),
+            15..18 => server.set_fault(kind.resource().kind, *faults.choose(rng).unwrap()),
             18 => server.compact(),
             _ => server.set_away(rng.random()),
         }
@@ -406,7 +395,7 @@ async fn after_any_faults_the_node_knows_what_a_fresh_list_would_tell() {
         tokio::time::sleep(Duration::from_millis(rng.random_range(0..5))).await;
     }
     for kind in kinds {
-        server.set_fault(kind, None);
+        server.set_fault(kind.resource().kind, None);
     }
     server.set_away(false);
     node.knows_all_of(&server).await;

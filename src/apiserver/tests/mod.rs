@@ -14,7 +14,7 @@ use weir_kubernetes::{Answer, Kind, Name, Objects};
 
 use crate::clock::now;
 use crate::{Access, Handle, Options, Pace, Standing, Writing, attend};
-use cluster_tests::api_server::{Fault, Server};
+use cluster_tests::api_server::{Fault, Name as ApiName, Server};
 
 /// For whatever a test waits for.
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -77,12 +77,16 @@ impl Node {
                 && Kind::ALL.into_iter().all(|kind| {
                     let objects = seen
                         .of(kind)
-                        .map(|(name, object)| (name.clone(), object.to_value()));
+                        .map(|(name, object)| (api_name(name), object.to_value()));
                     objects.collect::<BTreeMap<_, _>>() == server.objects(kind.resource().plural)
                 })
         })
         .await;
     }
+}
+
+fn api_name(name: &Name) -> ApiName {
+    ApiName::new(&name.namespace, &name.name)
 }
 
 /// The Secrets that tests use. A Gateway also refers to the Secret with its own name.
@@ -135,12 +139,12 @@ async fn access(folder: &Path, cluster: &Value, user: &Value) -> Access {
 
 /// Some objects of several kinds.
 fn furnish(server: &Server) {
-    server.put(Kind::Namespace, "", "shop", json!({}));
-    server.put(Kind::GatewayClass, "", "weir", json!({"spec": {}}));
-    server.put(Kind::Gateway, "shop", "web", json!({"spec": {"listeners": []}}));
-    server.put(Kind::Service, "shop", "cart", json!({"spec": {"ports": []}}));
-    server.put(Kind::Secret, "shop", "tls", json!({"type": "kubernetes.io/tls"}));
+    server.put("Namespace", "", "shop", json!({}));
+    server.put("GatewayClass", "", "weir", json!({"spec": {}}));
+    server.put("Gateway", "shop", "web", json!({"spec": {"listeners": []}}));
+    server.put("Service", "shop", "cart", json!({"spec": {"ports": []}}));
+    server.put("Secret", "shop", "tls", json!({"type": "kubernetes.io/tls"}));
     for route in ["a", "b"] {
-        server.put(Kind::HttpRoute, "shop", route, json!({"spec": {"change": 0}}));
+        server.put("HTTPRoute", "shop", route, json!({"spec": {"change": 0}}));
     }
 }

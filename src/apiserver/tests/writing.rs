@@ -91,7 +91,7 @@ async fn what_is_to_be_told_of_an_object_is_told_once_by_whoever_writes() {
         notes() == expected(&["a change 0", "b change 0"])
     })
     .await;
-    server.put(Kind::HttpRoute, "shop", "a", json!({"spec": {"change": 1}}));
+    server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
     until("the new one is told", || {
         notes() == expected(&["a change 0", "a change 1", "b change 0"])
     })
@@ -110,7 +110,7 @@ async fn start(server: &Server, name: &'static str) -> Node {
 fn furnish(server: &Server) {
     super::furnish(server);
     server.put(
-        Kind::Gateway,
+        "Gateway",
         "shop",
         "web",
         json!({"spec": {"ports": [{"port": 80}]}}),
@@ -145,7 +145,7 @@ async fn one_of_two_nodes_writes_each_status_once_and_the_other_takes_over_when_
     furnish(&server);
     for route in 0..50 {
         server.put(
-            Kind::HttpRoute,
+            "HTTPRoute",
             "shop",
             &format!("route-{route}"),
             json!({"spec": {"change": 0}}),
@@ -159,16 +159,16 @@ async fn one_of_two_nodes_writes_each_status_once_and_the_other_takes_over_when_
     let b = start(&server, "b").await;
     b.knows_all_of(&server).await;
     a.knows_all_of(&server).await;
-    server.put(Kind::HttpRoute, "shop", "a", json!({"spec": {"change": 1}}));
+    server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
     until("the change is written", || writers(&server).len() == 52).await;
     assert!(writers(&server).iter().all(|writer| writer == "a"));
     assert_eq!(writes(&server, "httproutes").len(), 53, "one for each change");
 
     // It serves on until load balancers know, by what it hears.
     a.handle.resign();
-    let holder = || server.objects("leases")[&Name::new("weir", "weir")]["spec"]["holderIdentity"].clone();
+    let holder = || server.objects("leases")[&ApiName::new("weir", "weir")]["spec"]["holderIdentity"].clone();
     until("another has the lease", || holder() == "b").await;
-    server.put(Kind::HttpRoute, "shop", "b", json!({"spec": {"change": 2}}));
+    server.put("HTTPRoute", "shop", "b", json!({"spec": {"change": 2}}));
     until("the other writes", || writers(&server).contains(&"b".to_owned())).await;
     b.knows_all_of(&server).await;
     a.knows_all_of(&server).await;
@@ -182,11 +182,11 @@ async fn who_loses_the_lease_gets_it_again() {
     let node = start(&server, "a").await;
     until("it writes", || writers(&server).len() == 2).await;
     // As if another had taken it and then died.
-    let holder = || server.objects("leases")[&Name::new("weir", "weir")]["spec"]["holderIdentity"].clone();
+    let holder = || server.objects("leases")[&ApiName::new("weir", "weir")]["spec"]["holderIdentity"].clone();
     server.steal_lease("another", 1);
     assert_eq!(holder(), "another");
     until("it has the lease again", || holder() == "a").await;
-    server.put(Kind::HttpRoute, "shop", "a", json!({"spec": {"change": 1}}));
+    server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
     until("it writes again", || writers(&server).len() == 2).await;
     node.knows_all_of(&server).await;
 }
@@ -195,10 +195,10 @@ async fn who_loses_the_lease_gets_it_again() {
 async fn a_status_that_follows_from_an_older_object_is_worked_out_anew() {
     let server = Server::start().await;
     furnish(&server);
-    server.set_fault(Kind::HttpRoute, Fault::Overtaken);
+    server.set_fault("HTTPRoute", Fault::Overtaken);
     let node = start(&server, "a").await;
     until("all statuses fit their objects", || writers(&server).len() == 2).await;
-    assert_eq!(server.fired(Kind::HttpRoute), 1);
+    assert_eq!(server.fired("HTTPRoute"), 1);
     let overtaken = server.objects("httproutes");
     assert!(
         overtaken
@@ -217,7 +217,7 @@ async fn what_could_not_be_written_is_written_later() {
     // Also what the API server refuses for good, as for want of a right: somebody may grant it.
     for failure in [500, 403] {
         server.set_write_fault(failure);
-        server.put(Kind::HttpRoute, "shop", "a", json!({"spec": {"change": failure}}));
+        server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": failure}}));
         let before = writes(&server, "httproutes").len();
         until("it is refused", || writes(&server, "httproutes").len() > before).await;
         server.set_write_fault(None);
@@ -230,22 +230,22 @@ async fn what_could_not_be_written_is_written_later() {
 async fn each_gateway_has_its_service_as_long_as_there_is_one() {
     let server = Server::start().await;
     furnish(&server);
-    server.put(Kind::Service, "weir", "admin", json!({"spec": {}}));
+    server.put("Service", "weir", "admin", json!({"spec": {}}));
     let _node = start(&server, "a").await;
     until("the Service is made", || services(&server) == ["admin", "web"]).await;
     server.put(
-        Kind::Gateway,
+        "Gateway",
         "shop",
         "web",
         json!({"spec": {"ports": [{"port": 80}, {"port": 443}]}}),
     );
-    let ports = || server.objects("services")[&Name::new("weir", "web")]["spec"]["ports"].clone();
+    let ports = || server.objects("services")[&ApiName::new("weir", "web")]["spec"]["ports"].clone();
     until("it follows the Gateway", || {
         ports().as_array().unwrap().len() == 2
     })
     .await;
     server.put(
-        Kind::Service,
+        "Service",
         "weir",
         "web",
         json!({"metadata": {"labels": {OF.0: OF.1}}, "spec": {"ports": []}}),
@@ -254,7 +254,7 @@ async fn each_gateway_has_its_service_as_long_as_there_is_one() {
         ports().as_array().unwrap().len() == 2
     })
     .await;
-    server.delete(Kind::Gateway, &Name::new("shop", "web"));
+    server.delete("Gateway", &ApiName::new("shop", "web"));
     until("it goes with the Gateway", || services(&server) == ["admin"]).await;
 }
 
@@ -266,12 +266,12 @@ async fn no_service_is_removed_by_a_node_that_does_not_know_the_gateways() {
     until("the Service is made", || services(&server) == ["web"]).await;
     a.handle.stop().await;
 
-    server.set_fault(Kind::Gateway, Fault::Code(403));
+    server.set_fault("Gateway", Fault::Code(403));
     let mut options = writing(&server, "b").await;
     options.pace.patience = Duration::from_millis(100);
     options.pace.unwanted = Duration::ZERO;
     let b = Node::answering(options, |objects| answer("b", objects));
-    server.put(Kind::HttpRoute, "shop", "a", json!({"spec": {"change": 1}}));
+    server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
     until("it writes, without Gateways", || {
         writers(&server).contains(&"b".to_owned())
     })
@@ -286,7 +286,7 @@ async fn no_service_is_removed_by_a_node_that_does_not_know_the_gateways() {
     };
     let now = comparisons();
     until("some time passes", || comparisons() > now + 4).await;
-    server.set_fault(Kind::Gateway, None);
+    server.set_fault("Gateway", None);
     b.knows_all_of(&server).await;
     assert!(
         writes(&server, "services")
