@@ -2,7 +2,7 @@
 //! what they sent as the compatibility corpus (`cluster-tests/frames/vN`) and as seeds of the fuzz targets
 //! (`fuzz/corpus`). Captures that exist are never overwritten: what a version said once, it said.
 
-#[path = "../tests/frames/describe.rs"]
+#[path = "../tests/commands/frames/describe.rs"]
 mod describe;
 
 use std::collections::{BTreeMap, VecDeque};

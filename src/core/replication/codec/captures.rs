@@ -1,4 +1,4 @@
-//! Decodes frames of versions 4 and 5 that released nodes sent to each other. `tests/frames.rs` covers versions 1 to 3.
+//! Decodes frames of versions 4 and 5 that released nodes sent to each other. `tests/commands/frames.rs` covers versions 1 to 3.
 //!
 //! Each capture has a JSON file with its fields, named as in `docs/internals/protocol.md`. Neither file may change.
 

@@ -7,9 +7,7 @@
     reason = "a test of a process: it waits by a real clock, and ends where a step fails"
 )]
 
-#[path = "operations/access.rs"]
 mod access;
-#[path = "operations/limits.rs"]
 mod limits;
 
 use std::fs;
@@ -28,7 +26,7 @@ use tokio_rustls::rustls::crypto::ring::default_provider;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
-const EXAMPLE: &str = include_str!("../docs/examples/operations.yaml");
+const EXAMPLE: &str = include_str!("../../docs/examples/operations.yaml");
 /// A node that hangs fails the test instead; far above what any step takes.
 const PATIENCE: Duration = Duration::from_secs(60);
 

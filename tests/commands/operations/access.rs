@@ -77,7 +77,7 @@ fn every_input_file_of_the_reference_is_rejected_if_missing_empty_or_unreadable(
     fs::write(path("empty"), "").unwrap();
     fs::write(path("commented"), "# removed\n").unwrap();
     fs::create_dir(path("unreadable")).unwrap();
-    let rows = include_str!("../../docs/configuration.md").lines();
+    let rows = include_str!("../../../docs/configuration.md").lines();
     let rows = rows.filter(|row| {
         row.split('|')
             .nth(2)

@@ -2,7 +2,6 @@
 //!
 //! `cargo run --example capture-frames` adds captures of a new version; those of an old one never change.
 
-#[path = "frames/describe.rs"]
 mod describe;
 
 use std::fs;
