@@ -21,6 +21,7 @@ mod live_limits;
 mod membership;
 mod mode;
 mod partition;
+mod released_snapshot;
 mod reload;
 mod replays;
 mod restarts;

@@ -91,10 +91,9 @@ def burst(cluster: Cluster, customer: str) -> int:
     return statuses.count(200)
 
 
-def has_leases(binary: Path) -> bool:
-    """Returns whether `binary` shares burst protection with the current version. Leases came with 0.3.0."""
+def minor_version(binary: Path) -> tuple[int, ...]:
     version = subprocess.check_output([str(binary), "--version"], text=True).split()[1]
-    return tuple(map(int, version.split(".")[:2])) >= (0, 3)
+    return tuple(map(int, version.split(".")[:2]))
 
 
 def reports_old_leases(binary: Path, place: Place, expected: bool) -> bool:
@@ -102,8 +101,9 @@ def reports_old_leases(binary: Path, place: Place, expected: bool) -> bool:
     return ("burst-protection-old-version" in command(binary, place, "status", "--json")[1]) == expected
 
 
-def roll(report: Report, cluster: Cluster, way: str, to: Path, newest: Path, all_have_leases: bool) -> None:
+def roll(report: Report, cluster: Cluster, way: str, to: Path, newest: Path, released: tuple[int, ...]) -> None:
     """Replaces all nodes by those of the version `to`."""
+    all_have_leases = released >= (0, 3)
     customer, admitted = f"customer-{way}", 0
 
     def asks(count: int) -> int:
@@ -123,7 +123,7 @@ def roll(report: Report, cluster: Cluster, way: str, to: Path, newest: Path, all
         report.check(f"{way}, {step + 1} of 3: `weir status` sees all", sees_all, "" if sees_all else told)
         is_mixed = place is not cluster.places[-1]
         if to == newest:
-            reports = partial(reports_old_leases, newest, place, is_mixed and all_have_leases)
+            reports = partial(reports_old_leases, newest, place, is_mixed and released == (0, 3))
             wait_until("`weir status` reports peers of version 0.3.0, and no others", reports)
         # Nodes without leases share counts, but not burst protection. Version 0.1.0 has none.
         passed = burst(cluster, f"burst-{way}-{step}")
@@ -143,7 +143,7 @@ def main() -> None:
         for place in cluster.places:
             cluster.start(place, old)
         cluster.settle()
-        roll(report, cluster, "update", new, new, has_leases(old))
+        roll(report, cluster, "update", new, new, minor_version(old))
 
         # One old node again: it hears of what is changed on new ones.
         first, last = cluster.places[0], cluster.places[-1]
@@ -164,7 +164,7 @@ def main() -> None:
         report.check("`weir limits top` asks an old node, and others for names", names, "" if names else told)
 
         cluster.start(last, new)
-        roll(report, cluster, "way back", old, new, has_leases(old))
+        roll(report, cluster, "way back", old, new, minor_version(old))
     print(summary([report], "upgrade"))
     sys.exit(1 if report.failed else 0)
 

@@ -222,9 +222,7 @@ impl ClientSync {
 
     /// Handles a message from `address`, and ignores a malformed one. Returns it if it belongs to a survey.
     pub fn handle_message(&mut self, address: SocketAddr, bytes: &[u8], now: Now) -> Option<SurveyMessage> {
-        let config = bincode::config::standard().with_limit::<DECODED_BYTES_MAX>();
-        let (message, _): (Message, _) =
-            bincode::decode_from_slice(bytes.strip_prefix(MAGIC)?, config).ok()?;
+        let message = decode(bytes)?;
         if message.to != self.me {
             return None;
         }
@@ -455,3 +453,12 @@ fn encode(from: u64, to: Endpoint, body: Body) -> (SocketAddr, Vec<u8>) {
         .expect("writing to a Vec does not fail");
     (to.address, bytes)
 }
+
+fn decode(bytes: &[u8]) -> Option<Message> {
+    let config = bincode::config::standard().with_limit::<DECODED_BYTES_MAX>();
+    let (message, _) = bincode::decode_from_slice(bytes.strip_prefix(MAGIC)?, config).ok()?;
+    Some(message)
+}
+
+#[cfg(test)]
+mod captures;

@@ -22,10 +22,10 @@ macro_rules! fields {
     };
 }
 
-/// Returns the name, bytes and fields of each capture of `version`.
-fn captures(version: u8) -> Vec<(String, Vec<u8>, Value)> {
+/// Returns the name, bytes and fields of each capture in `folder`.
+pub(in crate::replication) fn captures(folder: &str) -> Vec<(String, Vec<u8>, Value)> {
     let directory =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../cluster-tests/frames/v{version}"));
+        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../cluster-tests/frames/{folder}"));
     let paths = fs::read_dir(directory)
         .unwrap()
         .map(|entry| entry.unwrap().path());
@@ -88,7 +88,7 @@ fn describe_message(message: LeaseMessage) -> (&'static str, Value) {
 #[test]
 fn captured_frames_of_version_4_keep_their_fields_and_their_encoding() {
     let mut has_heard = BTreeSet::new();
-    for (name, bytes, expected) in captures(4) {
+    for (name, bytes, expected) in captures("v4") {
         let frame = decode_confirmations(&bytes).unwrap();
         has_heard.extend(frame.confirmations.iter().map(|entry| entry.heard.is_some()));
         let entries = frame.confirmations.iter();
@@ -106,16 +106,22 @@ fn captured_frames_of_version_4_keep_their_fields_and_their_encoding() {
 #[test]
 fn captured_frames_of_version_5_keep_their_fields_and_their_encoding() {
     let mut types = BTreeSet::new();
-    for (name, bytes, expected) in captures(5) {
+    for (name, bytes, expected) in captures("v5") {
         let frame = decode_leases(&bytes).unwrap();
         let describe = |(row, message): &(RowKey, LeaseMessage)| {
-            let (name, fields) = describe_message(*message);
+            let (name, mut fields) = describe_message(*message);
+            if let Some(refunds) = message.refunds() {
+                fields["refunds"] = fields!(refunds: pending refunded);
+            }
             types.insert(name);
             with_row(json!({ name: fields }), row)
         };
         let messages: Vec<_> = frame.messages.iter().map(describe).collect();
         let sender = describe_sender(&frame.sender);
-        let described = fields!(frame: probe echo padding; "sender": sender; "sent_at": frame.sent_at.0; "messages": messages);
+        let mut described = fields!(frame: probe echo padding; "sender": sender; "sent_at": frame.sent_at.0; "messages": messages);
+        if let Some(condition) = frame.condition {
+            described["condition"] = (condition as u8).into();
+        }
         assert_eq!(described, expected, "{name}");
         assert_eq!(encode_leases(&frame), bytes, "{name}");
     }

@@ -80,7 +80,7 @@ pub(in crate::replication) enum LeaseMessage {
 
 impl LeaseMessage {
     /// Returns the refunds of a report that has any.
-    fn refunds(&self) -> Option<Refunds> {
+    pub(super) fn refunds(&self) -> Option<Refunds> {
         match self {
             Self::PoolReport(report) if report.refunds != Refunds::default() => Some(report.refunds),
             _ => None,

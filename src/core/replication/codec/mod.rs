@@ -9,7 +9,7 @@ mod size;
 mod wire;
 
 #[cfg(test)]
-mod captures;
+pub(super) mod captures;
 #[cfg(test)]
 mod tests;
 
