@@ -3,10 +3,14 @@
 
 use tokio::sync::Mutex;
 
-mod bursts;
-mod compare;
-mod demo;
-mod sequential;
+/// The common prefix of their names, by which `scripts/test` keeps them apart from other tests.
+#[path = "."]
+mod undisturbed {
+    mod bursts;
+    mod compare;
+    mod demo;
+    mod sequential;
+}
 
 /// Held by whoever runs.
 static ALONE: Mutex<()> = Mutex::const_new(());

@@ -119,7 +119,7 @@ fn requests_with_many_costs_leave_no_hits_of_a_window_for_a_denied_one() {
 
 #[test]
 fn responses_that_settle_holds_during_a_burst_neither_add_nor_remove_hits() {
-    let scenarios = seeds_or(0..500).map(|seed| {
+    let scenarios = seeds_or(500).map(|seed| {
         let mut scenario = window_with_many_costs(seed);
         scenario.rules[0].options.hits.statuses = vec!["401".parse().unwrap()];
         scenario
@@ -143,7 +143,7 @@ fn a_larger_window_denies_no_request_that_fits_the_smaller() {
 
 #[test]
 fn requests_that_need_the_leases_of_several_nodes_in_two_windows_are_decided() {
-    let scenarios = seeds_or(0..2_000).map(|seed| {
+    let scenarios = seeds_or(2_000).map(|seed| {
         let rng = &mut SmallRng::seed_from_u64(!seed);
         let costs = [91, 151, 191, 272, 321, 339, 392, 488, 499, 526, 537, 593];
         let times = (0..12).map(|_| rng.random_range(0..1_000) * MS / 1_000);
@@ -157,7 +157,7 @@ fn requests_that_need_the_leases_of_several_nodes_in_two_windows_are_decided() {
 #[test]
 fn a_larger_bucket_denies_no_request_that_fits_the_window() {
     let scenarios =
-        seeds_or(0..500).map(|seed| with_larger_limit(seed, |size| format!("{size}/day burst {size}")));
+        seeds_or(500).map(|seed| with_larger_limit(seed, |size| format!("{size}/day burst {size}")));
     assert_like_one_node_and(scenarios, assert_no_denied_request_fits);
 }
 

@@ -16,10 +16,11 @@ use std::ops::Range;
 
 use self::run::{Answer, Run};
 use self::scenario::{Fault, MS, SECOND, Scenario};
+use crate::tests::seed_count;
 
-/// The seeds of an ordinary test run.
-const SEEDS: Range<u64> = 0..56;
-/// Further seeds of that run, for faults that are rare.
+/// The number of consecutive seeds, unless `WEIR_SCENARIOS` selects others.
+const SEEDS: u64 = 56;
+/// Further seeds, for faults that are rare.
 const RARE_SEEDS: [u64; 28] = [
     1_290,   // late grants on a slow node
     2_088,   // a timeout in a new window
@@ -56,8 +57,8 @@ fn seeds() -> Range<u64> {
 }
 
 /// Like [`seeds`], with a larger `default` for short scenarios whose faults are rare.
-fn seeds_or(default: Range<u64>) -> Range<u64> {
-    std::env::var("WEIR_SCENARIOS").map_or(default, |text| {
+fn seeds_or(default: u64) -> Range<u64> {
+    std::env::var("WEIR_SCENARIOS").map_or(0..seed_count(default), |text| {
         let (from, to) = text.split_once("..").expect("WEIR_SCENARIOS is FROM..TO");
         from.parse().unwrap()..to.parse().unwrap()
     })
@@ -86,11 +87,12 @@ fn assert_like_one_node_and(scenarios: impl Iterator<Item = Scenario>, check: im
 #[test]
 fn a_cluster_limits_like_one_node() {
     let mut faults = BTreeSet::new();
-    let all = seeds().chain(RARE_SEEDS.into_iter().filter(|_| seeds() == SEEDS));
+    let is_default = seeds() == (0..seed_count(SEEDS));
+    let all = seeds().chain(RARE_SEEDS.into_iter().filter(|_| is_default));
     assert_like_one_node(all.map(Scenario::generate).inspect(|scenario| {
         faults.insert(scenario.fault);
     }));
-    assert!(seeds() != SEEDS || faults.len() == scenario::FAULTS.len());
+    assert!(seeds() != (0..SEEDS) || faults.len() == scenario::FAULTS.len());
 }
 
 #[test]

@@ -4,14 +4,8 @@
 
 use weir_core::limit::WindowLimit;
 
+use super::{env, seed_count};
 use crate::{BoundedReport, BoundedSchedule, FaultReport, Sabotage, Spread, WaitReport, run_bounded};
-
-fn env(name: &str, default: u64) -> u64 {
-    std::env::var(name)
-        .ok()
-        .and_then(|value| value.parse().ok())
-        .unwrap_or(default)
-}
 
 /// What the schedule of `seed` came to; with the end of its trace if it breaks an invariant.
 fn report_of(seed: u64) -> Result<BoundedReport, String> {
@@ -38,7 +32,7 @@ fn reports(first: u64, count: u64) -> Vec<Result<BoundedReport, String>> {
 
 #[test]
 fn no_schedule_admits_more_than_the_limit_and_all_of_it_once_the_network_heals() {
-    let (first, count) = (env("WEIR_SEED", 0), env("WEIR_SCHEDULES", 2_000));
+    let (first, count) = (env("WEIR_SEED", 0), env("WEIR_SCHEDULES", seed_count(2_000)));
     let mut faults = FaultReport::default();
     let mut waits = WaitReport::default();
     let (mut judged, mut filled, mut granted, mut unjudged) = (0, 0, 0, 0);

@@ -10,6 +10,7 @@ use weir_core::limit::clients::{ClientId, OverrideKind, family_id};
 use weir_core::limit::{Charge, Hits, KeyHash, UnixMillis};
 
 use super::pools::{Cluster, MS, SECOND, rule};
+use super::seed_count;
 use crate::waits::Request;
 
 /// No bucket gains a token during a test. The rates need registers of three lengths.
@@ -66,7 +67,7 @@ fn set_client_limit(cluster: &Cluster, node: usize, client: usize, limit: &str, 
 #[test]
 fn no_sequence_of_changes_adds_or_removes_tokens() {
     let mut failures = Vec::new();
-    for seed in (0..240).chain(RARE_SEEDS) {
+    for seed in (0..seed_count(240)).chain(RARE_SEEDS) {
         let rng = &mut SmallRng::seed_from_u64(seed);
         let size = [(1, 0), (3, 1), (5, 10)][usize::try_from(seed % 3).unwrap()];
         let (mut period, mut burst) = (PERIODS[0], 20);
@@ -192,7 +193,7 @@ fn a_bucket_keeps_every_token_while_nodes_change_its_units_at_random_times() {
         "1008/week@America/New_York",
         "4320/month-from-15@Europe/Berlin",
     ];
-    for seed in 0..150 {
+    for seed in 0..seed_count(150) {
         let size = [(2, 1), (3, 1), (3, 40), (5, 4), (20, 1)][seed as usize % 5];
         let mut cluster = Cluster::with(size, rule(&["6/hour burst 60"]), 0.0, seed);
         let mut rng = SmallRng::seed_from_u64(seed);
@@ -220,7 +221,7 @@ fn a_bucket_keeps_every_token_while_nodes_change_its_units_at_random_times() {
 
 #[test]
 fn nodes_with_different_units_share_one_bucket() {
-    for seed in 0..120 {
+    for seed in 0..seed_count(120) {
         let size = [(2, 1), (3, 1), (3, 40), (5, 4), (20, 1)][seed as usize % 5];
         let mut cluster = Cluster::with(size, rule(&["6/hour burst 60"]), 0.0, seed);
         let mut nodes = cluster.world.alive();

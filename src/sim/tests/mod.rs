@@ -11,3 +11,20 @@ mod repairs;
 mod schedules;
 mod sliding;
 mod time;
+
+/// Returns the number of seeds to run: `all` with `WEIR_ALL_SEEDS`, as in `.ci/run`, and a tenth of them otherwise.
+pub(crate) fn seed_count(all: u64) -> u64 {
+    match std::env::var_os("WEIR_ALL_SEEDS") {
+        Some(_) => all,
+        None => all.div_ceil(10),
+    }
+}
+
+/// Returns the number in the variable `name`, or `default` if it is not set.
+fn env(name: &str, default: u64) -> u64 {
+    std::env::var(name).map_or(default, |value| {
+        value
+            .parse()
+            .unwrap_or_else(|_| panic!("{name} must be a number"))
+    })
+}

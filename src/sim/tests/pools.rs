@@ -10,6 +10,7 @@ use weir_core::limit::{
     WaitLimits,
 };
 
+use super::seed_count;
 use crate::fault::Fault;
 use crate::network::Link;
 use crate::waits::Request;
@@ -370,7 +371,7 @@ fn a_node_that_joins_gets_no_slots_that_are_in_use() {
 
 #[test]
 fn a_node_that_returns_to_its_implicit_lease_during_a_partition_gets_no_extra_slot() {
-    for seed in 0..40 {
+    for seed in 0..seed_count(40) {
         let mut cluster = Cluster::with((5, 1), rule(&["6 concurrent"]), 0.0, seed);
         (0..2).for_each(|_| cluster.send(0, 1, 600 * SECOND));
         // All nodes open an account, and return their leases.

@@ -5,15 +5,11 @@ use std::time::Duration;
 
 use weir_core::limit::{Hits, KeyHash, Rule, SyncMode};
 
+use super::{env, seed_count};
 use crate::{Fault, Link, World, WorldConfig};
 
 /// Versions of one log that a frame of an hourly rule tells of, about.
 const VERSIONS_A_FRAME: u64 = 50;
-
-fn env(name: &str, default: u64) -> u64 {
-    let value = std::env::var(name).ok();
-    value.and_then(|value| value.parse().ok()).unwrap_or(default)
-}
 
 fn client(number: u64) -> KeyHash {
     KeyHash(u128::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835) | 1)
@@ -78,7 +74,7 @@ fn learn(world: &mut World, nodes: &[usize]) -> Duration {
 
 #[test]
 fn repairs_end_and_cost_what_is_missing_though_nodes_restart_while_datagrams_are_lost() {
-    let (first, count) = (env("WEIR_SEED", 0), env("WEIR_REPAIR_WORLDS", 3));
+    let (first, count) = (env("WEIR_SEED", 0), env("WEIR_REPAIR_WORLDS", seed_count(3)));
     for seed in first..first + count {
         let mut world = World::new(quiet(3, "10/hour"), seed);
         run(&mut world, Duration::from_secs(2));

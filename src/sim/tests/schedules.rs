@@ -11,16 +11,10 @@ use weir_core::limit::Significance;
 use weir_core::limit::{Hits, KeyHash, Outcome, Rule, SyncMode};
 use weir_core::replication::ReplicationConfig;
 
+use super::{env, seed_count};
 use crate::{
     Fault, FaultReport, Flood, Link, Schedule, ScheduleReport, World, WorldConfig, run_resets, run_schedule,
 };
-
-fn env(name: &str, default: u64) -> u64 {
-    std::env::var(name)
-        .ok()
-        .and_then(|value| value.parse().ok())
-        .unwrap_or(default)
-}
 
 /// What the schedule of `seed` came to; panics with the end of its trace if it breaks an invariant.
 fn report_of(seed: u64) -> ScheduleReport {
@@ -35,7 +29,7 @@ fn report_of(seed: u64) -> ScheduleReport {
 
 #[test]
 fn every_replica_converges_to_the_truth_after_the_network_heals() {
-    let (first, count) = (env("WEIR_SEED", 0), env("WEIR_SCHEDULES", 2_000));
+    let (first, count) = (env("WEIR_SEED", 0), env("WEIR_SCHEDULES", seed_count(2_000)));
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let reports = std::thread::scope(|scope| {
         let seeds = |from| (first..first + count).skip(from).step_by(threads);
@@ -152,7 +146,7 @@ impl Bounded {
 
 #[test]
 fn gossip_admits_no_more_than_the_documented_bound_above_the_limit() {
-    let (first, count) = (env("WEIR_SEED", 0), env("WEIR_BOUNDED_WORLDS", 250));
+    let (first, count) = (env("WEIR_SEED", 0), env("WEIR_BOUNDED_WORLDS", seed_count(250)));
     let (mut exceeded, mut nearest) = (0, 0.0_f64);
     for seed in first..first + count {
         let mut rng = SmallRng::seed_from_u64(seed);
@@ -376,7 +370,7 @@ fn a_peer_that_floods_rows_fills_no_more_than_the_table_and_erases_no_count() {
 
 #[test]
 fn a_client_that_was_reset_never_meets_its_old_counts_again() {
-    let (first, count) = (env("WEIR_SEED", 0), env("WEIR_RESET_SCHEDULES", 400));
+    let (first, count) = (env("WEIR_SEED", 0), env("WEIR_RESET_SCHEDULES", seed_count(400)));
     let (mut faults, mut resets, mut concurrent) = (FaultReport::default(), 0, 0);
     for seed in first..first + count {
         let report = run_resets(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));

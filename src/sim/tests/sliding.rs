@@ -10,14 +10,10 @@ use weir_core::limit::Significance;
 use weir_core::limit::{Algorithm, Hits, KeyHash, Outcome, RowKey, Rule, SyncMode, UnixMillis};
 use weir_core::replication::ReplicationConfig;
 
+use super::{env, seed_count};
 use crate::{Fault, Link, World, WorldConfig};
 
 const CLIENT: KeyHash = KeyHash(1);
-
-fn env(name: &str, default: u64) -> u64 {
-    let value = std::env::var(name).ok();
-    value.and_then(|value| value.parse().ok()).unwrap_or(default)
-}
 
 fn sliding(window: &str) -> Rule {
     let mut rule = Rule::new("sliding", [window.parse().expect("a valid limit")]);
@@ -135,7 +131,7 @@ impl Traffic {
 
 #[test]
 fn what_slides_admits_no_more_than_the_documented_bound_above_the_limit() {
-    let (first, worlds) = (env("WEIR_SEED", 0), env("WEIR_SLIDING_WORLDS", 100));
+    let (first, worlds) = (env("WEIR_SEED", 0), env("WEIR_SLIDING_WORLDS", seed_count(100)));
     let (mut exceeded, mut denied, mut nearest) = (0, 0, 0.0_f64);
     for seed in first..first + worlds {
         let mut rng = SmallRng::seed_from_u64(seed);

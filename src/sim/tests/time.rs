@@ -5,6 +5,7 @@ use std::time::Duration;
 use weir_core::bounded::RosterConfig;
 use weir_core::limit::{Charge, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
 
+use super::seed_count;
 use crate::{BoundedWorld, Fault, Request, Schedule, World, WorldConfig, run_schedule};
 
 const LIMIT: u64 = 20;
@@ -131,7 +132,7 @@ fn admitted(world: &World, length: u64, until: Duration) -> Vec<u64> {
 #[test]
 fn a_node_that_stood_still_learns_before_it_decides() {
     let mut paused = 0;
-    for seed in 0..200_u64 {
+    for seed in 0..seed_count(200) {
         let config = WorldConfig::quiet(3, vec![rule(&["20/4s"])], SyncMode::Gossip);
         let mut world = World::new(config, seed);
         run(&mut world, Duration::from_secs(4));
@@ -155,7 +156,7 @@ fn a_node_that_stood_still_learns_before_it_decides() {
             "seed {seed}: {windows:?} of 20 admitted, after {lasts:?} from {begins:?} on"
         );
     }
-    assert_eq!(paused, 200);
+    assert_eq!(paused, seed_count(200));
 }
 
 #[test]
@@ -228,7 +229,7 @@ fn what_was_counted_by_a_clock_far_ahead_does_not_stay() {
 #[test]
 fn every_replica_converges_whoever_stands_still_and_whatever_clocks_are_set_to() {
     let mut happened = (0, 0);
-    for seed in 0..400 {
+    for seed in 0..seed_count(400) {
         let mut schedule = Schedule::random(seed);
         // No hour ends: who passed over its end would keep what others have forgotten.
         schedule.world.starts_at = schedule.world.starts_at.plus(Duration::from_secs(1_800));
@@ -255,5 +256,8 @@ fn every_replica_converges_whoever_stands_still_and_whatever_clocks_are_set_to()
         happened.0 += report.faults.pauses;
         happened.1 += report.faults.clocks_set;
     }
-    assert!(happened.0 > 400 && happened.1 > 100, "{happened:?}");
+    assert!(
+        happened.0 > seed_count(400) && happened.1 > seed_count(100),
+        "{happened:?}"
+    );
 }
