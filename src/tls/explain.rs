@@ -12,18 +12,34 @@ pub(crate) fn rejection(text: String) -> Error {
     CertificateError::Other(rustls::OtherError(error.into())).into()
 }
 
+/// Converts the errors that have their own alert or explanation. The conversion of rustls is private.
+pub(crate) fn of_webpki(error: webpki::Error) -> Error {
+    use webpki::Error as Webpki;
+    Error::InvalidCertificate(match error {
+        Webpki::BadDer | Webpki::BadDerTime | Webpki::TrailingData(_) => CertificateError::BadEncoding,
+        Webpki::CertNotValidYet { time, not_before } => {
+            CertificateError::NotValidYetContext { time, not_before }
+        }
+        Webpki::CertExpired { time, not_after } => CertificateError::ExpiredContext { time, not_after },
+        Webpki::UnknownIssuer => CertificateError::UnknownIssuer,
+        Webpki::InvalidSignatureForPublicKey => CertificateError::BadSignature,
+        Webpki::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose,
+        Webpki::UnsupportedSignatureAlgorithmContext(_)
+        | Webpki::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
+            return rejection(format!(
+                "a certificate is signed with an unsupported algorithm, such as SHA-1 or ECDSA P-521; use a CA with {SUPPORTED_KEYS}"
+            ));
+        }
+        other => return rejection(format!("invalid peer certificate: {other}")),
+    })
+}
+
 /// Describes `error` for operators.
 #[must_use]
 pub fn explain(error: &Error) -> String {
     match error {
         Error::InvalidCertificate(CertificateError::Other(other)) => other.to_string(),
         Error::InconsistentKeys(_) => "the key belongs to another certificate".to_owned(),
-        Error::InvalidCertificate(
-            CertificateError::UnsupportedSignatureAlgorithmContext { .. }
-            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
-        ) => format!(
-            "a certificate is signed with an unsupported algorithm, such as SHA-1 or ECDSA P-521; use a CA with {SUPPORTED_KEYS}"
-        ),
         // The server does not say more, and sends no certificate.
         Error::AlertReceived(AlertDescription::HandshakeFailure) => format!(
             "{error}; the server may need a client certificate, lack an ECDHE cipher suite with AES-GCM or ChaCha20, or have an \

@@ -1,29 +1,41 @@
 //! Certificate loading and verification for all of Weir's TLS clients and servers. Pure.
 //!
 //! rustls follows the rules of the web PKI, which exclude certificates that OpenSSL's commands create by default. This crate
-//! accepts those under the conditions in docs/internals/adr/0052, and names the cause where it cannot.
+//! accepts those under the conditions in docs/internals/adr/0052, and applies OpenSSL's constraints to all chains.
 //!
 //! - `provider`: the algorithms.
 //! - `identity`: pairs a certificate with its private key.
 //! - `verifier`: the verifiers for rustls.
+//! - `anchors`: finds a path to a trusted certificate.
+//! - `constraints`: OpenSSL's rules for the certificates of a path.
+//! - `fields`: reads the fields that those rules need.
+//! - `review`: warnings about CA files.
 //! - `direct`: verifies the certificates that rustls rejects for their form.
 //! - `key`: public keys and signatures.
 //! - `explain`: messages for handshake failures.
 //! - `hello`: the server name in a ClientHello of any TLS version.
 
+mod anchors;
+mod constraints;
+#[cfg(test)]
+mod differential;
 mod direct;
 mod explain;
+mod fields;
 mod hello;
 mod identity;
 mod key;
 mod provider;
+mod review;
 #[cfg(test)]
 mod tests;
 mod verifier;
 
+pub use constraints::Purpose;
 pub use explain::{explain, explain_io};
 pub use hello::{HelloReader, HelloState};
 pub use identity::{certified_key, without_byte_order_marks};
 pub use key::{Certificate, unsupported_key};
 pub use provider::provider;
+pub use review::{overlapping_issuer, unusable_issuers};
 pub use verifier::{ClientVerifier, ServerVerifier};

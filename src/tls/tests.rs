@@ -13,6 +13,7 @@ use x509_cert::certificate::Version;
 use x509_cert::der::asn1::{AnyRef, BitStringRef};
 use x509_cert::der::{Decode as _, Encode as _};
 
+use super::fields::Fields;
 use super::*;
 
 const P256: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256";
@@ -302,6 +303,80 @@ fn a_pinned_certificate_is_valid_only_within_its_dates_and_only_from_a_ca_file()
         &ServerVerifier::public(std::slice::from_ref(&issued.cert)).unwrap(),
         start
     ));
+}
+
+#[test]
+fn a_pinned_certificate_issues_no_other() {
+    let pinned = req("free", LEAF, None);
+    for issued in [
+        req("paid", LEAF, Some(&pinned)),
+        req("free", &format!("{NAMED} {LEAF}"), Some(&pinned)),
+        req("paid", "", Some(&pinned)),
+        version_1("paid", Some(&pinned)),
+    ] {
+        let key = identity(&issued);
+        let client = handshake(
+            &key,
+            ServerVerifier::insecure(),
+            Some((Arc::clone(&key), &pinned)),
+        );
+        for found in [handshake(&key, trusting(&pinned), None), client] {
+            assert!(
+                found.contains("`CN=free` cannot issue") && found.contains("CA:TRUE"),
+                "{found}"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_review_of_a_ca_file_names_unusable_and_overlapping_issuers() {
+    let (ca, other, pinned) = (
+        req("ca", "", None),
+        req("other", "", None),
+        req("pinned", LEAF, None),
+    );
+    let (intermediate, leaf) = (req("sub", "", Some(&ca)), req("leaf", LEAF, Some(&ca)));
+    let (second, renewed) = (req("second", LEAF, None), req("ca", "-days 90", None));
+    let for_servers = req("servers", "-addext extendedKeyUsage=serverAuth", None);
+    let signing = req("signing", "-addext keyUsage=digitalSignature", None);
+    let start = Fields::read(&signing.cert).unwrap().validity.start().as_secs();
+    // The file; the age in days; the unusable certificate; the overlap.
+    let cases: [(&[&Issued], u64, &str, &str); 12] = [
+        (&[&ca, &ca, &intermediate, &leaf], 0, "", ""),
+        (&[&pinned, &second], 0, "", ""),
+        (&[&ca, &other], 0, "", "CN=ca CN=other"),
+        (&[&pinned, &ca], 0, "", "CN=ca CN=pinned"),
+        (&[&intermediate, &other], 0, "", "CN=sub CN=other"),
+        (&[&ca, &renewed], 0, "", "CN=ca CN=ca"),
+        (&[&ca, &renewed], 31, "", ""),
+        (&[&ca], 31, "`CN=ca` verifies no peer: its validity ends on", ""),
+        (&[&pinned], 31, "`CN=pinned` verifies no peer: its dates", ""),
+        (&[&leaf], 0, "`CN=leaf` verifies no peer: it is not marked", ""),
+        (
+            &[&ca, &for_servers],
+            0,
+            "`CN=servers` verifies no peer: its extendedKeyUsage",
+            "",
+        ),
+        (
+            &[&signing],
+            0,
+            "`CN=signing` verifies only itself: its keyUsage",
+            "",
+        ),
+    ];
+    for (index, (file, days, unusable, overlap)) in cases.into_iter().enumerate() {
+        let file: Vec<_> = file.iter().map(|issued| issued.cert.clone()).collect();
+        let now = UnixTime::since_unix_epoch(Duration::from_secs(start + days * 86_400));
+        let found = unusable_issuers(&file, Purpose::Client, now).concat();
+        assert!(
+            found.starts_with(unusable) && found.is_empty() == unusable.is_empty(),
+            "case {index}: {found}"
+        );
+        let found = overlapping_issuer(&file, now).map(|names| names.join(" "));
+        assert_eq!(found.unwrap_or_default(), overlap, "case {index}");
+    }
 }
 
 #[test]

@@ -1,35 +1,24 @@
-//! Certificate verifiers for rustls. Each asks rustls first, so the certificates of the web PKI are verified by it alone.
+//! Certificate verifiers for rustls.
 
-use std::sync::Arc;
-
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
+use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-use crate::direct::{Anchors, Role};
-use crate::explain::rejection;
+use crate::anchors::{Anchors, Role, Source};
 use crate::key::{Signature, verify_tls12, verify_tls13};
 use crate::provider;
 
 /// Verifies servers.
 #[derive(Debug)]
-pub struct ServerVerifier(Option<(Arc<WebPkiServerVerifier>, Anchors)>);
+pub struct ServerVerifier(Option<Anchors>);
 
 /// Verifies clients.
 #[derive(Debug)]
 pub struct ClientVerifier {
-    standard: Arc<dyn ClientCertVerifier>,
     anchors: Anchors,
+    subjects: Vec<DistinguishedName>,
     is_mandatory: bool,
-}
-
-fn roots(certificates: &[CertificateDer<'_>]) -> Arc<RootCertStore> {
-    let mut store = RootCertStore::empty();
-    store.add_parsable_certificates(certificates.iter().cloned());
-    Arc::new(store)
 }
 
 impl ServerVerifier {
@@ -38,29 +27,21 @@ impl ServerVerifier {
     /// # Errors
     /// None of them is usable.
     pub fn private(certificates: &[CertificateDer<'_>]) -> Result<Self, Error> {
-        Self::new(certificates, Anchors::new(certificates))
+        Ok(Self(Some(Anchors::new(certificates, Source::CaFile)?)))
     }
 
-    /// Trusts the system's CAs, by the rules of the web PKI only.
+    /// Trusts the system's CAs, for certificates of the web PKI only.
     ///
     /// # Errors
     /// None of them is usable.
     pub fn public(certificates: &[CertificateDer<'_>]) -> Result<Self, Error> {
-        Self::new(certificates, Anchors::default())
+        Ok(Self(Some(Anchors::new(certificates, Source::System)?)))
     }
 
     /// Accepts any certificate. The server must still have its private key.
     #[must_use]
     pub fn insecure() -> Self {
         Self(None)
-    }
-
-    fn new(certificates: &[CertificateDer<'_>], anchors: Anchors) -> Result<Self, Error> {
-        let standard = WebPkiServerVerifier::builder_with_provider(roots(certificates), provider()).build();
-        Ok(Self(Some((
-            standard.map_err(|error| rejection(error.to_string()))?,
-            anchors,
-        ))))
     }
 }
 
@@ -70,10 +51,10 @@ impl ClientVerifier {
     /// # Errors
     /// None of them is usable.
     pub fn new(certificates: &[CertificateDer<'_>]) -> Result<Self, Error> {
-        let standard = WebPkiClientVerifier::builder_with_provider(roots(certificates), provider()).build();
+        let anchors = Anchors::new(certificates, Source::CaFile)?;
         Ok(Self {
-            standard: standard.map_err(|error| rejection(error.to_string()))?,
-            anchors: Anchors::new(certificates),
+            subjects: anchors.subjects(),
+            anchors,
             is_mandatory: true,
         })
     }
@@ -123,13 +104,11 @@ impl ServerCertVerifier for ServerVerifier {
         leaf: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
         name: &ServerName<'_>,
-        ocsp: &[u8],
+        _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if let Some((standard, anchors)) = &self.0
-            && let Err(error) = standard.verify_server_cert(leaf, chain, name, ocsp, now)
-        {
-            anchors.reconsider(leaf, Role::Server(name), now, error)?;
+        if let Some(anchors) = &self.0 {
+            anchors.verify(leaf, chain, Role::Server(name), now)?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -143,7 +122,7 @@ impl ClientCertVerifier for ClientVerifier {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.standard.root_hint_subjects()
+        &self.subjects
     }
 
     fn verify_client_cert(
@@ -152,9 +131,7 @@ impl ClientCertVerifier for ClientVerifier {
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if let Err(error) = self.standard.verify_client_cert(leaf, chain, now) {
-            self.anchors.reconsider(leaf, Role::Client, now, error)?;
-        }
+        self.anchors.verify(leaf, chain, Role::Client, now)?;
         Ok(ClientCertVerified::assertion())
     }
 

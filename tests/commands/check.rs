@@ -130,6 +130,54 @@ impl Files {
 }
 
 #[test]
+fn a_ca_file_that_trusts_less_or_more_than_expected_gets_a_warning() {
+    let files = Files::new();
+    files.place("good", 4000);
+    let ca = |ends| {
+        let mut params = rcgen::CertificateParams::default();
+        params
+            .distinguished_name
+            .push(rcgen::DnType::CommonName, format!("ca-{ends}"));
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        params.not_after = rcgen::date_time_ymd(ends, 1, 1);
+        params
+            .self_signed(&rcgen::KeyPair::generate().unwrap())
+            .unwrap()
+            .pem()
+    };
+    let overlap =
+        "`CN=ca-4000` can issue a certificate with the same `client_cert` name as a client of `CN=ca-3000`";
+    for (second, keys, expected) in [
+        (3000, "by: client_cert", Some(overlap)),
+        (3000, "exempt: ['client_cert:CN=paid']", Some(overlap)),
+        (3000, "by: ip", None),
+        (
+            2021,
+            "by: client_cert",
+            Some("`CN=ca-2021` verifies no peer: its validity ends on 2021-01-01"),
+        ),
+    ] {
+        files.write("ca.pem", &[ca(4000), ca(second)].concat());
+        let config = format!(
+            "node_id: a\nupstreams: [{{name: up, targets: ['http://h']}}]\nrules: [{{name: r, windows: [5/minute], {keys}}}]\n\
+             listen: [{{address: '127.0.0.1:0', tls: {{certificates: [{{cert: good.pem, key: good.key}}], client_ca: ca.pem}}}}]\n"
+        );
+        let output = files.check(&config, &["--json"]);
+        assert_eq!(output.status.code(), Some(0), "{output:?}");
+        let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        let warnings = report["warnings"].as_array().unwrap().iter();
+        let warnings: Vec<_> = warnings
+            .filter(|it| it["key"] == "listen[0].tls.client_ca")
+            .collect();
+        assert_eq!(warnings.len(), expected.iter().len(), "{report:#}");
+        assert!(
+            expected.is_none_or(|text| warnings[0].to_string().contains(text)),
+            "{report:#}"
+        );
+    }
+}
+
+#[test]
 fn files_that_a_configuration_names_are_judged_at_the_setting_that_names_them() {
     let files = Files::new();
     files.place("good", 4000);

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio_rustls::rustls::Error as RustlsError;
-use weir_tls::Certificate;
+use tokio_rustls::rustls::pki_types::UnixTime;
+use weir_tls::{Certificate, Purpose};
 
 use super::certificate::{ServedCertificate, parse};
 use super::ends::WARN_BEFORE;
@@ -13,7 +14,8 @@ use super::pem::PemFile;
 use super::server::Terminator;
 use super::{TlsError, client};
 use crate::upstream::UpstreamState;
-use weir_settings::config::{Config, TlsConfig, UpstreamConfig};
+use weir_core::limit::KeyPart;
+use weir_settings::config::{Config, Selector, TlsConfig, UpstreamConfig};
 
 /// Something about what a configuration names on this machine: a file, or an address.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +35,7 @@ pub struct FileFinding {
 pub fn inspect_files(config: &Config, now: SystemTime) -> Vec<FileFinding> {
     let mut inspection = Inspection {
         now: now.duration_since(UNIX_EPOCH).unwrap_or_default(),
+        uses_client_names: uses_client_names(config),
         findings: Vec::new(),
     };
     for (index, listener) in config.listen.iter().enumerate() {
@@ -46,11 +49,29 @@ pub fn inspect_files(config: &Config, now: SystemTime) -> Vec<FileFinding> {
     for (index, consumer) in config.consumers.iter().enumerate() {
         for (place, issuer) in consumer.issuers.iter().enumerate() {
             if let Some(ca) = issuer.fetch.ca() {
-                inspection.authorities(format!("consumers[{index}].tokens[{place}].ca"), ca.to_owned());
+                inspection.authorities(
+                    format!("consumers[{index}].tokens[{place}].ca"),
+                    ca.to_owned(),
+                    Purpose::Server,
+                );
             }
         }
     }
     inspection.findings
+}
+
+/// Whether a rule or an upstream relies on the names in client certificates.
+fn uses_client_names(config: &Config) -> bool {
+    let mut listeners = config
+        .listen
+        .iter()
+        .filter_map(|listener| listener.tls.as_ref()?.client_auth.as_ref());
+    listeners.any(|auth| auth.forward)
+        || config.limits.rules.iter().any(|rule| {
+            let mut selectors = config.extensions.of(rule).selectors();
+            rule.count_by.key_parts().contains(&KeyPart::ClientCert)
+                || selectors.any(|selector| matches!(selector, Selector::ClientCert(_)))
+        })
 }
 
 /// A setting that names a file, or holds PEM.
@@ -62,6 +83,7 @@ struct Named {
 struct Inspection {
     /// Since 1970.
     now: Duration,
+    uses_client_names: bool,
     findings: Vec<FileFinding>,
 }
 
@@ -76,7 +98,7 @@ impl Inspection {
             self.pair(&named("cert", &pair.cert), &named("key", &pair.key));
         }
         if let Some(auth) = &tls.client_auth {
-            self.authorities(format!("{section}.client_ca"), auth.ca.clone());
+            self.authorities(format!("{section}.client_ca"), auth.ca.clone(), Purpose::Client);
         }
         let faults = self.findings.iter().skip(before).any(|finding| finding.is_fault);
         // Each file by itself is fine: do they go together?
@@ -93,7 +115,7 @@ impl Inspection {
         let tls = &upstream.tls;
         let key = |setting: &str| format!("{section}.{setting}");
         match &tls.ca_file {
-            Some(file) => self.authorities(key("ca_file"), file.clone()),
+            Some(file) => self.authorities(key("ca_file"), file.clone(), Purpose::Server),
             None if tls.insecure_accept_any_certificate => {}
             None => {
                 if let Err(error) = client::system_roots() {
@@ -162,26 +184,54 @@ impl Inspection {
         Some(certificate)
     }
 
-    fn authorities(&mut self, key: String, path: PathBuf) {
+    fn authorities(&mut self, key: String, path: PathBuf, purpose: Purpose) {
         let named = Named { key, path };
         let Some(file) = self.read(&named) else { return };
-        match file.authorities() {
-            Err(error) => self.fault(named.key, &error),
-            // Public bundles have a few such CAs among many others.
-            Ok(certificates) => {
-                let kinds: Option<Vec<_>> = certificates.iter().map(weir_tls::unsupported_key).collect();
-                if let Some([kind, ..]) = kinds.as_deref() {
-                    let problem = format!(
-                        "`{}` cannot verify any peer: {kind} keys are not supported",
-                        file.path.display()
-                    );
-                    self.warn(
-                        &named,
-                        problem,
-                        "use a CA with an RSA, ECDSA P-256 or P-384, or Ed25519 key",
-                    );
-                }
-            }
+        let certificates = match file.authorities() {
+            Ok(certificates) => certificates,
+            Err(error) => return self.fault(named.key, &error),
+        };
+        let path = file.path.display();
+        // Public bundles have a few such CAs among many others.
+        let kinds: Option<Vec<_>> = certificates.iter().map(weir_tls::unsupported_key).collect();
+        if let Some([kind, ..]) = kinds.as_deref() {
+            let problem = format!("`{path}` cannot verify any peer: {kind} keys are not supported");
+            self.warn(
+                &named,
+                problem,
+                "use a CA with an RSA, ECDSA P-256 or P-384, or Ed25519 key",
+            );
+        }
+        let [now, soon] = [self.now, self.now + WARN_BEFORE].map(UnixTime::since_unix_epoch);
+        let [current, upcoming] =
+            [now, soon].map(|time| weir_tls::unusable_issuers(&certificates, purpose, time));
+        let upcoming = upcoming
+            .into_iter()
+            .filter(|text| !current.contains(text))
+            .collect();
+        let days = WARN_BEFORE.as_secs() / (24 * 3600);
+        for (when, unusable) in [
+            (String::new(), current),
+            (format!(" within {days} days"), upcoming),
+        ] {
+            let problem = match &unusable[..] {
+                [] => continue,
+                [only] => format!("in `{path}`{when}, {only}"),
+                [first, more @ ..] => format!("in `{path}`{when}, {first} (and {} more)", more.len()),
+            };
+            let remedy = "renew, reissue or remove the certificate; an issuer needs CA:TRUE, and a pinned certificate must be self-signed \
+                          and should have CA:FALSE";
+            self.warn(&named, problem, remedy);
+        }
+        if purpose == Purpose::Client
+            && self.uses_client_names
+            && let Some([issuer, other]) = weir_tls::overlapping_issuer(&certificates, now)
+        {
+            let problem = format!(
+                "in `{path}`, `{issuer}` can issue a certificate with the same `client_cert` name as a client of `{other}`"
+            );
+            let remedy = "list only CAs that you trust with every name, and require CA:FALSE in the self-signed certificates of clients";
+            self.warn(&named, problem, remedy);
         }
     }
 

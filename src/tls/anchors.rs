@@ -1,0 +1,166 @@
+//! Verifies a peer against trusted certificates.
+//!
+//! A trusted certificate has up to two roles. If it is self-signed, it is *pinned*: a peer may present exactly that certificate.
+//! If its constraints allow it, it is an *issuer*, at which a chain may end, as with `openssl verify -partial_chain`.
+
+use std::cell::Cell;
+
+use rustls::client::verify_server_name;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
+use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
+
+use crate::constraints::{Purpose, check_chain};
+use crate::explain::{of_webpki, rejection};
+use crate::fields::Fields;
+use crate::{direct, provider};
+
+/// The identity that a peer must prove.
+#[derive(Clone, Copy)]
+pub(crate) enum Role<'n> {
+    Server(&'n ServerName<'n>),
+    Client,
+}
+
+/// The origin of trusted certificates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    CaFile,
+    System,
+}
+
+/// The trusted certificates of one verifier.
+#[derive(Debug)]
+pub(crate) struct Anchors {
+    store: RootCertStore,
+    /// In the order of `store`.
+    anchors: Vec<Anchor>,
+    source: Source,
+}
+
+#[derive(Debug)]
+pub(crate) struct Anchor {
+    pub(crate) fields: Fields,
+    /// `None` for a system CA, which no peer may present. Each upstream has its own copy of those.
+    pub(crate) der: Option<CertificateDer<'static>>,
+}
+
+impl Role<'_> {
+    pub(crate) fn purpose(self) -> Purpose {
+        match self {
+            Self::Server(_) => Purpose::Server,
+            Self::Client => Purpose::Client,
+        }
+    }
+}
+
+impl Anchor {
+    pub(crate) fn pins(&self, leaf: &CertificateDer<'_>) -> bool {
+        self.fields.is_self_issued() && self.der.as_deref() == Some(&**leaf)
+    }
+}
+
+impl Anchors {
+    /// Skips malformed certificates, and fails if none is left.
+    pub(crate) fn new(certificates: &[CertificateDer<'_>], source: Source) -> Result<Self, Error> {
+        let (mut store, mut anchors) = (RootCertStore::empty(), Vec::new());
+        for der in certificates {
+            if let Some(fields) = Fields::read(der)
+                && store.add(der.clone()).is_ok()
+            {
+                let is_needed = source == Source::CaFile || fields.extensions.is_ca != Some(true);
+                let der = is_needed.then(|| der.clone().into_owned());
+                anchors.push(Anchor { fields, der });
+            }
+        }
+        if anchors.is_empty() {
+            return Err(rejection("no valid CA certificate found".to_owned()));
+        }
+        Ok(Self {
+            store,
+            anchors,
+            source,
+        })
+    }
+
+    pub(crate) fn subjects(&self) -> Vec<DistinguishedName> {
+        self.store.subjects()
+    }
+
+    pub(crate) fn verify(
+        &self,
+        leaf: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        role: Role<'_>,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let verified = self
+            .find_path(leaf, chain, role.purpose(), now)
+            .and_then(|()| match role {
+                Role::Server(name) => verify_server_name(&ParsedCertificate::try_from(leaf)?, name),
+                Role::Client => Ok(()),
+            });
+        match verified {
+            Err(error) if self.source == Source::CaFile => {
+                direct::reconsider(&self.anchors, leaf, role, now, error)
+            }
+            verified => verified,
+        }
+    }
+
+    /// Tries the paths that the web PKI allows until one also meets OpenSSL's constraints.
+    fn find_path(
+        &self,
+        leaf: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        purpose: Purpose,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let usage = match purpose {
+            Purpose::Server => KeyUsage::server_auth(),
+            Purpose::Client => KeyUsage::client_auth(),
+        };
+        let violation = Cell::new(None);
+        let check = |path: &VerifiedPath<'_>| {
+            self.check_path(leaf, path, purpose, now).map_err(|error| {
+                violation.set(Some(error));
+                webpki::Error::UnknownIssuer
+            })
+        };
+        let algorithms = provider().signature_verification_algorithms.all;
+        let parsed = EndEntityCert::try_from(leaf).map_err(of_webpki)?;
+        let path = parsed.verify_for_usage(
+            algorithms,
+            &self.store.roots,
+            chain,
+            now,
+            usage,
+            None,
+            Some(&check),
+        );
+        path.map(drop)
+            .map_err(|error| violation.take().unwrap_or_else(|| of_webpki(error)))
+    }
+
+    fn check_path(
+        &self,
+        leaf: &CertificateDer<'_>,
+        path: &VerifiedPath<'_>,
+        purpose: Purpose,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        // By address, because a renewed CA has the same name and key, and other constraints.
+        let mut anchors = self.store.roots.iter().zip(&self.anchors);
+        let found = anchors.find(|(root, _)| std::ptr::eq(*root, path.anchor()));
+        let (_, anchor) = found.ok_or(CertificateError::UnknownIssuer)?;
+        let read = |der: &[u8]| Fields::read(der).ok_or(CertificateError::BadEncoding);
+        let intermediates = path.intermediate_certificates().map(|ca| read(&ca.der()));
+        let intermediates = intermediates.collect::<Result<Vec<_>, _>>()?;
+        let issuers = match anchor.pins(leaf) {
+            true => Vec::new(),
+            false => intermediates.iter().chain([&anchor.fields]).collect(),
+        };
+        check_chain(&read(leaf)?, &issuers, purpose, now)
+    }
+}

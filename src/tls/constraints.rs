@@ -1,0 +1,218 @@
+//! The constraints that `openssl verify -purpose` applies to a chain. rustls applies only some, and none of a trust anchor
+//! except its name constraints.
+
+use rustls::pki_types::UnixTime;
+use rustls::{CertificateError, Error};
+use x509_cert::der::DateTime;
+use x509_cert::der::asn1::ObjectIdentifier as Oid;
+
+use crate::explain::rejection;
+use crate::fields::{DIRECTORY, DNS, EMAIL, Fields, Subtree};
+
+const COMMON_NAME: Oid = Oid::new_unwrap("2.5.4.3");
+const EMAIL_ADDRESS: Oid = Oid::new_unwrap("1.2.840.113549.1.9.1");
+
+const CLIENT_USAGES: &[Oid] = &[Oid::new_unwrap("1.3.6.1.5.5.7.3.2")];
+/// serverAuth, and the Server Gated Cryptography of Microsoft and Netscape.
+const SERVER_USAGES: &[Oid] = &[
+    Oid::new_unwrap("1.3.6.1.5.5.7.3.1"),
+    Oid::new_unwrap("1.3.6.1.4.1.311.10.3.3"),
+    Oid::new_unwrap("2.16.840.1.113730.4.1"),
+];
+
+/// Bits of keyUsage (RFC 5280 §4.2.1.3).
+const DIGITAL_SIGNATURE: u8 = 0x80;
+const KEY_ENCIPHERMENT: u8 = 0x20;
+const KEY_AGREEMENT: u8 = 0x08;
+pub(crate) const KEY_CERT_SIGN: u8 = 0x04;
+
+/// Bits of nsCertType.
+const SSL_CLIENT: u8 = 0x80;
+const SSL_SERVER: u8 = 0x40;
+const SSL_CA: u8 = 0x04;
+
+/// The kind of peer that a certificate is verified for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// A TLS server.
+    Server,
+    /// A TLS client.
+    Client,
+}
+
+/// Checks a chain whose signatures are valid. `issuers` ends with the trust anchor, and is empty for a pinned certificate.
+pub(crate) fn check_chain(
+    leaf: &Fields,
+    issuers: &[&Fields],
+    purpose: Purpose,
+    now: UnixTime,
+) -> Result<(), Error> {
+    check_leaf(leaf, purpose, now)?;
+    for (index, issuer) in issuers.iter().enumerate() {
+        // Self-issued certificates only replace the key of a CA (RFC 5280 §6.1).
+        let below: Vec<_> = issuers
+            .iter()
+            .take(index)
+            .filter(|ca| !ca.is_self_issued())
+            .collect();
+        let path_length_max = issuer.extensions.path_length_max;
+        let checked = check_issuer(issuer, purpose, now).and_then(|()| {
+            if path_length_max.is_some_and(|max| below.len() as u64 > max) {
+                return Err("the chain exceeds its path length constraint".to_owned());
+            }
+            let subtrees = issuer.extensions.name_constraints.as_deref();
+            let is_permitted = subtrees.is_none_or(|subtrees| {
+                let mut subjects = below.iter().map(|ca| **ca).chain([leaf]);
+                permits_common_names(subtrees, leaf)
+                    && subjects.all(|subject| permits_emails(subtrees, subject))
+            });
+            is_permitted
+                .then_some(())
+                .ok_or_else(|| "a subject violates its name constraints".to_owned())
+        });
+        checked.map_err(|reason| {
+            let name = issuer.name();
+            rejection(format!("`{name}` cannot issue the peer's certificate: {reason}"))
+        })?;
+    }
+    Ok(())
+}
+
+/// Returns the reason if `issuer` cannot issue any certificate for `purpose`.
+pub(crate) fn check_issuer(issuer: &Fields, purpose: Purpose, now: UnixTime) -> Result<(), String> {
+    let extensions = &issuer.extensions;
+    // rustls has already required basicConstraints of all issuers but the trust anchor.
+    let is_legacy_ca = issuer.is_version_1 && issuer.is_self_issued()
+        || extensions.key_usage.is_some()
+        || extensions.netscape_type.is_some_and(|bits| bits & SSL_CA != 0);
+    let mut subtrees = extensions.name_constraints.iter().flatten();
+    let reason = if !extensions.is_ca.unwrap_or(is_legacy_ca) {
+        "it is not marked as a CA (basicConstraints CA:TRUE)"
+    } else if !allows(extensions.key_usage, KEY_CERT_SIGN) {
+        "its keyUsage lacks keyCertSign"
+    } else if !has_extended_usage(issuer, purpose) {
+        match purpose {
+            Purpose::Server => "its extendedKeyUsage lacks serverAuth",
+            Purpose::Client => "its extendedKeyUsage lacks clientAuth",
+        }
+    } else if extensions.has_unsupported {
+        "it has an unsupported critical extension"
+    } else if subtrees.any(|subtree| subtree.form == DIRECTORY) {
+        // A limit of rustls.
+        "its directoryName constraints are not supported"
+    } else if now < *issuer.validity.start() {
+        return Err(format!(
+            "its validity starts on {}",
+            date(*issuer.validity.start())
+        ));
+    } else if now > *issuer.validity.end() {
+        return Err(format!("its validity ends on {}", date(*issuer.validity.end())));
+    } else {
+        return Ok(());
+    };
+    Err(reason.to_owned())
+}
+
+pub(crate) fn check_leaf(leaf: &Fields, purpose: Purpose, time: UnixTime) -> Result<(), CertificateError> {
+    let (not_before, not_after) = leaf.validity.clone().into_inner();
+    let (key_usages, netscape_type) = match purpose {
+        Purpose::Server => (DIGITAL_SIGNATURE | KEY_AGREEMENT | KEY_ENCIPHERMENT, SSL_SERVER),
+        Purpose::Client => (DIGITAL_SIGNATURE | KEY_AGREEMENT, SSL_CLIENT),
+    };
+    if time < not_before {
+        Err(CertificateError::NotValidYetContext { time, not_before })
+    } else if time > not_after {
+        Err(CertificateError::ExpiredContext { time, not_after })
+    } else if leaf.extensions.has_unsupported {
+        Err(CertificateError::UnhandledCriticalExtension)
+    } else if allows(leaf.extensions.key_usage, key_usages)
+        && allows(leaf.extensions.netscape_type, netscape_type)
+        && has_extended_usage(leaf, purpose)
+    {
+        Ok(())
+    } else {
+        Err(CertificateError::InvalidPurpose)
+    }
+}
+
+fn allows(bits: Option<u8>, any_of: u8) -> bool {
+    bits.is_none_or(|bits| bits & any_of != 0)
+}
+
+fn has_extended_usage(certificate: &Fields, purpose: Purpose) -> bool {
+    let any_of = match purpose {
+        Purpose::Server => SERVER_USAGES,
+        Purpose::Client => CLIENT_USAGES,
+    };
+    let usages = certificate.extensions.extended_key_usage.as_ref();
+    usages.is_none_or(|usages| {
+        any_of
+            .iter()
+            .any(|id| usages.iter().any(|usage| usage == id.as_bytes()))
+    })
+}
+
+fn date(time: UnixTime) -> String {
+    let date = DateTime::from_unix_duration(std::time::Duration::from_secs(time.as_secs()));
+    date.map(|date| date.to_string()).unwrap_or_default()
+}
+
+/// Without a DNS name among the alternative names, DNS constraints apply to common names that look like one.
+fn permits_common_names(subtrees: &[Subtree], leaf: &Fields) -> bool {
+    let is_label = |label: &[u8]| {
+        let is_valid = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
+        !label.is_empty() && !label.starts_with(b"-") && !label.ends_with(b"-") && label.iter().all(is_valid)
+    };
+    let is_host = |name: &[u8]| name.contains(&b'.') && name.split(|byte| *byte == b'.').all(is_label);
+    let is_within = |name: &[u8], base: &[u8]| {
+        without_suffix(name, base).is_some_and(|rest| {
+            base.is_empty() || base.starts_with(b".") || rest.is_empty() || rest.ends_with(b".")
+        })
+    };
+    leaf.extensions
+        .name_forms
+        .iter()
+        .flatten()
+        .any(|form| *form == DNS)
+        || leaf.attributes(COMMON_NAME).is_some_and(|names| {
+            names
+                .iter()
+                .all(|name| !is_host(name) || permits(subtrees, DNS, |base| is_within(name, base)))
+        })
+}
+
+/// Email constraints also apply to the addresses in a subject (RFC 5280 §4.2.1.10).
+fn permits_emails(subtrees: &[Subtree], certificate: &Fields) -> bool {
+    let is_within = |address: &[u8], base: &[u8]| {
+        let (mailbox, host) = match base.iter().rposition(|byte| *byte == b'@') {
+            Some(at) => base.split_at(at),
+            None => base.split_at(0),
+        };
+        without_suffix(address, host).is_some_and(|rest| match host.first() {
+            Some(b'@') => mailbox.is_empty() || rest == mailbox,
+            Some(b'.') => rest.contains(&b'@'),
+            _ => rest.ends_with(b"@"),
+        })
+    };
+    certificate.attributes(EMAIL_ADDRESS).is_some_and(|addresses| {
+        addresses
+            .iter()
+            .all(|address| permits(subtrees, EMAIL, |base| is_within(address, base)))
+    })
+}
+
+/// Whether a name is in no excluded subtree of its form, and in a permitted one if there are any.
+fn permits(subtrees: &[Subtree], form: u32, is_within: impl Fn(&[u8]) -> bool) -> bool {
+    let (permitted, excluded): (Vec<&Subtree>, Vec<&Subtree>) = subtrees
+        .iter()
+        .filter(|subtree| subtree.form == form)
+        .partition(|subtree| subtree.is_permitted);
+    let matches = |subtrees: &[&Subtree]| subtrees.iter().any(|subtree| is_within(&subtree.base));
+    (permitted.is_empty() || matches(&permitted)) && !matches(&excluded)
+}
+
+/// Ignores ASCII case.
+fn without_suffix<'n>(name: &'n [u8], suffix: &[u8]) -> Option<&'n [u8]> {
+    let (rest, end) = name.split_at(name.len().checked_sub(suffix.len())?);
+    end.eq_ignore_ascii_case(suffix).then_some(rest)
+}

@@ -1,0 +1,74 @@
+//! Finds the certificates of a CA file that trust less or more than an operator may expect.
+
+use rustls::pki_types::{CertificateDer, UnixTime};
+
+use crate::constraints::{KEY_CERT_SIGN, Purpose, check_issuer, check_leaf};
+use crate::fields::Fields;
+
+/// Describes each certificate that cannot issue at `now`, unless it is evidently meant to be pinned or has been replaced.
+#[must_use]
+pub fn unusable_issuers(certificates: &[CertificateDer<'_>], purpose: Purpose, now: UnixTime) -> Vec<String> {
+    let all: Vec<_> = certificates.iter().map(|der| Fields::read(der)).collect();
+    let issuers = all
+        .iter()
+        .flatten()
+        .filter(|ca| check_issuer(ca, purpose, now).is_ok());
+    let issuers: Vec<_> = issuers.map(|ca| &ca.subject).collect();
+    let describe = |(index, listed): (usize, &Option<Fields>)| {
+        let Some(listed) = listed else {
+            return Some(format!("certificate {} is malformed and is ignored", index + 1));
+        };
+        let reason = check_issuer(listed, purpose, now).err()?;
+        // Such a certificate is redundant next to its renewal or its issuer.
+        if issuers.contains(&&listed.subject) || is_end_entity(listed) && issuers.contains(&&listed.issuer) {
+            return None;
+        }
+        let is_pinned = listed.is_self_issued() && check_leaf(listed, purpose, now).is_ok();
+        let name = listed.name();
+        match (is_pinned, is_end_entity(listed)) {
+            (true, true) => None,
+            (true, false) => Some(format!("`{name}` verifies only itself: {reason}")),
+            (false, true) if listed.is_self_issued() => Some(format!(
+                "`{name}` verifies no peer: its dates or extensions do not allow this use"
+            )),
+            (false, _) => Some(format!("`{name}` verifies no peer: {reason}")),
+        }
+    };
+    all.iter().enumerate().filter_map(describe).collect()
+}
+
+/// Returns the subjects of an issuer and of an unrelated certificate whose client names it can issue too.
+///
+/// Name constraints do not prevent this, because a name can be any subject, and those on subjects are not supported.
+#[must_use]
+pub fn overlapping_issuer(certificates: &[CertificateDer<'_>], now: UnixTime) -> Option<[String; 2]> {
+    let all: Vec<_> = certificates
+        .iter()
+        .filter_map(|der| Some((der, Fields::read(der)?)))
+        .collect();
+    let is_issuer = |listed: &Fields| check_issuer(listed, Purpose::Client, now).is_ok();
+    let is_pinned =
+        |listed: &Fields| listed.is_self_issued() && check_leaf(listed, Purpose::Client, now).is_ok();
+    let issuers: Vec<_> = all.iter().filter(|(_, listed)| is_issuer(listed)).collect();
+    // An intermediate CA adds no name to those of its listed issuer.
+    let independent = all.iter().filter(|(_, listed)| {
+        let is_subordinate =
+            || !listed.is_self_issued() && issuers.iter().any(|(_, ca)| ca.subject == listed.issuer);
+        (is_issuer(listed) || is_pinned(listed)) && !is_subordinate()
+    });
+    let independent: Vec<_> = independent.collect();
+    let (der, issuer) = independent.iter().find(|(_, listed)| is_issuer(listed))?;
+    let key = |der: &CertificateDer<'_>| {
+        let anchor = webpki::anchor_from_trusted_cert(der).ok()?;
+        Some(anchor.subject_public_key_info.to_vec())
+    };
+    let (_, other) = independent.iter().find(|(other, _)| key(other) != key(der))?;
+    Some([issuer.name(), other.name()])
+}
+
+/// Whether nothing suggests that the certificate was meant to issue others.
+fn is_end_entity(certificate: &Fields) -> bool {
+    let extensions = &certificate.extensions;
+    let is_ca = extensions.is_ca.unwrap_or(extensions.name_forms.is_none());
+    !is_ca && extensions.key_usage.is_none_or(|bits| bits & KEY_CERT_SIGN == 0)
+}
