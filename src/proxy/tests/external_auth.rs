@@ -37,6 +37,18 @@ pub(super) fn gateway(app: &Upstream, service: SocketAddr, keys: &str, more: &st
 }
 
 #[tokio::test]
+async fn a_post_subrequest_is_not_repeated_after_a_408() {
+    let (app, (service, mut requests)) = (Upstream::mirror().await, service().await);
+    let gateway = gateway(&app, service.address, "method: POST", "");
+    for (reply, is_allowed) in [("200 OK", true), ("408 Timeout^Connection: close", false)] {
+        let request = format!("GET / HTTP/1.1\r\nHost: a\r\nX-Reply: {reply}\r\n\r\n");
+        assert_eq!(within(gateway.ask(&request)).await.status() == 200, is_allowed);
+        assert_eq!(std::iter::from_fn(|| requests.try_recv().ok()).count(), 1);
+    }
+    assert_eq!(service.connections(), 1);
+}
+
+#[tokio::test]
 async fn the_service_sees_the_original_request_without_its_body() {
     let (app, (service, mut requests)) = (Upstream::mirror().await, service().await);
     let gateway = gateway(&app, service.address, "timeout: 20s", "");

@@ -407,7 +407,11 @@ enum Deed {
     /// Says GOAWAY, and that it did not begin with it.
     Leave,
     /// Says GOAWAY, but began with it, and closes the connection.
-    Abandon,
+    Abandon(h2::Reason),
+    /// Closes the connection without a GOAWAY.
+    Close,
+    /// Responds with 408.
+    TimeOut,
 }
 
 /// Frames of HTTP/2 by hand: no server that is one lets itself be told to refuse what it has read.
@@ -470,8 +474,10 @@ async fn does(deeds: &'static [Deed]) -> (Upstream, Arc<AtomicUsize>) {
                         let last = u64::from(stream - 2) << 32;
                         send_frame(&mut peer, GO_AWAY, 0, 0, &last.to_be_bytes()).await;
                     }
-                    Deed::Abandon => {
-                        let last = u64::from(stream) << 32;
+                    Deed::Close => return,
+                    Deed::TimeOut => send_frame(&mut peer, HEADERS, 5, stream, b"\x08\x03408").await,
+                    Deed::Abandon(reason) => {
+                        let last = u64::from(stream) << 32 | u64::from(u32::from(reason));
                         send_frame(&mut peer, GO_AWAY, 0, 0, &last.to_be_bytes()).await;
                         return;
                     }
@@ -488,11 +494,27 @@ async fn a_post_is_sent_again_only_if_the_server_says_that_it_did_not_begin_with
     const REFUSE: Deed = Deed::Reset(h2::Reason::REFUSED_STREAM);
     // The status, how often the server read the request, and over how many connections.
     type Seen = (u16, usize, usize);
-    let table: [(&[Deed], &str, Seen); 10] = [
+    let table: [(&[Deed], &str, Seen); 14] = [
         (&[Deed::Echo, Deed::Leave], "", (200, 2, 2)),
         (&[Deed::Echo, Deed::Leave], "{tries: 1, on: []}", (200, 2, 2)),
         (&[Deed::Echo, Deed::Leave], "{body_bytes_max: 1}", (502, 1, 1)),
-        (&[Deed::Echo, Deed::Abandon], "", (502, 1, 1)),
+        (
+            &[Deed::Echo, Deed::Abandon(h2::Reason::NO_ERROR)],
+            "",
+            (502, 1, 1),
+        ),
+        (
+            &[Deed::Echo, Deed::Abandon(h2::Reason::INTERNAL_ERROR)],
+            "",
+            (502, 1, 1),
+        ),
+        (
+            &[Deed::Echo, Deed::Abandon(h2::Reason::REFUSED_STREAM)],
+            "",
+            (502, 1, 1),
+        ),
+        (&[Deed::Echo, Deed::Close], "", (502, 1, 1)),
+        (&[Deed::Echo, Deed::TimeOut], "", (408, 1, 1)),
         (&[Deed::Echo, REFUSE], "", (200, 2, 1)),
         (&[Deed::Echo, REFUSE], "{on: []}", (502, 1, 1)),
         (&[Deed::Echo, REFUSE, REFUSE, REFUSE], "{tries: 3}", (502, 3, 1)),

@@ -3,7 +3,6 @@
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
@@ -18,7 +17,7 @@ use super::pool::{Lease, Ticket};
 use super::silence::Heard;
 use super::state::UpstreamState;
 use super::target::Speaks;
-use super::wire::{Delivery, Wire};
+use super::wire::Wire;
 use crate::http1::Limits;
 
 /// Largest response head: four times what browsers accept of cookies per site.
@@ -35,10 +34,10 @@ pub(super) const RESPONSE_LIMITS: Limits = Limits {
 pub(super) type UpstreamStream = Stream<TlsStream<Wire>, Wire>;
 
 impl UpstreamStream {
-    pub(super) fn delivery(&self) -> &Arc<Delivery> {
+    pub(super) fn wire(&mut self) -> &mut Wire {
         match self {
-            Self::Plain(wire) => wire.delivery(),
-            Self::Tls(stream) => stream.get_ref().0.delivery(),
+            Self::Plain(wire) => wire,
+            Self::Tls(stream) => stream.get_mut().0,
         }
     }
 }

@@ -329,10 +329,12 @@ impl<'r> Tries<'r> {
         }
     }
 
-    /// Handles a response that the server sent before it received the request, which may be retried (RFC 9110 §15.5.9).
+    /// Handles a 408 that may be the timeout of an idle connection (RFC 9110 §15.5.9). An application that has processed the
+    /// request can send the same response.
     #[cold]
     fn after_idle_timeout(&mut self, answer: Answer, pool: &Rc<Pool>) -> Next {
-        if !self.is_fresh && self.restore() && self.replace_connection(pool) {
+        let is_safe = self.is_idempotent || answer.lease.is_undelivered();
+        if is_safe && !self.is_fresh && self.restore() && self.replace_connection(pool) {
             events::retrying(&self.journey, pool, &"idle connection timed out (408)");
             return Next::Continue(Duration::ZERO);
         }
@@ -478,8 +480,7 @@ impl<'r> Tries<'r> {
     }
 }
 
-/// Whether a response reports that the server timed out waiting for a request, and closes the connection. Without the close,
-/// it may come from an application that has started to process the request.
+/// Whether a response has the form in which servers report that they close an idle connection.
 fn is_idle_timeout(Answer { response, lease }: &Answer) -> bool {
     let waits_for_client = lease.request().is_some_and(Progress::waits_for_client);
     response.status() == StatusCode::REQUEST_TIMEOUT && says_close(response.headers()) && !waits_for_client

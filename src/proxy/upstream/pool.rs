@@ -528,15 +528,9 @@ impl Lease {
         self.request.as_deref()
     }
 
-    /// Whether the server has ended the connection before a byte of the request had come to it. Closes the connection.
+    /// Whether no byte of the request had reached the server when it responded or ended the connection.
     pub(super) fn is_undelivered(&self) -> bool {
-        match &self.connection {
-            Some(Connection::Http1(line)) => {
-                line.close();
-                line.is_undelivered()
-            }
-            _ => false,
-        }
+        matches!(&self.connection, Some(Connection::Http1(line)) if line.is_undelivered())
     }
 
     /// Notes that the server takes no further requests over this connection.

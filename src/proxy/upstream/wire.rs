@@ -1,13 +1,11 @@
-//! The bytes below HTTP and TLS to an upstream, and whether the last request has come there.
+//! The TCP connection to an upstream, and whether the last request has reached it.
 //!
-//! A server may end an idle connection while a request is on its way. Whether it had any of that request is told by what it
-//! says last: that acknowledges all bytes that had come by then (RFC 9293 §3.4). Where these are none, the request was never
-//! applied, and may be sent again whatever its method (RFC 9110 §9.2.2).
+//! A server may end an idle connection while a request is on its way. Its FIN or its 408 response acknowledges all bytes that
+//! had arrived by then (RFC 9293 §3.4). If these include none of the request, the server has not processed it, and it may be
+//! sent again whatever its method (RFC 9110 §9.2.2).
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -17,64 +15,43 @@ use crate::socket::Socket;
 /// A connection below HTTP and TLS.
 pub(super) struct Wire {
     socket: Socket,
-    delivery: Arc<Delivery>,
-}
-
-/// How far what is sent over a connection has come. Shared by the connection and those who send requests over it.
-pub(super) struct Delivery {
-    /// Bytes that this machine's kernel has taken.
-    written: AtomicU64,
-    /// Those of them that went before the last request.
-    before: AtomicU64,
-    /// Those that the server's kernel had taken at the end; more than there can be until then.
-    delivered: AtomicU64,
+    /// The bytes written since the last request began.
+    request_bytes: u64,
+    /// Whether a write has reported an end without a FIN. Reads then return zero bytes, as they do after a FIN.
+    is_aborted: bool,
 }
 
 impl Wire {
     pub(super) fn new(socket: Socket) -> Self {
-        let delivery = Delivery {
-            written: AtomicU64::new(0),
-            before: AtomicU64::new(0),
-            delivered: AtomicU64::new(u64::MAX),
-        };
         Self {
             socket,
-            delivery: Arc::new(delivery),
+            request_bytes: 0,
+            is_aborted: false,
         }
     }
 
-    pub(super) fn delivery(&self) -> &Arc<Delivery> {
-        &self.delivery
+    pub(super) fn begin_request(&mut self) {
+        self.request_bytes = 0;
     }
 
-    fn wrote(&self, polled: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        if let Poll::Ready(Ok(bytes)) = polled {
-            let written = &self.delivery.written;
-            written.store(written.load(Relaxed).wrapping_add(bytes as u64), Relaxed);
+    /// Whether the server has acknowledged no byte of the last request. That is conclusive only after a FIN or a response:
+    /// acknowledgments are delayed, and the kernel ignores the one in a reset.
+    pub(super) fn is_undelivered(&self) -> bool {
+        !self.is_aborted
+            && self
+                .socket
+                .untaken()
+                .is_some_and(|untaken| untaken >= self.request_bytes)
+    }
+
+    fn wrote(&mut self, polled: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        match &polled {
+            Poll::Ready(Ok(bytes)) => self.request_bytes = self.request_bytes.saturating_add(*bytes as u64),
+            // Linux reports a reset that follows a FIN as EPIPE.
+            Poll::Ready(Err(error)) => self.is_aborted |= error.kind() != io::ErrorKind::BrokenPipe,
+            Poll::Pending => {}
         }
         polled
-    }
-}
-
-impl Delivery {
-    /// A request is about to be sent.
-    pub(super) fn ask(&self) {
-        self.before.store(self.written.load(Relaxed), Relaxed);
-    }
-
-    /// Whether the connection is closed, and no byte of the last request had been acknowledged then. Says something only of
-    /// one that the server has ended.
-    pub(super) fn is_undelivered(&self) -> bool {
-        self.delivered.load(Relaxed) <= self.before.load(Relaxed)
-    }
-}
-
-impl Drop for Wire {
-    fn drop(&mut self) {
-        if let Some(untaken) = self.socket.untaken() {
-            let delivered = self.delivery.written.load(Relaxed).saturating_sub(untaken);
-            self.delivery.delivered.store(delivered, Relaxed);
-        }
     }
 }
 
@@ -129,31 +106,34 @@ mod tests {
         (Wire::new(Socket(client)), listener.accept().await.unwrap().0)
     }
 
-    /// Whether the server had nothing of a second request, which comes before or after it has closed.
-    async fn is_undelivered(closes_first: bool) -> bool {
+    /// Whether a second request counts as undelivered if the server ends the connection before or after reading its start.
+    async fn is_undelivered(closes_first: bool, resets: bool) -> bool {
         let (mut wire, mut server) = connected().await;
-        let delivery = Arc::clone(wire.delivery());
-        delivery.ask();
         wire.write_all(b"first").await.unwrap();
         server.read_exact(&mut [0; 5]).await.unwrap();
-        delivery.ask();
-        if closes_first {
-            drop(server);
-            wire.write_all(b"second").await.unwrap();
-        } else {
+        // After a prompt response, the server delays its acknowledgments.
+        server.write_all(b"ok").await.unwrap();
+        wire.read_exact(&mut [0; 2]).await.unwrap();
+        wire.begin_request();
+        if resets {
+            socket2::SockRef::from(&server)
+                .set_linger(Some(std::time::Duration::ZERO))
+                .unwrap();
+        }
+        if !closes_first {
             wire.write_all(b"second").await.unwrap();
             server.read_exact(&mut [0; 6]).await.unwrap();
-            drop(server);
         }
+        drop(server);
+        while wire.write_all(b"more").await.is_ok() {}
         assert_eq!(wire.read(&mut [0; 9]).await.unwrap(), 0);
-        assert!(!delivery.is_undelivered());
-        drop(wire);
-        delivery.is_undelivered()
+        wire.is_undelivered()
     }
 
     #[tokio::test]
-    async fn a_request_that_a_server_had_anything_of_is_told_from_one_that_came_after_its_end() {
-        assert!(is_undelivered(true).await);
-        assert!(!is_undelivered(false).await);
+    async fn a_request_is_undelivered_only_if_a_fin_preceded_it() {
+        assert!(is_undelivered(true, false).await);
+        assert!(!is_undelivered(false, false).await);
+        assert!(!is_undelivered(false, true).await);
     }
 }

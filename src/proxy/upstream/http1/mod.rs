@@ -116,9 +116,9 @@ impl Line {
         Some(FarEnd { unread, stream })
     }
 
-    /// Whether the connection is closed, and the server had not a byte of the last request then.
+    /// Whether the server has acknowledged no byte of the last request.
     pub(super) fn is_undelivered(&self) -> bool {
-        self.0.borrow().is_undelivered()
+        self.0.borrow_mut().is_undelivered()
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
 use http::{Response, Version};
@@ -11,7 +10,6 @@ use tokio::task::JoinHandle;
 
 use super::super::connect::UpstreamStream;
 use super::super::pool::Open;
-use super::super::wire::Delivery;
 use crate::headers::says_close;
 use crate::http1::{BodyReader, HeadScanner, Unread, Unsent};
 
@@ -23,7 +21,6 @@ pub(super) struct Wires {
     /// `None` once it is closed.
     opened: Option<Opened>,
     pub(super) heads: HeadScanner,
-    delivery: Arc<Delivery>,
     /// What the server has said, and nobody has taken.
     pub(super) unread: Unread,
     /// What the server is to get.
@@ -39,11 +36,9 @@ pub(super) struct Wires {
 
 impl Wires {
     pub(super) fn new(stream: UpstreamStream, open: Option<Open>) -> Self {
-        let delivery = Arc::clone(stream.delivery());
         Self {
             opened: Some((stream, open)),
             heads: HeadScanner::for_responses(),
-            delivery,
             unread: Unread::for_responses(),
             unsent: Unsent::default(),
             uploading: None,
@@ -54,8 +49,10 @@ impl Wires {
     }
 
     /// A request is about to be sent.
-    pub(super) fn ask(&self) {
-        self.delivery.ask();
+    pub(super) fn ask(&mut self) {
+        if let Some((stream, _)) = &mut self.opened {
+            stream.wire().begin_request();
+        }
     }
 
     /// The head of the response has come.
@@ -133,9 +130,11 @@ impl Wires {
         self.opened.take()
     }
 
-    /// Whether the connection is closed, and the server had not a byte of the last request then.
-    pub(super) fn is_undelivered(&self) -> bool {
-        self.delivery.is_undelivered()
+    /// Whether the server has acknowledged no byte of the last request.
+    pub(super) fn is_undelivered(&mut self) -> bool {
+        self.opened
+            .as_mut()
+            .is_some_and(|(stream, _)| stream.wire().is_undelivered())
     }
 }
 
