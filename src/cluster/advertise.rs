@@ -71,7 +71,7 @@ async fn peers(config: &Config) -> Vec<SocketAddr> {
     }
     while let Some(done) = lookups.join_next().await {
         if let Ok((_, Ok(found))) = done {
-            return found;
+            return found.addresses;
         }
     }
     Vec::new()

@@ -53,6 +53,7 @@ pub async fn look_up_targets(
     _resolver: &Resolver,
     _name: &str,
     _records_max: usize,
+    _known: &[Target],
 ) -> Result<Option<Targets>, Unresolved> {
     Ok(None)
 }

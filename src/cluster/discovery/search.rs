@@ -9,6 +9,7 @@ use rand::Rng;
 
 use weir_io::resolver::{Guise, Unresolved};
 
+use super::names::Peers;
 use super::status::{DiscoveryStatus, NameStatus};
 
 /// First and longest pause while no peer is known.
@@ -192,7 +193,7 @@ impl Search {
     pub(super) fn handle_answer(
         &mut self,
         index: usize,
-        answer: Result<Vec<SocketAddr>, Unresolved>,
+        answer: Result<Peers, Unresolved>,
         now: Duration,
         rng: &mut impl Rng,
     ) {
@@ -200,20 +201,20 @@ impl Search {
             return;
         };
         let outcome = match answer {
-            Ok(addresses) if !addresses.is_empty() => {
+            Ok(Peers { addresses, failed }) if !addresses.is_empty() => {
                 let mut addresses: Vec<_> = addresses.into_iter().map(canonical).collect();
                 addresses.sort_unstable();
                 addresses.dedup();
                 addresses.truncate(ADDRESSES_MAX);
-                let is_alone = addresses.iter().all(|address| self.own.contains(address));
+                let is_alone = failed.is_none() && addresses.iter().all(|address| self.own.contains(address));
                 place.alone_answers = if is_alone {
                     place.alone_answers.saturating_add(1)
                 } else {
                     0
                 };
                 place.addresses = addresses;
-                place.error = None;
-                0
+                place.error = failed.map(Unresolved::Failed);
+                if place.error.is_some() { 2 } else { 0 }
             }
             Ok(_) | Err(Unresolved::Nothing) => {
                 place.alone_answers = 0;

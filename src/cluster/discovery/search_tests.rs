@@ -33,7 +33,7 @@ fn answered(
     .find_map(|(now, question)| Some((now, question?)))
     .unwrap();
     assert_eq!(search.poll_question(), None);
-    search.handle_answer(question.index, answer, now, rng);
+    search.handle_answer(question.index, answer.map(Peers::from), now, rng);
     calls(search)
 }
 
@@ -47,6 +47,23 @@ fn every_stranger_is_called_and_neither_this_node_nor_live_peers() {
     let shown = vec![at(1), at(2), at(3), mapped, at(4), at(5)];
     assert_eq!(answered(&mut search, Ok(shown), &mut rng), [at(3), at(4), at(9)]);
     assert_eq!(search.status().addresses, 6);
+}
+
+#[test]
+fn an_incomplete_answer_never_shows_that_a_node_is_alone() {
+    let mut rng = StdRng::seed_from_u64(1);
+    for failed in [None, Some("SERVFAIL".to_owned())] {
+        let mut search = Search::new(&[], &service(), at(1));
+        for _ in 0..ALONE_ANSWERS {
+            let peers = Peers {
+                addresses: vec![at(1)],
+                failed: failed.clone(),
+            };
+            search.handle_answer(0, Ok(peers), SECOND, &mut rng);
+        }
+        assert_eq!(search.status().shows_nobody_else, failed.is_none());
+        assert_eq!(search.status().names[0].error, failed);
+    }
 }
 
 #[test]
@@ -294,7 +311,7 @@ impl Town {
         for (_, node, index, answer) in arrived {
             self.nodes[node]
                 .search
-                .handle_answer(index, answer, now, &mut self.rng);
+                .handle_answer(index, answer.map(Peers::from), now, &mut self.rng);
         }
         for node in 0..self.nodes.len() {
             if self.nodes[node].boots > now {
@@ -421,7 +438,7 @@ fn the_second_question_is_another_one_to_a_cache() {
     let mut ask = |now| {
         search.handle_timeout(now, &mut rng);
         let question = search.poll_question().unwrap();
-        search.handle_answer(question.index, Ok(vec![at(1)]), now, &mut rng);
+        search.handle_answer(question.index, Ok(vec![at(1)].into()), now, &mut rng);
         question.guise
     };
     assert_ne!(ask(Duration::ZERO), ask(SECOND));

@@ -64,17 +64,21 @@ pub enum Unresolved {
 /// The servers of a service.
 #[derive(Debug)]
 pub struct Targets {
-    /// At least one.
+    /// Empty if no target has an address or, without `failed`, if the service is declared unavailable (the target `.`).
     pub targets: Vec<Target>,
-    /// The time to live.
+    /// The shortest time to live of the records and their addresses.
     pub ttl: Duration,
+    /// Set if the lookup of a target failed or was empty, so that its previous addresses were kept.
+    pub failed: Option<Unresolved>,
 }
 
-/// One address of the target of an SRV record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// One SRV record.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
-    /// With the record's port.
-    pub address: SocketAddr,
+    /// In lowercase.
+    pub host: String,
+    /// At least one, with the record's port.
+    pub addresses: Vec<SocketAddr>,
     /// Lower values are preferred.
     pub priority: u16,
     /// The relative share among targets of the same priority.

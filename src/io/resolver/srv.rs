@@ -1,13 +1,17 @@
 //! Finds the servers of a service in its SRV records (RFC 2782).
 
+use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use hickory_resolver::proto::rr::{RData, RecordType};
 use tokio::task::JoinSet;
 
 use super::{Resolver, Target, Targets, Unresolved, look_up, remaining_ttl};
 
-/// Resolves up to `records_max` SRV records of `name`. `None` if it has no record with an address, or is in `/etc/hosts`.
+/// Resolves up to `records_max` SRV records of `name`. `None` if it has none, or is in `/etc/hosts`.
+///
+/// If the lookup of a target fails or is empty, its addresses in `known` are kept.
 ///
 /// # Errors
 /// No name server gave a definite answer.
@@ -15,6 +19,7 @@ pub async fn look_up_targets(
     resolver: &Resolver,
     name: &str,
     records_max: usize,
+    known: &[Target],
 ) -> Result<Option<Targets>, Unresolved> {
     if resolver.fixed_addresses(name).is_some() {
         return Ok(None);
@@ -27,35 +32,81 @@ pub async fn look_up_targets(
         Err(Unresolved::Nothing) => return Ok(None),
         Err(error) => return Err(error),
     };
-    let ttl = remaining_ttl(&found);
     let records = found.answers().iter().filter_map(|record| match &record.data {
-        // The root means that the service is not offered.
-        RData::SRV(srv) if !srv.target.is_root() => Some(srv),
+        RData::SRV(srv) => Some(srv),
         _ => None,
     });
+    if records.clone().next().is_none() {
+        return Ok(None);
+    }
+    let known: HashMap<_, _> = known
+        .iter()
+        .map(|target| (&target.host, &target.addresses))
+        .collect();
     let mut lookups = JoinSet::new();
-    for srv in records.take(records_max) {
-        let (resolver, host) = (resolver.clone(), srv.target.to_string());
+    for srv in records.filter(|srv| !srv.target.is_root()).take(records_max) {
+        let (resolver, host) = (resolver.clone(), srv.target.to_lowercase().to_string());
         let additional = found
             .additionals()
             .iter()
             .filter(|record| record.name == srv.target);
         let additional = || additional.filter_map(|record| record.data.ip_addr()).collect();
-        let mut addresses: Vec<IpAddr> = resolver.fixed_addresses(&host).unwrap_or_else(additional);
+        let given: Vec<IpAddr> = resolver.fixed_addresses(&host).unwrap_or_else(additional);
+        let known = known
+            .get(&host)
+            .into_iter()
+            .copied()
+            .flatten()
+            .map(SocketAddr::ip)
+            .collect();
         let (port, priority, weight) = (srv.port, srv.priority, srv.weight);
         lookups.spawn(async move {
-            if addresses.is_empty()
-                && let Ok(found) = look_up(&resolver, &host, &[]).await
-            {
-                addresses = found.addresses;
-            }
-            addresses.into_iter().map(move |ip| Target {
-                address: SocketAddr::new(ip, port),
-                priority,
-                weight,
-            })
+            let (addresses, ttl, failed) = match given.is_empty() {
+                true => look_up_or_keep(&resolver, &host, known).await,
+                false => (given, Duration::MAX, None),
+            };
+            let addresses = addresses
+                .into_iter()
+                .map(|ip| SocketAddr::new(ip, port))
+                .collect();
+            (
+                Target {
+                    host,
+                    addresses,
+                    priority,
+                    weight,
+                },
+                ttl,
+                failed,
+            )
         });
     }
-    let targets: Vec<_> = lookups.join_all().await.into_iter().flatten().collect();
-    Ok((!targets.is_empty()).then_some(Targets { targets, ttl }))
+    let mut all = Targets {
+        targets: Vec::new(),
+        ttl: remaining_ttl(&found),
+        failed: None,
+    };
+    for (target, ttl, failed) in lookups.join_all().await {
+        all.ttl = all.ttl.min(ttl);
+        if !matches!(all.failed, Some(Unresolved::Failed(_))) {
+            all.failed = failed.or(all.failed);
+        }
+        all.targets
+            .extend((!target.addresses.is_empty()).then_some(target));
+    }
+    Ok(Some(all))
+}
+
+/// Returns the addresses of `host`, their time to live, and the reason if some are from `known`.
+async fn look_up_or_keep(
+    resolver: &Resolver,
+    host: &str,
+    known: Vec<IpAddr>,
+) -> (Vec<IpAddr>, Duration, Option<Unresolved>) {
+    let failure = |error| Unresolved::Failed(format!("SRV target `{host}`: {error}"));
+    match look_up(resolver, host, &known).await {
+        Ok(found) => (found.addresses, found.ttl, found.failed.map(failure)),
+        Err(Unresolved::Failed(error)) => (known, Duration::MAX, Some(failure(error))),
+        Err(Unresolved::Nothing) => (known, Duration::MAX, Some(Unresolved::Nothing)),
+    }
 }

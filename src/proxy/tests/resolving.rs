@@ -270,3 +270,107 @@ async fn where_that_is_wished_the_records_of_a_service_say_at_which_port_its_ser
     })
     .await;
 }
+
+/// The SRV records of `app.test` as port and target, and the addresses of the targets `a` and `b`. `None` is SERVFAIL.
+type Zone = (Option<Vec<(u16, &'static str)>>, [Records; 2]);
+
+/// Returns the name server, and its number of SRV queries. `app.test` itself has the address 127.0.0.9.
+async fn zone_server(zone: Arc<Mutex<Zone>>) -> (SocketAddr, Arc<AtomicUsize>) {
+    const SRV: u8 = 33;
+    let queries = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&queries);
+    let server = answering(move |query| {
+        let (records, targets) = zone.lock().unwrap().clone();
+        if record_type(query) != SRV {
+            let addresses = match &query[12..14] {
+                b"\x01a" => targets[0].clone(),
+                b"\x01b" => targets[1].clone(),
+                _ => [ips(&["127.0.0.9"]), ips(&[])],
+            };
+            return Some(answer(query, &addresses, 0));
+        }
+        counter.fetch_add(1, SeqCst);
+        let (code, records) = (
+            if records.is_some() { 0x80 } else { 0x82 },
+            records.unwrap_or_default(),
+        );
+        let mut answer = query[..2].to_vec();
+        answer.extend([0x81, code, 0, 1, 0, records.len() as u8, 0, 0, 0, 0]);
+        answer.extend(&query[12..at_type(query) + 3]);
+        for (port, target) in records {
+            let name = if target == "." {
+                "\0".to_owned()
+            } else {
+                format!("\x01{target}\x04test\0")
+            };
+            answer.extend([
+                0xc0,
+                12,
+                0,
+                SRV,
+                0,
+                1,
+                0,
+                0,
+                0,
+                0,
+                0,
+                6 + name.len() as u8,
+                0,
+                0,
+                0,
+                1,
+            ]);
+            answer.extend(port.to_be_bytes());
+            answer.extend(name.bytes());
+        }
+        Some(answer)
+    });
+    (server.await, queries)
+}
+
+#[tokio::test]
+async fn srv_targets_keep_their_addresses_while_their_lookups_fail() {
+    let v4 = |address| [ips(&[address]), ips(&[])];
+    let (failing, empty) = (|| [None, None], || [ips(&[]), ips(&[])]);
+    let both = || Some(vec![(81, "a"), (82, "b")]);
+    let steps: [(Zone, &[&str]); 12] = [
+        ((both(), [failing(), failing()]), &[]),
+        ((None, [failing(), failing()]), &[]),
+        (
+            (both(), [v4("127.0.0.1"), v4("127.0.0.2")]),
+            &["127.0.0.1", "127.0.0.2"],
+        ),
+        (
+            (both(), [failing(), v4("127.0.0.3")]),
+            &["127.0.0.1", "127.0.0.3"],
+        ),
+        ((both(), [empty(), failing()]), &["127.0.0.1", "127.0.0.3"]),
+        ((None, [empty(), empty()]), &["127.0.0.1", "127.0.0.3"]),
+        (
+            (both(), [[None, ips(&["::1"])], failing()]),
+            &["127.0.0.1", "127.0.0.3", "::1"],
+        ),
+        ((Some(vec![(82, "b")]), [failing(), failing()]), &["127.0.0.3"]),
+        ((Some(vec![(81, "a")]), [failing(), failing()]), &["127.0.0.3"]),
+        (
+            (both(), [v4("127.0.0.1"), v4("127.0.0.1")]),
+            &["127.0.0.1:81", "127.0.0.1:82"],
+        ),
+        ((Some(vec![(0, ".")]), [empty(), empty()]), &[]),
+        ((Some(Vec::new()), [empty(), empty()]), &["127.0.0.9"]),
+    ];
+    let zone = Arc::new(Mutex::new(steps[0].0.clone()));
+    let (dns, queries) = zone_server(Arc::clone(&zone)).await;
+    let gateway = start(&format!(
+        "dns: {{servers: ['{dns}'], ttl_min: 100ms, ttl_max: 100ms, srv: true}}\n\
+         upstreams: [{{name: up, targets: ['http://app.test']}}]\n"
+    ));
+    for (index, (next, expected)) in steps.into_iter().enumerate() {
+        *zone.lock().unwrap() = next;
+        // A lookup sends up to two SRV queries, so one has begun and ended before the fourth.
+        let before = queries.load(SeqCst);
+        eventually("it is looked up", async || queries.load(SeqCst) >= before + 4).await;
+        assert_eq!(addresses(&gateway), expected, "step {index}");
+    }
+}

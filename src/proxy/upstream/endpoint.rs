@@ -30,6 +30,8 @@ impl Endpoint {
         let name = match &config.service {
             Some(service) => format!("{service} ({address})"),
             None if config.host.parse::<IpAddr>().is_ok() => address.to_string(),
+            // Names must differ, because they are the keys of metrics and of the hash ring.
+            None if resolved.shares_ip => format!("{}:{} ({address})", config.host, config.port),
             None => format!("{}:{} ({})", config.host, config.port, address.ip()),
         };
         Self {

@@ -3,7 +3,7 @@
 //! What a name server last said stays in force when it fails, or says that there is nothing: an upstream that
 //! worked is rather kept than given up for a mistake in DNS. So it is for the IPv4 and the IPv6 addresses of a name,
 //! each by itself: when one of both lookups fails, its addresses stay. They go when the name server says that the
-//! name has others only.
+//! name has others only. The targets of SRV records follow the same rules.
 
 #![expect(clippy::disallowed_methods, reason = "a shell: answers age by a real clock")]
 
@@ -19,7 +19,7 @@ use rand::{Rng as _, RngCore, SeedableRng};
 use super::address::{self, Address};
 use super::endpoints::ADDRESSES_MAX;
 use super::state::UpstreamState;
-use weir_io::resolver::{NameServers, Targets, look_up, look_up_targets};
+use weir_io::resolver::{NameServers, Target, look_up, look_up_targets};
 use weir_io::sockets::is_routable;
 use weir_settings::config::{DnsConfig, UpstreamConfig};
 
@@ -82,33 +82,51 @@ pub(super) async fn keep_up(
     let mut rng = SmallRng::from_os_rng();
     let port = state.config.targets[target].port;
     let mut known = Vec::new();
-    // SRV records say where its servers are.
-    let mut has_targets = false;
+    // Set while SRV records define the endpoints.
+    let mut targets: Option<Vec<Target>> = None;
     loop {
         let resolver = servers.borrow_mut().resolver();
-        if dns.srv {
-            let pause = match look_up_targets(&resolver, &name, ADDRESSES_MAX).await {
-                Ok(Some(Targets { targets, ttl })) => {
-                    has_targets = true;
-                    update(&state, target, &name, address::of_srv(&targets));
-                    Some(schedule.after_answer(ttl))
-                }
-                // Without an answer they stay: the name's addresses at the target's port would be others.
-                Err(_) if has_targets => Some(schedule.after_failure(&mut rng)),
-                Ok(None) | Err(_) => None,
-            };
-            if let Some(pause) = pause {
-                tokio::time::sleep(pause).await;
-                continue;
+        let service = match dns.srv {
+            true => {
+                look_up_targets(
+                    &resolver,
+                    &name,
+                    ADDRESSES_MAX,
+                    targets.as_deref().unwrap_or_default(),
+                )
+                .await
             }
-            has_targets = false;
-        }
-        let found = look_up(&resolver, &name, &known).await;
-        let failed = match &found {
-            Ok(found) => found.failed.clone(),
-            Err(error) => Some(error.to_string()),
+            false => Ok(None),
         };
-        if let Some(error) = failed.filter(|_| schedule.failures == 0) {
+        // The new addresses with their TTL, and the reason if there are none or some are old.
+        let (found, failed) = match service {
+            Ok(Some(found)) if found.targets.is_empty() && found.failed.is_some() => {
+                targets.get_or_insert_default();
+                (None, found.failed.map(|error| error.to_string()))
+            }
+            Ok(Some(found)) => {
+                let addresses = address::of_srv(targets.insert(found.targets), is_routable);
+                (
+                    Some((addresses, found.ttl)),
+                    found.failed.map(|error| error.to_string()),
+                )
+            }
+            // The name's own addresses at the configured port may belong to another service.
+            Err(error) if targets.is_some() => (None, Some(error.to_string())),
+            // Some name servers never answer SRV queries, so a name without known records falls back (RFC 2782, "Usage rules").
+            absent => match look_up(&resolver, &name, &known).await {
+                Ok(found) => {
+                    (known, targets) = (found.addresses, None);
+                    let address = |ip: &IpAddr| Address::new(SocketAddr::new(*ip, port), 0, is_routable);
+                    let failed = found
+                        .failed
+                        .or(absent.err().map(|error| format!("SRV query: {error}")));
+                    (Some((known.iter().map(address).collect(), found.ttl)), failed)
+                }
+                Err(error) => (None, Some(error.to_string())),
+            },
+        };
+        if let Some(error) = failed.as_deref().filter(|_| schedule.failures == 0) {
             weir_io::log::warn!(
                 upstream = state.config.name,
                 name,
@@ -117,16 +135,14 @@ pub(super) async fn keep_up(
             );
         }
         let pause = match found {
-            Ok(found) => {
-                let addresses = found.addresses.iter().map(|ip| SocketAddr::new(*ip, port).into());
-                update(&state, target, &name, addresses.collect());
-                known = found.addresses;
-                match found.failed {
-                    None => schedule.after_answer(found.ttl),
-                    Some(_) => schedule.after_part(found.ttl, &mut rng),
+            Some((addresses, ttl)) => {
+                update(&state, target, &name, &addresses);
+                match failed {
+                    None => schedule.after_answer(ttl),
+                    Some(_) => schedule.after_part(ttl, &mut rng),
                 }
             }
-            Err(_) => {
+            None => {
                 state.change(|endpoints| endpoints.unresolved(target));
                 schedule.after_failure(&mut rng)
             }
@@ -136,12 +152,8 @@ pub(super) async fn keep_up(
 }
 
 /// Replaces the addresses of `target`, and logs a change.
-fn update(state: &UpstreamState, target: usize, name: &str, mut addresses: Vec<Address>) {
-    let unroutable = addresses
-        .iter_mut()
-        .filter(|address| !is_routable(address.socket));
-    unroutable.for_each(Address::demote);
-    if state.change(|endpoints| endpoints.resolved(target, &addresses, Instant::now())) {
+fn update(state: &UpstreamState, target: usize, name: &str, addresses: &[Address]) {
+    if state.change(|endpoints| endpoints.resolved(target, addresses, Instant::now())) {
         let addresses: Vec<_> = addresses.iter().map(|address| address.socket).collect();
         weir_io::log::info!(
             upstream = state.config.name,

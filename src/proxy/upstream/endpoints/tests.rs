@@ -145,8 +145,7 @@ fn a_standby_is_used_only_while_all_endpoints_before_it_are_out() {
 
 #[test]
 fn an_unroutable_address_never_replaces_a_routable_one() {
-    let mut unroutable = Address::from(ips(&["::2"])[0]);
-    unroutable.demote();
+    let unroutable = Address::new(ips(&["::2"])[0], 0, |_| false);
     let (mut endpoints, now) = (ranked(&[0, unroutable.priority], ""), Instant::now());
     endpoints.eject(&nth(&endpoints, 0), now);
     assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).of, [20, 0]);
