@@ -168,9 +168,30 @@ fn the_restrictions_of_all_routes_cannot_be_lifted_by_an_empty_value() {
         ("routes[].ip_restriction", json!({"deny": []})),
     ] {
         let mut document = every_section();
+        put(
+            &mut document,
+            "all_routes.ip_restriction",
+            json!({"allow": ["10.0.0.0/8"]}),
+        );
         let place = put(&mut document, path, value);
         let errors = super::tests::read(&document).unwrap_err().to_string();
         assert!(errors.contains(&place), "{errors}");
+    }
+}
+
+#[test]
+fn an_empty_denylist_that_replaces_no_restriction_is_a_warning() {
+    for parent in ["routes[]", "all_routes"] {
+        for deny in [json!([]), Value::Null] {
+            let mut document = every_section();
+            put(&mut document, "all_routes.ip_restriction", json!("off"));
+            let path = format!("{parent}.ip_restriction");
+            let place = put(&mut document, &path, json!({"deny": deny, "status": 404}));
+            assert!(warns_at(&document, &format!("{place}.deny")), "{place}: {deny}");
+            let config = super::tests::read(&document).unwrap();
+            put(&mut document, &path, json!("off"));
+            assert_eq!(config, super::tests::read(&document).unwrap());
+        }
     }
 }
 

@@ -35,7 +35,7 @@ fn visit(node: &Node, values: Values, path: &str, warnings: &mut Warnings<'_>) {
                     );
                 } else if !entry.node.is_empty() {
                     visit(&entry.node, values, &path, warnings);
-                } else if let Some(effect) = effect_of_empty(&path) {
+                } else if let Some(effect) = effect_of_empty(&path, node) {
                     let remedy = "add an entry, or remove the key if that is intended";
                     warnings.add(&path, format!("is empty, so {effect}"), remedy);
                 }
@@ -44,8 +44,8 @@ fn visit(node: &Node, values: Values, path: &str, warnings: &mut Warnings<'_>) {
     }
 }
 
-/// These are valid because `/v1/config` and `weir check --json` print them.
-fn effect_of_empty(path: &str) -> Option<&'static str> {
+/// These are valid because `/v1/config` and `weir check --json` print them, or because they lift no restriction.
+fn effect_of_empty(path: &str, section: &Node) -> Option<&'static str> {
     let (parent, key) = path.rsplit_once('.')?;
     let is_match = parent.starts_with("routes[") && parent.ends_with(']');
     match key {
@@ -53,6 +53,9 @@ fn effect_of_empty(path: &str) -> Option<&'static str> {
         "methods" if is_match => Some("the route matches all methods"),
         "headers" | "query" if is_match => Some("the route has no such condition"),
         "allow" if parent.ends_with("ip_restriction") => Some("all addresses outside `deny` are admitted"),
+        "deny" if parent.ends_with("ip_restriction") && section.get("allow").is_none() => {
+            Some("all addresses are admitted")
+        }
         "copy_headers" => Some("upstreams receive the client's own identity headers"),
         "source_ranges" => Some("the load balancer admits all addresses"),
         _ => None,

@@ -43,7 +43,9 @@ impl Reader<'_> {
             SessionCookie::read(section)
         });
         let cors = self.unless_off(section, "cors", Self::cors);
-        let restriction = self.unless_off(section, "ip_restriction", Self::ip_restriction);
+        let restriction = self.unless_off(section, "ip_restriction", |reader, section| {
+            reader.ip_restriction(section, otherwise.ip_restriction.as_ref())
+        });
         let correlation_id = self.unless_off(section, "correlation_id", Self::correlation_id);
         let user_agents = self.unless_off(section, "user_agents", Self::user_agents);
         let bytes_max = section.find(&keys::BODY_BYTES_MAX);
@@ -124,7 +126,12 @@ impl Reader<'_> {
         Origins::These(these)
     }
 
-    fn ip_restriction(self, section: &mut Section<'_>) -> Option<IpRestriction> {
+    /// Returns `None` for an empty denylist. `inherited` is the restriction of `all_routes`, which this one replaces.
+    fn ip_restriction(
+        self,
+        section: &mut Section<'_>,
+        inherited: Option<&IpRestriction>,
+    ) -> Option<IpRestriction> {
         // `/v1/config` prints a denylist with all four keys and `allow: []`. That form is valid with a warning.
         let is_printed_denylist = section.peek("deny").is_some_and(|deny| !deny.is_empty())
             && section
@@ -138,11 +145,10 @@ impl Reader<'_> {
                 "add a CIDR range, or remove the key to admit all addresses; `deny: [0.0.0.0/0, \"::/0\"]` admits none",
             );
         }
-        // It would replace the restriction of `all_routes` with none.
-        if !section.has("allow") {
+        if inherited.is_some() && !section.has("allow") {
             section.reject_empty(
                 "deny",
-                "add a CIDR range, or use `allow: [0.0.0.0/0, \"::/0\"]` to admit all addresses",
+                "add a CIDR range, or set `ip_restriction: off` to lift the restriction of `all_routes`",
             );
         }
         let allow = section.values("allow", network).map(values).unwrap_or_default();
@@ -152,7 +158,8 @@ impl Reader<'_> {
             self.report
                 .wrong(&section.at, "the IP restriction is empty", remedy);
         }
-        Some(IpRestriction {
+        let restricts = !(allow.is_empty() && deny.is_empty());
+        restricts.then_some(IpRestriction {
             allow,
             deny,
             status: section.value_or("status", error_status, StatusCode::FORBIDDEN),
