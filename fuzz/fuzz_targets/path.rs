@@ -32,14 +32,19 @@ fuzz_target!(|path: &str| {
     }
 });
 
-/// Of a path whose form is `normal`, that which is counted is the same but for slashes that are no longer encoded.
+/// Of a path whose form is `normal`, that which is counted is the same but for parameters, and slashes that are no longer encoded.
 fn assert_checked(path: &str, normal: &str) {
     let separated = normal.replace("%2F", "/").replace("%5C", "/");
     match RequestPath::try_new(path, EscapedSlashes::Check) {
         Ok(checked) => {
             assert_eq!(&**checked.normal(), normal);
             assert_normal(checked.counted());
-            assert_eq!(decoded(checked.counted()), resolved(&separated));
+            let delimited = separated.replace("%3B", ";");
+            let names = delimited
+                .split('/')
+                .filter_map(|segment| segment.split(';').next());
+            let stripped = names.collect::<Vec<_>>().join("/");
+            assert_eq!(decoded(checked.counted()), resolved(&stripped));
             assert!(
                 !separated
                     .split('/')

@@ -2,9 +2,10 @@
 //!
 //! One string is matched by routes and counted by limits, so that no spelling of a path gets past a route or a counter.
 //! Promises that normalising is idempotent, never makes a path longer, and copies nothing that is normal already.
-//! Upstreams get the path as it was [`Written`], which has the same normal form. Encoded slashes can have two meanings, which
-//! [`RequestPath`] tells apart.
+//! Upstreams get the path as it was [`Written`], which has the same normal form. Encoded slashes and parameters can have two
+//! meanings, which [`RequestPath`] tells apart.
 
+mod parameters;
 mod requested;
 mod written;
 
@@ -13,6 +14,8 @@ use std::borrow::Cow;
 use http::uri::PathAndQuery;
 use thiserror::Error;
 
+use parameters::has_dot_parameter;
+pub use parameters::{last_parameter, parameter_readings, without_parameters};
 pub use requested::RequestPath;
 pub use written::Written;
 
@@ -74,8 +77,8 @@ pub fn normalize(path: &str, slashes: EscapedSlashes) -> Result<Cow<'_, str>, Pa
     RequestPath::try_new(path, slashes).map(RequestPath::into_normal)
 }
 
-/// The normal form of `path`, and whether that may have encoded slashes.
-fn normal_form(path: &str, slashes: EscapedSlashes) -> Result<(Cow<'_, str>, bool), PathError> {
+/// The normal form of `path`, and how it was written.
+fn normal_form(path: &str, slashes: EscapedSlashes) -> Result<(Cow<'_, str>, Spelling), PathError> {
     if !path.starts_with('/') {
         return Err(PathError::NotRooted);
     }
@@ -85,17 +88,10 @@ fn normal_form(path: &str, slashes: EscapedSlashes) -> Result<(Cow<'_, str>, boo
     } else {
         Cow::Owned(rewritten(path))
     };
-    if memchr::memchr(b';', normal.as_bytes()).is_some() && has_dot_parameter(&normal) {
+    if spelling.has_parameters && has_dot_parameter(&normal) {
         return Err(PathError::DotParameter);
     }
-    Ok((normal, spelling.has_escaped_slashes))
-}
-
-/// Servlet containers cut `;…` off each segment before they resolve `..`.
-#[cold]
-fn has_dot_parameter(path: &str) -> bool {
-    let mut names = path.split('/').filter_map(|segment| segment.split_once(';'));
-    names.any(|(name, _)| matches!(name, "." | ".."))
+    Ok((normal, spelling))
 }
 
 /// What an upstream is asked for whose own path is `base`: `rest`, which a route has left of the path of a request, with
@@ -130,13 +126,14 @@ pub fn rooted(path: &str) -> String {
 struct Spelling {
     is_normal: bool,
     has_escaped_slashes: bool,
+    has_parameters: bool,
 }
 
 impl Spelling {
     /// One look at every byte, which finds all that is wrong, too.
     fn of(path: &[u8], slashes: EscapedSlashes) -> Result<Self, PathError> {
         let mut normal = true;
-        let mut has_escaped_slashes = false;
+        let (mut has_escaped_slashes, mut has_parameters) = (false, false);
         let mut rest = path;
         while let Some((&byte, after)) = rest.split_first() {
             rest = after;
@@ -153,10 +150,14 @@ impl Spelling {
                             has_escaped_slashes = true;
                             normal &= spelt_normally;
                         }
-                        _ => normal &= spelt_normally && !is_unreserved(octet),
+                        _ => {
+                            has_parameters |= octet == b';';
+                            normal &= spelt_normally && !is_unreserved(octet);
+                        }
                     }
                     rest = after.get(2..).unwrap_or_default();
                 }
+                b';' => has_parameters = true,
                 // Where the path would end, and what others read as a slash.
                 b'?' | b'#' | b'\\' => return Err(PathError::Character),
                 _ if byte.is_ascii_graphic() => {}
@@ -166,6 +167,7 @@ impl Spelling {
         Ok(Self {
             is_normal: normal,
             has_escaped_slashes,
+            has_parameters,
         })
     }
 }
@@ -306,6 +308,7 @@ mod tests {
             ("/a/..;/b", PathError::DotParameter),
             ("/a/%2e.;x=1/b", PathError::DotParameter),
             ("/.;", PathError::DotParameter),
+            ("/a/..%3bx/b", PathError::DotParameter),
         ] {
             for slashes in ALL {
                 assert_eq!(normalize(path, slashes), Err(error), "{path}");

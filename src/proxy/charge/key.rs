@@ -97,6 +97,11 @@ impl PlannedKey {
         self.count_by.parts().contains(&CountBy::Path)
     }
 
+    /// Whether `other`, of the same rule on another route, counts by the same route and upstream names.
+    pub(super) fn has_same_names(&self, other: &Self) -> bool {
+        self.route == other.route && self.upstream == other.upstream
+    }
+
     /// The key that the request of `subject` counts under.
     #[inline]
     pub(super) fn hash(&self, subject: &Subject<'_>, hasher: &IdentityHasher) -> Result<KeyHash, Lacking> {
@@ -186,7 +191,7 @@ fn find<'s>(
         }
         CountBy::Cookie(name) => Identity::Cookie(sole(cookies(subject.headers, name.as_bytes()))?),
         CountBy::Query(name) => Identity::Query(sole(FormText::parameters(subject.query, name))?),
-        CountBy::Path => Identity::Path(subject.path),
+        CountBy::Path => Identity::Path(subject.counted_path),
         CountBy::Method => Identity::Method(subject.method.as_str()),
         CountBy::Route => Identity::Route(key.route.as_deref().unwrap_or(subject.route)),
         CountBy::Upstream => Identity::Upstream(

@@ -265,8 +265,10 @@ pub(super) struct Subject<'r> {
     pub(super) headers: &'r HeaderMap,
     /// The host that the request is for, as routes match it.
     pub(super) host: &'r str,
-    /// The path as it is counted.
+    /// The path that selectors match.
     pub(super) path: &'r str,
+    /// The path as it is counted.
+    pub(super) counted_path: &'r str,
     /// As it was sent, without the question mark; may be empty.
     pub(super) query: &'r str,
     /// The name of the route that takes the request.
@@ -363,6 +365,37 @@ impl ChargePlan {
     /// Whether the rules apply to, spare and refuse requests for one path as those for the other.
     pub(super) fn concerns_alike(&self, one: &str, other: &str) -> bool {
         self.gates().all(|gate| gate.concerns_alike(one, other))
+    }
+
+    /// Whether this plan limits a request for the first of `paths` at least as `other` limits one for the second. `has_same_key`
+    /// tells whether `by: path` counts them together.
+    pub(super) fn covers(&self, other: &Self, paths: (&str, &str), has_same_key: bool) -> bool {
+        let charges_alike = |(own, theirs): (&Planned, &Planned)| {
+            own.rule == theirs.rule
+                && own.hits >= theirs.hits
+                && own.key.has_same_names(&theirs.key)
+                && (has_same_key || !own.key.has_path())
+        };
+        let covers_set = |own: &[Planned], theirs: &[Planned]| {
+            let mut gates = own.iter().filter_map(|planned| planned.gate.as_deref());
+            own.len() == theirs.len()
+                && own.iter().zip(theirs).all(charges_alike)
+                && gates.all(|gate| match own {
+                    [_] => gate.covers(paths),
+                    // Selecting one rule of a set excludes another, which may be stricter.
+                    _ => gate.concerns_alike(paths.0, paths.1),
+                })
+        };
+        let mut enforced = other
+            .sets()
+            .filter(|set| !set.iter().all(|planned| planned.is_shadow));
+        self.everywhere.as_ref().is_none_or(|gate| gate.covers(paths))
+            && enforced.all(|theirs| self.sets().any(|own| covers_set(own, theirs)))
+    }
+
+    /// Returns the groups of rules that exclude one another.
+    fn sets(&self) -> impl Iterator<Item = &[Planned]> {
+        self.entries.chunk_by(|one, next| one.next == next.next)
     }
 
     /// Whether a rule selects, exempts or denies `directory` or a path in it.

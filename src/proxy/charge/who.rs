@@ -72,6 +72,13 @@ impl Gate {
         lists.all(|named| named.has_path(one) == named.has_path(other))
     }
 
+    /// Whether it selects and denies `path` if it does `other`, and exempts `path` only if it does `other`.
+    pub(super) fn covers(&self, (path, other): (&str, &str)) -> bool {
+        let mut restricting = self.only.iter().chain([&self.deny]);
+        restricting.all(|named| named.has_path(path) || !named.has_path(other))
+            && (self.exempt.has_path(other) || !self.exempt.has_path(path))
+    }
+
     /// Whether one of its lists has `directory` or a path in it.
     pub(super) fn names_path_in(&self, directory: &str) -> bool {
         let mut paths = self

@@ -14,7 +14,8 @@ use crate::charge::Subject;
 use crate::forwarding::client_scheme;
 use crate::respond::Refusal;
 use crate::route::{
-    Asked, Destination, RouteState, Step, Visitor, Wanted, make_no_difference, may_keep_dots,
+    Asked, Destination, PathForm, RouteState, Step, Visitor, Wanted, make_no_difference, may_keep_dots,
+    route_with_parameters,
 };
 use weir_settings::config::{IdGenerator, PathMatch, UrlScheme};
 use weir_settings::path::{PathError, RequestPath};
@@ -31,6 +32,7 @@ pub(super) struct Routed<'r, 'c> {
     pub(super) path: RequestPath<'r>,
     pub(super) scheme: UrlScheme,
     may_keep_dots: bool,
+    form: PathForm,
 }
 
 /// Finds the route of `request`, which is for `host`.
@@ -64,6 +66,17 @@ pub(super) fn route<'r, 'c>(
         events::routed(received, host, None);
         return Err(Refusal::NoRoute.into());
     };
+    let (route, hit, form) = if path.has_parameters() {
+        let routes = &shared.config().routes;
+        route_with_parameters((&path, slashes), &wanted, (route, hit), routes, |wanted| {
+            shared.route(wanted)
+        })
+        .ok_or(Refusal::BadRequest(
+            "the request path is ambiguous because of a semicolon",
+        ))?
+    } else {
+        (route, hit, PathForm::Literal)
+    };
     events::routed(received, host, Some(route));
     let marks = report.routed(route);
     let visitor = Sender {
@@ -84,6 +97,7 @@ pub(super) fn route<'r, 'c>(
         host,
         path,
         scheme,
+        form,
     })
 }
 
@@ -99,7 +113,11 @@ impl<'c> Routed<'_, 'c> {
             method: request.method(),
             headers: request.headers(),
             host,
-            path: self.path.counted(),
+            path: match self.form {
+                PathForm::Literal => self.path.normal().as_ref(),
+                PathForm::WithoutParameters => self.path.counted(),
+            },
+            counted_path: self.path.counted(),
             query: request.uri().query().unwrap_or_default(),
             route: &self.route.name,
             upstream: received.shared().name_of(destination),

@@ -25,7 +25,7 @@ pub(crate) fn may_keep_dots(sent: &str, wanted: &Wanted<'_>, route: &RouteState,
 fn confinement<'n>(sent: &str, normal: &'n str) -> Option<(&'n str, bool)> {
     let sent = sent.to_ascii_lowercase().replace("%2e", ".");
     // Some servers read these as separators or empty segments, so that a `..` would remove more.
-    if sent.starts_with("//") || [";", "%2f", "%5c"].iter().any(|text| sent.contains(text)) {
+    if sent.starts_with("//") || [";", "%3b", "%2f", "%5c"].iter().any(|text| sent.contains(text)) {
         return None;
     }
     // Resolving all dots and skipping empty segments climbs at least as far as any other reading.

@@ -8,6 +8,7 @@ use weir_settings::config::{
     Changes, Circumstances, HeaderChanges, PathMatch, Pattern, QueryChanges, RouteMatch, Template,
 };
 use weir_settings::consumers::Caller;
+use weir_settings::path::{last_parameter, without_parameters};
 
 /// The values among the changes of a route that are worked out for each request.
 pub(super) struct WorkedOut {
@@ -124,6 +125,15 @@ struct Request<'r> {
     patterns: &'r [Pattern],
 }
 
+impl Request<'_> {
+    fn capture_in<'p>(&self, path: &'p str, name: &str) -> Option<&'p [u8]> {
+        let mut patterns = self.patterns.iter();
+        patterns
+            .find_map(|pattern| pattern.capture(path, name))
+            .map(str::as_bytes)
+    }
+}
+
 impl Circumstances for Request<'_> {
     fn header(&self, name: &str) -> Option<Cow<'_, [u8]>> {
         Some(self.said.headers.get(name)?.as_bytes().into())
@@ -136,12 +146,13 @@ impl Circumstances for Request<'_> {
     }
 
     fn capture(&self, name: &str) -> Option<Cow<'_, [u8]>> {
-        let path = self.said.path;
-        let captured = self
-            .patterns
-            .iter()
-            .find_map(|pattern| pattern.capture(path, name))?;
-        Some(captured.as_bytes().into())
+        if let Some(captured) = self.capture_in(self.said.path, name) {
+            return Some(captured.into());
+        }
+        // The route may have matched the path without its parameters.
+        last_parameter(self.said.path)?;
+        let stripped = without_parameters(self.said.path);
+        Some(self.capture_in(&stripped, name)?.to_vec().into())
     }
 
     fn claim(&self, name: &str) -> Option<Cow<'_, [u8]>> {

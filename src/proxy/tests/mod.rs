@@ -23,6 +23,7 @@ mod logging;
 mod metering;
 mod mirroring;
 mod multiplexing;
+mod parameters;
 mod passing;
 mod passthrough;
 mod proxy_protocol;

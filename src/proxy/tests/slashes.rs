@@ -6,7 +6,7 @@ const AMBIGUOUS: &str = "the request path is ambiguous because of encoded slashe
 
 impl Gateway {
     /// What becomes of a request for `path`: what its upstream was asked for, or the status and what the client is told.
-    async fn outcome(&self, path: &str) -> Result<String, (u16, String)> {
+    pub(super) async fn outcome(&self, path: &str) -> Result<String, (u16, String)> {
         let request = format!("GET {path} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
         let response = self.ask(&request).await;
         if response.status() != 200 {

@@ -1,18 +1,48 @@
-//! The path of a request, whose encoded slashes are separators to some servers and data to others.
+//! The path of a request, whose encoded slashes and semicolons are delimiters to some servers and data to others.
 
 use std::borrow::Cow;
 
-use super::{EscapedSlashes, PathError, has_dot_parameter, normal_form, rewritten};
+use super::{
+    EscapedSlashes, PathError, Spelling, has_dot_parameter, last_parameter, normal_form, rewritten,
+    without_parameters,
+};
 
 /// `%2F` and `%5C`, as a normal form has them.
-const ESCAPED: [&str; 2] = ["%2F", "%5C"];
+pub(super) const ESCAPED: [&str; 2] = ["%2F", "%5C"];
 
 /// The path that a request is for, as routes match it and limits count it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestPath<'p> {
     normal: Cow<'p, str>,
-    /// The same with encoded slashes taken for separators. `None` where there are none, or nobody is to care.
+    /// `None` for most paths.
+    variants: Option<Box<Variants>>,
+}
+
+/// Other forms of a path.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Variants {
+    /// With encoded slashes as separators. `None` if it has none, or they are not checked.
     separated: Option<Box<str>>,
+    /// Also without parameters. `None` if it has none.
+    stripped: Option<Box<str>>,
+}
+
+impl Variants {
+    #[cold]
+    fn try_new(
+        normal: &str,
+        spelling: &Spelling,
+        slashes: EscapedSlashes,
+    ) -> Result<Option<Box<Self>>, PathError> {
+        let separated = if spelling.has_escaped_slashes && slashes == EscapedSlashes::Check {
+            separated(normal)?
+        } else {
+            None
+        };
+        let path = separated.as_deref().unwrap_or(normal);
+        let stripped = last_parameter(path).map(|_| without_parameters(path).into());
+        Ok((separated.is_some() || stripped.is_some()).then(|| Box::new(Self { separated, stripped })))
+    }
 }
 
 impl<'p> RequestPath<'p> {
@@ -22,13 +52,13 @@ impl<'p> RequestPath<'p> {
     /// [`PathError`] when two servers could read it in different ways, whatever the routes are.
     #[inline]
     pub fn try_new(path: &'p str, slashes: EscapedSlashes) -> Result<Self, PathError> {
-        let (normal, has_escaped_slashes) = normal_form(path, slashes)?;
-        let separated = if has_escaped_slashes && slashes == EscapedSlashes::Check {
-            separated(&normal)?
+        let (normal, spelling) = normal_form(path, slashes)?;
+        let variants = if spelling.has_escaped_slashes || spelling.has_parameters {
+            Variants::try_new(&normal, &spelling, slashes)?
         } else {
             None
         };
-        Ok(Self { normal, separated })
+        Ok(Self { normal, variants })
     }
 
     /// In normal form.
@@ -43,25 +73,41 @@ impl<'p> RequestPath<'p> {
         self.normal
     }
 
-    /// What limits count by. Where encoded slashes are to make no difference, `/a%2Fb` is counted as `/a/b`.
+    /// The key for limits: `/a;x` is counted as `/a`, and `/a%2Fb` as `/a/b` if encoded slashes are checked.
     #[must_use]
     pub fn counted(&self) -> &str {
-        self.separated.as_deref().unwrap_or(&self.normal)
+        let variant = self
+            .variants
+            .as_ref()
+            .and_then(|it| it.stripped.as_deref().or(it.separated.as_deref()));
+        variant.unwrap_or(&self.normal)
     }
 
-    /// Whether some servers would read another path than the normal form, and that is to make no difference.
+    /// Whether it has a `;` or `%3B`.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn has_parameters(&self) -> bool {
+        self.variants.as_ref().is_some_and(|it| it.stripped.is_some())
+    }
+
+    /// Whether its encoded slashes make some servers read another path, and that is to make no difference.
     #[must_use]
     pub fn has_readings(&self) -> bool {
-        self.separated.is_some()
+        self.separated().is_some()
     }
 
     /// What these servers read, in normal form: some take only `%2F` for a separator, some only `%5C`, some both.
     pub fn readings(&self) -> impl Iterator<Item = Cow<'_, str>> {
-        let whole = self.separated.as_deref().map(Cow::Borrowed);
+        let whole = self.separated().map(Cow::Borrowed);
         let has_both = whole.is_some() && ESCAPED.iter().all(|escaped| self.normal.contains(escaped));
         let partly = ESCAPED.iter().filter(move |_| has_both);
         let partly = partly.map(|escaped| Cow::Owned(rewritten(&self.normal.replace(escaped, "/"))));
         whole.into_iter().chain(partly)
+    }
+
+    fn separated(&self) -> Option<&str> {
+        self.variants.as_ref()?.separated.as_deref()
     }
 }
 
@@ -157,7 +203,7 @@ mod tests {
                 let decoded = ["%2F", "%2f", "%5C", "%5c"].iter().fold(upstream, |path, slash| path.replace(slash, "/"));
                 prop_assert!(!decoded.split('/').any(|segment| matches!(segment, "." | "..")), "{}", decoded);
                 let read = RequestPath::try_new(&decoded, EscapedSlashes::Refuse).unwrap();
-                prop_assert_eq!(&**read.normal(), found.counted());
+                prop_assert_eq!(read.counted(), found.counted());
             }
         }
     }
