@@ -40,7 +40,7 @@ routes:
   - {name: app, path_prefix: /app, upstream: app, auth: {from: jwt}}
   - {name: api, path_prefix: /api, upstream: app, auth: on}
   - {name: reports, path_prefix: /api/reports, upstream: app, auth: on}
-  - {name: quota, path: /quota, respond: {quota: true}, auth: on}
+  - {name: quota, path: /quota, respond: {quota: true}, auth: {from: [header:x-api-key, bearer, basic, jwt]}}
   - {name: builds, path_prefix: /builds, upstream: app, auth: on}
   - {name: chat, path: /v1/chat/completions, upstream: llm, auth: on}
   - {name: login, path_prefix: /login, upstream: app, auth: on}

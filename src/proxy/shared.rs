@@ -30,7 +30,7 @@ pub struct ProxyShared {
     pub(crate) counters: RuleCounters,
     pub(crate) metering: Arc<Metering>,
     router: Router,
-    routes: Vec<RouteState>,
+    pub(crate) routes: Vec<RouteState>,
     pub(crate) consumers: Directory,
     /// Some route asks requests whom they are from, and no client may say it for them.
     pub(crate) authenticates: bool,

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 use weir_rules::{
-    Companion, CountBy, KeyHash, KeyPart, LimitKind, Period, Qualifier, RowKey, Rule, RuleId, RuleIds,
-    SyncMode, UnixMillis,
+    Companion, KeyHash, LimitKind, Period, Qualifier, RowKey, Rule, RuleId, RuleIds, SyncMode, UnixMillis,
 };
 
 use super::bucket::{Bucket, bucket_id, bucket_shape, client_shape};
@@ -94,7 +93,7 @@ impl Gate {
         for limit in &rule.windows {
             let (hits, period) = (limit.limit.hits(), limit.period);
             let mut add_pool = |id, shape: Shape| {
-                let is_common = is_common(&rule.count_by);
+                let is_common = weir_rules::counts_service(rule);
                 gate.pools.push(PoolEntry {
                     id,
                     stable_id: if shape.is_bucket() {
@@ -324,18 +323,6 @@ impl PoolEntry {
             remaining: if is_denied { 0 } else { reading.available },
             reset_seconds: seconds_until(reset, now),
         }
-    }
-}
-
-/// Returns whether the keys of `count_by` stand for a part of the service instead of a client.
-pub(super) fn is_common(count_by: &CountBy) -> bool {
-    match count_by {
-        CountBy::All | CountBy::Route | CountBy::Upstream | CountBy::Path | CountBy::Method => true,
-        CountBy::Combination(combination) => combination.key_parts().iter().all(|part| match part {
-            KeyPart::Basic(part) => is_common(part),
-            KeyPart::Group | KeyPart::ClientCert => false,
-        }),
-        _ => false,
     }
 }
 

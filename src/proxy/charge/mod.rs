@@ -5,7 +5,7 @@
 
 mod key;
 mod login;
-mod quota;
+pub(super) mod quota;
 mod who;
 
 use std::collections::HashMap;
@@ -21,10 +21,10 @@ pub(super) use login::FAILURES as LOGIN_FAILURES;
 use weir_core::limit::clients::TraitsByRule;
 use weir_core::limit::{
     Charge, CountBy, DenialReason, Hits, Identity, IdentityHasher, IpPrefixes, KeyPart, Rule, RuleScope,
-    RuleSet, Rules,
+    Rules,
 };
 use weir_settings::config::{
-    Config, CounterNames, Extensions, Forward, RouteConfig, headers_of_clients, headers_of_rule,
+    Config, CounterNames, Forward, QuotaRule, RouteConfig, headers_of_clients, headers_of_rule,
 };
 use weir_settings::consumers::{Caller, Directory, FIELDS as CONSUMER_HEADERS};
 use who::{Gate, Passage};
@@ -70,7 +70,7 @@ pub(super) struct RuleBook<'c> {
     sets_consumer_headers: bool,
     prefixes: IpPrefixes,
     names: &'c CounterNames,
-    extensions: &'c Extensions,
+    config: &'c Config,
     traits: TraitsByRule,
     /// Empty unless a rule counts by group.
     group_names: Arc<[String]>,
@@ -100,7 +100,7 @@ impl<'c> RuleBook<'c> {
             .iter()
             .any(|(_, rule, _)| rule.count_by.key_parts().contains(&KeyPart::Group));
         let mut book = Self {
-            extensions: &whole.extensions,
+            config: whole,
             traits: whole.rule_traits(),
             group_names: if by_group {
                 directory.group_names().into()
@@ -182,12 +182,11 @@ impl<'c> RuleBook<'c> {
         rules.filter(counts).collect()
     }
 
-    /// Orders `rules` for the requests of a route and an upstream. Those with the same `set_of` exclude one another.
-    fn plan<'r>(
+    /// Orders `rules` for the requests of a route and an upstream.
+    fn plan(
         &self,
-        rules: &[&'r Listed],
+        rules: &[&Listed],
         (route, upstream): (&str, Option<&str>),
-        set_of: impl Fn(&'r Rule) -> (RuleSet<'r>, Option<&'r RuleScope>),
         hasher: &IdentityHasher,
     ) -> Vec<Planned> {
         let (mut sets, mut places) = (Vec::<Vec<Planned>>::new(), HashMap::new());
@@ -196,11 +195,11 @@ impl<'c> RuleBook<'c> {
             upstream.map(|name| self.names.upstream_key(name)),
         );
         for (place, rule, gate) in rules {
-            let set = *places.entry(set_of(rule)).or_insert(sets.len());
+            let set = *places.entry(rule.set()).or_insert(sets.len());
             if set == sets.len() {
                 sets.push(Vec::new());
             }
-            let route_cost = self.extensions.of(rule).hits_by_route.get(route).copied();
+            let route_cost = self.config.extensions.of(rule).hits_by_route.get(route).copied();
             sets[set].push(Planned {
                 rule: *place,
                 hits: route_cost.unwrap_or(rule.hits),
@@ -234,7 +233,7 @@ pub(super) struct ChargePlan {
     /// Some rule records the name and the tier of every client.
     tracks_clients: bool,
     /// On a quota route, the rules to report.
-    quota: Option<Box<[Planned]>>,
+    quota: Option<Box<[QuotaRule]>>,
 }
 
 struct Planned {
@@ -285,20 +284,10 @@ impl ChargePlan {
         (route, upstream): (&RouteConfig, Option<&str>),
         hasher: &IdentityHasher,
     ) -> Self {
-        let is_quota = book.extensions.is_quota_route(route);
-        let own = book.applying(&route.name, upstream);
-        let quota = is_quota.then(|| book.of_callers());
-        let reported = quota.iter().flatten();
-        let applying: Vec<_> = own.iter().chain(reported).copied().collect();
-        let entries = book.plan(&own, (&route.name, upstream), |rule| (rule.set(), None), hasher);
-        // Rules for different routes do not exclude one another.
-        let quota = quota.map(|rules| {
-            book.plan(
-                &rules,
-                (&route.name, upstream),
-                |rule| (rule.set(), Some(&rule.scope)),
-                hasher,
-            )
+        let applying = book.applying(&route.name, upstream);
+        let quota = book.config.extensions.is_quota_route(route).then(|| {
+            let rules = book.config.quota_rules(route).into_iter();
+            rules.filter_map(|(_, listed)| listed.ok()).collect()
         });
         let is_tracked = |(_, rule, _): &&Listed| {
             book.traits
@@ -308,9 +297,9 @@ impl ChargePlan {
         let read = applying.iter().flat_map(|(_, rule, _)| headers_of_rule(rule));
         let read = read.map(|(_, name)| name).chain(&book.everywhere_headers);
         Self {
-            entries,
-            tracks_clients: own.iter().any(is_tracked),
-            quota: quota.map(Vec::into_boxed_slice),
+            entries: book.plan(&applying, (&route.name, upstream), hasher),
+            tracks_clients: applying.iter().any(is_tracked),
+            quota,
             identity_headers: book.identity_headers(route, read),
             everywhere: book.everywhere.clone(),
             decides_plainly: applying.iter().all(|(_, rule, _)| rule.options.decides_plainly()),

@@ -6,6 +6,7 @@ use super::answer::OwnReply;
 use super::bill::{Bill, wait};
 use super::events;
 use super::identify::Identified;
+use super::quota;
 use super::target::Target;
 use crate::charge::{Charges, Subject};
 use crate::deferred::{Deferred, done, later};
@@ -61,8 +62,8 @@ fn attempt<'c>(
     let host = host_name(routed.host);
     let subject = subject(identified, destination, &host);
     let charges = bill.charges(received, plan, &subject)?;
-    if plan.is_quota() {
-        let body = plan.quota(&subject, shared.hasher(), shared.limiter(), wall_clock());
+    if let Some(rules) = plan.quota_rules() {
+        let body = quota::report(identified, &subject, rules);
         return Err(OwnReply::Route(Box::new(OwnAnswer::private_json(body))));
     }
     if charges.is_empty() {

@@ -8,7 +8,7 @@ use super::route::Routed;
 use crate::body::Inbound;
 use crate::respond::Refusal;
 use crate::route::Destination;
-use crate::route::authentication::{Authentication, announce};
+use crate::route::authentication::Authentication;
 use weir_io::clock::wall_clock;
 use weir_settings::consumers::{Caller, Rejection, TokenRejection};
 
@@ -79,21 +79,13 @@ fn authorize<'c>(
 }
 
 impl Identified<'_, '_> {
-    /// Returns a copy of the request headers in which the identity headers have the values that `destination` will receive.
+    /// Returns a copy of the request head in which the identity headers have the values that `destination` will receive.
     /// Otherwise a client could choose its own tier or counter.
     #[cold]
     pub(super) fn with_identity_headers(&self, destination: &Destination) -> Request<Inbound> {
         let (request, caller) = (self.routed.request, self.caller.as_ref());
-        let mut forwarded = request.headers().clone();
-        announce(caller, &mut forwarded);
-        destination.change_headers(&mut forwarded, request.uri(), caller);
         let mut copy = self.routed.without_body();
-        for name in destination.plan.identity_headers() {
-            copy.headers_mut().remove(name);
-            for value in forwarded.get_all(name) {
-                copy.headers_mut().append(name, value.clone());
-            }
-        }
+        *copy.headers_mut() = destination.with_identity_headers(request.headers(), request.uri(), caller);
         copy
     }
 }

@@ -44,6 +44,7 @@ mod identify;
 mod log;
 mod login;
 mod mirror;
+mod quota;
 mod receive;
 mod route;
 mod target;

@@ -5,7 +5,7 @@ use http::{HeaderMap, HeaderValue, Method};
 
 use crate::respond::Refusal;
 use weir_core::limit::UnixMillis;
-use weir_settings::config::RouteConfig;
+use weir_settings::config::{CredentialType, RouteConfig};
 use weir_settings::consumers::{
     Access, AuthConfig, Caller, Directory, FIELDS, Presentation, Rejection, Source, TokenRejection,
     TokenTerms, Unproven,
@@ -38,7 +38,7 @@ impl Authentication {
             .any(|source| matches!(source, Source::Token(_)));
         let mut from = config.from.clone();
         if config.each_kind {
-            from.sort_by_key(kind);
+            from.sort_by_key(CredentialType::of);
         }
         Self {
             from: from.into(),
@@ -67,6 +67,46 @@ impl Authentication {
     pub(crate) fn verify<'d>(
         &self,
         directory: &'d Directory,
+        credentials: (&HeaderMap, &str),
+        now: impl FnOnce() -> UnixMillis,
+    ) -> Result<Caller<'d>, Rejection> {
+        self.verify_in(&self.from, directory, credentials, now)
+    }
+
+    /// Returns the caller as this route would identify it, given that `other` has identified the request as `caller`. `None` if
+    /// this route would reject that credential.
+    ///
+    /// Other credentials in the request do not count, because guessing them would escape the limits on failed logins.
+    pub(crate) fn accept<'d>(
+        &self,
+        directory: &'d Directory,
+        (other, caller): (&Self, &Caller<'d>),
+        credentials: (&HeaderMap, &str),
+        now: impl FnOnce() -> UnixMillis,
+    ) -> Option<Caller<'d>> {
+        if caller.is_anonymous() {
+            return self
+                .authorize(directory, Err(Unproven::Missing.into()), |_| ())
+                .ok();
+        }
+        if !self.access.admits(caller) {
+            return None;
+        }
+        let is_accepted = |source: &&Source| CredentialType::of(source).is_in(&self.from);
+        let sources: Vec<_> = other.from.iter().filter(is_accepted).cloned().collect();
+        if sources.len() == other.from.len() && (other.tokens.is_none() || other.tokens == self.tokens) {
+            return Some(caller.clone());
+        }
+        let again = self.verify_in(&sources, directory, credentials, now).ok()?;
+        (again.consumer.place == caller.consumer.place && again.credential() == caller.credential())
+            .then_some(again)
+    }
+
+    #[inline]
+    fn verify_in<'d>(
+        &self,
+        from: &[Source],
+        directory: &'d Directory,
         (headers, query): (&HeaderMap, &str),
         now: impl FnOnce() -> UnixMillis,
     ) -> Result<Caller<'d>, Rejection> {
@@ -75,9 +115,11 @@ impl Authentication {
             query,
             tokens: self.tokens.as_ref().map(|terms| (terms, now())),
         };
-        let is_asked_with = |one: &Source, next: &Source| !self.each_kind || kind(one) == kind(next);
+        let is_asked_with = |one: &Source, next: &Source| {
+            !self.each_kind || CredentialType::of(one) == CredentialType::of(next)
+        };
         let mut caller = None;
-        for sources in self.from.chunk_by(is_asked_with) {
+        for sources in from.chunk_by(is_asked_with) {
             caller = Some(directory.authenticate(sources, request)?);
         }
         caller.ok_or(Unproven::Missing.into())
@@ -119,8 +161,7 @@ impl Authentication {
         }
         Refusal::Unauthenticated {
             // Kong says that a key is missing only where it looks for one.
-            has_credential: unproven == Unproven::Wrong
-                || !self.from.iter().any(|source| kind(source) == Kind::Key),
+            has_credential: unproven == Unproven::Wrong || !CredentialType::Key.is_in(&self.from),
             challenges: self.challenges.clone(),
         }
     }
@@ -137,22 +178,6 @@ impl Authentication {
         self.hides
             .then(|| without_credentials(&self.from, target))
             .flatten()
-    }
-}
-
-/// What is asked for, in the order in which Kong does.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
-    Token,
-    Key,
-    Password,
-}
-
-fn kind(source: &Source) -> Kind {
-    match source {
-        Source::Token(_) => Kind::Token,
-        Source::Header(_) | Source::Query(_) | Source::Bearer => Kind::Key,
-        Source::Basic => Kind::Password,
     }
 }
 

@@ -50,22 +50,24 @@ impl Candidate {
         let RouteMatch {
             path,
             methods,
-            headers,
-            query,
             scheme,
-            priority: _,
+            ..
         } = &self.conditions;
         (methods.is_empty() || methods.contains(wanted.method))
             && scheme.is_none_or(|scheme| scheme == wanted.scheme)
-            && headers.iter().all(|header| header_is_met(header, wanted.headers))
-            && query
-                .iter()
-                .all(|parameter| query_is_met(parameter, wanted.query))
+            && meets_conditions(&self.conditions, wanted.headers, wanted.query)
             && match path {
                 PathMatch::Exact(_) | PathMatch::Prefix(_) | PathMatch::Start(_) => true,
                 PathMatch::Regex(pattern) => pattern.matches(wanted.path.as_bytes()),
             }
     }
+}
+
+/// Whether a request meets the header and query conditions of `one`.
+#[inline]
+pub(crate) fn meets_conditions(one: &RouteMatch, headers: &HeaderMap, query: &str) -> bool {
+    one.headers.iter().all(|header| header_is_met(header, headers))
+        && one.query.iter().all(|parameter| query_is_met(parameter, query))
 }
 
 fn header_is_met(condition: &HeaderMatch, headers: &HeaderMap) -> bool {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use http::{HeaderMap, StatusCode, Uri};
 
 use super::action::{Action, Asked, Forwarding, Step, UpstreamsByName};
+use super::authentication::announce;
 use crate::charge::ChargePlan;
 use crate::tallies::{Responses, Tally};
 use weir_settings::config::{PartAction, PathMatch, RouteConfig, RoutePart};
@@ -41,12 +42,26 @@ impl Destination {
         }
     }
 
-    /// Applies the route's header changes to `headers`, if it forwards requests.
-    pub(crate) fn change_headers(&self, headers: &mut HeaderMap, uri: &Uri, caller: Option<&Caller<'_>>) {
+    /// Returns a copy of `headers` in which the identity headers that rules read have the values that the upstream receives.
+    pub(crate) fn with_identity_headers(
+        &self,
+        headers: &HeaderMap,
+        uri: &Uri,
+        caller: Option<&Caller<'_>>,
+    ) -> HeaderMap {
+        let (mut forwarded, mut copy) = (headers.clone(), headers.clone());
+        announce(caller, &mut forwarded);
         if let Action::Forward(forwarding) = &self.action {
-            forwarding.change_request(headers, uri, caller);
-            forwarding.change_for_upstream(headers, uri, caller);
+            forwarding.change_request(&mut forwarded, uri, caller);
+            forwarding.change_for_upstream(&mut forwarded, uri, caller);
         }
+        for name in self.plan.identity_headers() {
+            copy.remove(name);
+            for value in forwarded.get_all(name) {
+                copy.append(name, value.clone());
+            }
+        }
+        copy
     }
 
     /// What becomes of a request whose path was matched by `matched`.

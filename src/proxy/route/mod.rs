@@ -26,7 +26,7 @@ mod tests;
 
 pub(super) use action::{Asked, Forwarding, Step, UpstreamsByName, by_name};
 pub(super) use answer::OwnAnswer;
-pub(super) use candidate::Wanted;
+pub(super) use candidate::{Wanted, meets_conditions};
 pub(super) use destination::{Counted, Destination, Split};
 pub(super) use dots::may_keep_dots;
 pub(super) use parameters::{PathForm, route_with_parameters};
@@ -139,6 +139,13 @@ impl RouteState {
         self.terms
             .as_ref()
             .is_none_or(|terms| terms.admits_address(client))
+    }
+
+    /// Whether its `user_agents` admits a request with `headers`.
+    pub(super) fn admits_agent(&self, headers: &HeaderMap) -> bool {
+        self.terms
+            .as_ref()
+            .is_none_or(|terms| terms.admits_agent(headers))
     }
 
     /// The most bytes that the route allows the body of a request.

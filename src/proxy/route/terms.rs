@@ -78,6 +78,12 @@ impl Terms {
             .is_none_or(|restriction| restriction.admits(client))
     }
 
+    pub(super) fn admits_agent(&self, headers: &HeaderMap) -> bool {
+        self.user_agents
+            .as_ref()
+            .is_none_or(|agents| check_agent(agents, headers).is_ok())
+    }
+
     /// Notes in `marks` what the response has to know. Answers a preflight, which is nobody's call yet: neither
     /// restricted nor counted.
     ///

@@ -3,7 +3,7 @@
 use super::tokens::{get, signed};
 use super::*;
 
-const SECRET: &str = "0123456789abcdef0123456789abcdef";
+pub(super) const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
 fn run(rules: &str) -> Gateway {
     let yaml = format!(
@@ -19,7 +19,7 @@ fn run(rules: &str) -> Gateway {
     Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
 }
 
-fn bearer(issuer: &str, claims: &str) -> String {
+pub(super) fn bearer(issuer: &str, claims: &str) -> String {
     let claims = format!(r#"{{"iss":"{issuer}","aud":"api","exp":4102444800,{claims}}}"#);
     format!("Authorization: Bearer {}", signed(SECRET, &claims))
 }

@@ -27,6 +27,7 @@ mod parameters;
 mod passing;
 mod passthrough;
 mod proxy_protocol;
+mod quota;
 mod refused_uploads;
 mod reloading;
 mod resolving;

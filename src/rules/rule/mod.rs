@@ -27,7 +27,7 @@ pub use kind::LimitKind;
 pub use options::{Algorithm, DeniedAnswer, FailPolicy, RuleOptions};
 pub use request_hits::{RequestHits, Statuses};
 pub use token_cost::{Price, TokenCost, Tokens};
-pub use traits::{RuleTraits, TraitsByRule, family_name};
+pub use traits::{RuleTraits, TraitsByRule, counts_service, family_name};
 pub use who::Who;
 
 /// The windows of a rule.

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::Rule;
+use super::{CountBy, KeyPart, Rule};
 
 /// The properties of a rule that the limiter needs, and that the released [`Rule`] has no field for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,4 +24,21 @@ pub type TraitsByRule = HashMap<String, RuleTraits>;
 #[must_use]
 pub fn family_name(rule: &Rule) -> &str {
     rule.overrides.as_ref().unwrap_or(&rule.name)
+}
+
+/// Returns whether the keys of `rule` stand for a part of the service, such as a route, instead of a client.
+#[must_use]
+pub fn counts_service(rule: &Rule) -> bool {
+    is_service_key(&rule.count_by)
+}
+
+fn is_service_key(count_by: &CountBy) -> bool {
+    match count_by {
+        CountBy::All | CountBy::Route | CountBy::Upstream | CountBy::Path | CountBy::Method => true,
+        CountBy::Combination(combination) => combination.key_parts().iter().all(|part| match part {
+            KeyPart::Basic(part) => is_service_key(part),
+            KeyPart::Group | KeyPart::ClientCert => false,
+        }),
+        _ => false,
+    }
 }

@@ -77,7 +77,7 @@ pub use routes::{
     Replacement, ResponseChanges, RouteAction, RouteConfig, RouteMatch, RoutePart, RouteTerms, RoutingConfig,
     SessionCookie, Template, UpstreamHost, UrlScheme, UserAgents, ValueMatch,
 };
-pub use routes::{literal_prefix, plain_beginning};
+pub use routes::{CredentialType, QuotaOmission, QuotaRule, literal_prefix, plain_beginning};
 #[doc(hidden)]
 pub use rules::{Extensions, RuleExtension, Selector, TokenCosts, headers_of_clients, headers_of_rule};
 pub use scalars::shown;

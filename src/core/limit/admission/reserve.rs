@@ -13,7 +13,7 @@ use super::gated::Request;
 use crate::limit::counters::Short;
 use crate::limit::decision::{Charge, Decision, Outcome};
 use crate::limit::denial::unused_lease;
-use crate::limit::gate::{PoolEntry, is_common};
+use crate::limit::gate::PoolEntry;
 use crate::limit::waiting::{Waiting, Woken};
 
 /// See the module.
@@ -40,7 +40,7 @@ impl LeasePlace {
             table
                 .rules
                 .get(charge.rule)
-                .is_some_and(|rule| !is_common(&rule.count_by))
+                .is_some_and(|rule| !weir_rules::counts_service(rule))
         };
         let own: SmallVec<[Charge; 2]> = charges.iter().copied().filter(is_own).collect();
         let steps = table.steps(&own, counters.lead());

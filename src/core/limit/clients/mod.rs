@@ -20,7 +20,7 @@ pub use self::access::{Clients, TooManyOverrides};
 pub use self::record::{ClientId, LimitList, Override, OverrideKind};
 pub use self::survey::{Answer, KeyDenials, KeyRequests, Question, search_term};
 pub(crate) use self::table::{ReadOptions, Stream};
-pub use weir_rules::{RuleTraits, TraitsByRule, family_name};
+pub use weir_rules::{RuleTraits, TraitsByRule, counts_service, family_name};
 
 use weir_rules::{CountBy, Rule, RuleId, RuleIds};
 
@@ -99,12 +99,6 @@ pub fn family_id(rule: &Rule) -> RuleId {
 #[must_use]
 pub fn tier_id(rule: &Rule) -> RuleId {
     RuleIds::of_rule(rule).of("tier")
-}
-
-/// Returns whether the keys of `rule` stand for a part of the service, such as a route, instead of a client.
-#[must_use]
-pub fn counts_service(rule: &Rule) -> bool {
-    super::gate::is_common(&rule.count_by)
 }
 
 /// Returns whether the values of `count_by` are likely to be credentials, judging by its name.

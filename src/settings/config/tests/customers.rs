@@ -1,7 +1,7 @@
 //! Claim and certificate selectors, costs per route, shared counters, reports and quota routes.
 
 use super::errors;
-use crate::config::Config;
+use crate::config::{Config, Layer};
 
 fn document(rule: &str, route: &str) -> String {
     format!(
@@ -84,6 +84,63 @@ fn settings_without_effect_are_errors() {
         assert!(
             errors.len() == 1 && errors[0].contains(expected),
             "{rule}: {errors:?}"
+        );
+    }
+}
+
+#[test]
+fn a_rule_that_no_quota_route_can_list_is_a_warning() {
+    let external = |keys: &str| format!("external_auth: {{upstream: app, {keys}}}");
+    let (copying, other) = (
+        external("copy_headers: X-User"),
+        external("path: /other, copy_headers: X-User"),
+    );
+    let (key, jwt) = ("auth: on", "auth: {from: jwt}");
+    for (api, quotas, rule, expected) in [
+        (jwt, &[key][..], "", Some("another authentication")),
+        (jwt, &["auth: 'off'"], "", Some("another authentication")),
+        (jwt, &[key], "headers: none", None),
+        (jwt, &[key], "by: all", None),
+        (jwt, &[key, jwt], "", None),
+        (jwt, &[jwt, key], "", None),
+        (jwt, &["auth: {from: [bearer, jwt]}"], "", None),
+        (&copying, &[&*copying], "by: 'header:x-user'", None),
+        (
+            &copying,
+            &[&*other],
+            "by: 'header:x-user'",
+            Some("another authentication"),
+        ),
+        (
+            &copying,
+            &[&*external("timeout: 1s")],
+            "by: 'header:x-user'",
+            Some("another authentication"),
+        ),
+        ("listeners: a", &["listeners: b"], "", Some("other listeners")),
+        ("listeners: a", &["listeners: [a, b]"], "", None),
+    ] {
+        let quota = |(index, keys)| {
+            format!("- {{name: q{index}, path: /q{index}, respond: {{quota: true}}, {keys}}}\n")
+        };
+        let text = format!(
+            "node_id: n1\nlisten: [{{name: a, address: '127.0.0.1:1'}}, {{name: b, address: '127.0.0.1:2'}}]\n\
+             upstreams: [{{name: app, targets: 'http://127.0.0.1:3'}}]\n\
+             consumers: [{{name: c, tokens: [{{issuer: id, secret: s}}]}}]\n\
+             rules: [{{name: plan, route: api, windows: 20/day, {rule}}}]\n\
+             routes:\n- {{name: api, upstream: app, {api}}}\n{}",
+            quotas.iter().enumerate().map(quota).collect::<String>()
+        );
+        let layer = Layer::from_yaml("w.yaml", &text).unwrap();
+        let warnings = Config::from_yaml("w.yaml", &text).unwrap().warnings(&layer);
+        let found = warnings
+            .iter()
+            .find(|warning| warning.problem.contains("never lists"));
+        assert_eq!(found.is_some(), expected.is_some(), "{text}");
+        assert!(
+            found
+                .zip(expected)
+                .is_none_or(|(found, reason)| found.key == "rules[0]" && found.problem.ends_with(reason))
         );
     }
 }

@@ -1,12 +1,12 @@
 //! Rules that limit other requests, or count by another key, than they appear to.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use super::Warnings;
 use super::authentication::accepts_tokens;
 use super::paths::pattern_syntax;
 use crate::config::{Config, PathMatch, RouteConfig, shown};
-use weir_rules::{CountBy, FRAME_VERSION_LEASES, KeyPart, LimitKind, Rule, RuleScope, Who};
+use weir_rules::{CountBy, FRAME_VERSION_LEASES, HeaderStyle, KeyPart, LimitKind, Rule, RuleScope, Who};
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     let limits = &config.limits;
@@ -15,6 +15,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         check_paths(named, key, || config.routes.iter().collect(), warnings);
     }
     check_sharing(config, warnings);
+    check_quota(config, warnings);
     for (index, rule) in positioned(config) {
         let routes = || routes_of(config, rule);
         let own = if rule.overrides.is_some() {
@@ -78,6 +79,32 @@ fn check_sharing(config: &Config, warnings: &mut Warnings<'_>) {
         shown(&rule.name)
     );
     warnings.add(key, problem, "remove this key");
+}
+
+/// Reports the rules that count callers, and that no quota route can list.
+fn check_quota(config: &Config, warnings: &mut Warnings<'_>) {
+    let mut omissions = HashMap::new();
+    for quota in config
+        .routes
+        .iter()
+        .filter(|route| config.extensions.is_quota_route(route))
+    {
+        for (rule, listed) in config.quota_rules(quota) {
+            let omission = listed.err().map(|reason| (&quota.name, reason));
+            let known = omissions.entry(&rule.name).or_insert(omission);
+            *known = omission.and(*known);
+        }
+    }
+    for (index, rule) in positioned(config) {
+        let is_hidden = rule.options.shadow || rule.options.headers == Some(HeaderStyle::None);
+        if let Some(Some((quota, reason))) = omissions.get(&rule.name).filter(|_| !is_hidden) {
+            warnings.add(
+                &format!("rules[{index}]"),
+                format!("the quota route `{quota}` never lists this rule, because {reason}"),
+                "give a quota route the same authentication and listeners, or hide the rule with `headers: none`",
+            );
+        }
+    }
 }
 
 fn check_rate(rule: &Rule, index: usize, warnings: &mut Warnings<'_>) {
