@@ -17,15 +17,21 @@ TAKEN_UP: tuple[dict[str, Any], ...] = (
     {"rules": [{"name": "other", "windows": ["9/minute"]}]},
     {"proxy": {"drain_timeout": "9s"}},
     {"listen": [{"address": "0.0.0.0:8000", "proxy_protocol": True}]},
+    {"listen": [{"address": "0.0.0.0:9000"}]},
     {"ratelimit": {"domains": [{"domain": "other"}]}},
+    {"log": {"filter": "debug"}},
+    {"reload": {"interval": "9s"}},
+    {"tracing": {}},
 )
 FIXED: tuple[dict[str, Any], ...] = (
-    {"listen": [{"address": "0.0.0.0:9000"}]},
     {"admin": {"listen": "0.0.0.0:9001"}},
     {"cluster": {"id": "other"}},
     {"sync": {"tick": "50ms"}},
     {"bounded": {"wait": "5ms"}},
     {"log": {"json": False}},
+    {"tracing": {"endpoint": "http://collector:4318"}},
+    {"tracing": {"sample": 0}},
+    {"kubernetes": {"service": {"type": "NodePort"}}},
     {"limits": {"max_keys": 2000}},
     {"limits": {"snapshot": {"path": "/snapshots/weir"}}},
     {"ratelimit": {"listen": "0.0.0.0:8081"}},
@@ -68,6 +74,8 @@ def _check_changes(report: Report) -> None:
     former = pods({})
     report.equal("running pods take up what they can", [of for of in TAKEN_UP if pods(of) != former], [])
     report.equal("new pods come for what needs a restart", [of for of in FIXED if pods(of) == former], [])
+    static = {"reload": {"interval": "never"}}
+    report.check("pods that do not poll the file restart for any change", pods(static) != pods(static | TAKEN_UP[0]))
 
 
 def _check_autoscaling(report: Report, cluster: Cluster) -> None:

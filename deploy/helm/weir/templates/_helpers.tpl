@@ -97,19 +97,19 @@ service:
   {{- end }}
 {{- end -}}
 
-{{/* Settings whose change restarts the pods. See "Hot reload" in docs/operations.md. */}}
+{{/* Settings whose change restarts the pods: those that a reload refuses, or all if the pods do not poll the file. */}}
 {{- define "weir.fixed" -}}
 {{- $config := include "weir.config" . | fromYaml -}}
-{{- $addresses := list -}}
-{{- range ternary $config.listen (list $config.listen) (kindIs "slice" $config.listen) -}}
-{{- if kindIs "map" . }}{{ $addresses = append $addresses .address }}{{ else }}{{ $addresses = append $addresses . }}{{ end -}}
+{{- $fixed := dict -}}
+{{- range $key := .Files.Get "restart-keys.yaml" | fromYamlArray -}}
+{{- $value := $config -}}
+{{- range splitList "." $key -}}
+{{- $value = index (ternary $value dict (kindIs "map" $value)) . -}}
 {{- end -}}
-{{- $fixed := pick $config "node_id" "admin" "cluster" "sync" "bounded" "log" "kubernetes" -}}
-{{- $_ := set $fixed "listen" $addresses -}}
-{{- $_ := set $fixed "limits" (pick ($config.limits | default dict) "max_keys" "snapshot") -}}
-{{- $_ := set $fixed "ratelimit" (omit ($config.ratelimit | default dict) "domains") -}}
-{{- $_ := set $fixed "proxy" (pick ($config.proxy | default dict) "workers" "connections_max" "connections_per_client_max") -}}
-{{- toYaml $fixed -}}
+{{- if not (kindIs "invalid" $value) }}{{ $_ := set $fixed $key $value }}{{ end -}}
+{{- end -}}
+{{- $interval := get ($config.reload | default dict) "interval" | default "never" | toString -}}
+{{- ternary $config $fixed (eq $interval "never") | toYaml -}}
 {{- end -}}
 
 {{/* The live Deployment. Empty if there is none or the chart is rendered without cluster access. */}}
