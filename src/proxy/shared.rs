@@ -127,6 +127,7 @@ impl ProxyShared {
                 (plan, lasting.metrics.route(&name))
             };
             RouteState::new(route, &named, authentication, counted)
+                .with_idle_timeout(config.extensions.idle_timeout(route))
         };
         Self {
             counters: lasting.decider.rule_counters(),

@@ -64,6 +64,13 @@ impl Destination {
         copy
     }
 
+    /// Applies the `idle_timeout` of its route.
+    pub(super) fn set_idle_timeout(&mut self, timeout: std::time::Duration) {
+        if let Action::Forward(forwarding) = &mut self.action {
+            forwarding.timeouts.set_idle(timeout);
+        }
+    }
+
     /// What becomes of a request whose path was matched by `matched`.
     ///
     /// # Errors

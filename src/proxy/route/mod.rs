@@ -103,6 +103,17 @@ impl RouteState {
         }
     }
 
+    /// Overrides the `idle_timeout` of its upstreams, if the route has a `timeout` of its own.
+    pub(super) fn with_idle_timeout(mut self, timeout: Option<std::time::Duration>) -> Self {
+        if let Some(timeout) = timeout {
+            let among = self.split.iter_mut().flat_map(|split| &mut split.among);
+            for destination in among.chain([&mut self.destination]) {
+                destination.set_idle_timeout(timeout);
+            }
+        }
+        self
+    }
+
     /// Where the next request goes. Where several share them, `turn` says which of these gets it.
     pub(super) fn next_destination(&self, turn: impl FnOnce(&Split) -> Option<usize>) -> &Destination {
         let Some(split) = &self.split else {

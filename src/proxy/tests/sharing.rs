@@ -184,3 +184,47 @@ async fn a_route_may_give_its_upstream_less_time_or_all_that_it_takes() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn the_idle_timeout_of_a_route_overrides_that_of_its_upstream() {
+    let released = Arc::new(tokio::sync::Semaphore::new(0));
+    let waits = Arc::clone(&released);
+    let upstream = Upstream::play(move |mut peer, _| {
+        let waits = Arc::clone(&waits);
+        async move {
+            peer.head().await;
+            peer.send("HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nhalf")
+                .await;
+            if waits.acquire().await.is_ok() {
+                peer.send("rest").await;
+            }
+        }
+    })
+    .await;
+    let gateway = start(&format!(
+        "upstreams:\n  - {{name: up, targets: ['http://{}'], idle_timeout: 20ms}}\nroutes:\n  \
+         - {{name: long, path: /long, upstream: up, idle_timeout: 10m}}\n  \
+         - {{name: never, path: /never, upstreams: [{{name: up, weight: 1}}, {{status: 500, weight: 0}}], idle_timeout: 0s}}\n  \
+         - {{name: short, path: /short, upstream: up, idle_timeout: 200ms}}\n",
+        upstream.address
+    ));
+    let begin = async |path: &str| {
+        let mut client = gateway.connect().await;
+        client
+            .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
+            .await;
+        client.head().await.unwrap();
+        assert_eq!(client.exactly(4).await, b"half");
+        client
+    };
+    within(async {
+        let patient = [begin("/long").await, begin("/never").await];
+        // The upstream's own timeout has passed when this one ends.
+        assert!(begin("/short").await.is_at_end().await);
+        released.add_permits(3);
+        for mut client in patient {
+            assert_eq!(client.exactly(4).await, b"rest");
+        }
+    })
+    .await;
+}

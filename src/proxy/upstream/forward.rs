@@ -174,9 +174,10 @@ impl<'r> Tries<'r> {
         let mut now = self.journey.started;
         loop {
             self.left = self.left.saturating_sub(1);
-            let Some(lease) = self.lease(&mut now).await? else {
+            let Some(mut lease) = self.lease(&mut now).await? else {
                 continue;
             };
+            lease.idle_timeout = self.journey.timeouts.idle;
             let progress = self.request.body().progress();
             let patience = Patience {
                 timeout: self.journey.timeouts.response,

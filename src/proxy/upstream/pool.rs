@@ -393,6 +393,8 @@ pub(crate) struct Lease {
     pub(super) is_reused: bool,
     /// When the response has to have ended.
     pub(super) deadline: Option<Instant>,
+    /// The longest pause in the body of the response.
+    pub(super) idle_timeout: Duration,
     /// The request is in flight until this is dropped.
     pub(super) carries_request: bool,
     /// How far the body of the request has come, if it has one.
@@ -422,6 +424,7 @@ impl Lease {
             connection: Some(connection),
             is_reused,
             deadline: None,
+            idle_timeout: pool.state.config.idle_timeout,
             carries_request: false,
             request: None,
             is_last: false,
@@ -552,7 +555,7 @@ impl Lease {
 
     /// Watches over the body of the response.
     pub(crate) fn watch(&self) -> Watch {
-        Watch::new(self.pool.state.config.idle_timeout, self.deadline)
+        Watch::new(self.idle_timeout, self.deadline)
     }
 }
 

@@ -4,11 +4,16 @@ use std::time::Duration;
 
 use weir_settings::config::UpstreamConfig;
 
+/// Stands for a disabled idle timeout, so that the timer of a body needs no second case.
+const NO_IDLE_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
 /// How long a request may take; `None`: as long as it likes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Timeouts {
     /// To the head of the response, for each try.
     pub(super) response: Option<Duration>,
+    /// The longest pause in the body of the response.
+    pub(super) idle: Duration,
     /// To the end of the response, tries included.
     pub(super) total: Option<Duration>,
 }
@@ -18,6 +23,7 @@ impl Timeouts {
     pub(crate) fn of(config: &UpstreamConfig) -> Self {
         Self {
             response: Some(config.response_timeout),
+            idle: config.idle_timeout,
             total: config.total_timeout,
         }
     }
@@ -31,6 +37,16 @@ impl Timeouts {
         Self {
             response: bound(response, self.response),
             total: bound(total, self.total),
+            ..self
         }
+    }
+
+    /// Applies the `idle_timeout` of a route. Zero disables it.
+    pub(crate) fn set_idle(&mut self, timeout: Duration) {
+        self.idle = if timeout.is_zero() {
+            NO_IDLE_TIMEOUT
+        } else {
+            timeout
+        };
     }
 }

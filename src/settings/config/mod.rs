@@ -41,6 +41,7 @@ mod syntax;
 mod table_size;
 #[cfg(test)]
 mod tests;
+mod timeouts;
 mod traffic;
 mod upstreams;
 mod warnings;

@@ -6,8 +6,9 @@ use super::error::{At, Origin, Report, did_you_mean};
 use super::read::{Found, Section};
 use super::routes::{AllRoutes, RouteConfig, RoutingConfig};
 use super::scalars::plain_name;
-use super::settings::routes::QUOTA;
+use super::settings::routes::{IDLE_TIMEOUT, QUOTA};
 use super::settings::{dns, listeners};
+use super::timeouts::{UpstreamTimeouts, override_defaults};
 use super::{
     BoundedConfig, DnsConfig, Surroundings, UpstreamConfig, consumers, maxima, routes, rules, upstreams,
 };
@@ -115,6 +116,7 @@ pub(super) struct Names {
     pub(super) rules: HashMap<String, At>,
     pub(super) token_costs: rules::TokenCosts,
     upstreams: HashMap<String, At>,
+    upstream_timeouts: HashMap<String, UpstreamTimeouts>,
     routes: HashMap<String, At>,
     pub(super) consumers: HashMap<String, At>,
     pub(super) groups: HashMap<String, At>,
@@ -203,7 +205,11 @@ fn upstream(
     report: &Report,
 ) -> Option<UpstreamConfig> {
     let name = unique_name(&mut section, &mut names.upstreams, report);
-    upstreams::upstream(section, name, surroundings, report)
+    let timeouts = UpstreamTimeouts::read(&mut section);
+    names
+        .upstream_timeouts
+        .extend(name.clone().map(|name| (name, timeouts)));
+    upstreams::upstream(section, name, timeouts, surroundings, report)
 }
 
 fn route(
@@ -230,12 +236,16 @@ fn route(
             );
         }
     }
+    let idle = section.find(&IDLE_TIMEOUT).map(|found| found.value);
     let route = routes::read(section, name, common, &mut names.upstreams_wanted, report);
-    let route = RouteConfig {
+    let mut route = RouteConfig {
         listeners,
         auth,
         ..route?
     };
+    if let Some(idle) = idle.or(override_defaults(&mut route.action, &names.upstream_timeouts)) {
+        names.extensions.idle_timeouts.insert(route.name.clone(), idle);
+    }
     routes::check_passthrough(&route, &passthrough, report);
     Some(route)
 }

@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
+use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::config::json::text;
 use crate::config::{Config, RouteConfig};
 use crate::consumers::{Source, TokenPlace};
 use weir_rules::{CountBy, Hits, Rule, RuleError, RuleTraits, TraitsByRule, family_name};
@@ -116,6 +118,8 @@ pub struct Extensions {
     rules: BTreeMap<String, RuleExtension>,
     /// The routes with `respond.quota`.
     pub(in crate::config) quota_routes: BTreeSet<String>,
+    /// `idle_timeout`, by the name of the route.
+    pub(in crate::config) idle_timeouts: BTreeMap<String, Duration>,
 }
 
 impl Extensions {
@@ -140,6 +144,12 @@ impl Extensions {
         self.quota_routes.contains(&route.name)
     }
 
+    /// Returns the `idle_timeout` of `route`, if it overrides that of its upstreams. Zero disables it.
+    #[must_use]
+    pub fn idle_timeout(&self, route: &RouteConfig) -> Option<Duration> {
+        self.idle_timeouts.get(&route.name).copied()
+    }
+
     pub(super) fn insert(&mut self, rule: &Rule, extension: RuleExtension) {
         if extension != RuleExtension::default() {
             self.rules.insert(rule.name.clone(), extension);
@@ -149,6 +159,7 @@ impl Extensions {
     pub(in crate::config) fn extend(&mut self, others: Self) {
         self.rules.extend(others.rules);
         self.quota_routes.extend(others.quota_routes);
+        self.idle_timeouts.extend(others.idle_timeouts);
     }
 
     /// Adds its keys to a JSON list of `rules`.
@@ -176,6 +187,9 @@ impl Extensions {
     /// Returns the JSON of `route`.
     pub(in crate::config) fn route_to_json(&self, route: &RouteConfig) -> Value {
         let mut json = route.to_json();
+        if let Some(timeout) = self.idle_timeout(route) {
+            json["idle_timeout"] = text(timeout).into();
+        }
         if self.is_quota_route(route) {
             json["respond"] = serde_json::json!({"quota": true});
         }

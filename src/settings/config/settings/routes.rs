@@ -42,15 +42,19 @@ pub(in crate::config) static PRESERVE_HOST: Setting<bool> = key("preserve_host",
     .or("true")
     .typed();
 
-/// A longer one of the upstream would be cut short by nothing.
 pub(in crate::config) static RESPONSE_TIMEOUT: Setting<Duration> =
-    key("response_timeout", Between("0s", "1h"))
+    key("response_timeout", Between("0s", "1day"))
         .means("Per-try timeout for response headers; `0s` disables.")
         .or_else("upstream's value")
         .typed();
 
+pub(in crate::config) static IDLE_TIMEOUT: Setting<Duration> = key("idle_timeout", Between("0s", "1day"))
+    .means("Timeout for stalled bodies during a response; `0s` disables.")
+    .or_else("upstream's value")
+    .typed();
+
 pub(in crate::config) static TOTAL_TIMEOUT: Setting<Duration> = key("total_timeout", Between("0s", "1day"))
-    .means("Overall request timeout, including retries; `0s` disables.")
+    .means("Overall request timeout, including retries; `0s` disables. Overrides shorter [default timeouts](upstreams.md#timeouts).")
     .or_else("upstream's value")
     .typed();
 
@@ -75,6 +79,7 @@ pub(super) static ROUTE: Settings = section(
         key("mirror", List(&Either(&[Text(&REFERENCE), Keys(&MIRROR)])))
             .means("[Mirror requests](routing.md#mirror-requests) to up to 16 upstreams."),
         RESPONSE_TIMEOUT.key,
+        IDLE_TIMEOUT.key,
         TOTAL_TIMEOUT.key,
         STRIP_PREFIX.key,
         FORWARDED_PREFIX.key,

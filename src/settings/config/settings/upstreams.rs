@@ -20,7 +20,7 @@ pub(in crate::config) static CONNECT_TIMEOUT: Setting<Duration> =
         .typed();
 
 pub(in crate::config) static RESPONSE_TIMEOUT: Setting<Duration> =
-    key("response_timeout", Between("1ms", "1h"))
+    key("response_timeout", Between("1ms", "1day"))
         .means("Timeout for response headers.")
         // What nginx, Envoy's peers and Kong wait for an answer.
         .or("1m")
@@ -33,7 +33,7 @@ pub(in crate::config) static IDLE_TIMEOUT: Setting<Duration> = key("idle_timeout
     .typed();
 
 pub(in crate::config) static TOTAL_TIMEOUT: Setting<Duration> = key("total_timeout", Between("1ms", "1day"))
-    .means("Overall request timeout, including retries.")
+    .means("Overall request timeout, including retries. Overrides shorter [default timeouts](upstreams.md#timeouts).")
     .typed();
 
 pub(in crate::config) static IDLE_CONNECTIONS: Setting<usize> = key("idle_connections", Integer(0, 65_536))

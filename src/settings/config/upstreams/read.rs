@@ -16,11 +16,13 @@ use crate::config::read::{Element, Found, Section};
 use crate::config::scalars::Wrong;
 use crate::config::settings::upstreams as keys;
 use crate::config::syntax::{request_path, server_name, target_or_service};
+use crate::config::timeouts::UpstreamTimeouts;
 
-/// Reads all of an upstream but its name.
+/// Reads all of an upstream but its name and `timeouts`.
 pub(in crate::config) fn upstream(
     mut section: Section<'_>,
     name: Option<String>,
+    timeouts: UpstreamTimeouts,
     surroundings: &Surroundings,
     report: &Report,
 ) -> Option<UpstreamConfig> {
@@ -53,9 +55,9 @@ pub(in crate::config) fn upstream(
         protocol: protocol.map_or(UpstreamProtocol::default(), |found| found.value),
         balance: balance.map_or(Balance::default(), |found| found.value),
         connect_timeout: section.read(&keys::CONNECT_TIMEOUT),
-        response_timeout: section.read(&keys::RESPONSE_TIMEOUT),
-        idle_timeout: section.read(&keys::IDLE_TIMEOUT),
-        total_timeout: section.find(&keys::TOTAL_TIMEOUT).map(|found| found.value),
+        response_timeout: timeouts.response.value,
+        idle_timeout: timeouts.idle.value,
+        total_timeout: timeouts.total,
         idle_connections: section.read(&keys::IDLE_CONNECTIONS),
         idle_connection_timeout: section
             .find(&keys::IDLE_CONNECTION_TIMEOUT)

@@ -17,7 +17,7 @@ use crate::config::scalars::{plain_name, wrong};
 use crate::config::settings::routes as keys;
 
 /// What only a route to an upstream has.
-const OF_FORWARDING: [&str; 9] = [
+const OF_FORWARDING: [&str; 10] = [
     "strip_prefix",
     "forwarded_prefix",
     "rewrite",
@@ -25,6 +25,7 @@ const OF_FORWARDING: [&str; 9] = [
     "request_headers",
     "request_query",
     "response_timeout",
+    "idle_timeout",
     "total_timeout",
     "mirror",
 ];
