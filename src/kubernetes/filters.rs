@@ -9,7 +9,9 @@ use weir_settings::config::Origin;
 use weir_settings::document::Item;
 
 use crate::conditions::Problem;
-use crate::types::route::{Cors, HeaderModifier, Mirror, NamedValue, PathModifier, Redirect, UrlRewrite};
+use crate::types::route::{
+    Cors, HeaderModifier, Mirror, NamedValue, PathModifier, Redirect, Timeouts, UrlRewrite,
+};
 
 /// The keys of a route that filters come to.
 #[derive(Clone, Debug, Default)]
@@ -208,8 +210,33 @@ pub(crate) fn origin_match(text: &str, origin: &Origin) -> Item {
     item
 }
 
-/// A time as the configuration has it, at most `most`; `0s` is none.
-pub(crate) fn timeout(text: &str, most: Duration) -> Result<String, Problem> {
-    let time = parse_duration(text).map_err(|_| unsupported(format!("invalid duration `{text}`")))?;
-    Ok(format_duration(time.min(most)).to_string())
+/// The default `response_timeout` and `idle_timeout` of an upstream, which is also that of ingress-nginx and Kong.
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The longest response, idle or total timeout of a route or upstream.
+pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// Translates the `timeouts` of a rule to route keys. `total_timeout` overrides shorter defaults by itself.
+pub(crate) fn timeouts(spec: &Timeouts, origin: &Origin) -> Result<Vec<(&'static str, Item)>, Problem> {
+    let read =
+        |text: &String| parse_duration(text).map_err(|_| unsupported(format!("invalid duration `{text}`")));
+    let request = spec.request.as_ref().map(read).transpose()?;
+    let backend = spec.backend_request.as_ref().map(read).transpose()?;
+    // `backendRequest` covers the response body too.
+    let idle = backend.filter(|time| time.is_zero() || *time > DEFAULT_TIMEOUT);
+    let keys = [
+        ("total_timeout", request),
+        ("response_timeout", backend),
+        ("idle_timeout", idle),
+    ];
+    Ok(keys
+        .into_iter()
+        .filter_map(|(key, time)| Some((key, timeout(time?, origin))))
+        .collect())
+}
+
+/// A timeout of a route. One above the maximum is disabled, so that it never fires early.
+pub(crate) fn timeout(time: Duration, origin: &Origin) -> Item {
+    let time = if time > TIMEOUT_MAX { Duration::ZERO } else { time };
+    Item::text(origin, format_duration(time))
 }

@@ -79,7 +79,7 @@ struct RuleParts<'r> {
     matches: Result<Vec<Match>, Problem>,
     filters: &'r [Filter],
     backends: &'r [BackendRef],
-    timeouts: Option<&'r Timeouts>,
+    timeouts: Timeouts,
 }
 
 /// All routes.
@@ -95,7 +95,7 @@ pub(crate) fn read<'o>(
             matches: rule.matches.iter().map(Match::http).collect(),
             filters: &rule.filters,
             backends: &rule.backend_refs,
-            timeouts: Some(&rule.timeouts),
+            timeouts: rule.timeouts.clone(),
         }));
     }
     for object in types::each::<RouteSpec<GrpcRule>>(objects, Kind::GrpcRoute, notes) {
@@ -104,7 +104,11 @@ pub(crate) fn read<'o>(
             matches: rule.matches.iter().map(Match::grpc).collect(),
             filters: &rule.filters,
             backends: &rule.backend_refs,
-            timeouts: None,
+            // A GRPCRoute has no timeouts. Each call has the deadline of its client, which no default may undercut.
+            timeouts: Timeouts {
+                request: Some("0s".to_owned()),
+                backend_request: None,
+            },
         }));
     }
     routes.sort_by_cached_key(|route| (route.metadata.creation_timestamp.clone(), route.name, route.kind));
@@ -186,9 +190,13 @@ fn read_rule(parts: &RuleParts<'_>, context: Context<'_>, unresolved: &mut Vec<P
     if matches.is_empty() {
         matches.push(Match::default());
     }
-    let none = Timeouts::default();
-    let timeouts = parts.timeouts.unwrap_or(&none);
-    let action = Action::read(parts.filters, parts.backends, timeouts, context, unresolved);
+    let action = Action::read(
+        parts.filters,
+        parts.backends,
+        &parts.timeouts,
+        context,
+        unresolved,
+    );
     match action {
         Ok(action) => Rule::new(parts.name.unwrap_or_default().to_owned(), matches, action),
         Err(problem) => broken(matches, context, problem),

@@ -1,7 +1,5 @@
 //! What becomes of the requests that one rule of a route takes.
 
-use std::time::Duration;
-
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
 
@@ -12,10 +10,6 @@ use crate::judge;
 use crate::matches::Match;
 use crate::objects::{Kind, Name};
 use crate::types::route::{BackendRef, Filter, Timeouts};
-
-/// The longest times that a route can have.
-pub(crate) const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(60 * 60);
-const TOTAL_TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The most backends, copies and weight that a route can have.
 const BACKENDS_MAX: usize = 64;
@@ -162,19 +156,10 @@ impl Action {
             let message = "RequestRedirect and URLRewrite cannot be combined; remove one of them";
             return Err(incompatible(message.to_owned()));
         }
-        for (key, text, most) in [
-            ("total_timeout", &timeouts.request, TOTAL_TIMEOUT_MAX),
-            (
-                "response_timeout",
-                &timeouts.backend_request,
-                RESPONSE_TIMEOUT_MAX,
-            ),
-        ] {
-            if let Some(text) = text {
-                let item = Item::text(context.origin, filters::timeout(text, most)?);
-                action.filters.upstream.push((key, item));
-            }
-        }
+        action
+            .filters
+            .upstream
+            .extend(filters::timeouts(timeouts, context.origin)?);
         Ok(action)
     }
 

@@ -27,6 +27,7 @@ mod setups;
 mod shared_hosts;
 mod snippets;
 mod tenants;
+mod timeouts;
 
 use std::cmp::Reverse;
 

@@ -4,13 +4,14 @@
 //! Service is not called at all.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
 
 use crate::certificates::Keychain;
 use crate::conditions::Problem;
-use crate::filters::unsupported;
+use crate::filters::{DEFAULT_TIMEOUT, TIMEOUT_MAX, unsupported};
 use crate::matches::Path;
 use crate::objects::{Kind, Name};
 use crate::policies::BackendTls;
@@ -21,7 +22,7 @@ const PREFIX: &str = "konghq.com/";
 
 /// The largest values of the corresponding upstream settings.
 const CONNECT_TIMEOUT_MS_MAX: u64 = 5 * 60 * 1000;
-const READ_TIMEOUT_MS_MAX: u64 = 60 * 60 * 1000;
+const READ_TIMEOUT_MS_MAX: u64 = TIMEOUT_MAX.as_secs() * 1000;
 const RETRIES_MAX: u64 = 9;
 
 /// The annotations of one Service.
@@ -76,6 +77,15 @@ impl ServiceSettings {
             "host-header" => self.host = Some(value.to_owned()),
             "connect-timeout" => self.connect_timeout_ms = self.number(key, value, 1, CONNECT_TIMEOUT_MS_MAX),
             "read-timeout" => self.read_timeout_ms = self.number(key, value, 1, READ_TIMEOUT_MS_MAX),
+            // One timeout covers both directions, so its default must not undercut this one. `read-timeout` is read first.
+            "write-timeout"
+                if self.read_timeout_ms.is_none()
+                    && value
+                        .parse()
+                        .is_ok_and(|millis| Duration::from_millis(millis) > DEFAULT_TIMEOUT) =>
+            {
+                self.read_timeout_ms = self.number(key, value, 1, READ_TIMEOUT_MS_MAX);
+            }
             "retries" => self.retries = self.number(key, value, 0, RETRIES_MAX),
             "plugins"
             | "tags"

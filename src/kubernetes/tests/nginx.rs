@@ -275,7 +275,7 @@ fn timeouts_and_hashing_get_their_own_upstream() {
     let (cluster, route) = single(
         "proxy-read-timeout: '3600', proxy-send-timeout: '3600', proxy-connect-timeout: '9', upstream-hash-by: $http_x_user",
     );
-    assert_eq!(route["response_timeout"], "3600s");
+    assert_eq!(route["response_timeout"], "1h");
     let upstreams = elements(&cluster.document["upstreams"]);
     let upstream = upstreams
         .iter()

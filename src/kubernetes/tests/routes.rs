@@ -201,7 +201,7 @@ fn what_a_filter_says_becomes_the_key_of_the_route_that_does_the_same() {
     assert_eq!(route["rewrite"], json!({"host": "b.test", "prefix": "/"}));
     assert_eq!(
         (text(&route["total_timeout"]), text(&route["response_timeout"])),
-        ("1h 30m".to_owned(), "1h".to_owned())
+        ("1h 30m".to_owned(), "0s".to_owned())
     );
     let route = rule(
         "{type: RequestMirror, requestMirror: {backendRef: {name: two, port: 8080}, fraction: {numerator: 1, denominator: 3}}}, {type: RequestMirror, requestMirror: {backendRef: {name: three, port: 8080}}}",

@@ -1,17 +1,16 @@
 //! How the backend is called: protocol, TLS passthrough and timeouts.
 
-use weir_settings::document::Item;
+use std::time::Duration;
 
 use super::{Annotations, PREFIX, Variables, expand};
 use crate::backends::Upstream;
 use crate::certificates::Keychain;
 use crate::conditions::Problem;
-use crate::filters::unsupported;
+use crate::filters::{timeout, unsupported};
 use crate::hostname::Hostname;
 use crate::ingress::ways::Ways;
 use crate::objects::Name;
 use crate::policies::BackendTls;
-use crate::rule::RESPONSE_TIMEOUT_MAX;
 
 /// The default read timeout in seconds, of ingress-nginx and of Weir.
 const READ_TIMEOUT: u32 = 60;
@@ -124,12 +123,11 @@ pub(super) fn timeouts(annotations: &Annotations<'_>, ways: &mut Ways) {
     ]
     .map(|name| annotations.number(name, ways).filter(|seconds| *seconds > 0));
     ways.tuning.connect_seconds = connect.map(|seconds| seconds.min(CONNECT_TIMEOUT_MAX));
-    let read = read.unwrap_or(READ_TIMEOUT);
+    // One timeout covers both directions, so its default must not undercut the send timeout.
+    let read = read.unwrap_or(READ_TIMEOUT.max(send.unwrap_or_default()));
     if read != READ_TIMEOUT {
         ways.tuning.idle_seconds = Some(read.min(IDLE_TIMEOUT_MAX));
-        // Zero disables the timeout, which is closer to a longer one than the maximum is.
-        let response = Some(u64::from(read)).filter(|seconds| *seconds <= RESPONSE_TIMEOUT_MAX.as_secs());
-        let response = Item::text(annotations.origin, format!("{}s", response.unwrap_or(0)));
+        let response = timeout(Duration::from_secs(read.into()), annotations.origin);
         ways.upstream.push(("response_timeout", response));
     }
     if read > TUNNEL_TIMEOUT {

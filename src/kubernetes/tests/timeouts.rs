@@ -1,0 +1,108 @@
+//! No default timeout undercuts one that a resource specifies.
+
+use std::time::Duration;
+
+use super::Cluster;
+use super::nginx::single;
+
+const NEVER: u64 = u64::MAX;
+
+/// The seconds that the backend of the only forwarding route can stay silent: before the response headers, and within the body.
+fn silences(cluster: &Cluster) -> [u64; 2] {
+    let config = crate::answer(&cluster.objects, &cluster.options)
+        .configuration
+        .unwrap();
+    let mut routes = config.routes.iter();
+    let (route, forward) = routes
+        .find_map(|route| Some((route, route.action.forwards().next()?)))
+        .unwrap();
+    let upstream = config
+        .upstreams
+        .iter()
+        .find(|one| one.name == forward.upstream)
+        .unwrap();
+    let seconds = |time: Duration| if time.is_zero() { NEVER } else { time.as_secs() };
+    let total = forward
+        .total_timeout
+        .or(upstream.total_timeout)
+        .map_or(NEVER, seconds);
+    [
+        forward.response_timeout.unwrap_or(upstream.response_timeout),
+        config
+            .extensions
+            .idle_timeout(route)
+            .unwrap_or(upstream.idle_timeout),
+    ]
+    .map(|time| seconds(time).min(total))
+}
+
+fn with_route(kind: &str, rule: &str, service_annotations: &str) -> Cluster {
+    Cluster::new(&format!(
+        "- {{kind: Service, name: slow, annotations: {{{service_annotations}}}, spec: {{ports: [{{port: 80}}]}}}}
+- {{kind: {kind}, name: a, spec: {{parentRefs: [{{name: same}}], rules: [{{{rule} backendRefs: [{{name: slow, port: 80}}]}}]}}}}"
+    ))
+}
+
+#[test]
+fn the_timeouts_of_an_http_route_override_the_defaults() {
+    for (timeouts, expected) in [
+        ("", [60, 60]),
+        ("request: 5s", [5, 5]),
+        ("request: 61s", [61, 61]),
+        ("request: 10m", [600, 600]),
+        ("request: 24h", [86_400, 86_400]),
+        ("request: 25h", [NEVER, NEVER]),
+        ("request: 0s", [NEVER, NEVER]),
+        ("backendRequest: 5s", [5, 60]),
+        ("backendRequest: 2h", [7200, 7200]),
+        ("backendRequest: 0s", [NEVER, NEVER]),
+        ("request: 10m, backendRequest: 2m", [120, 120]),
+        ("request: 10m, backendRequest: 0s", [600, 600]),
+        ("request: 0s, backendRequest: 2m", [120, 120]),
+    ] {
+        let cluster = with_route("HTTPRoute", &format!("timeouts: {{{timeouts}}},"), "");
+        assert_eq!(silences(&cluster), expected, "{timeouts}");
+    }
+}
+
+#[test]
+fn a_grpc_route_has_no_default_timeout() {
+    assert_eq!(silences(&with_route("GRPCRoute", "", "")), [NEVER; 2]);
+}
+
+#[test]
+fn the_timeouts_of_a_kong_service_apply_to_every_route() {
+    for (kind, rule) in [
+        ("HTTPRoute", ""),
+        ("HTTPRoute", "timeouts: {request: 0s},"),
+        ("GRPCRoute", ""),
+    ] {
+        for (annotations, expected) in [
+            ("konghq.com/read-timeout: '60000'", 60),
+            ("konghq.com/read-timeout: '7200000'", 7200),
+            ("konghq.com/write-timeout: '600000'", 600),
+            (
+                "konghq.com/write-timeout: '600000', konghq.com/read-timeout: '5000'",
+                5,
+            ),
+        ] {
+            assert_eq!(
+                silences(&with_route(kind, rule, annotations)),
+                [expected; 2],
+                "{kind} {rule} {annotations}"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_timeouts_of_ingress_nginx_override_the_defaults() {
+    for (annotations, expected) in [
+        ("proxy-read-timeout: '7200'", 7200),
+        ("proxy-send-timeout: '600'", 600),
+        ("proxy-send-timeout: '5'", 60),
+        ("proxy-send-timeout: '600', proxy-read-timeout: '5'", 5),
+    ] {
+        assert_eq!(silences(&single(annotations).0), [expected; 2], "{annotations}");
+    }
+}
