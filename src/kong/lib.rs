@@ -37,7 +37,7 @@ pub use files::KONG_FILE_BYTES_MAX;
 pub use limits::KINDS as LIMITING;
 use model::Model;
 pub use placeholders::Variables;
-pub use plugins::redirect_to;
+pub use plugins::{WATCHING, redirect_to};
 pub use routes::beginning;
 use source::Notes;
 pub use summary::Summary;

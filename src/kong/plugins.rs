@@ -36,7 +36,7 @@ const INDIFFERENT: [&str; 7] = [
 ];
 
 /// Plugins that only watch what passes.
-const WATCHING: [&str; 14] = [
+pub const WATCHING: [&str; 14] = [
     "acme",
     "datadog",
     "http-log",

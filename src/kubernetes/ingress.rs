@@ -31,6 +31,7 @@ use weir_settings::document::Item;
 use crate::answer::{CLASS, Options, Status};
 use crate::backends::Backends;
 use crate::hostname::Hostname;
+use crate::kong::Restrictions;
 use crate::limits::Limits;
 use crate::objects::{GATEWAY_API, Kind, Name, ObjectKey, Objects, origin};
 use crate::routes::{Route, judge_rules};
@@ -72,6 +73,7 @@ pub(crate) type Told = Vec<(ObjectKey, String)>;
 pub(crate) struct Ingresses<'o> {
     all: Vec<Ingress<'o>>,
     tenancy: Tenancy,
+    restrictions: Restrictions,
 }
 
 struct Ingress<'o> {
@@ -111,6 +113,7 @@ impl<'o> Ingresses<'o> {
         notes: &mut Vec<String>,
     ) -> Self {
         let classes = Classes::read(objects, options, notes);
+        let restrictions = Restrictions::read(objects, options);
         let mut defaults = None;
         let mut all = Vec::new();
         for object in types::all::<IngressSpec>(objects, Kind::Ingress, notes) {
@@ -143,6 +146,7 @@ impl<'o> Ingresses<'o> {
                 ways.unenforced.push(ESCAPED_SLASHES.to_owned());
             }
             let key = (Kind::Ingress, object.name.clone());
+            ways.has_restricting_plugins = restrictions.apply_to(&key, annotations);
             told.extend(ways.told.drain(..).map(|text| (key.clone(), text)));
             for text in ways.unenforced.drain(..) {
                 told.push((key.clone(), text.clone()));
@@ -170,6 +174,7 @@ impl<'o> Ingresses<'o> {
         Self {
             all,
             tenancy: Tenancy::new(options),
+            restrictions,
         }
     }
 
@@ -271,7 +276,7 @@ impl<'o> Ingresses<'o> {
         precedence::assign_tiers(&mut drafts, &self.tenancy);
         let advice = guests::confine(
             &mut drafts,
-            (&self.tenancy, limits, backends.keychain.objects),
+            (self, limits, backends.keychain.objects),
             (told, gaps),
         );
         let routes = drafts.into_iter().map(|draft| draft.route);
@@ -427,11 +432,11 @@ impl Ingress<'_> {
         let shadowed = shadowed.iter().filter(|_| self.ways.is_protected());
         let shadowed = shadowed
             .map(|message| format!("{message}, so the access control of this Ingress does not apply to it"));
-        let of_hosts = paths.iter().filter_map(|PathOf { host, .. }| match &self.ways.closes_host {
-            None => Some(format!("{}; requests are rejected with 503", host.closed.as_ref()?)),
+        let of_hosts = paths.iter().filter_map(|of| match &self.ways.closes_host {
+            None => Some(format!("{}; requests are rejected with 503", of.closed_by_host()?)),
             Some(annotation) => Some(format!(
                 "`{annotation}` does not protect the older Ingress `{}`, which has the same host in another namespace",
-                host.senior?
+                of.host.senior?
             )),
         });
         shadowed.chain(of_hosts).collect()
@@ -439,12 +444,7 @@ impl Ingress<'_> {
 
     /// Whether it has an access control, or Kong plugins that may be one.
     fn may_restrict_access(&self) -> bool {
-        self.ways.is_protected()
-            || self
-                .object
-                .metadata
-                .annotations
-                .contains_key("konghq.com/plugins")
+        self.ways.is_protected() || self.ways.has_restricting_plugins
     }
 
     /// Whether its `tls` section applies to `host`. In ingress-nginx, any section applies to all hosts of the Ingress.

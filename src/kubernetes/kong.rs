@@ -28,6 +28,7 @@ use crate::routes::Route;
 use crate::services::hashed;
 use callers::Callers;
 pub(crate) use merge::add_terms;
+pub(crate) use plugins::Restrictions;
 use plugins::{Plugins, Reference};
 pub(crate) use route_annotations::apply as apply_annotations;
 

@@ -11,7 +11,7 @@
 //! - `ingress` does the same for Ingresses and their annotations.
 //! - `attachment` binds routes to listeners, and `table` orders them into the proxy's route table.
 //! - `kong` translates Kong plugins, and `limits` translates rate limit policies.
-//! - `tenancy` keeps namespaces from affecting each other.
+//! - `tenancy` keeps namespaces from affecting each other, and `enforcement` recognizes settings that protect nothing.
 //! - `isolation` confines any remaining error to one element, `salvage` keeps the valid parts of a rule, and `unenforced` reports
 //!   limits and access rules that are not enforced as written.
 //! - `statuses`, `conditions` and `events` report the outcome.
@@ -26,6 +26,7 @@ mod certificates;
 mod check;
 mod conditions;
 pub mod endpoints;
+mod enforcement;
 mod events;
 mod filters;
 mod gateways;

@@ -12,6 +12,7 @@ use weir_settings::document::Item;
 
 use crate::answer::{Options, Status};
 use crate::conditions::{Condition, Problem};
+use crate::enforcement::is_enforcing;
 use crate::gateways::{Gateway, Listener};
 use crate::judge;
 use crate::objects::{Kind, Name, Objects, key_of, origin};
@@ -111,7 +112,7 @@ impl<'o> Limits<'o> {
         whole.chain(section.filter(|_| listener.set.is_none())).collect()
     }
 
-    /// Whether a policy targets the Ingress `route`, one of its paths or one of its Services.
+    /// Whether a policy that can reject a request targets the Ingress `route`, one of its paths or one of its Services.
     pub(crate) fn has_policy_for(&self, route: &Route<'_>) -> bool {
         let sections = route.rules.iter().map(|rule| Some(&*rule.label)).chain([None]);
         let of_route = sections.flat_map(|section| self.at(route.kind, route.name, section));
@@ -119,7 +120,10 @@ impl<'o> Limits<'o> {
             .services
             .iter()
             .flat_map(|service| self.at(Kind::Service, service, None));
-        of_route.chain(of_services).next().is_some()
+        let mut rules = of_route
+            .chain(of_services)
+            .flat_map(|(policy, _)| &self.policies[policy].rules);
+        rules.any(|rule| rule.item.as_ref().is_some_and(is_enforcing))
     }
 
     fn at(&self, kind: Kind, name: &Name, section: Option<&str>) -> impl Iterator<Item = Attached> + '_ {

@@ -7,6 +7,8 @@ use weir_rules::Who;
 use weir_settings::config::ConfigError;
 use weir_settings::document::Item;
 
+use crate::enforcement::is_shadow;
+
 /// Replaces the windows of a rule that has no valid one left but must still enforce its `deny` list.
 const UNREACHABLE_WINDOW: &str = "1000000000/second";
 
@@ -21,7 +23,7 @@ pub(crate) struct Salvaged {
 /// Removes the values at `paths` from `rule`. A path is relative to the rule, such as `.windows[1]`; the empty path is the rule
 /// itself. The result can be invalid in turn, so callers validate it again.
 pub(crate) fn salvage(rule: &Item, paths: &[&str]) -> Salvaged {
-    let has_deny = rule.get("deny").is_some();
+    let has_deny = rule.get("deny").is_some() && !is_shadow(rule);
     let mut closes_routes = has_deny && paths.iter().any(|path| weakens_deny(rule, path));
     let Some(mut rest) = without(rule, paths).filter(|rest| rest.get("name").is_some()) else {
         return Salvaged {
@@ -31,7 +33,7 @@ pub(crate) fn salvage(rule: &Item, paths: &[&str]) -> Salvaged {
     };
     if !has_quota(&rest) && rest.get("deny").is_some() {
         let was_replaced = rule.get("windows").and_then(Item::as_text) == Some(UNREACHABLE_WINDOW);
-        closes_routes |= was_replaced;
+        closes_routes |= has_deny && was_replaced;
         if !was_replaced {
             rest.set("windows", UNREACHABLE_WINDOW);
             rest.set("headers", "none");

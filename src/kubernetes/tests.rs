@@ -17,6 +17,7 @@ mod kong_consumers;
 mod limits;
 mod listener_sets;
 mod migration;
+mod neutral_settings;
 mod nginx;
 mod nginx_backends;
 mod obstacles;
@@ -26,6 +27,7 @@ mod services;
 mod setups;
 mod shared_hosts;
 mod snippets;
+mod solvers;
 mod tenants;
 mod timeouts;
 

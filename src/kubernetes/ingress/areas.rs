@@ -55,6 +55,12 @@ impl<'p> Area<'p> {
         matches!(self.path, Path::Regex(_))
     }
 
+    /// Whether it is written for ACME challenges, instead of merely including their paths.
+    pub(super) fn names_acme_challenges(&self) -> bool {
+        let (Path::Exact(text) | Path::Prefix(text) | Path::Start(text) | Path::Regex(text)) = self.path;
+        text.replace('\\', "").contains("/acme-challenge")
+    }
+
     /// Whether it may have `path`, which is in lowercase.
     pub(super) fn may_contain(&self, path: &str) -> bool {
         path.strip_prefix(&self.prefix)

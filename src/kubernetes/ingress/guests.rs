@@ -4,19 +4,25 @@
 //! or limit. A path that lies entirely in a senior's is dropped. If the router might still prefer a guest's path, as it does with
 //! regular expressions, all paths of that guest get a lower tier, which keeps their order among each other. Where a guest does take
 //! requests from a senior, both Ingresses get an advisory Event.
+//!
+//! The exception is the exact path of an HTTP-01 challenge, which a guest may serve below a protected path too, in a sandbox.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use serde_json::json;
+
+use weir_settings::document::Item;
+
 use super::areas::Area;
-use super::{Draft, Ingress, Role, Told};
+use super::{Draft, Ingress, Ingresses, Role, Told};
+use crate::filters::Filters;
 use crate::hostname::Hostname;
+use crate::kong::Restrictions;
 use crate::limits::Limits;
 use crate::matches::Match;
 use crate::objects::{Kind, Name, Objects};
 use crate::routes::Route;
-use crate::tenancy::Tenancy;
-use crate::types;
 use crate::unenforced::Gaps;
 
 const REMEDY: &str = "if the namespaces trust each other, add the host to `kubernetes.shared_hosts`";
@@ -32,6 +38,8 @@ struct Entry<'d> {
     /// The route also has a match with the scheme condition, which outranks other regular expressions.
     has_plain_match: bool,
     is_limited: bool,
+    /// It is the exact path of an HTTP-01 challenge, and has no plugin that could undo the [`sandbox`].
+    is_solver: bool,
     /// The layer of its namespace. A higher one takes precedence.
     layer: isize,
 }
@@ -40,6 +48,7 @@ struct Entry<'d> {
 struct SharedHost<'d> {
     name: &'d Hostname,
     objects: &'d Objects,
+    restrictions: &'d Restrictions,
     /// The paths of the host that `auth-url`s name, each with its Ingress.
     auth_paths: &'d [(String, &'d Ingress<'d>)],
     /// The entries of the seniors, by prefix.
@@ -54,6 +63,8 @@ enum Change {
     Replace,
     Note(String),
     Tier(usize),
+    /// Applies the [`sandbox`].
+    Sandbox,
     /// The route gets the requests for `path`, which the route at the index `senior` matches too.
     Takes {
         path: String,
@@ -65,9 +76,10 @@ enum Change {
 /// advisories about the requests that guests still take.
 pub(super) fn confine(
     drafts: &mut [Draft<'_, '_>],
-    (tenancy, limits, objects): (&Tenancy, &Limits<'_>, &Objects),
+    (ingresses, limits, objects): (&Ingresses<'_>, &Limits<'_>, &Objects),
     (told, gaps): (&mut Told, &mut Gaps),
 ) -> Told {
+    let tenancy = &ingresses.tenancy;
     let mut hosts = BTreeMap::<&Hostname, BTreeMap<&str, Vec<usize>>>::new();
     let mut auth_paths = BTreeMap::<Hostname, Vec<_>>::new();
     for (index, Draft { ingress, route, .. }) in drafts.iter().enumerate() {
@@ -110,6 +122,7 @@ pub(super) fn confine(
         let host = SharedHost {
             name,
             objects,
+            restrictions: &ingresses.restrictions,
             auth_paths: auth_paths.get(name).map_or(&[], Vec::as_slice),
             seniors: BTreeMap::new(),
             layers: (0, 0),
@@ -135,6 +148,10 @@ pub(super) fn confine(
             }
             Change::Tier(tier) => {
                 route.tiers.insert(host, tier);
+                continue;
+            }
+            Change::Sandbox => {
+                sandbox(route);
                 continue;
             }
             // The guest that would take all requests loses its routes.
@@ -206,8 +223,10 @@ impl<'d> SharedHost<'d> {
             .copied()
             .filter(|index| drafts[*index].role == Role::NotFound);
         let mut unmatched: Vec<_> = unmatched.collect();
+        let has_any_tier = tenants.iter().flatten().any(|index| own_tier(*index).is_some());
+        let mut solvers = Vec::new();
         for indexes in tenants {
-            let mut entries = Vec::new();
+            let (mut entries, mut challenges) = (Vec::new(), Vec::new());
             for index in indexes
                 .iter()
                 .copied()
@@ -216,9 +235,21 @@ impl<'d> SharedHost<'d> {
                 let of_route = self.entries(index, &drafts[index], limits);
                 match self.drop_reason(&of_route) {
                     Some(message) => changes.push((index, Change::Drop(message))),
+                    None if of_route.iter().all(|one| self.is_free_challenge(one)) => {
+                        challenges.extend(of_route);
+                    }
                     None => entries.extend(of_route),
                 }
             }
+            changes.extend(self.taken_paths(&challenges, isize::MAX));
+            solvers.extend(challenges.iter().map(|one| one.index));
+            let exempt = entries.iter().chain(&challenges).filter(|guest| {
+                guest.is_solver
+                    && self
+                        .overlapping(guest)
+                        .any(|senior| senior.is_guarded_against(guest))
+            });
+            changes.extend(exempt.map(|guest| (guest.index, Change::Sandbox)));
             if entries
                 .iter()
                 .any(|one| one.area.is_everything() && !one.has_conditions)
@@ -240,7 +271,7 @@ impl<'d> SharedHost<'d> {
                     .into_iter()
                     .map(|index| (index, (layer, own_tier(index).unwrap_or(0)))),
             );
-            for entry in entries {
+            for entry in entries.into_iter().chain(challenges) {
                 self.seniors
                     .entry(entry.area.prefix.clone())
                     .or_default()
@@ -256,15 +287,20 @@ impl<'d> SharedHost<'d> {
                     .map(|(index, rank)| (*index, Change::Tier(tiers[rank]))),
             );
         }
+        // Within one tier, an exact path comes first anyway.
+        if has_any_tier || self.layers != (0, 0) {
+            changes.extend(solvers.into_iter().map(|index| (index, Change::Tier(usize::MAX))));
+        }
         changes
     }
 
     fn entries(&self, index: usize, draft: &'d Draft<'d, 'd>, limits: &Limits<'_>) -> Vec<Entry<'d>> {
         let matches = || draft.route.rules.iter().flat_map(|rule| &rule.matches);
         let has_plain_match = matches().any(|one| one.is_plain);
-        let is_limited = !draft.ingress.ways.limits.is_empty()
-            || limits.has_policy_for(&draft.route)
-            || has_plugins(&draft.route, self.objects);
+        let (ways, mut services) = (&draft.ingress.ways, draft.route.services.iter());
+        let has_plugins = ways.has_restricting_plugins
+            || services.any(|name| self.restrictions.apply_to_service(name, self.objects));
+        let is_limited = has_plugins || ways.is_limited() || limits.has_policy_for(&draft.route);
         let entry = |one: &'d Match| Entry {
             index,
             ingress: draft.ingress,
@@ -273,6 +309,7 @@ impl<'d> SharedHost<'d> {
             has_conditions: one.has_conditions(),
             has_plain_match,
             is_limited,
+            is_solver: draft.role == Role::Path && one.path.is_acme_challenge() && !has_plugins,
             layer: 0,
         };
         matches().filter(|one| !one.is_plain).map(entry).collect()
@@ -292,6 +329,14 @@ impl<'d> SharedHost<'d> {
             .chain(below)
             .flatten()
             .filter(|senior| senior.area.overlaps(&guest.area))
+    }
+
+    /// Whether `guest` is a challenge that may precede all seniors, whatever the layer of its namespace.
+    fn is_free_challenge(&self, guest: &Entry<'d>) -> bool {
+        guest.is_solver
+            && self
+                .overlapping(guest)
+                .all(|senior| self.may_precede(guest, senior))
     }
 
     /// Why the route with these `entries` would get no requests.
@@ -374,9 +419,9 @@ impl<'d> SharedHost<'d> {
             _ => !guest.area.is_same_path(&senior.area),
         };
         let is_below = is_new && guest.area.prefix.starts_with(&senior.area.prefix);
-        is_below
-            && (self.delegates(senior, guest)
-                || !(senior.is_guarded_against(guest) || self.would_take_authentication(guest)))
+        let is_exempt = guest.is_solver && !senior.area.names_acme_challenges();
+        let is_open = is_exempt || !senior.is_guarded_against(guest);
+        is_below && (self.delegates(senior, guest) || (is_open && !self.would_take_authentication(guest)))
     }
 
     /// Whether `senior` relies on `guest` for its logins: the guest's namespace has the Service of `auth-url`, or its path has that
@@ -446,13 +491,17 @@ impl Entry<'_> {
     }
 }
 
-/// Whether `route` or one of its Services has Kong plugins.
-fn has_plugins(route: &Route<'_>, objects: &Objects) -> bool {
-    const KEY: &str = "konghq.com/plugins";
-    let mut services = route
-        .services
-        .iter()
-        .filter_map(|name| types::metadata(objects.get(Kind::Service, name)?));
-    route.metadata.annotations.contains_key(KEY)
-        || services.any(|metadata| metadata.annotations.contains_key(KEY))
+/// Keeps `route` from acting in the browser origin of a protected host: it gets no credentials, sets no cookies and runs no scripts.
+fn sandbox(route: &mut Route<'_>) {
+    let origin = route.origin();
+    let request = Item::of_json(&origin, &json!({"remove": ["Authorization", "Cookie"]}));
+    let response = json!({"set": {"Content-Security-Policy": "sandbox"}, "remove": ["Set-Cookie"]});
+    let response = Item::of_json(&origin, &response);
+    for rule in &mut route.rules {
+        let Filters { upstream, always, .. } = &mut rule.action.filters;
+        upstream.retain(|(key, _)| !matches!(*key, "request_headers" | "session_cookie"));
+        upstream.push(("request_headers", request.clone()));
+        always.retain(|(key, _)| *key != "response_headers");
+        always.push(("response_headers", response.clone()));
+    }
 }

@@ -46,16 +46,6 @@ const RETIRED: [&str; 7] = [
     "secure-backends",
 ];
 
-/// The annotations that set an access rule, or override one of the ConfigMap.
-const ACCESS_RULES: [&str; 6] = [
-    "allowlist-source-range",
-    "auth-type",
-    "auth-url",
-    "denylist-source-range",
-    "enable-global-auth",
-    "whitelist-source-range",
-];
-
 /// The annotations of one Ingress, without their prefix and without empty ones.
 struct Annotations<'a> {
     own: BTreeMap<&'a str, &'a str>,
@@ -103,7 +93,7 @@ pub(super) fn read(
         return canary::read(&annotations, ways);
     }
     annotations.check_empty_values(is_empty, ways);
-    ways.has_own_access_rules = ACCESS_RULES.iter().any(|name| annotations.own(name).is_some());
+    ways.has_own_access_rules = access::has_own_rules(&annotations);
     if let Some(defaults) = defaults {
         defaults.apply(ways);
     }
@@ -137,6 +127,7 @@ impl<'a> Annotations<'a> {
         for (name, value) in row
             .names
             .iter()
+            .filter(|name| !self.is_switched_off(name))
             .filter_map(|name| Some((name, self.get(name).filter(is_active)?)))
         {
             let (annotation, note) = (format!("{PREFIX}{name}"), row.note);
@@ -163,6 +154,17 @@ impl<'a> Annotations<'a> {
         }
     }
 
+    /// Whether another annotation disables the access control `name`.
+    fn is_switched_off(&self, name: &str) -> bool {
+        match name {
+            "auth-tls-secret" => self.own("auth-tls-verify-client") == Some("off"),
+            "enable-owasp-core-rules" | "modsecurity-snippet" => {
+                self.flag("enable-modsecurity") == Some(false)
+            }
+            _ => false,
+        }
+    }
+
     /// An unset Helm value yields an empty access rule, which must not open the Ingress unnoticed.
     fn check_empty_values(&self, is_empty: impl Fn(&str) -> bool, ways: &mut Ways) {
         let [allowlist, whitelist] = ["allowlist-source-range", "whitelist-source-range"];
@@ -183,13 +185,12 @@ impl<'a> Annotations<'a> {
             && self
                 .defaults
                 .is_some_and(|defaults| defaults.get("global-auth-url").is_some());
-        let skips_certificates = self.own("auth-tls-verify-client") == Some("off");
         // ingress-nginx denies all clients for an empty denylist. It ignores the other three, but does not document that.
         for (name, is_harmless) in [
             ("denylist-source-range", false),
             ("auth-type", false),
             ("auth-url", has_global_auth),
-            ("auth-tls-secret", skips_certificates),
+            ("auth-tls-secret", self.is_switched_off("auth-tls-secret")),
         ] {
             if is_empty(name) && !is_harmless {
                 ways.close_because(&format!(

@@ -52,6 +52,17 @@ impl PathOf<'_> {
         }
     }
 
+    /// Whether it is the path of a single HTTP-01 challenge, with a path type that cert-manager uses.
+    fn is_solver(&self) -> bool {
+        self.path
+            .is_some_and(|one| one.path_type != "Prefix" && Path::Exact(one.path.clone()).is_acme_challenge())
+    }
+
+    /// Why an access control of the whole host closes it. Like authentication, that does not apply to a challenge.
+    pub(super) fn closed_by_host(&self) -> Option<&str> {
+        self.host.closed.as_deref().filter(|_| !self.is_solver())
+    }
+
     /// The text of the path; `None` for a default backend.
     pub(super) fn written(&self) -> Option<String> {
         Some(format!(
@@ -71,7 +82,7 @@ impl<'o> Ingress<'o> {
     ) -> Result<(Option<Claim<'p>>, Route<'o>), Problem> {
         let mut route = self.empty_route(self.hostnames(path.host_name, path.host)?, parent);
         let (matched, unsupported_pattern) = self.matched(path, &mut route.notes)?;
-        let is_closed = self.ways.closed.is_some() || path.host.closed.is_some();
+        let is_closed = self.ways.closed.is_some() || path.closed_by_host().is_some();
         let mut matches = match self.matches_decoded() {
             true => matches(&matched),
             false => vec![matched.clone().into()],
@@ -164,9 +175,8 @@ impl<'o> Ingress<'o> {
         };
         let path = if written.is_empty() { "/" } else { &written };
         // cert-manager's solver uses the type ImplementationSpecific, and must not lose to a regular expression of the same host.
-        let exact = Path::Exact(path.to_owned());
-        if one.path_type != "Prefix" && exact.is_acme_challenge() {
-            return Ok((exact, None));
+        if of.is_solver() {
+            return Ok((Path::Exact(path.to_owned()), None));
         }
         let is_exact = one.path_type == "Exact";
         if let Some(pattern) = self.kong_pattern(path).filter(|_| !is_exact) {

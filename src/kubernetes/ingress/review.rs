@@ -25,6 +25,7 @@ pub(crate) fn review<'o>(objects: &'o Objects, options: &Options) -> BTreeMap<&'
     let Ingresses {
         all: ingresses,
         tenancy,
+        ..
     } = Ingresses::read(objects, options, reports, &mut Vec::new());
     let hosts = Hosts::new(&ingresses, &tenancy);
     let mut reviews = BTreeMap::new();

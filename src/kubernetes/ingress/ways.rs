@@ -10,6 +10,7 @@ use super::nginx::{AuthService, Canary, Cookie, Headers, ProxyTls, SnippetRoutes
 use crate::backends::{Tuning, Upstream};
 use crate::certificates::Keychain;
 use crate::conditions::Problem;
+use crate::enforcement::{is_enforcing, restricts_addresses};
 use crate::hostname::Hostname;
 use crate::matches::Path;
 use crate::objects::Name;
@@ -74,6 +75,8 @@ pub(super) struct Ways {
     pub(super) snippet_routes: SnippetRoutes,
     /// It has an access rule that does not come from the ConfigMap, or overrides one that does.
     pub(super) has_own_access_rules: bool,
+    /// It has Kong plugins that may limit or restrict requests.
+    pub(super) has_restricting_plugins: bool,
     pub(super) tuning: Tuning,
     /// Rate limit rules, each with the suffix of its name.
     pub(super) limits: Vec<(&'static str, Item)>,
@@ -120,7 +123,13 @@ impl Ways {
     }
 
     pub(super) fn restricts_addresses(&self) -> bool {
-        self.always.iter().any(|(key, _)| *key == "ip_restriction")
+        let mut sections = self.always.iter();
+        sections.any(|(key, section)| *key == "ip_restriction" && restricts_addresses(section))
+    }
+
+    /// Whether it has a rate limit that can reject a request.
+    pub(super) fn is_limited(&self) -> bool {
+        self.limits.iter().any(|(_, rule)| is_enforcing(rule))
     }
 
     /// The `rewrite-target` that applies to `path`.

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use weir_settings::yaml;
 
-use weir_kong::LIMITING;
+use weir_kong::{LIMITING, WATCHING};
 use weir_settings::config::ConfigError;
 use weir_settings::document::Item;
 
 use super::UNREADABLE;
 use crate::answer::Options;
 use crate::conditions::Problem;
+use crate::enforcement::has_all_addresses;
 use crate::grants::Grants;
 use crate::judge::told;
 use crate::objects::{Kind, Name, ObjectKey, Objects, origin};
@@ -54,6 +55,9 @@ const TRANSFORMING: [&str; 4] = [
     "response-transformer",
     "response-transformer-advanced",
 ];
+
+/// Plugins that neither reject a request nor remove a part of it, in addition to [`WATCHING`].
+const PASSIVE: [&str; 3] = ["correlation-id", "cors", "file-log"];
 
 /// The settings of the rate limiting plugins that define the limits themselves.
 const WINDOWS: [&str; 8] = [
@@ -156,6 +160,30 @@ impl Plugins {
     /// Whether it is known to limit or restrict requests.
     pub(super) fn protects(&self, key: &ObjectKey) -> bool {
         self.is_limit(key) || self.authenticates(key) || RESTRICTING.contains(&self.kind(key))
+    }
+
+    /// Whether a route may rely on it for protection. That includes transformers, which can remove a trusted header.
+    fn may_restrict(&self, key: &ObjectKey) -> bool {
+        let Some(Known {
+            kind,
+            config,
+            is_disabled,
+        }) = self.known.get(key)
+        else {
+            return true;
+        };
+        let is_empty =
+            |key: &&str| config[*key].is_null() || config[*key].as_array().is_some_and(Vec::is_empty);
+        let allowed = config["allow"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str);
+        let is_harmless = match &**kind {
+            "ip-restriction" => ["deny", "blacklist"].iter().all(is_empty) && has_all_addresses(allowed),
+            kind => WATCHING.contains(&kind) || PASSIVE.contains(&kind),
+        };
+        !(*is_disabled || is_harmless)
     }
 
     /// Whether it cannot be scoped to a consumer.
@@ -292,6 +320,48 @@ impl Plugins {
             Err(Missing)
         };
         types::listed(text).map(reference).collect()
+    }
+}
+
+/// Finds the objects whose plugins may limit or restrict requests.
+pub(crate) struct Restrictions {
+    plugins: Plugins,
+    grants: Grants,
+}
+
+impl Restrictions {
+    pub(crate) fn read(objects: &Objects, options: &Options) -> Self {
+        // Invalid objects are reported by the translation of the plugins.
+        let notes = &mut Vec::new();
+        Self {
+            plugins: Plugins::read(objects, options, notes),
+            grants: Grants::read(objects, notes),
+        }
+    }
+
+    /// Whether the `annotations` of `referrer` name such a plugin, or a missing one.
+    pub(crate) fn apply_to(&self, referrer: &ObjectKey, annotations: &BTreeMap<String, String>) -> bool {
+        self.has_any(
+            &self
+                .plugins
+                .named_by(referrer, annotations, &self.grants, &mut Vec::new()),
+        )
+    }
+
+    /// The same for the Service `name`.
+    pub(crate) fn apply_to_service(&self, name: &Name, objects: &Objects) -> bool {
+        self.has_any(
+            &self
+                .plugins
+                .of_service(name, objects, &self.grants, &mut Vec::new()),
+        )
+    }
+
+    fn has_any(&self, references: &[Reference]) -> bool {
+        references.iter().any(|reference| match reference {
+            Ok(key) => self.plugins.may_restrict(key),
+            Err(Missing) => true,
+        })
     }
 }
 

@@ -10,10 +10,10 @@ use weir_settings::config::maxima;
 use super::nginx::{HTTP, TLS, cluster, config_map, events, ingress};
 use super::{Cluster, elements, text};
 
-const GUARD: &str = "allowlist-source-range: 10.0.0.0/8";
+pub(super) const GUARD: &str = "allowlist-source-range: 10.0.0.0/8";
 
 /// Moves the objects in `text` to `namespace`, and makes them as old as `year`.
-fn of(namespace: &str, year: u16, text: &str) -> String {
+pub(super) fn of(namespace: &str, year: u16, text: &str) -> String {
     text.replace(
         "- {kind:",
         &format!("- {{namespace: {namespace}, created: '{year}-01-01T00:00:00Z', kind:"),
@@ -29,7 +29,7 @@ fn guest(annotations: &str, url: &str) -> String {
     )
 }
 
-fn random_ingress(random: &mut StdRng, name: &str, hosts: &[&str]) -> String {
+pub(super) fn random_ingress(random: &mut StdRng, name: &str, hosts: &[&str]) -> String {
     let annotations = [
         GUARD,
         GUARD,
@@ -94,7 +94,7 @@ fn random_ingress(random: &mut StdRng, name: &str, hosts: &[&str]) -> String {
 }
 
 /// Everything that decides how the request is handled, and the path of the Ingress that does.
-fn handling(cluster: &Cluster, request: &str) -> Option<Value> {
+pub(super) fn handling(cluster: &Cluster, request: &str) -> Option<Value> {
     let mut route = cluster.route_for(HTTP, request)?;
     let name = text(&route["name"]);
     let applies = |rule: &Value| elements(&rule["route"]).contains(&json!(name));

@@ -6,6 +6,7 @@ use weir_settings::document::Item;
 use super::{Annotations, PREFIX, snippet};
 use crate::backends::{Backends, Tuning, Upstream};
 use crate::conditions::Problem;
+use crate::enforcement::has_all_addresses;
 use crate::filters::unsupported;
 use crate::hostname::Hostname;
 use crate::ingress::ways::Ways;
@@ -53,6 +54,21 @@ pub(super) fn is_redundant_snippet(text: &str) -> bool {
         [] => false,
     };
     snippet::parse(text).is_some_and(|directives| directives.iter().all(is_redundant))
+}
+
+/// Whether the Ingress adds an access rule, or lifts one of the ConfigMap.
+pub(super) fn has_own_rules(annotations: &Annotations<'_>) -> bool {
+    let global = |key| annotations.defaults?.get(key);
+    let restricts = |list: &str| !has_all_addresses(listed(list));
+    let allowed = annotations
+        .own("allowlist-source-range")
+        .or(annotations.own("whitelist-source-range"));
+    ["auth-type", "auth-url", "denylist-source-range"]
+        .iter()
+        .any(|name| annotations.own(name).is_some())
+        || allowed
+            .is_some_and(|list| restricts(list) || global("whitelist-source-range").is_some_and(restricts))
+        || (annotations.flag("enable-global-auth") == Some(false) && global("global-auth-url").is_some())
 }
 
 pub(super) fn addresses(annotations: &Annotations<'_>, ways: &mut Ways) {
