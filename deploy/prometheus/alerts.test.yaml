@@ -20,6 +20,24 @@ tests:
               description: "The previous configuration remains active, but a restarted node loads the new file and may fail to start. The log lists each error or key that requires a restart. Validate the file with `weir check`."
               runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirreloadrefused
 
+  - name: differing credentials fire only after a rollout would have finished
+    interval: 1m
+    input_series:
+      - series: weir_problems{job="weir", namespace="shop", service="weir", code="credentials-differ"}
+        values: 1x20
+      - series: weir_problems{job="weir", namespace="other", service="weir", code="alone"}
+        values: 1x20
+    alert_rule_test:
+      - {eval_time: 14m, alertname: WeirCredentialsDiffer, exp_alerts: []}
+      - eval_time: 16m
+        alertname: WeirCredentialsDiffer
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, service: weir}
+            exp_annotations:
+              summary: Nodes of shop/weir have different consumers or credentials
+              description: "A revoked key may still work on some nodes. `weir status` names them."
+              runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weircredentialsdiffer
+
   - name: WeirAbsent does not fire while one node is up
     interval: 1m
     input_series:

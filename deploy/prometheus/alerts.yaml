@@ -78,6 +78,15 @@ groups:
           description: "Nodes with different rules may count separately. /v1/peers shows which nodes differ."
           runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirconfigurationsdiffer
 
+      - alert: WeirCredentialsDiffer
+        expr: max by (namespace, service) (weir_problems{job="weir", code="credentials-differ"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Nodes of {{ $labels.namespace }}/{{ $labels.service }} have different consumers or credentials"
+          description: "A revoked key may still work on some nodes. `weir status` names them."
+          runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weircredentialsdiffer
+
       - alert: WeirPolicyNotEnforced
         expr: max by (namespace, service, objects) (weir_kubernetes_unenforced{job="weir"}) > 0
         for: 5m

@@ -43,6 +43,7 @@ UNIT_TESTED = {
     "WeirAbsent",
     "WeirBansDropped",
     "WeirBurstProtectionDegraded",
+    "WeirCredentialsDiffer",
     "WeirKeysOverflow",
     "WeirKubernetesForbidden",
     "WeirLeaseTimeouts",

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::args::{CheckArgs, UnknownVariables};
 use super::inspect::Inspection;
 use weir_client::output::{complain, print, print_json};
+use weir_io::clock::wall_clock;
 use weir_kong::Summary;
 use weir_settings::config::{Config, ConfigError, Origin};
 
@@ -124,6 +125,7 @@ fn check(args: &CheckArgs) -> Checked {
         Ok(loaded) => {
             warnings.extend(loaded.findings.iter().cloned());
             warnings.extend(loaded.config.warnings(&loaded.layer));
+            warnings.extend(loaded.config.expired_keys(&loaded.layer, wall_clock()));
             let mut errors = Vec::new();
             if is_local {
                 let Inspection { faults, notes } = Inspection::of(&loaded);

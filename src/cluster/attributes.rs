@@ -30,6 +30,9 @@ pub(super) const NUMBERED: &str = "numbered";
 /// Key by which a node says that it replicates the records of single clients, whatever the value.
 pub(super) const CLIENTS: &str = "clients";
 
+/// Key of the digest of a gateway's consumers and credentials. Absent or empty on other nodes.
+pub(super) const CREDENTIALS: &str = "credentials";
+
 pub(super) const VERSION: &str = "version";
 pub(super) const CONFIG_DIGEST: &str = "config";
 const ADMIN: &str = "admin";
@@ -94,6 +97,13 @@ pub(super) fn from_key_values<'a>(value: impl Fn(&str) -> Option<&'a str>) -> At
         estate: None,
         limits: None,
     }
+}
+
+/// Reads the value under [`CREDENTIALS`].
+pub(super) fn read_credentials(value: &str) -> Option<String> {
+    (1..=TEXT_BYTES_MAX)
+        .contains(&value.len())
+        .then(|| value.to_owned())
 }
 
 /// The value under [`LISTEN`]: no more than peers keep.

@@ -52,6 +52,7 @@ pub struct ClusterHandle {
     pub(super) view: watch::Receiver<Arc<View>>,
     pub(super) mode: watch::Receiver<ModeVersion>,
     pub(super) troubles: watch::Receiver<BTreeMap<ReplicaId, String>>,
+    pub(super) credentials: watch::Receiver<BTreeMap<ReplicaId, String>>,
     pub(super) limits: watch::Receiver<Arc<LimitChanges>>,
     pub(super) ready: watch::Receiver<bool>,
     pub(super) outcome: watch::Receiver<Option<GossipEnd>>,
@@ -171,6 +172,23 @@ impl ClusterHandle {
     pub async fn set_config_digest(&self, digest: String) -> Result<(), ClusterError> {
         let publish = MembershipCommand::Publish(attributes::CONFIG_DIGEST, digest);
         self.ask_membership(publish).await
+    }
+
+    /// Publishes the digest of the active consumers and credentials, or withdraws it.
+    ///
+    /// # Errors
+    /// [`ClusterError::Stopped`].
+    #[doc(hidden)]
+    pub async fn set_credentials_digest(&self, digest: Option<String>) -> Result<(), ClusterError> {
+        let publish = MembershipCommand::Publish(attributes::CREDENTIALS, digest.unwrap_or_default());
+        self.ask_membership(publish).await
+    }
+
+    /// Returns the credentials digest of each live node that has published one, including this node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn credentials_digests(&self) -> BTreeMap<ReplicaId, String> {
+        self.credentials.borrow().clone()
     }
 
     /// Tells the peers where clients can connect now.

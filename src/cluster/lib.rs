@@ -181,12 +181,12 @@ fn open_envelope(config: &ClusterConfig) -> Result<Envelope, ClusterError> {
         }
         warn!(
             address = %config.gossip,
-            "GOSSIP IS NOT ENCRYPTED: anyone who can reach this address can read and forge counters; set \
-             a gossip key (generate one with `weir keygen`)"
+            "GOSSIP IS NOT ENCRYPTED: anyone who can reach this address can change limits, and read and \
+             forge counters; set a gossip key (generate one with `weir keygen`)"
         );
     } else {
         warn!(
-            "gossip is not encrypted: no gossip key is set, so any process on this host can forge counters"
+            "gossip is not encrypted: no gossip key is set, so any process on this host can change limits and forge counters"
         );
     }
     Ok(Envelope::open_to_all(&config.id))

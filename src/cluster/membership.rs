@@ -90,6 +90,7 @@ pub(super) struct Membership {
     view: watch::Sender<Arc<View>>,
     older: OlderReplicas,
     troubles: watch::Sender<BTreeMap<ReplicaId, String>>,
+    credentials: watch::Sender<BTreeMap<ReplicaId, String>>,
     commands: mpsc::Receiver<MembershipCommand>,
     me: NodeId,
     limiter: Arc<Limiter>,
@@ -114,6 +115,7 @@ pub(super) struct MembershipPorts {
     pub(super) view: watch::Sender<Arc<View>>,
     pub(super) older: OlderReplicas,
     pub(super) troubles: watch::Sender<BTreeMap<ReplicaId, String>>,
+    pub(super) credentials: watch::Sender<BTreeMap<ReplicaId, String>>,
     pub(super) commands: mpsc::Receiver<MembershipCommand>,
 }
 
@@ -166,6 +168,7 @@ impl Membership {
             view: ports.view,
             older: ports.older,
             troubles: ports.troubles,
+            credentials: ports.credentials,
             commands: ports.commands,
             limiter,
             flusher,
@@ -261,6 +264,8 @@ impl Membership {
                     |text: &str| (text.len() <= attributes::TROUBLES_BYTES_MAX).then(|| text.to_owned());
                 self.troubles
                     .send_replace(told(chitchat, attributes::TROUBLES, kept));
+                let digests = told(chitchat, attributes::CREDENTIALS, attributes::read_credentials);
+                self.credentials.send_replace(digests);
                 let current = told(chitchat, attributes::CLIENTS, |_| Some(()));
                 let all = told(chitchat, attributes::VERSION, |_| Some(())).into_keys();
                 let older = all.filter(|replica| !current.contains_key(replica));

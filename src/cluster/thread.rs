@@ -157,6 +157,7 @@ impl GossipThread {
         let (mode_sender, mode) = watch::channel(self.mode);
         let (limits_sender, limits) = watch::channel(Arc::new(self.limits.clone()));
         let troubles = watch::Sender::default();
+        let credentials = watch::Sender::default();
         let (outcome_sender, outcome) = watch::channel(None);
         let (membership_sender, membership_commands) = mpsc::channel::<MembershipCommand>(COMMANDS_MAX);
         let (driver_sender, driver_commands) = mpsc::channel(COMMANDS_MAX);
@@ -175,6 +176,7 @@ impl GossipThread {
             mode: mode.clone(),
             limits,
             troubles: troubles.subscribe(),
+            credentials: credentials.subscribe(),
             ready: signals.ready.subscribe(),
             outcome,
             membership: membership_sender.clone(),
@@ -187,6 +189,7 @@ impl GossipThread {
                 view: view_sender,
                 older: Arc::clone(&handle.older),
                 troubles,
+                credentials,
                 commands: membership_commands,
             },
             view,

@@ -285,6 +285,12 @@ impl Gateway {
         let node = startup.join(&mut config, seeds, sources).await;
         let node = node.context("failed to start gossip")?;
         let cluster = Arc::clone(node.cluster());
+        // With Kubernetes, the consumers are complete only after the first reload, which publishes them.
+        if objects.is_none() {
+            cluster
+                .set_credentials_digest(config.credentials_digest())
+                .await?;
+        }
 
         let config = Arc::new(ArcSwap::from_pointee(Shown::from(config)));
         reloads.note_read();

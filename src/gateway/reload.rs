@@ -204,6 +204,7 @@ impl Gateway {
             successor,
             shown,
             digest,
+            credentials,
             evasion,
         } = prepared?;
         let listen = successor.addresses();
@@ -224,9 +225,9 @@ impl Gateway {
         let former = tokio::task::spawn_blocking(publish).await?;
         self.proxy.renew_addresses();
         self.reloads.set_evasion(evasion);
-        let mut told = Ok(());
+        let mut told = self.cluster.set_credentials_digest(credentials).await;
         if digest != former {
-            told = self.cluster.set_config_digest(digest).await;
+            told = told.and(self.cluster.set_config_digest(digest).await);
         }
         if self.addresses.listen != listen {
             told = told.and(self.cluster.set_listen(&listen).await);
@@ -251,6 +252,7 @@ struct Prepared {
     successor: Successor,
     shown: Shown,
     digest: String,
+    credentials: Option<String>,
     evasion: Option<String>,
 }
 
@@ -266,6 +268,7 @@ impl Read {
             };
             Prepared {
                 digest: successor.config().digest(),
+                credentials: successor.config().credentials_digest(),
                 evasion: successor.config().evasion(),
                 shown: addresses.shown_in(successor.config()),
                 successor,

@@ -5,11 +5,18 @@ use super::groups::{self, beside};
 use super::issuers::issuers;
 use super::model::{Entity, Model, Plugin};
 use super::plugins::may_bar;
-use super::source::Notes;
+use super::source::{Notes, Record};
+use weir_rules::UnixMillis;
 use weir_settings::consumers::CredentialHash;
 
 /// Digits of the SHA-1 that Kong keeps of a password.
 const HASHED_CHARS: usize = 40;
+
+/// Kong's `DAO_MAX_TTL`: the longest lifetime of a key, in seconds.
+const TTL_SECONDS_MAX: u64 = 100_000_000;
+
+/// The start of the year 9999 in Unix seconds. RFC 3339 has no later year.
+const EXPIRY_SECONDS_MAX: u64 = 253_370_764_800;
 
 /// Credentials of plugins that Weir does not have.
 const OTHER_CREDENTIALS: [&str; 5] = [
@@ -48,7 +55,7 @@ pub(super) fn consumers(model: &Model<'_>, notes: &Notes) -> Vec<Item> {
             item.put("groups", Item::texts(&record.at.origin, groups));
         }
         if !keys.is_empty() {
-            item.put("keys", Item::texts(&record.at.origin, keys));
+            item.put("keys", Item::list(&record.at.origin, keys));
         }
         if !passwords.is_empty() {
             let mut basic = Item::section(&record.at.origin);
@@ -79,30 +86,57 @@ pub(super) fn consumers(model: &Model<'_>, notes: &Notes) -> Vec<Item> {
     items
 }
 
-/// The hashes of a consumer's keys.
-fn keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec<CredentialHash> {
+/// The hashes of a consumer's keys, with their expiry.
+fn keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec<Item> {
     let own = consumer.record.records("keyauth_credentials");
     let mut hashes = Vec::new();
     for key in own.iter().chain(beside(&model.keys, consumer)) {
         key.pass_over(&["consumer"]);
+        let (origin, expires) = (&consumer.record.at.origin, expiry(key, notes));
         match key.text("key") {
-            Some(text) if !text.is_empty() => hashes.push(CredentialHash::of_key(text.as_bytes())),
+            Some(text) if !text.is_empty() => {
+                let hash = Item::text(origin, CredentialHash::of_key(text.as_bytes()));
+                hashes.push(match expires {
+                    None => hash,
+                    Some(expires) => {
+                        let mut item = Item::section(origin);
+                        item.put("hash", hash);
+                        item.set("expires", expires);
+                        item
+                    }
+                });
+            }
             None if key.is_given("key") => {}
             _ => {
                 let problem = "the API key is missing, so Kong would generate a random one";
                 notes.differs(&key.at, problem, "the credential is skipped");
             }
         }
-        if key.is_given("ttl") {
-            notes.differs(
-                &key.at_of("ttl"),
-                "API key expiry is not supported",
-                "the key is valid until it is removed",
-            );
-        }
         key.finish();
     }
     hashes
+}
+
+/// Returns the expiry of an API key. Since Kong 3.5, `ttl` is a Unix time in DB-less files and in `kong config db_export`.
+/// Elsewhere it is a lifetime, which a database adds to `created_at`, or else to the time of the import.
+fn expiry(key: &Record<'_>, notes: &Notes) -> Option<UnixMillis> {
+    let seconds = match key.text("ttl")?.parse::<u64>() {
+        Ok(0) => return None,
+        Ok(time) if time > TTL_SECONDS_MAX => Some(time),
+        Ok(lifetime) => {
+            let created = key.text("created_at").and_then(|text| text.parse::<u64>().ok());
+            created.map(|created| created.saturating_add(lifetime))
+        }
+        Err(_) => None,
+    };
+    if seconds.is_none() {
+        notes.differs(
+            &key.at_of("ttl"),
+            "the file does not say when this API key expires",
+            "the key is valid until it is removed, set `ttl` to the expiry in Unix seconds",
+        );
+    }
+    seconds.map(|seconds| UnixMillis(seconds.min(EXPIRY_SECONDS_MAX) * 1000))
 }
 
 /// The usernames of a consumer with the hashes of their passwords, as far as the file has these and not what Kong makes of

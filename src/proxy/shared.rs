@@ -52,7 +52,7 @@ pub(crate) struct Tables {
 impl Tables {
     pub(crate) fn new(config: &Config) -> Self {
         Self {
-            consumers: Directory::new(&config.consumers),
+            consumers: Directory::with_expiries(&config.consumers, &config.extensions.key_expiries),
             router: Router::by_listener(&config.routes, &config.listen),
         }
     }

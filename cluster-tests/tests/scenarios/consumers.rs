@@ -60,6 +60,96 @@ async fn a_consumer_has_one_limit_over_all_nodes_and_keys_and_new_ones_come_by_a
     assert!(!a.log().contains("plain"), "{}", a.log());
 }
 
+/// Starts `nodes` gateways without rules, which authenticate the consumers in the returned file.
+async fn gateways(nodes: usize, consumers: &str) -> (Cluster, tempfile::NamedTempFile) {
+    let file = tempfile::NamedTempFile::new().expect("the temporary directory is writable");
+    fs::write(file.path(), consumers).expect("the file is writable");
+    let config = format!(
+        "consumers_file: {}\nall_routes: {{auth: {{from: header:x-client}}}}\n",
+        file.path().display()
+    );
+    let builder = Cluster::with_limit(LIMIT).unlimited().nodes(nodes);
+    (builder.config(&config).start().await, file)
+}
+
+#[tokio::test]
+async fn a_key_that_one_node_has_not_revoked_is_reported_until_that_node_reloads() {
+    let (leaked, hash) = key();
+    let (mut cluster, file) = gateways(3, &format!("consumers: [{{name: acme, keys: '{hash}'}}]")).await;
+    let [a, b, c] = &cluster.nodes[..] else {
+        panic!("a cluster of three")
+    };
+    fs::write(file.path(), "consumers: []").expect("the file is writable");
+    reloaded(a, "applied").await;
+    reloaded(b, "applied").await;
+    let mut client = Client::new(leaked);
+    assert_eq!(client.get(a).await.status, StatusCode::UNAUTHORIZED);
+    assert_eq!(client.get(c).await.status, StatusCode::OK);
+    for (node, peers) in [(a, "c"), (b, "c"), (c, "a, b")] {
+        reports(node, Some(peers)).await;
+    }
+
+    reloaded(c, "applied").await;
+    assert_eq!(client.get(c).await.status, StatusCode::UNAUTHORIZED);
+    for node in [a, b, c] {
+        reports(node, None).await;
+    }
+
+    // A node that starts with other credentials is reported too.
+    fs::write(file.path(), "consumers: [{name: new}]").expect("the file is writable");
+    cluster.join().ready().await;
+    reports(&cluster.nodes[0], Some("d")).await;
+}
+
+/// Waits until the status, the metrics and the log of `node` agree that exactly `peers` have other credentials.
+async fn reports(node: &Node, peers: Option<&str>) {
+    let expected = peers.map(|peers| {
+        format!(
+            "consumers or credentials differ between {} and {peers}",
+            node.id()
+        )
+    });
+    wait_until("the differing credentials are reported", DEADLINE, async || {
+        let status = node.json("/v1/status").await?;
+        let mut findings = status["findings"].as_array().into_iter().flatten();
+        let finding = findings.find(|finding| finding["code"] == "credentials-differ");
+        let found = finding.and_then(|finding| finding["problem"].as_str()?.split(':').next());
+        let gauge = node.metric("weir_problems", "credentials-differ").await?;
+        let is_logged = node.log().contains("credentials-differ");
+        match found == expected.as_deref() && (gauge > 0.0) == peers.is_some() && is_logged {
+            true => Ok(()),
+            false => Err(format!("{status}, gauge {gauge}\n{}", node.log())),
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_expired_key_gets_401_and_a_warning_from_the_check() {
+    let [(expired, expired_hash), (valid, valid_hash)] = [key(), key()];
+    let consumers = format!(
+        "consumers:\n- name: acme\n  keys:\n  - {{hash: '{expired_hash}', expires: 2001-01-01T00:00:00Z}}\n  \
+         - {{hash: '{valid_hash}', expires: 2999-01-01T00:00:00Z}}\n"
+    );
+    let (cluster, file) = gateways(1, &consumers).await;
+    for (key, status) in [(expired, StatusCode::UNAUTHORIZED), (valid, StatusCode::OK)] {
+        assert_eq!(Client::new(key).get(&cluster.nodes[0]).await.status, status);
+    }
+    let path = file.path().to_str().expect("a name in UTF-8");
+    let checked = binary::run(&[
+        "check",
+        "--skip-files",
+        "--config",
+        path,
+        "--upstream",
+        "http://127.0.0.1:9",
+    ]);
+    let warnings = String::from_utf8_lossy(&checked.stderr);
+    assert!(checked.status.success(), "{warnings}");
+    assert_eq!(warnings.matches("expired at").count(), 1, "{warnings}");
+    assert!(warnings.contains("consumers[0].keys[0].expires"), "{warnings}");
+}
+
 /// Sends SIGHUP, and waits until a reload has ended in `outcome`.
 async fn reloaded(node: &Node, outcome: &str) {
     node.reload();

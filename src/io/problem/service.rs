@@ -68,7 +68,7 @@ impl ServiceProblem {
                 "allow UDP 7946 between the replicas, and give each its own WEIR_NODE_ID and the same WEIR_CLUSTER_ID",
             ),
             Self::GossipUnencrypted => (
-                "gossip is not encrypted, so anyone who can reach its UDP port can read and forge counters",
+                "gossip is not encrypted, so anyone who can reach its UDP port can change limits, and read and forge counters",
                 "set WEIR_GOSSIP_KEY to the output of `weir keygen` on all replicas, or accept the risk with \
                  WEIR_INSECURE_GOSSIP=true",
             ),

@@ -39,6 +39,8 @@ pub enum Problem {
     DuplicateNodeId,
     /// Peers have other rules or identity settings.
     ConfigurationDiffers { peers: Vec<String> },
+    /// Peers have other consumers or credentials.
+    CredentialsDiffer { peers: String },
     /// The clock of a peer is ahead, or behind if the offset is negative.
     ClocksDiffer { peer: String, offset_ms: i64 },
     /// Peers use another sync mode than this node's `mode`.
@@ -181,6 +183,14 @@ impl Problem {
                     listed(peers.iter().cloned())
                 ),
                 "deploy the same configuration to all nodes and reload (SIGHUP); `weir check --json` prints the digest that must match",
+            ),
+            Self::CredentialsDiffer { peers } => Finding::new(
+                Soon,
+                "credentials-differ",
+                format!(
+                    "consumers or credentials differ between {nodes} and {peers}: a revoked key or password may still work on some nodes"
+                ),
+                "deploy the same configuration, consumers file and secrets to all nodes and reload each (SIGHUP); changed environment variables need a restart",
             ),
             Self::ClocksDiffer { peer, offset_ms } => Finding::new(
                 Soon,

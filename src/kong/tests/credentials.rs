@@ -218,3 +218,30 @@ fn a_placeholder_is_no_credential_unless_its_variable_is_set() {
     );
     assert_eq!(conversion.findings.len(), 1, "{:?}", conversion.findings);
 }
+
+#[test]
+fn a_ttl_becomes_an_expiry_if_the_file_determines_one() {
+    for (fields, expires, is_reported) in [
+        ("ttl: 1896048000", Some("2030-01-31T00:00:00Z"), false),
+        (
+            "ttl: 60, created_at: 1896048000",
+            Some("2030-01-31T00:01:00Z"),
+            false,
+        ),
+        ("ttl: 18960480000000000", Some("9999-01-01T00:00:00Z"), false),
+        ("ttl: 0", None, false),
+        ("ttl: null", None, false),
+        ("ttl: 100000000", None, true),
+    ] {
+        let consumers =
+            format!("consumers: [{{id: a, username: app, keyauth_credentials: [{{key: k, {fields}}}]}}]");
+        let (config, findings) = converted(&file("{name: key-auth}", &consumers));
+        let json = config.to_json();
+        assert_eq!(
+            json["consumers"][0]["keys"][0]["expires"].as_str(),
+            expires,
+            "{fields}"
+        );
+        assert_eq!(findings.len(), usize::from(is_reported), "{findings:?}");
+    }
+}

@@ -1,6 +1,6 @@
 //! Derives problems from a node's view of its cluster.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use weir_cluster::{ClusterHandle, Member};
@@ -8,6 +8,7 @@ use weir_core::limit::{Limiter, Period, Rule, RuleId, Rules, SyncMode};
 use weir_core::replica::ReplicaId;
 use weir_core::replication::AuditReading;
 use weir_io::problem::{Problem, listed};
+use weir_settings::config::has_other_identities;
 
 use crate::peers::{self, Incarnation, NodeState, NodeView};
 
@@ -27,6 +28,8 @@ pub struct ClusterState {
     pub is_superseded: bool,
     /// The other nodes that [`peers::current`] returns.
     pub peers: Vec<NodeView>,
+    /// The peers whose consumers or credentials differ from those of this node.
+    pub other_credentials: BTreeSet<Incarnation>,
     /// For each node that has taken part in bounded mode, whether it still has a share.
     pub has_share: BTreeMap<Incarnation, bool>,
     /// Whether discovery lists other nodes, but none is a live peer.
@@ -65,6 +68,7 @@ impl ClusterState {
             mode: Some(limiter.mode()),
             is_superseded: cluster.superseded(),
             peers: current,
+            other_credentials: other_credentials(&members, &cluster.credentials_digests()),
             has_share: has_share(&members),
             is_alone: status.discovery.addresses > 1 && !has_live_peer,
             unresolved: names
@@ -121,6 +125,12 @@ impl ClusterState {
         let peers = names(&|peer| !peer.config_matches);
         if !peers.is_empty() {
             problems.push(Problem::ConfigurationDiffers { peers });
+        }
+        let peers = names(&|peer| self.other_credentials.contains(&peer.incarnation()));
+        if !peers.is_empty() {
+            problems.push(Problem::CredentialsDiffer {
+                peers: listed(peers.into_iter()),
+            });
         }
         for peer in live {
             let offset_ms = peer.clock_offset_ms.unwrap_or(0);
@@ -190,6 +200,20 @@ fn exceeded(audit: &AuditReading, limiter: &Limiter) -> Vec<AuditedLimit> {
         })
     });
     named.collect()
+}
+
+/// Compares the `digests` of `members` with that of this node. Nodes without a digest are skipped, and so are those with another
+/// identity key, because the digest is keyed with it.
+fn other_credentials(members: &[Member], digests: &BTreeMap<ReplicaId, String>) -> BTreeSet<Incarnation> {
+    let this = members.iter().find(|member| member.is_self);
+    let Some((this, own)) = this.and_then(|this| Some((this, digests.get(&this.replica)?))) else {
+        return BTreeSet::new();
+    };
+    let others = members.iter().filter(|member| {
+        digests.get(&member.replica).is_some_and(|digest| digest != own)
+            && !has_other_identities(&this.attributes.config_digest, &member.attributes.config_digest)
+    });
+    others.map(|member| peers::incarnation(&member.replica)).collect()
 }
 
 fn has_share(members: &[Member]) -> BTreeMap<Incarnation, bool> {

@@ -226,15 +226,17 @@ impl Monitor {
         problems
     }
 
-    /// The cluster does not affect a node that is still joining, or that has only local rules.
+    /// The cluster does not affect a node that is still joining. With only local rules, just the credentials of peers matter.
     fn relevant_cluster_problems(&self) -> Vec<Problem> {
+        if !self.cluster.ready() {
+            return Vec::new();
+        }
         let (rules, mode) = (self.limiter.rules(), self.limiter.mode());
         let shares_counts = rules
             .iter()
             .any(|(_, rule)| rule.mode_in(mode) != SyncMode::Local);
-        match shares_counts && self.cluster.ready() {
-            true => self.cluster_problems(),
-            false => Vec::new(),
-        }
+        let mut problems = self.cluster_problems();
+        problems.retain(|problem| shares_counts || matches!(problem, Problem::CredentialsDiffer { .. }));
+        problems
     }
 }

@@ -68,7 +68,7 @@ impl Authentication {
         &self,
         directory: &'d Directory,
         credentials: (&HeaderMap, &str),
-        now: impl FnOnce() -> UnixMillis,
+        now: impl Fn() -> UnixMillis,
     ) -> Result<Caller<'d>, Rejection> {
         self.verify_in(&self.from, directory, credentials, now)
     }
@@ -82,7 +82,7 @@ impl Authentication {
         directory: &'d Directory,
         (other, caller): (&Self, &Caller<'d>),
         credentials: (&HeaderMap, &str),
-        now: impl FnOnce() -> UnixMillis,
+        now: impl Fn() -> UnixMillis,
     ) -> Option<Caller<'d>> {
         if caller.is_anonymous() {
             return self
@@ -108,7 +108,7 @@ impl Authentication {
         from: &[Source],
         directory: &'d Directory,
         (headers, query): (&HeaderMap, &str),
-        now: impl FnOnce() -> UnixMillis,
+        now: impl Fn() -> UnixMillis,
     ) -> Result<Caller<'d>, Rejection> {
         let request = Presentation {
             headers,
@@ -120,7 +120,7 @@ impl Authentication {
         };
         let mut caller = None;
         for sources in from.chunk_by(is_asked_with) {
-            caller = Some(directory.authenticate(sources, request)?);
+            caller = Some(directory.authenticate_at(sources, request, &now)?);
         }
         caller.ok_or(Unproven::Missing.into())
     }

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use super::error::{At, ConfigErrors, Origin, Report};
 use super::{Config, ListenerConfig};
-use crate::consumers::{Consumer, CredentialHash};
+use crate::consumers::{Consumer, CredentialHash, KeyExpiries};
 use weir_rules::RuleScope;
 
 impl Config {
@@ -30,18 +30,23 @@ impl Config {
         self.routes.append(&mut others.routes);
         self.limits.rules.append(&mut others.limits.rules);
         self.counter_names.extend(others.counter_names);
+        let expiries = &others.extensions.key_expiries;
+        self.add_consumers(others.consumers, others.consumer_groups, expiries);
         self.extensions.extend(others.extensions);
-        self.add_consumers(others.consumers, others.consumer_groups);
         Ok(self)
     }
 
-    fn add_consumers(&mut self, consumers: Vec<Consumer>, groups: Vec<String>) {
+    fn add_consumers(&mut self, consumers: Vec<Consumer>, groups: Vec<String>, expiries: &KeyExpiries) {
         let names: HashSet<&str> = self.consumers.iter().map(|one| &*one.name).collect();
         let proofs: HashSet<Proof<'_>> = self.consumers.iter().flat_map(proofs_of).collect();
         let is_new = |one: &Consumer| {
             !names.contains(&*one.name) && !proofs_of(one).any(|proof| proofs.contains(&proof))
         };
         let new: Vec<_> = consumers.into_iter().filter(is_new).collect();
+        // A consumer that is left out must not shorten the life of a key that it repeats.
+        let hashes = new.iter().flat_map(|one| &one.credentials).map(|one| one.hash);
+        let expiring = hashes.filter_map(|hash| Some((hash, *expiries.get(&hash)?)));
+        self.extensions.key_expiries.extend(expiring);
         self.consumers.extend(new);
         // Where none are named, consumers alone say which there are.
         if !self.consumer_groups.is_empty() {

@@ -77,9 +77,11 @@ pub fn has_other_identities(one: &str, other: &str) -> bool {
     matches!((of_identity(one), of_identity(other)), (Some(one), Some(other)) if one != other)
 }
 
-fn hash(parts: &[&str]) -> [u8; 32] {
+/// Returns the SHA-256 of `parts`, each preceded by its length.
+pub(super) fn hash(parts: &[impl AsRef<[u8]>]) -> [u8; 32] {
     let mut hasher = Sha256::new();
     for part in parts {
+        let part = part.as_ref();
         hasher.update((part.len() as u64).to_be_bytes());
         hasher.update(part);
     }

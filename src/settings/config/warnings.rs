@@ -13,7 +13,9 @@ mod routes;
 mod rules;
 mod unused;
 
-use super::{Config, ConfigError, Layer};
+use super::consumers::expiry_of_each;
+use super::{Config, ConfigError, Layer, shown};
+use weir_rules::UnixMillis;
 
 /// More warnings than this would bury the log at every reload.
 const WARNINGS_MAX: usize = 100;
@@ -48,6 +50,28 @@ impl Config {
         deployment::check(self, &mut warnings);
         unused::check(self, &mut warnings);
         empty::check(&mut warnings);
+        warnings.found
+    }
+
+    /// Returns up to 100 warnings about API keys that have expired at `now`.
+    #[must_use]
+    pub fn expired_keys(&self, layer: &Layer, now: UnixMillis) -> Vec<ConfigError> {
+        let mut warnings = Warnings {
+            layer,
+            found: Vec::new(),
+        };
+        for (index, consumer) in self.consumers.iter().enumerate() {
+            let keys = expiry_of_each(consumer, &self.extensions.key_expiries).enumerate();
+            for (place, expires) in keys {
+                if let Some(expires) = expires.filter(|expires| *expires <= now) {
+                    warnings.add(
+                        &format!("consumers[{index}].keys[{place}].expires"),
+                        format!("this key of `{}` expired at {expires}", shown(&consumer.name)),
+                        "remove the key, or set a later time",
+                    );
+                }
+            }
+        }
         warnings.found
     }
 

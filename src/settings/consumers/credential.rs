@@ -1,11 +1,13 @@
 //! What is kept of a credential.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
 use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 use thiserror::Error;
+use weir_rules::UnixMillis;
 
 /// Longest credential that is looked at, in bytes: what is longer is none, and is not hashed either.
 pub const CREDENTIAL_BYTES_MAX: usize = 1024;
@@ -34,6 +36,9 @@ pub struct Credential {
     /// Its hash.
     pub hash: CredentialHash,
 }
+
+/// The times from which API keys are rejected. The released [`Credential`] has no field for them.
+pub type KeyExpiries = BTreeMap<CredentialHash, UnixMillis>;
 
 impl CredentialHash {
     /// The hash of an API key.

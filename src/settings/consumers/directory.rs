@@ -7,7 +7,7 @@ use std::sync::Arc;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use smallvec::SmallVec;
 
-use super::credential::{Credential, CredentialKind};
+use super::credential::{Credential, CredentialKind, KeyExpiries};
 use super::issuers::Issuers;
 use super::published::PublishedKeys;
 use super::source::{Presented, Source};
@@ -63,6 +63,7 @@ pub(super) struct Held {
     pub(super) consumer: usize,
     pub(super) is_basic: bool,
     pub(super) hash: CredentialHash,
+    pub(super) expires: Option<UnixMillis>,
     /// What upstreams know it by.
     pub(super) identifier: HeaderValue,
 }
@@ -91,6 +92,13 @@ impl Directory {
     /// The directory of `consumers`, whose names and credentials are unique.
     #[must_use]
     pub fn new(consumers: &[Consumer]) -> Self {
+        Self::with_expiries(consumers, &KeyExpiries::new())
+    }
+
+    /// Like [`Self::new`], with keys that expire.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_expiries(consumers: &[Consumer], expiries: &KeyExpiries) -> Self {
         let mut groups: Vec<String> = consumers.iter().flat_map(|one| one.groups.clone()).collect();
         groups.sort_unstable();
         groups.dedup();
@@ -106,6 +114,7 @@ impl Directory {
                 consumer: place,
                 is_basic: matches!(credential.kind, CredentialKind::Basic(_)),
                 hash: credential.hash,
+                expires: expiries.get(&credential.hash).copied(),
                 identifier: identifier(credential),
             };
             consumer.credentials.iter().map(held).collect()
@@ -208,6 +217,25 @@ impl Directory {
         sources: &[Source],
         request: Presentation<'_>,
     ) -> Result<Caller<'_>, Rejection> {
+        // Without a clock, every key with an expiry counts as expired.
+        self.authenticate_at(sources, request, || UnixMillis(u64::MAX))
+    }
+
+    /// Like [`Self::authenticate`]. An expired key is treated as an unknown one. `now` is called only for a key with an expiry.
+    ///
+    /// # Errors
+    /// No credential of the request is valid.
+    #[doc(hidden)]
+    pub fn authenticate_at(
+        &self,
+        sources: &[Source],
+        request: Presentation<'_>,
+        now: impl Fn() -> UnixMillis,
+    ) -> Result<Caller<'_>, Rejection> {
+        let is_current = |caller: &Caller<'_>| {
+            let expires = caller.held.and_then(|held| held.expires);
+            expires.is_none_or(|expires| now() < expires)
+        };
         let is_token = |source: &Source| matches!(source, Source::Token(_));
         let mut rejection = Rejection::from(Unproven::Missing);
         let mut tokens = None;
@@ -229,7 +257,7 @@ impl Directory {
                 Presented::Key(hash) => self.find(&hash, false),
                 Presented::Basic(hash) => self.find(&hash, true),
             };
-            match found {
+            match found.filter(is_current) {
                 Some(caller) => return Ok(caller),
                 // In that place a token may stand as well, which is looked at in its turn.
                 None if *source == Source::Bearer && tokens.is_none() && sources.iter().any(is_token) => {

@@ -41,6 +41,7 @@ impl Issuers {
                 let held = Held {
                     consumer: place,
                     is_basic: false,
+                    expires: None,
                     hash: CredentialHash::of_key(format!("token issuer {}", issuer.name).as_bytes()),
                     identifier: value(&issuer.name).unwrap_or_else(|| HeaderValue::from_static("")),
                 };

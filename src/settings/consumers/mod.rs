@@ -27,7 +27,7 @@ mod token_place;
 
 pub use access::{Access, Callers};
 pub use claims::{Claims, RequiredClaim};
-pub use credential::{CREDENTIAL_BYTES_MAX, Credential, CredentialHash, CredentialKind, NoHash};
+pub use credential::{CREDENTIAL_BYTES_MAX, Credential, CredentialHash, CredentialKind, KeyExpiries, NoHash};
 pub use directory::{Caller, Directory, FIELDS, Known, Presentation, Unproven};
 pub use discovery::DiscoveryError;
 pub(crate) use discovery::well_known;

@@ -52,7 +52,7 @@ impl TokenKey {
         true
     }
 
-    pub(super) fn fingerprint(&self) -> &[u8; 32] {
+    pub(crate) fn fingerprint(&self) -> &[u8; 32] {
         &[0; 32]
     }
 

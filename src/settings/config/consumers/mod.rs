@@ -2,8 +2,10 @@
 
 mod auth;
 mod claims;
+mod digest;
 mod file;
 mod issuers;
+mod keys;
 
 use std::collections::HashMap;
 
@@ -14,10 +16,11 @@ use super::read::{Found, Section};
 use super::scalars::{Wrong, shown, wrong};
 use super::settings::REDACTED;
 use super::traffic::Names;
-use crate::consumers::{Consumer, Credential, CredentialHash, CredentialKind};
+use crate::consumers::{Consumer, Credential, CredentialHash, CredentialKind, KeyExpiries};
 
 pub(super) use auth::{auth, auth_to_json};
 pub use file::CONSUMERS_FILE_BYTES_MAX;
+pub(super) use keys::expiry_of_each;
 
 /// Most consumers: a node searches them by their keys, and reads them at once.
 const CONSUMERS_MAX: usize = super::maxima::CONSUMERS;
@@ -76,9 +79,7 @@ fn consumer(
                 .or_insert_with(|| group.at.clone());
         }
     }
-    let keys = section
-        .values("keys", credential_hash)
-        .map_or(Vec::new(), |list| list.value);
+    let keys = keys::read(&mut section, &mut names.extensions.key_expiries);
     let mut all: Vec<(CredentialKind, Found<CredentialHash>)> =
         keys.into_iter().map(|key| (CredentialKind::Key, key)).collect();
     let mut basic = section.section("basic");
@@ -178,16 +179,14 @@ fn listed<T: Into<Value>>(texts: impl Iterator<Item = T>) -> Value {
 }
 
 /// The consumers, as a file would say them; null for none.
-pub(super) fn all_to_json(consumers: &[Consumer]) -> Value {
+pub(super) fn all_to_json(consumers: &[Consumer], expiries: &KeyExpiries) -> Value {
     match consumers {
         [] => Value::Null,
-        some => some.iter().map(to_json).collect(),
+        some => some.iter().map(|one| to_json(one, expiries)).collect(),
     }
 }
 
-fn to_json(consumer: &Consumer) -> Value {
-    let of_kind = |credential: &&Credential| credential.kind == CredentialKind::Key;
-    let keys = consumer.credentials.iter().filter(of_kind);
+fn to_json(consumer: &Consumer, expiries: &KeyExpiries) -> Value {
     let basic = consumer
         .credentials
         .iter()
@@ -200,7 +199,7 @@ fn to_json(consumer: &Consumer) -> Value {
         "id": consumer.id,
         "custom_id": consumer.custom_id,
         "groups": consumer.groups,
-        "keys": keys.map(|_| REDACTED).collect::<Value>(),
+        "keys": keys::to_json(consumer, expiries),
         "basic": basic.collect::<Map<_, _>>(),
         "tokens": issuers::to_json(&consumer.issuers),
     })

@@ -24,7 +24,7 @@ rules:
   - {name: priced, windows: 1000M/day, hits: {all: 1, usage: cost, prices: {NAME: {input: 1, output: 1}}}}
   - {name: first, for: 10.0.0.0/8, windows: 5/minute, one_of: app}
   - {name: second, windows: 5/minute, one_of: app}
-consumers: [{name: app, tokens: [{issuer: app, secret: a, jwks: "https://id.test/keys"}]}]
+consumers: [{name: app, keys: [{hash: "sha256:0000000000000000000000000000000000000000000000000000000000000001"}], tokens: [{issuer: app, secret: a, jwks: "https://id.test/keys"}]}]
 ratelimit:
   domains:
     - domain: edge

@@ -38,6 +38,11 @@ impl BasicAuth {
         })
     }
 
+    /// Returns the users in the order of their names. Routes that inherit them from `all_routes` return the same slice.
+    pub(in crate::config) fn users(&self) -> &[HtpasswdUser] {
+        &self.users
+    }
+
     /// The user called `name`, or as `Err` another one, whose hash takes about as long to verify.
     ///
     /// # Errors

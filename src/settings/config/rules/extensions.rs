@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::config::json::text;
 use crate::config::{Config, RouteConfig};
-use crate::consumers::{Source, TokenPlace};
+use crate::consumers::{KeyExpiries, Source, TokenPlace};
 use weir_rules::{CountBy, Hits, Rule, RuleError, RuleTraits, TraitsByRule, family_name};
 
 /// Selects requests by a value that authentication or TLS has verified.
@@ -114,6 +114,8 @@ impl RuleExtension {
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Extensions {
+    /// `consumers[].keys[].expires`.
+    pub key_expiries: KeyExpiries,
     /// By the name of the rule or tier. None of them is the default.
     rules: BTreeMap<String, RuleExtension>,
     /// The routes with `respond.quota`.

@@ -142,7 +142,7 @@ static KEY: Setting<String> = key("key", Text(&SECRET))
     .read_by(secret_text);
 
 static INSECURE_GOSSIP: Setting<bool> = key("insecure_gossip", Boolean)
-    .means("Allow unencrypted gossip beyond loopback. Anyone who reaches the port can modify counters.")
+    .means("Allow unencrypted gossip beyond loopback. Anyone who reaches the port can change limits and counters.")
     .or("false")
     .flag("--insecure-gossip", "BOOL")
     .help("Allow unencrypted gossip on a non-loopback address")

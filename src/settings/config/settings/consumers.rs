@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::forms::{
-    CALLER, CLAIM_VALUE, CONSUMER, CREDENTIAL, CREDENTIAL_PLACE, FILE, KEYS_URL, PEM, PUBLIC_KEY,
+    CALLER, CLAIM_VALUE, CONSUMER, CREDENTIAL, CREDENTIAL_PLACE, FILE, KEYS_URL, PEM, PUBLIC_KEY, TIMESTAMP,
     TOKEN_SECRET,
 };
 use super::setting::{Setting, Settings, key, section};
@@ -18,7 +18,7 @@ pub(super) static CONSUMERS: Settings = section(
         key("id", Text(&CONSUMER)).means("Sent upstream as `X-Consumer-ID`."),
         key("custom_id", Text(&CONSUMER)).means("Sent upstream as `X-Consumer-Custom-ID`."),
         key("groups", List(&Text(&CONSUMER))).means("Group memberships."),
-        key("keys", List(&Text(&CREDENTIAL)))
+        key("keys", List(&Either(&[Text(&CREDENTIAL), Keys(&API_KEY)])))
             .means("API key hashes from `weir keygen api-key`.")
             .one_per_line(),
         key("basic", ByName(&Text(&CREDENTIAL)))
@@ -26,6 +26,18 @@ pub(super) static CONSUMERS: Settings = section(
         key("tokens", ListOfKeys(&ISSUER)).means(
             "[JWT](authentication.md#jwt) issuers. Each needs `secret`, `public_key`, `jwks` or `discovery`.",
         ),
+    ],
+);
+
+static API_KEY: Settings = section(
+    "api_key",
+    &[
+        key("hash", Text(&CREDENTIAL))
+            .means("Hash of the key.")
+            .required(),
+        key("expires", Text(&TIMESTAMP))
+            .means("Time from which the key is [rejected](authentication.md#expire-and-revoke-keys).")
+            .or_else("never"),
     ],
 );
 

@@ -378,6 +378,14 @@ pub(super) static CREDENTIAL: Form = Form {
     hides: Hides::All,
 };
 
+pub(super) static TIMESTAMP: Form = Form {
+    says: "RFC 3339 time, such as `2030-01-31T00:00:00Z`",
+    pattern: r"^[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+([Zz]|[+-][0-9:]+)$",
+    fits: &["2030-01-31T00:00:00Z", "2030-01-31T00:00:00.5+01:00"],
+    misfits: &["2030-01-31", "2030-01-31T00:00:00", "30d"],
+    hides: Hides::Nothing,
+};
+
 pub(super) static CREDENTIAL_PLACE: Form = Form {
     says: "`header:NAME`, `query:NAME`, `jwt:header:NAME`, `jwt:cookie:NAME`, `jwt:query:NAME`",
     pattern: "^((jwt:)?(header|query)|jwt:cookie):.+$",

@@ -93,7 +93,7 @@ pub(super) static ROOT: Settings = section(
             }),
         key("consumers", ListOfKeys(&CONSUMERS))
             .means("API consumers and their credentials.")
-            .value(|config| consumer_list::all_to_json(&config.consumers)),
+            .value(|config| consumer_list::all_to_json(&config.consumers, &config.extensions.key_expiries)),
         key("consumers_file", Text(&FILE))
             .means(
                 "Additional file with a `consumers` list, up to 32 MiB. At most 100,000 consumers in total.",
