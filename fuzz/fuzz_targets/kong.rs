@@ -3,8 +3,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use weir_settings::config::{Config, Surroundings};
 use weir_kong::{Policies, convert};
+use weir_settings::config::{Config, Layer, SecretSources, Surroundings};
 
 fuzz_target!(|text: &str| {
     let Ok(conversion) = convert("kong.yml", text, Policies::Followed) else {
@@ -16,6 +16,13 @@ fuzz_target!(|text: &str| {
     };
     let run = Config::resolve(conversion.layer, &here).expect("it was checked");
     let yaml = format!("node_id: a\n{}", conversion.yaml);
-    let read = Config::from_yaml("w.yaml", &yaml).unwrap_or_else(|errors| panic!("{yaml}\n{errors}"));
+    let mut layer = Layer::from_yaml("w.yaml", &yaml).unwrap_or_else(|errors| panic!("{yaml}\n{errors}"));
+    let sources = SecretSources {
+        variable: &|name| panic!("the output reads the variable {name}"),
+        file: &|path, _| panic!("the output reads the file {path:?}"),
+    };
+    layer.expand_secrets(&["w.yaml"], sources, |_| false);
+    let read =
+        Config::resolve(layer, &Surroundings::default()).unwrap_or_else(|errors| panic!("{yaml}\n{errors}"));
     assert_eq!(read, run, "{yaml}");
 });

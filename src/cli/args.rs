@@ -24,7 +24,7 @@ use weir_core::limit::SyncMode;
 use weir_core::replica::NodeId;
 
 pub use self::environment::UnknownVariables;
-pub(crate) use self::kong::{files as kong_files, read_kong};
+pub(crate) use self::kong::{export_kong, files as kong_files};
 pub use self::limits::{ClientArgs, LimitsArgs, LimitsCommand, UsageArgs, UsageFormat};
 pub use self::load::Loaded;
 pub use self::ratelimit::RatelimitArgs;

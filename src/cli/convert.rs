@@ -5,9 +5,9 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 
-use super::args::{ConvertCommand, KongArgs, read_kong};
+use super::args::{ConvertCommand, KongArgs, export_kong};
 use weir_client::output::complain;
-use weir_kong::{Conversion, Policies};
+use weir_kong::Conversion;
 use weir_settings::config::FILE_BYTES_MAX;
 
 /// Writes the converted file to standard output or where it is told to, and on standard error what has no equivalent, and
@@ -24,7 +24,7 @@ pub fn run(command: &ConvertCommand) -> anyhow::Result<ExitCode> {
         strict,
     }) = command;
     let files = [std::slice::from_ref(file), more].concat();
-    let conversion = match read_kong(&files, Policies::Followed) {
+    let conversion = match export_kong(&files) {
         Ok(conversion) => conversion,
         Err(errors) => {
             complain(errors);

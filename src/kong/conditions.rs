@@ -8,10 +8,12 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
+use super::document::Secret;
 use super::expression::{self, Comparison};
 use super::order::{Host, Path, Unit};
 use super::pattern::for_encoded_paths;
 use super::source::{Notes, Record};
+use super::substitutions::Encoding;
 use weir_settings::config::{At, Pattern, plain_beginning, shown};
 
 /// Routes with an expression go before all others, by their priority.
@@ -29,7 +31,7 @@ pub(super) struct Conditions {
     /// Weir has not all of the conditions, and nobody may ask for what meets the others.
     is_closed: bool,
     methods: Vec<String>,
-    headers: Vec<(String, String)>,
+    headers: Vec<(String, Secret)>,
     /// Otherwise it takes all, which Kong ranks below `/`.
     has_paths: bool,
     /// How many kinds of conditions it has.
@@ -200,16 +202,17 @@ impl Reader<'_> {
             );
             return None;
         }
-        let headers: Vec<_> = record.named_texts("headers").into_iter().map(header).collect();
+        let headers = record.named_texts("headers").into_iter();
+        let headers: Vec<_> = headers.map(|one| header(one, self.notes)).collect();
         let has_headers = !headers.is_empty();
-        let is_known = |(_, pattern): &(String, String)| Pattern::try_new(pattern).is_ok();
+        let is_known = |(_, pattern): &(String, Secret)| Pattern::try_new(&pattern.text).is_ok();
         let (mut headers, unknown): (Vec<_>, Vec<_>) = headers.into_iter().partition(is_known);
         for (name, _) in &unknown {
             let problem = format!("unsupported regular expression for header `{}`", shown(name));
             self.miss(&record.at_of("headers"), problem);
             is_closed = true;
         }
-        headers.sort_unstable();
+        headers.sort_by(|a, b| (&a.0, &a.1.text).cmp(&(&b.0, &b.1.text)));
         let has_paths = !said.paths.is_empty();
         let kinds = [
             has_methods,
@@ -358,12 +361,16 @@ fn hosts(written: &[String], at: &At, notes: &Notes) -> Vec<Host> {
 }
 
 /// A header field and the pattern that one of its lines has to match: Kong compares without case.
-fn header((name, values): (&str, Vec<&str>)) -> (String, String) {
-    let pattern = |value: &str| match value.strip_prefix("~*") {
-        Some(pattern) => format!(".*(?:{pattern}).*"),
-        None => regex::escape(value),
-    };
-    let patterns: Vec<_> = values.into_iter().map(pattern).collect();
-    let pattern = patterns.join("|");
-    (name.to_ascii_lowercase(), format!("(?i){pattern}"))
+fn header((name, values): (&str, Vec<&str>), notes: &Notes) -> (String, Secret) {
+    let mut pattern = Secret::literal("(?i)");
+    for (index, value) in values.into_iter().enumerate() {
+        let (before, value, encoding, after) = match value.strip_prefix("~*") {
+            Some(pattern) => (".*(?:", pattern, Encoding::Plain, ").*"),
+            None => ("", value, Encoding::Regex, ""),
+        };
+        pattern.text.extend([if index == 0 { "" } else { "|" }, before]);
+        pattern = pattern.followed_by(notes.substitutions.secret(value, encoding));
+        pattern.text.push_str(after);
+    }
+    (name.to_ascii_lowercase(), pattern)
 }

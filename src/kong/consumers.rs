@@ -1,12 +1,14 @@
 //! Kong's consumers, with their groups, keys, passwords and tokens.
 
-use super::document::Item;
+use super::document::{Item, Secret};
 use super::groups::{self, beside};
 use super::issuers::issuers;
 use super::model::{Entity, Model, Plugin};
 use super::plugins::may_bar;
 use super::source::{Notes, Record};
+use super::substitutions::Encoding;
 use weir_rules::UnixMillis;
+use weir_settings::config::Origin;
 use weir_settings::consumers::CredentialHash;
 
 /// Digits of the SHA-1 that Kong keeps of a password.
@@ -60,7 +62,7 @@ pub(super) fn consumers(model: &Model<'_>, notes: &Notes) -> Vec<Item> {
         if !passwords.is_empty() {
             let mut basic = Item::section(&record.at.origin);
             for (username, hash) in passwords {
-                basic.set(username, hash);
+                basic.put(username, hash);
             }
             item.put("basic", basic);
         }
@@ -95,7 +97,7 @@ fn keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec<Item
         let (origin, expires) = (&consumer.record.at.origin, expiry(key, notes));
         match key.text("key") {
             Some(text) if !text.is_empty() => {
-                let hash = Item::text(origin, CredentialHash::of_key(text.as_bytes()));
+                let hash = hashed(origin, CredentialHash::of_key(text.as_bytes()), text, notes);
                 hashes.push(match expires {
                     None => hash,
                     Some(expires) => {
@@ -115,6 +117,12 @@ fn keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec<Item
         key.finish();
     }
     hashes
+}
+
+/// Returns the `hash` of `credential`. If that comes from a variable, a file refers to it, so that a new value revokes the old one.
+fn hashed(origin: &Origin, hash: CredentialHash, credential: &str, notes: &Notes) -> Item {
+    let secret = notes.substitutions.secret(credential, Encoding::Plain);
+    Item::text(origin, hash).or_written_as(Secret::literal("plain:").followed_by(secret))
 }
 
 /// Returns the expiry of an API key. Since Kong 3.5, `ttl` is a Unix time in DB-less files and in `kong config db_export`.
@@ -141,7 +149,7 @@ fn expiry(key: &Record<'_>, notes: &Notes) -> Option<UnixMillis> {
 
 /// The usernames of a consumer with the hashes of their passwords, as far as the file has these and not what Kong makes of
 /// them.
-fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec<(&'a str, CredentialHash)> {
+fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec<(&'a str, Item)> {
     let own = consumer.record.records("basicauth_credentials");
     let mut hashes = Vec::new();
     for credential in own.iter().chain(beside(&model.passwords, consumer)) {
@@ -157,6 +165,7 @@ fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec
         let [Some(username), Some(password)] = given else {
             continue;
         };
+        notes.substitutions.conceal(password);
         let is_hash = password.len() == HASHED_CHARS && password.bytes().all(|b| b.is_ascii_hexdigit());
         if model.has_hashed_passwords || is_hash {
             let problem = "Kong's password hashes are not supported";
@@ -164,7 +173,11 @@ fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec
             notes.differs(&credential.at_of("password"), problem, instead);
             continue;
         }
-        hashes.push((username, CredentialHash::of_password(username, password)));
+        let hash = CredentialHash::of_password(username, password);
+        hashes.push((
+            username,
+            hashed(&consumer.record.at.origin, hash, password, notes),
+        ));
     }
     hashes
 }

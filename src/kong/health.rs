@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::document::Item;
+use super::document::{Item, Secret};
 use super::services::duration;
 use super::source::{Notes, Record};
+use super::substitutions::Encoding;
 use weir_settings::config::shown;
 
 /// Statuses that make a server unhealthy unless the file has others: those of checks, and those of requests.
@@ -32,7 +33,9 @@ pub(super) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Notes) {
     };
     let intervals = [interval(&healthy), interval(&unhealthy)];
     let shortest = intervals.into_iter().flatten().min_by(f64::total_cmp);
-    let path = active.text("http_path").unwrap_or("/");
+    let target = active.text("http_path").unwrap_or("/");
+    let (path, query) = target.split_at(target.find('?').map_or(target.len(), |mark| mark + 1));
+    notes.substitutions.conceal(query);
     let timeout = active.value::<f64>("timeout", "number of seconds");
     let kind = active.text("type").unwrap_or("http");
     let successes = count(&healthy, &["successes"]).unwrap_or(2);
@@ -58,7 +61,8 @@ pub(super) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Notes) {
         );
     }
     let mut health = Item::section(&active.at.origin);
-    health.set("path", path);
+    let target = Secret::literal(path).followed_by(notes.substitutions.secret(query, Encoding::Plain));
+    health.put("path", Item::secret(&active.at.origin, target));
     health.set("interval", seconds(interval));
     health.set(
         "timeout",

@@ -1,11 +1,15 @@
 //! Kong's credentials of the plugin `jwt` as issuers of tokens.
 
-use super::document::Item;
+use super::document::{Item, Secret};
 use super::groups::beside;
 use super::model::{Entity, Model};
 use super::source::{Notes, Record};
+use super::substitutions::Encoding;
 use weir_settings::config::shown;
 use weir_settings::consumers::TokenKey;
+
+/// The prefix of an encoded `secret` in Weir.
+const BASE64: &str = "base64:";
 
 /// Who signs tokens for `consumer`.
 pub(super) fn issuers<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec<Item> {
@@ -18,6 +22,7 @@ fn issuer(model: &Model<'_>, record: &Record<'_>, notes: &Notes) -> Option<Item>
     record.pass_over(&["consumer"]);
     let algorithm = record.text("algorithm").unwrap_or("HS256");
     let (secret, public_key) = (record.text("secret"), record.text("rsa_public_key"));
+    notes.substitutions.conceal(secret.unwrap_or_default());
     let name = record.text("key");
     record.finish();
     let left_out = |key: &'static str, problem: String| {
@@ -40,7 +45,11 @@ fn issuer(model: &Model<'_>, record: &Record<'_>, notes: &Notes) -> Option<Item>
             );
             return None;
         };
-        item.put("secret", Item::texts(&record.at.origin, secrets(model, secret)));
+        let (origin, secrets) = (&record.at.origin, secrets(model, secret, notes).into_iter());
+        item.put(
+            "secret",
+            Item::list(origin, secrets.map(|secret| Item::secret(origin, secret))),
+        );
     } else {
         let key = public_key.unwrap_or_default();
         let known = TokenKey::of_pem(key).map(|key| key.is_for(algorithm));
@@ -63,25 +72,27 @@ fn issuer(model: &Model<'_>, record: &Record<'_>, notes: &Notes) -> Option<Item>
 }
 
 /// `secret` as the plugins read it: whether it is base64 is for them to say.
-fn secrets(model: &Model<'_>, secret: &str) -> Vec<String> {
+fn secrets(model: &Model<'_>, secret: &str, notes: &Notes) -> Vec<Secret> {
     let plugins = model.plugins.iter().filter(|plugin| plugin.kind == "jwt");
     let mut encoded: Vec<bool> = plugins
         .map(|plugin| plugin.config.flag("secret_is_base64", false))
         .collect();
     encoded.sort_unstable();
     encoded.dedup();
-    let mut secrets: Vec<String> = encoded
-        .into_iter()
-        .map(|is_encoded| {
-            if is_encoded {
-                format!("base64:{secret}")
-            } else {
-                secret.to_owned()
-            }
-        })
-        .collect();
-    if secrets.is_empty() {
-        secrets.push(secret.to_owned());
+    if encoded.is_empty() {
+        encoded.push(false);
     }
-    secrets
+    // Weir would decode the prefix, and removes final line breaks from variables.
+    let needs_encoding = secret.starts_with(BASE64) || secret.ends_with(['\r', '\n']);
+    let forms = encoded
+        .into_iter()
+        .map(|is_encoded| match (is_encoded, needs_encoding) {
+            (true, _) => (BASE64, Encoding::Plain),
+            (false, true) => (BASE64, Encoding::Base64),
+            (false, false) => ("", Encoding::Plain),
+        });
+    let secrets = forms.map(|(prefix, encoding)| {
+        Secret::literal(prefix).followed_by(notes.substitutions.secret(secret, encoding))
+    });
+    secrets.collect()
 }

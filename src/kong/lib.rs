@@ -26,6 +26,7 @@ mod plugins;
 mod routes;
 mod services;
 mod source;
+mod substitutions;
 mod summary;
 mod transform;
 
@@ -40,8 +41,11 @@ pub use placeholders::Variables;
 pub use plugins::{WATCHING, redirect_to};
 pub use routes::beginning;
 use source::Notes;
+use substitutions::Substitutions;
+use summary::Outline;
 pub use summary::Summary;
 use weir_settings::config::{Config, ConfigError, ConfigErrors, Layer, Node, Surroundings};
+use weir_settings::consumers::CredentialHash;
 use weir_settings::document::{self, Item};
 
 /// What becomes of the `policy` of Kong's limits.
@@ -109,10 +113,45 @@ pub fn convert_all(
 ) -> Result<Conversion, ConfigErrors> {
     let mut root = files::merged(sources)?;
     placeholders::fill(&mut root, variables);
+    conversion(sources, &root, policies, Substitutions::default(), variables)
+}
+
+/// Converts files to the text of a configuration file, in which the variables of secret settings remain references and need not
+/// be set. The layer of the result has stand-ins for unset ones, so it must not serve requests.
+///
+/// # Errors
+/// As [`convert`], and if the value of a vault reference would be written.
+pub fn export(sources: &[Source], variables: Variables<'_>) -> Result<Conversion, ConfigErrors> {
+    let mut root = files::merged(sources)?;
+    // Valid as a key, a header value and base64, and unique.
+    let stand_in = |name: &str| {
+        CredentialHash::of_key(name.as_bytes())
+            .to_string()
+            .replace("sha256:", "")
+    };
+    // A trial conversion finds the variables that need no value.
+    let mut trial = root.clone();
+    let all = |name: &str| variables(name).or_else(|| Some(stand_in(name)));
+    let notes = Notes::with(placeholders::fill(&mut trial, &all));
+    translate("", &trial, Policies::Followed, &notes);
+    let optional = notes.substitutions.only_referenced();
+
+    let needed = |name: &str| variables(name).or_else(|| optional.contains(name).then(|| stand_in(name)));
+    let substitutions = placeholders::fill(&mut root, &needed);
+    conversion(sources, &root, Policies::Followed, substitutions, variables)
+}
+
+fn conversion(
+    sources: &[Source],
+    root: &Node,
+    policies: Policies,
+    substitutions: Substitutions,
+    variables: Variables<'_>,
+) -> Result<Conversion, ConfigErrors> {
     let name = sources.first().map_or("", |source| source.name.as_str());
-    let (converted, summary) = converted(name, &root, policies)?;
+    let (converted, summary) = converted(name, root, policies, Notes::with(substitutions), variables)?;
     Ok(Conversion {
-        yaml: converted.document.to_yaml(),
+        yaml: converted.document.to_configuration_file(),
         layer: converted.document.into_layer(),
         findings: converted.findings,
         summary,
@@ -124,23 +163,36 @@ pub fn convert_all(
 /// # Errors
 /// As [`convert`].
 pub fn convert_tree(tree: &Item, policies: Policies) -> Result<Converted, ConfigErrors> {
-    converted("", &tree.clone().into_node(), policies).map(|(converted, _)| converted)
+    let mut root = tree.clone().into_node();
+    placeholders::forbid_vaults(&mut root);
+    converted("", &root, policies, Notes::default(), &|_| None).map(|(converted, _)| converted)
 }
 
-fn converted(name: &str, root: &Node, policies: Policies) -> Result<(Converted, Summary), ConfigErrors> {
-    let notes = Notes::default();
-    let model = Model::read(root, &notes);
-    let mut converter = Converter::new(&model, &notes);
+fn translate(name: &str, root: &Node, policies: Policies, notes: &Notes) -> (Item, Vec<Outline>) {
+    let model = Model::read(root, notes);
+    let mut converter = Converter::new(&model, notes);
     let document = converter.document((name, &root.origin), policies);
-    let outlines = converter.outlines();
-    drop(converter);
-    drop(model);
-    let (findings, concern) = notes.conclude()?;
+    (document, converter.outlines())
+}
+
+fn converted(
+    name: &str,
+    root: &Node,
+    policies: Policies,
+    notes: Notes,
+    variables: Variables<'_>,
+) -> Result<(Converted, Summary), ConfigErrors> {
+    let (document, outlines) = translate(name, root, policies, &notes);
+    let about_variables = notes
+        .substitutions
+        .conclude(variables, |at, problem, remedy| notes.wrong(at, problem, remedy));
+    let (mut findings, concern) = notes.conclude()?;
     let concerning = findings.iter().zip(concern).filter(|(_, concerns)| *concerns);
     let summary = Summary::new(
         &outlines,
         &concerning.map(|(finding, _)| finding).collect::<Vec<_>>(),
     );
+    findings.extend(about_variables);
     let anywhere = Surroundings {
         host_name: Some("kong".to_owned()),
         ..Surroundings::default()

@@ -7,6 +7,8 @@
 
 use std::cmp::Reverse;
 
+use super::document::Secret;
+
 /// One way in which a route takes requests.
 #[derive(Clone, Debug)]
 pub(super) struct Unit {
@@ -18,7 +20,7 @@ pub(super) struct Unit {
     /// Any of these; empty: any method.
     pub(super) methods: Vec<String>,
     /// Name and condition, in the order of the names.
-    pub(super) headers: Vec<(String, String)>,
+    pub(super) headers: Vec<(String, Secret)>,
     /// Only requests over `http`.
     pub(super) is_plain_only: bool,
 }

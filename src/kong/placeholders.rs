@@ -4,11 +4,13 @@
 //! filled in where its variable is set. What is left is no value of anything: who reads it learns what is missing, and
 //! nobody ever proves himself by a text that everybody can read in a public file.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use regex::{Captures, Regex};
 
+use super::document::Secret;
 use super::files::BOUNDS;
+use super::substitutions::{Span, Substitutions};
 use weir_settings::config::{Entry, Node, Origin, Value, parse, shown};
 
 /// Looks up a variable of the environment.
@@ -16,6 +18,9 @@ pub type Variables<'v> = &'v dyn Fn(&str) -> Option<String>;
 
 /// Begins the text of a value that is not known.
 const UNFILLED: char = '\0';
+
+/// Begins a vault reference that cannot be resolved, whatever the environment has.
+const FORBIDDEN: &str = "\0\0";
 
 /// Keys whose texts are programs, or bodies of responses, and may have any signs.
 const VERBATIM: [&str; 14] = [
@@ -52,25 +57,79 @@ static TEMPLATE: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// Fills in what `variables` has in every text of `node`. What is not there is marked, and told of by who reads it.
-pub(super) fn fill(node: &mut Node, variables: Variables<'_>) {
+pub(super) fn fill(root: &mut Node, variables: Variables<'_>) -> Substitutions {
+    let mut substitutions = Substitutions::default();
+    for_each_text(root, &mut |node, text| {
+        let Some(filled) = filled(text, variables) else {
+            return;
+        };
+        let is_alone = VARIABLE.find(text).is_some_and(|found| found.len() == text.len());
+        if let Some(list) = list(&filled).filter(|_| is_alone) {
+            node.value = at(&node.origin, list);
+            let spans = spans(text, variables);
+            for_each_text(node, &mut |_, element| {
+                let whole = |span: &Span| Span {
+                    range: 0..element.len(),
+                    ..span.clone()
+                };
+                substitutions.record(element, spans.iter().map(whole).collect());
+            });
+            return;
+        }
+        let filled = Arc::<str>::from(filled);
+        if !filled.starts_with(UNFILLED) {
+            substitutions.record(&filled, spans(text, variables));
+        }
+        node.value = Value::Scalar(filled);
+    });
+    substitutions
+}
+
+/// Marks the vault references in Kubernetes resources as unresolved. Their authors must not read Weir's environment, and the text
+/// of a reference must not become a credential.
+pub(super) fn forbid_vaults(root: &mut Node) {
+    for_each_text(root, &mut |node, text| {
+        if text.starts_with("{vault://") && text.ends_with('}') {
+            node.value = Value::Scalar(format!("{FORBIDDEN}{text}").into());
+        }
+    });
+}
+
+/// Visits each single value that can have placeholders.
+fn for_each_text(node: &mut Node, visit: &mut dyn FnMut(&mut Node, &Arc<str>)) {
     match &mut node.value {
         Value::Null => {}
         Value::Scalar(text) => {
-            if let Some(filled) = filled(text, variables) {
-                let is_alone = VARIABLE.find(text).is_some_and(|found| found.len() == text.len());
-                node.value = match list(&filled).filter(|_| is_alone) {
-                    Some(list) => at(&node.origin, list),
-                    None => Value::Scalar(filled.into()),
-                };
-            }
+            let text = Arc::clone(text);
+            visit(node, &text);
         }
-        Value::List(nodes) => nodes.iter_mut().for_each(|node| fill(node, variables)),
+        Value::List(nodes) => nodes.iter_mut().for_each(|node| for_each_text(node, visit)),
         Value::Map(entries) => {
             let is_read = |entry: &&mut Entry| !VERBATIM.contains(&&*entry.key) || !is_text(&entry.node);
             let read = entries.iter_mut().filter(is_read);
-            read.for_each(|entry| fill(&mut entry.node, variables));
+            read.for_each(|entry| for_each_text(&mut entry.node, visit));
         }
     }
+}
+
+/// Returns the position of each variable of `text` in the filled text.
+fn spans(text: &str, variables: Variables<'_>) -> Vec<Span> {
+    let (mut read, mut written) = (0, 0);
+    let spans = VARIABLE.captures_iter(text).map(|found| {
+        let (name, _) = variable(&found);
+        let start = written + (found.get_match().start() - read);
+        read = found.get_match().end();
+        written = start + value(&found, variables).map_or(0, |value| value.len());
+        Span {
+            range: start..written,
+            value: variables(&name).and_then(|value| Secret::value_of_variable(&value)),
+            variable: name,
+            is_vault: found.name("vault").is_some(),
+            has_default: found.name("otherwise").is_some(),
+            is_concealed: false.into(),
+        }
+    });
+    spans.collect()
 }
 
 /// The list that `text` is: `envsubst` fills in what YAML reads afterwards, so a variable may hold one.
@@ -155,6 +214,15 @@ fn filled(text: &str, variables: Variables<'_>) -> Option<String> {
 
 /// What is missing of `text`, as its problem and its remedy; `None` where it is whole.
 pub(super) fn missing(text: &str) -> Option<(String, String)> {
+    if let Some(reference) = text.strip_prefix(FORBIDDEN) {
+        return Some((
+            format!(
+                "the vault reference `{}` is not supported in Kubernetes resources",
+                shown(reference)
+            ),
+            "put the value in a Secret".to_owned(),
+        ));
+    }
     let text = text.strip_prefix(UNFILLED)?;
     let (mut placeholders, mut names) = (Vec::new(), Vec::new());
     let mut otherwise = "";

@@ -215,7 +215,7 @@ impl Draft {
             let mut headers = Item::section(origin);
             for (name, pattern) in &unit.headers {
                 let mut condition = Item::section(origin);
-                condition.set("regex", pattern);
+                condition.put("regex", Item::secret(origin, pattern.clone()));
                 headers.put(name, condition);
             }
             item.put("headers", headers);

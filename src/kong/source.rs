@@ -6,6 +6,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use super::placeholders::missing;
+use super::substitutions::Substitutions;
 use weir_settings::config::{At, ConfigError, ConfigErrors, Entry, Node, Report, Value, did_you_mean, shown};
 
 /// What a conversion has to say.
@@ -15,9 +16,18 @@ pub(super) struct Notes {
     findings: RefCell<Vec<ConfigError>>,
     /// The keys of findings that change nothing for a request.
     beside: RefCell<HashSet<String>>,
+    /// The values that come from variables, if these are to remain references.
+    pub(super) substitutions: Substitutions,
 }
 
 impl Notes {
+    pub(super) fn with(substitutions: Substitutions) -> Self {
+        Self {
+            substitutions,
+            ..Self::default()
+        }
+    }
+
     /// What is at `at` makes no sense to Kong either.
     pub(super) fn wrong(&self, at: &At, problem: impl Into<String>, remedy: impl Into<String>) {
         self.errors.wrong(at, problem, remedy);
@@ -194,7 +204,10 @@ impl<'a> Record<'a> {
     fn single(&self, node: &'a Node, at: &At) -> Option<&'a str> {
         match &node.value {
             Value::Scalar(text) => match missing(text) {
-                None => Some(text),
+                None => {
+                    self.notes.substitutions.note_read(text, at);
+                    Some(text)
+                }
                 Some((problem, remedy)) => {
                     self.notes.wrong(at, problem, remedy);
                     None

@@ -2,6 +2,7 @@
 
 mod access;
 mod credentials;
+mod secrets;
 mod strict;
 mod transformers;
 

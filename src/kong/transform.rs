@@ -3,10 +3,11 @@
 //! Kong makes five kinds of changes one after the other, and several of them may be of one name. Here each name gets the one
 //! change that they come to.
 
-use super::document::Item;
+use super::document::{Item, Secret};
 use super::model::Plugin;
 use super::routes::{Draft, beginning};
 use super::source::{Notes, Record};
+use super::substitutions::Encoding;
 use weir_settings::config::{Pattern, Replacement, Template, refused_header, shown};
 
 /// What Kong does to a name, in its order, with what Weir calls it.
@@ -17,6 +18,13 @@ const KINDS: [(&str, &str); 5] = [
     ("add", "default"),
     ("append", "add"),
 ];
+
+/// The message that a plugin changes. Only values for requests are templates, in Kong and in Weir, and only those can be secret.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Message {
+    Request,
+    Response,
+}
 
 /// One change of one name.
 struct Change<'a> {
@@ -38,28 +46,34 @@ pub(super) fn request(plugin: &Plugin<'_>, notes: &Notes) -> Vec<(&'static str, 
         .collect();
     let mut keys = Vec::new();
     let uri = parts.iter().find_map(|(part, _)| part.text("uri"));
-    let headers = changes(&parts, "headers", is_worked_out, notes);
+    let headers = changes(&parts, "headers", Message::Request, notes);
     let (host, headers): (Vec<_>, Vec<_>) = headers
         .into_iter()
         .partition(|change| change.name.eq_ignore_ascii_case("host"));
     let mut rewrite = Item::section(&config.at.origin);
     if let Some(host) = host.iter().find(|change| change.kind == "replace") {
-        if host.value.contains("$(") {
+        if has_template(host.value) {
             template(config, host.name, notes);
         } else {
             rewrite.set("host", host.value);
         }
     }
     // What is worked out for each request is for `path_template`.
-    if let Some(uri) = uri.filter(|uri| !uri.contains("$(")) {
+    if let Some(uri) = uri.filter(|uri| !has_template(uri)) {
         rewrite.set("path", uri);
     }
     keys.push(("rewrite", rewrite));
     let headers = possible(config, headers, notes);
-    keys.push(("request_headers", section(config, &headers, is_same_field, notes)));
-    let query = changes(&parts, "querystring", is_worked_out, notes);
+    keys.push((
+        "request_headers",
+        section(config, &headers, is_same_field, Message::Request, notes),
+    ));
+    let query = changes(&parts, "querystring", Message::Request, notes);
     // Parameters compare with case.
-    keys.push(("request_query", section(config, &query, str::eq, notes)));
+    keys.push((
+        "request_query",
+        section(config, &query, str::eq, Message::Request, notes),
+    ));
     finish(config, &parts, notes);
     keys.retain(|(_, item)| !item.is_empty());
     keys
@@ -83,7 +97,7 @@ pub(super) fn without_fields(mut changes: Item, fields: &[&str]) -> Item {
 /// Whether `plugin` works out the path for each request.
 pub(super) fn works_out_path(plugin: &Plugin<'_>) -> bool {
     let uri = plugin.config.record("replace").text("uri");
-    uri.is_some_and(|uri| uri.contains("$("))
+    uri.is_some_and(has_template)
 }
 
 /// The path that `plugin` works out for each request of `draft`, as a rewrite; `None` if it does not. Captures of the route's
@@ -94,7 +108,7 @@ pub(super) fn works_out_path(plugin: &Plugin<'_>) -> bool {
 pub(super) fn path_template(plugin: &Plugin<'_>, draft: &Draft) -> Result<Option<Item>, Untold> {
     let config = &plugin.config;
     let uri = config.record("replace").text("uri");
-    let Some(uri) = uri.filter(|uri| uri.contains("$(")) else {
+    let Some(uri) = uri.filter(|uri| has_template(uri)) else {
         return Ok(None);
     };
     let regex = beginning(draft.only_pattern().ok_or(Untold)?);
@@ -146,9 +160,12 @@ pub(super) fn response(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
         .iter()
         .map(|(kind, name)| (config.record(kind), *name))
         .collect();
-    // Of responses Kong works nothing out.
-    let changes = possible(config, changes(&parts, "headers", |_| false, notes), notes);
-    let mut item = section(config, &changes, is_same_field, notes);
+    let changes = possible(
+        config,
+        changes(&parts, "headers", Message::Response, notes),
+        notes,
+    );
+    let mut item = section(config, &changes, is_same_field, Message::Response, notes);
     finish(config, &parts, notes);
     if item.is_empty() {
         return None;
@@ -187,16 +204,27 @@ fn finish(config: &Record<'_>, parts: &[(Record<'_>, &str)], notes: &Notes) {
     config.finish();
 }
 
+/// Whether Kong evaluates a part of `value`: a `$` followed by balanced parentheses.
+fn has_template(value: &str) -> bool {
+    let mut open = Vec::new();
+    value.match_indices(['(', ')']).any(|(index, sign)| {
+        if sign == "(" {
+            open.push(value[..index].ends_with('$'));
+        }
+        sign == ")" && open.pop() == Some(true)
+    })
+}
+
 /// Whether Weir works out all that `value` has for each request, too.
 fn is_worked_out(value: &str) -> bool {
     matches!(Template::parse(value), Ok(Some(template)) if !template.has_other_parts())
 }
 
-/// All changes under `key`, each as `Name:value`; `is_worked_out` says which values may be worked out for each request.
+/// All changes under `key`, each as `Name:value`.
 fn changes<'a>(
     parts: &[(Record<'a>, &'static str)],
     key: &'static str,
-    is_worked_out: fn(&str) -> bool,
+    message: Message,
     notes: &Notes,
 ) -> Vec<Change<'a>> {
     let mut changes = Vec::new();
@@ -213,7 +241,14 @@ fn changes<'a>(
         for text in part.known_texts(key, "this transformation is skipped") {
             let (name, value) = text.split_once(':').unwrap_or((text, ""));
             let value = value.trim();
-            if value.contains("$(") && !is_worked_out(value) {
+            let is_host = key == "headers" && name.eq_ignore_ascii_case("host");
+            if message == Message::Request && *kind != "rename" && !(is_host && *kind == "replace") {
+                notes.substitutions.conceal(value);
+            }
+            if message == Message::Request
+                && has_template(value)
+                && (*kind == "rename" || !is_worked_out(value))
+            {
                 template(part, name, notes);
             } else if value.is_empty() && *kind != "remove" {
                 // As in Kong, which has nothing to put there.
@@ -255,6 +290,7 @@ fn section(
     config: &Record<'_>,
     changes: &[Change<'_>],
     is_same: impl Fn(&str, &str) -> bool,
+    message: Message,
     notes: &Notes,
 ) -> Item {
     let origin = &config.at.origin;
@@ -276,11 +312,19 @@ fn section(
             notes.differs(&config.at, problem, "only the first is applied");
         }
         for (kind, values) in outcome.changes {
+            let item = |value: &&str| {
+                let secret = match message == Message::Response || kind == "rename" {
+                    true => Secret::literal(*value),
+                    false if has_template(value) => notes.substitutions.secret(value, Encoding::Plain),
+                    false => notes.substitutions.secret(value, Encoding::Template),
+                };
+                Item::secret(origin, secret)
+            };
             match sections.iter_mut().find(|(known, _)| *known == kind) {
                 None => removed.push(change.name),
                 Some((_, section)) => match values.as_slice() {
-                    [value] => section.set(change.name, value),
-                    values => section.put(change.name, Item::texts(origin, values)),
+                    [value] => section.put(change.name, item(value)),
+                    values => section.put(change.name, Item::list(origin, values.iter().map(item))),
                 },
             }
         }

@@ -2,6 +2,7 @@
 //! becomes the text of a file, or a layer that needs no file, so that errors name that place.
 
 use std::fmt::Write as _;
+use std::ops::Range;
 
 use crate::config::{Entry, Layer, Node, Origin, Value};
 
@@ -16,6 +17,51 @@ pub struct Item {
     origin: Origin,
     comments: Vec<String>,
     kind: Kind,
+    /// The form of this single value in a configuration file, if it has references.
+    secret: Option<Box<Secret>>,
+}
+
+/// A text in which some parts are the values of environment variables.
+#[derive(Clone, Debug, Default)]
+pub struct Secret {
+    /// The text with the values filled in.
+    pub text: String,
+    /// Each such part with the name of its variable, from left to right.
+    pub variables: Vec<(Range<usize>, String)>,
+}
+
+/// Only the text decides the behavior.
+impl PartialEq for Secret {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Secret {
+    /// Returns a text without variables.
+    pub fn literal(text: impl Into<String>) -> Self {
+        Self {
+            text: text.into(),
+            variables: Vec::new(),
+        }
+    }
+
+    /// Appends the `value` of the variable `name`.
+    pub fn push_variable(&mut self, name: &str, value: &str) {
+        let start = self.text.len();
+        self.text.push_str(value);
+        self.variables.push((start..self.text.len(), name.to_owned()));
+    }
+
+    /// Returns this text followed by `other`.
+    pub fn followed_by(mut self, other: Self) -> Self {
+        let offset = self.text.len();
+        let moved = other.variables.into_iter();
+        self.variables
+            .extend(moved.map(|(range, name)| (range.start + offset..range.end + offset, name)));
+        self.text.push_str(&other.text);
+        self
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -75,6 +121,50 @@ impl Item {
             origin: origin.clone(),
             comments: Vec::new(),
             kind,
+            secret: None,
+        }
+    }
+
+    /// A single value that a configuration file writes with references.
+    #[doc(hidden)]
+    pub fn secret(origin: &Origin, secret: Secret) -> Self {
+        Self::text(origin, &secret.text).or_written_as(secret)
+    }
+
+    /// Makes a configuration file write the equivalent `secret` instead of this single value, if it has a variable.
+    #[doc(hidden)]
+    pub fn or_written_as(mut self, secret: Secret) -> Self {
+        self.secret = (!secret.variables.is_empty()).then(|| Box::new(secret));
+        self
+    }
+
+    /// Replaces each single value for which `write` returns a text. `child` derives the place of a key from that of its section.
+    pub(crate) fn rewrite_texts<P: Copy>(
+        &mut self,
+        place: P,
+        child: &impl Fn(P, &str) -> Option<P>,
+        write: &impl Fn(P, &Secret) -> Option<String>,
+    ) {
+        match &mut self.kind {
+            Kind::Text(text) => {
+                let secret = self.secret.take();
+                let secret = secret.map_or_else(|| Secret::literal(text.as_str()), |secret| *secret);
+                if let Some(written) = write(place, &secret) {
+                    *text = written;
+                }
+            }
+            Kind::List(items) => {
+                for item in items {
+                    item.rewrite_texts(place, child, write);
+                }
+            }
+            Kind::Section(entries) => {
+                for (key, item) in entries {
+                    if let Some(place) = child(place, key) {
+                        item.rewrite_texts(place, child, write);
+                    }
+                }
+            }
         }
     }
 

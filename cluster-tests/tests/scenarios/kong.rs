@@ -147,6 +147,23 @@ fn the_tutorials_file_is_converted_to_the_documented_one_which_passes_the_check(
     assert_eq!(std::fs::read_to_string(&path).expect("it was written"), CONVERTED);
 }
 
+#[test]
+fn a_converted_file_refers_to_secrets_and_escapes_literal_text() {
+    let file = tempfile::NamedTempFile::new().expect("the temporary directory is writable");
+    let kong = "_format_version: '3.0'\nservices: [{name: s, url: 'http://h', routes: [{name: r}]}]\n\
+        plugins: [{name: request-transformer, config: {add: {headers: ['x-a:{vault://env/token}', 'x-b:${file:/a}']}}}]";
+    std::fs::write(file.path(), kong).expect("the file is writable");
+    let mut command = std::process::Command::new(binary::weir());
+    command
+        .args(["convert", "kong"])
+        .arg(file.path())
+        .env("TOKEN", "hush");
+    let ended = command.output().expect("the binary runs");
+    let converted = String::from_utf8_lossy(&ended.stdout);
+    let expected = "{x-a: '${env:TOKEN}', x-b: '$${file:/a}'}";
+    assert!(converted.contains(expected), "{ended:?}");
+}
+
 #[tokio::test]
 async fn the_flag_replaces_the_policy_and_a_changed_file_is_taken_up() {
     let mut cluster = Cluster::with_kong(KONG)

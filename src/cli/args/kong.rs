@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::text::{error, read_foreign_text};
-use weir_kong::{Conversion, KONG_FILE_BYTES_MAX, Policies, Source, convert_all};
+use weir_kong::{Conversion, KONG_FILE_BYTES_MAX, Policies, Source, convert_all, export};
 use weir_settings::config::ConfigErrors;
 
 /// Most files of one folder: decK's users have one for each team.
@@ -13,7 +13,23 @@ const FILES_MAX: usize = 200;
 ///
 /// # Errors
 /// When one cannot be read, or everything that is wrong with them.
-pub(crate) fn read_kong(paths: &[PathBuf], policies: Policies) -> Result<Conversion, ConfigErrors> {
+pub(super) fn read_kong(paths: &[PathBuf], policies: Policies) -> Result<Conversion, ConfigErrors> {
+    convert_all(&sources(paths)?, policies, &variable)
+}
+
+/// Like `read_kong`, for a configuration file that refers to secrets instead of containing them.
+///
+/// # Errors
+/// The same.
+pub(crate) fn export_kong(paths: &[PathBuf]) -> Result<Conversion, ConfigErrors> {
+    export(&sources(paths)?, &variable)
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok()
+}
+
+fn sources(paths: &[PathBuf]) -> Result<Vec<Source>, ConfigErrors> {
     let mut sources = Vec::new();
     for path in paths {
         for file in files(path)? {
@@ -21,7 +37,7 @@ pub(crate) fn read_kong(paths: &[PathBuf], policies: Policies) -> Result<Convers
             sources.push(Source { name, text });
         }
     }
-    convert_all(&sources, policies, &|name| std::env::var(name).ok())
+    Ok(sources)
 }
 
 /// The files of a folder in the order of their names, or `path` itself.

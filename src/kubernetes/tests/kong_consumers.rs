@@ -166,3 +166,28 @@ fn a_consumer_cannot_authenticate_while_a_plugin_of_its_own_or_its_group_is_miss
         assert_eq!(with_keys(&Cluster::new(&(objects + plugin))), ["u", "v"]);
     }
 }
+
+#[test]
+fn a_vault_reference_is_no_api_key() {
+    // `{vault://env/key}`
+    let second =
+        "name: second, labels: {konghq.com/credential: key-auth}, data: {key: e3ZhdWx0Oi8vZW52L2tleX0=}";
+    let cluster = with_credential(second, "");
+    assert_eq!(cluster.document["consumers"], Value::Null);
+    assert_eq!(cluster.unenforced(), ["KongConsumer infra/u"]);
+}
+
+#[test]
+fn literal_header_values_of_plugins_stay_literal() {
+    let plugin = "
+- {kind: KongPlugin, name: p, plugin: request-transformer, config: {add: {querystring: ['{vault://env/key}'],
+    headers: ['x-a:${env:HOME} $HOME', 'x-b:$(headers.a']}}}";
+    let cluster = Cluster::new(&(route("infra") + plugin));
+    let route = cluster.route("http_infra_a_0");
+    let expected = json!({
+        "default": {"x-a": "${env:HOME} $HOME", "x-b": "$('$(')headers.a"},
+    });
+    assert_eq!(route["request_headers"], expected);
+    assert_eq!(route["request_query"], Value::Null);
+    assert_resolves(&cluster, "literal values");
+}

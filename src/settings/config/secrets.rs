@@ -3,6 +3,9 @@
 //! A reference is expanded only where the settings reference redacts the value, so no output shows it. Expansion is a
 //! separate step that takes the names of the operator's files: Kubernetes objects and admin requests never pass through it.
 
+#[cfg(feature = "gateway")]
+mod writing;
+
 use std::collections::HashMap;
 use std::ffi::OsString;
 use std::io;
@@ -136,12 +139,7 @@ impl Layer {
             warnings: &mut self.warnings,
             secret_files: &mut self.secret_files,
         };
-        let root = Place {
-            values: Values::Keys(&ROOT),
-            name: "",
-            references: References::Value,
-        };
-        expander.visit(&mut self.root, root);
+        expander.visit(&mut self.root, Place::root());
     }
 
     /// Sets the setting at `path` to the secret in `file`.
@@ -174,6 +172,25 @@ fn stand_in(form: &Form, text: &str) -> String {
     }
 }
 
+/// Returns the length of the prefix of `text` that is not redacted, and therefore not expanded.
+fn public_bytes(form: &Form, text: &str) -> usize {
+    match form.hides {
+        Hides::Behind(public) => public(text).len(),
+        Hides::All | Hides::Nothing => 0,
+    }
+}
+
+/// Returns the references in `text`, including escaped ones.
+fn references_in(text: &str) -> impl Iterator<Item = Captures<'_>> {
+    REFERENCE.captures_iter(text).filter(move |found| {
+        let span = found.get_match().range();
+        let is_word = |c: char| c.is_ascii_alphanumeric();
+        // Generated passwords can contain such a sequence by chance.
+        let is_in_word = text[..span.start].ends_with(is_word) || text[span.end..].starts_with(is_word);
+        found.name("bare").is_none() || !is_in_word
+    })
+}
+
 /// The setting that a node belongs to.
 #[derive(Clone, Copy)]
 struct Place {
@@ -183,6 +200,20 @@ struct Place {
 }
 
 impl Place {
+    fn root() -> Self {
+        Self {
+            values: Values::Keys(&ROOT),
+            name: "",
+            references: References::Value,
+        }
+    }
+
+    /// Returns the form of this setting if references are expanded in it.
+    fn expanded_form(self) -> Option<&'static Form> {
+        let form = self.values.secret_form();
+        form.filter(|_| self.references != References::Literal)
+    }
+
     fn below(self, values: Values, key: Option<&'static Key>) -> Self {
         let references = match (self.references, key) {
             (References::Literal | References::Forwarded, _) | (_, None) => self.references,
@@ -250,8 +281,7 @@ impl Expander<'_> {
         if !matches!(&node.origin, Origin::File { file, .. } if self.files.contains(&&**file)) {
             return;
         }
-        let form = place.values.secret_form();
-        let Some(form) = form.filter(|_| place.references != References::Literal) else {
+        let Some(form) = place.expanded_form() else {
             if REFERENCE.is_match(text) && !OWN_SYNTAX.contains(&place.name) {
                 self.warn_not_secret(&node.origin);
             }
@@ -346,23 +376,13 @@ impl Expander<'_> {
         references: References,
         origin: &Origin,
     ) -> Result<Value, Wrong> {
-        let (public, hidden) = text.split_at(match form.hides {
-            Hides::Behind(public) => public(text).len(),
-            Hides::All | Hides::Nothing => 0,
-        });
+        let (public, hidden) = text.split_at(public_bytes(form, text));
         if REFERENCE.is_match(public) {
             self.warn_not_secret(origin);
         }
         let (mut expanded, mut done, mut has_other_syntax) = (public.to_owned(), 0, false);
-        for found in REFERENCE.captures_iter(hidden) {
+        for found in references_in(hidden) {
             let span = found.get_match().range();
-            let is_word = |c: char| c.is_ascii_alphanumeric();
-            // Generated passwords can contain such a sequence by chance.
-            if found.name("bare").is_some()
-                && (hidden[..span.start].ends_with(is_word) || hidden[span.end..].starts_with(is_word))
-            {
-                continue;
-            }
             has_other_syntax |= SHELL_VARIABLE.is_match(&hidden[done..span.start]);
             expanded.push_str(&hidden[done..span.start]);
             match found.name("escape") {

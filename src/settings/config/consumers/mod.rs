@@ -14,6 +14,7 @@ use serde_json::{Map, Value, json};
 use super::error::{At, Report};
 use super::read::{Found, Section};
 use super::scalars::{Wrong, shown, wrong};
+use super::secrets::reject_placeholder;
 use super::settings::REDACTED;
 use super::traffic::Names;
 use crate::consumers::{Consumer, Credential, CredentialHash, CredentialKind, KeyExpiries};
@@ -88,7 +89,7 @@ fn consumer(
             let problem = format!("invalid username `{}`", shown(username));
             report.wrong(&basic.at_of(username), problem, "use 1 to 128 bytes without `:`");
         }
-        let hash = basic.value(username, credential_hash);
+        let hash = basic.value(username, |text| credential(text, Some(username)));
         all.extend(hash.map(|hash| (CredentialKind::Basic(username.to_owned()), hash)));
     }
     basic.finish();
@@ -136,8 +137,19 @@ pub(super) fn unique(known: &mut HashMap<String, At>, name: &str, at: &At, kind:
     }
 }
 
-/// Reads the hash of a credential. What is none may be the credential itself, which no message repeats.
 fn credential_hash(text: &str) -> Result<CredentialHash, Wrong> {
+    credential(text, None)
+}
+
+/// Reads the hash of an API key or of the password of `username`, or hashes the text after `plain:`. No message repeats `text`.
+fn credential(text: &str, username: Option<&str>) -> Result<CredentialHash, Wrong> {
+    if let Some(secret) = text.strip_prefix("plain:").filter(|secret| !secret.is_empty()) {
+        reject_placeholder(secret)?;
+        return Ok(match username {
+            Some(username) => CredentialHash::of_password(username, secret),
+            None => CredentialHash::of_key(secret.as_bytes()),
+        });
+    }
     text.parse().or_else(|error: crate::consumers::NoHash| {
         wrong(
             error.to_string(),

@@ -123,6 +123,13 @@ impl Template {
         Ok(Some(Self { parts, has_claims }))
     }
 
+    /// Returns a value that evaluates to `text` for every request.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn escape(text: &str) -> String {
+        text.replace(MARK, "$('$(')")
+    }
+
     /// Whether some of it looks like a part that is worked out, and is none.
     #[doc(hidden)]
     pub fn has_other_parts(&self) -> bool {

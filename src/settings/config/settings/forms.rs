@@ -371,10 +371,13 @@ pub(super) static CONSUMER: Form = Form {
 };
 
 pub(super) static CREDENTIAL: Form = Form {
-    says: "`sha256:` and 64 hex digits",
-    pattern: "^sha256:[0-9A-Fa-f]{64}$",
-    fits: &["sha256:36e2ae9bbf84da6f3a5db617e8fe54b0c8486474616059d76d5e7ff1cd26a6b3"],
-    misfits: &["sha256:", "alice-paid-key"],
+    says: "`sha256:` and 64 hex digits, or [`plain:${NAME}`](secrets.md)",
+    pattern: "^(sha256:[0-9A-Fa-f]{64}|plain:.+)$",
+    fits: &[
+        "sha256:36e2ae9bbf84da6f3a5db617e8fe54b0c8486474616059d76d5e7ff1cd26a6b3",
+        "plain:a-long-random-text",
+    ],
+    misfits: &["sha256:", "plain:", "alice-paid-key"],
     hides: Hides::All,
 };
 

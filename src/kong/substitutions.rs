@@ -1,0 +1,263 @@
+//! Tracks the values that come from environment variables, so that a converted file refers to secrets instead of containing them.
+//!
+//! The converter borrows slices of the filled texts. The address of a slice identifies its text, even if two variables have the
+//! same value.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use super::document::Secret;
+use super::placeholders::Variables;
+use weir_settings::config::{At, ConfigError, Template};
+
+/// The filled texts of a file. If it is empty, all text is literal.
+#[derive(Default)]
+pub(super) struct Substitutions {
+    /// By the address of the text.
+    texts: BTreeMap<usize, Filled>,
+    /// The variables of the file, and the derived ones.
+    names: RefCell<HashSet<String>>,
+    /// The name of each derived variable, by its source variable and its value.
+    derived: RefCell<HashMap<(String, String), String>>,
+    findings: RefCell<Vec<ConfigError>>,
+}
+
+struct Filled {
+    text: Arc<str>,
+    spans: Vec<Span>,
+    /// Set once the converter has read the text.
+    read_at: RefCell<Option<At>>,
+}
+
+/// The part of a text that replaced one placeholder.
+#[derive(Clone)]
+pub(super) struct Span {
+    pub(super) range: Range<usize>,
+    pub(super) variable: String,
+    /// The text that a reference to the variable yields; `None` if it is blank or unset.
+    pub(super) value: Option<String>,
+    pub(super) is_vault: bool,
+    pub(super) has_default: bool,
+    /// Whether the value is kept out of the output.
+    pub(super) is_concealed: Cell<bool>,
+}
+
+/// The form in which a Weir setting holds a literal text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Encoding {
+    Plain,
+    Template,
+    Regex,
+    Base64,
+}
+
+impl Encoding {
+    fn encode(self, text: &str) -> String {
+        match self {
+            Self::Plain => text.to_owned(),
+            Self::Template => Template::escape(text),
+            Self::Regex => regex::escape(text),
+            Self::Base64 => STANDARD.encode(text),
+        }
+    }
+
+    /// Whether `text` means the same without encoding.
+    fn is_optional_for(self, text: &str) -> bool {
+        match self {
+            Self::Regex => !text.contains(|c| r"\.+*?()|[]{}^$".contains(c)),
+            _ => self.encode(text) == text,
+        }
+    }
+
+    fn in_words(self) -> &'static str {
+        match self {
+            Self::Plain => "",
+            Self::Template => ", with `$('$(')` for each `$(`",
+            Self::Regex => ", escaped as a regular expression",
+            Self::Base64 => ", in base64",
+        }
+    }
+}
+
+impl Substitutions {
+    pub(super) fn record(&mut self, text: &Arc<str>, spans: Vec<Span>) {
+        let names = spans.iter().map(|span| span.variable.clone());
+        self.names.get_mut().extend(names);
+        let filled = Filled {
+            text: Arc::clone(text),
+            spans,
+            read_at: RefCell::default(),
+        };
+        self.texts.insert(text.as_ptr().addr(), filled);
+    }
+
+    /// Returns the filled text that `slice` borrows from, and its range in that text.
+    fn find(&self, slice: &str) -> Option<(&Filled, Range<usize>)> {
+        let address = slice.as_ptr().addr();
+        let (base, filled) = self.texts.range(..=address).next_back()?;
+        let range = address - base..address - base + slice.len();
+        (range.end <= filled.text.len()).then_some((filled, range))
+    }
+
+    pub(super) fn note_read(&self, text: &str, at: &At) {
+        if let Some((filled, _)) = self.find(text) {
+            filled.read_at.borrow_mut().get_or_insert_with(|| at.clone());
+        }
+    }
+
+    /// Declares that `slice` reaches the output only through [`Self::secret`].
+    pub(super) fn conceal(&self, slice: &str) {
+        if let Some((filled, range)) = self.find(slice) {
+            filled
+                .spans_in(&range)
+                .for_each(|span| span.is_concealed.set(true));
+        }
+    }
+
+    /// Returns `slice` in `encoding`, with its variables. A reference cannot cut or encode a value, so a slice that needs that is
+    /// read from a new variable, and reported.
+    pub(super) fn secret(&self, slice: &str, encoding: Encoding) -> Secret {
+        self.conceal(slice);
+        let encoded = encoding.encode(slice);
+        let found = self.find(slice);
+        let first = found
+            .as_ref()
+            .and_then(|(filled, range)| filled.spans_in(range).next());
+        let (Some((filled, range)), Some(first)) = (&found, first) else {
+            return Secret::literal(encoded);
+        };
+        let (mut secret, mut done, mut is_exact) = (Secret::default(), range.start, true);
+        for span in filled.spans_in(range) {
+            let part = span.range.start.max(range.start)..span.range.end.min(range.end);
+            let value = &filled.text[part.clone()];
+            is_exact &= span.value.as_deref() == Some(value) && encoding.is_optional_for(value);
+            secret
+                .text
+                .push_str(&encoding.encode(&filled.text[done..part.start]));
+            secret.push_variable(&span.variable, &encoding.encode(value));
+            done = part.end;
+        }
+        secret
+            .text
+            .push_str(&encoding.encode(&filled.text[done..range.end]));
+        if is_exact && secret.text == encoded && secret.is_writable() {
+            if encoding == Encoding::Regex {
+                let problem = format!("the output reads `{}` as a regular expression", first.variable);
+                self.report(
+                    filled,
+                    problem,
+                    "escape any special characters in its value".to_owned(),
+                );
+            }
+            return secret;
+        }
+        let name = self.derive(&first.variable, &encoded);
+        self.report(
+            filled,
+            format!("`{}` cannot be used as it is, so the output reads `{name}`", first.variable),
+            format!(
+                "set `{name}` to the value of this setting, without any header name, parameter name or path{}",
+                encoding.in_words()
+            ),
+        );
+        let mut secret = Secret::default();
+        secret.push_variable(&name, &encoded);
+        secret
+    }
+
+    /// Returns the name of a new variable for a `value` that depends on `variable`.
+    fn derive(&self, variable: &str, value: &str) -> String {
+        let mut derived = self.derived.borrow_mut();
+        let entry = derived.entry((variable.to_owned(), value.to_owned()));
+        let name = entry.or_insert_with(|| {
+            let (mut name, mut number) = (format!("{variable}_VALUE"), 1);
+            while !self.names.borrow_mut().insert(name.clone()) {
+                number += 1;
+                name = format!("{variable}_VALUE_{number}");
+            }
+            name
+        });
+        name.clone()
+    }
+
+    fn report(&self, filled: &Filled, problem: String, remedy: String) {
+        if let Some(at) = &*filled.read_at.borrow() {
+            self.findings.borrow_mut().push(ConfigError {
+                origin: at.origin.clone(),
+                key: at.key.clone(),
+                problem,
+                remedy,
+            });
+        }
+    }
+
+    /// Returns the spans that the converter has read, with their text and its place.
+    fn read_spans(&self) -> impl Iterator<Item = (&Filled, At, &Span)> {
+        let spans = self
+            .texts
+            .values()
+            .flat_map(|filled| filled.spans.iter().map(move |span| (filled, span)));
+        spans.filter_map(|(filled, span)| Some((filled, filled.read_at.borrow().clone()?, span)))
+    }
+
+    /// Returns the variables whose value the output does not depend on.
+    pub(super) fn only_referenced(&self) -> HashSet<String> {
+        let (referenced, needed): (Vec<_>, Vec<_>) = self
+            .read_spans()
+            .map(|(.., span)| span)
+            .partition(|span| span.is_concealed.get() && !span.has_default);
+        let names =
+            |spans: Vec<&Span>| -> HashSet<_> { spans.iter().map(|span| span.variable.clone()).collect() };
+        &names(referenced) - &names(needed)
+    }
+
+    /// Reports the variables that do not remain references, and returns all findings. `wrong` receives the place, problem and
+    /// remedy for each value that must not be written: that of a vault, and a stand-in for one that `variables` lacks.
+    pub(super) fn conclude(
+        &self,
+        variables: Variables<'_>,
+        wrong: impl Fn(&At, String, &str),
+    ) -> Vec<ConfigError> {
+        for (filled, at, span) in self.read_spans().filter(|(.., span)| !span.is_concealed.get()) {
+            let name = &span.variable;
+            if span.value.is_some() && variables(name).is_none() {
+                wrong(&at, format!("the variable `{name}` is not set"), "set it");
+            } else if span.value.is_some() && span.is_vault {
+                wrong(
+                    &at,
+                    format!(
+                        "the vault secret `{name}` would be written into the output, because this setting takes no references"
+                    ),
+                    "replace the reference with its value if it is not secret, or use `weir run --kong`",
+                );
+            } else {
+                self.report(
+                    filled,
+                    format!("the current value or default of `{name}` is written into the output"),
+                    "convert the file again if it changes".to_owned(),
+                );
+            }
+        }
+        let mut findings = self.findings.take();
+        findings.sort_by(|a, b| (&a.origin, &a.key, &a.problem).cmp(&(&b.origin, &b.key, &b.problem)));
+        findings.dedup();
+        findings
+    }
+}
+
+impl Filled {
+    /// Returns the spans that overlap `range` and can be references.
+    fn spans_in(&self, range: &Range<usize>) -> impl Iterator<Item = &Span> + use<'_> {
+        let Range { start, end } = *range;
+        let overlaps = move |span: &&Span| span.range.start.max(start) < span.range.end.min(end);
+        self.spans
+            .iter()
+            .filter(overlaps)
+            .filter(|span| span.value.is_some())
+    }
+}
