@@ -386,6 +386,15 @@ impl Node {
         all
     }
 
+    /// Waits until the log contains `text`. A node writes it asynchronously.
+    pub async fn logged(&self, text: &str) {
+        wait_until(text, DEADLINE, async || {
+            let log = self.log();
+            log.contains(text).then_some(()).ok_or(log)
+        })
+        .await;
+    }
+
     fn log_path(&self, life: u32) -> PathBuf {
         self.directory.join(format!("{}.{life}.log", self.id))
     }

@@ -1,4 +1,4 @@
-# JSON access log that samples half of all requests. To rotate the file, move it and send SIGHUP.
+# JSON access log that samples half of all requests. To rotate the file, move it and send SIGUSR1.
 node_id: a
 listen: 127.0.0.1:8000
 

@@ -30,7 +30,6 @@ use std::future::Future;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use weir_client::output;
 
 #[cfg(feature = "experiments")]
 use weir_experiments::{compare, demo, echo};
@@ -41,6 +40,14 @@ use self::args::{Cli, Command};
 #[must_use]
 pub fn main(words: &[OsString]) -> ExitCode {
     let is_ratelimit = launch::is_ratelimit(words, args::is_variable_set);
+    if is_ratelimit
+        || words
+            .get(1)
+            .is_some_and(|word| word == "run" || word == "ratelimit")
+    {
+        // Signals must not end a node while it parses its arguments. The command tries again, and reports a failure.
+        drop(weir_gateway::Hangups::heeded());
+    }
     let ratelimit = ["weir".into(), "ratelimit".into()];
     run(Cli::read(if is_ratelimit { &ratelimit } else { words }).unwrap_or_else(|error| error.exit()))
 }
@@ -79,7 +86,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Ratelimit(args) => ratelimit::run(&args),
     };
     outcome.unwrap_or_else(|error| {
-        output::complain(format_args!("weir: {error:#}"));
+        log::fatal(&error);
         ExitCode::FAILURE
     })
 }

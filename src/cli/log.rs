@@ -1,9 +1,11 @@
-//! The log filter, and the log writer, which escapes control characters in untrusted text.
+//! The log filter, the log writer, which escapes control characters in untrusted text, and the last messages of a process.
 
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, Write};
 
 use tracing_subscriber::filter::{Directive, EnvFilter, ParseError};
-use weir_core::text::{plain, plain_json};
+use weir_core::text::{plain, plain_json, plain_lines};
+use weir_io::output::{self, BRIEF_FLUSH, FINAL_FLUSH, Output};
 
 /// Builds the log filter from comma-separated directives, treating `trace` as `debug`.
 ///
@@ -25,6 +27,42 @@ fn cap_at_debug(directive: &str) -> Result<String, ParseError> {
         Some(selector) => format!("{selector}debug"),
         None => canonical,
     })
+}
+
+/// Waits for the last lines of the log when it is dropped.
+#[must_use]
+pub(super) struct FinalFlush(pub(super) &'static Output);
+
+impl Drop for FinalFlush {
+    fn drop(&mut self) {
+        self.0.flush(FINAL_FLUSH);
+    }
+}
+
+/// Sends panic messages to `log`. The default hook blocks its thread while standard error is stalled.
+pub(super) fn capture_panics(log: &'static Output) {
+    std::panic::set_hook(Box::new(move |panic| {
+        let (thread, backtrace) = (std::thread::current(), Backtrace::capture());
+        let mut message = format!("thread '{}' {panic}\n", thread.name().unwrap_or("<unnamed>"));
+        if backtrace.status() == BacktraceStatus::Captured {
+            message.push_str(&backtrace.to_string());
+        }
+        log.send(message.into_bytes());
+        // The process may be about to abort.
+        log.flush(BRIEF_FLUSH);
+    }));
+}
+
+/// Prints the error that ends a command. A node exits even if standard error is stalled.
+pub(super) fn fatal(error: &anyhow::Error) {
+    let message = format!("weir: {error:#}");
+    match output::log() {
+        Some(log) => {
+            log.send(format!("{}\n", plain_lines(&message)).into_bytes());
+            log.flush(FINAL_FLUSH);
+        }
+        None => weir_client::output::complain(message),
+    }
 }
 
 /// How the log writes an event.
@@ -112,6 +150,28 @@ mod tests {
             assert_eq!(filter(text).unwrap().to_string(), expected, "{text}");
         }
         filter("weir=loud").expect_err("an unknown level");
+    }
+
+    /// Runs in a child process, because the hook is global.
+    #[test]
+    fn a_panic_message_is_written_before_an_abort() {
+        const CHILD: &str = "WEIR_TEST_ABORT";
+        if std::env::var_os(CHILD).is_some() {
+            capture_panics(output::start_log().unwrap());
+            let _ = std::panic::catch_unwind(|| panic!("the last message"));
+            std::process::abort();
+        }
+        let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+        let directory = tempfile::tempdir().unwrap();
+        child
+            .arg("a_panic_message_is_written")
+            .env(CHILD, "1")
+            .current_dir(&directory);
+        let stderr = String::from_utf8(child.output().unwrap().stderr).unwrap();
+        assert!(
+            stderr.contains("panicked at ") && stderr.contains("the last message\n"),
+            "{stderr}"
+        );
     }
 
     #[test]

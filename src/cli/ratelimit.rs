@@ -28,7 +28,7 @@ pub(super) fn run(args: &RatelimitArgs) -> anyhow::Result<ExitCode> {
             return Ok(ExitCode::FAILURE);
         }
     };
-    start_log(&config.log)?;
+    let _flush = start_log(&config.log)?;
     if !environment.ignored.is_empty() {
         let variables = environment.ignored.join(", ");
         weir_io::log::warn!(

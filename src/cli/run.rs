@@ -12,7 +12,7 @@ use weir_settings::config::LogConfig;
 
 use super::args::{Loaded, RunArgs, UnknownVariables, kong_files};
 use super::inspect::Inspection;
-use super::log::{self, LineForm, LogLines};
+use super::log::{self, FinalFlush, LineForm, LogLines};
 use weir_client::output::complain;
 
 /// What a shell reports of a program that SIGINT ended (128 + 2).
@@ -46,7 +46,7 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         faults.iter().for_each(complain);
         return Ok(ExitCode::FAILURE);
     }
-    start_log(&loaded.config.log)?;
+    let _flush = start_log(&loaded.config.log)?;
     warn(&loaded);
     let config = loaded.config;
     for name in UnknownVariables::of_process().strange {
@@ -88,26 +88,24 @@ fn warn(loaded: &Loaded) {
 }
 
 /// Logs to standard error: standard output is for what a caller may read.
-pub(super) fn start_log(config: &LogConfig) -> anyhow::Result<()> {
+pub(super) fn start_log(config: &LogConfig) -> anyhow::Result<FinalFlush> {
     let filter = log::filter(&config.filter).with_context(|| {
         format!(
             "invalid log filter `{}`: expected a value such as `info` or `weir=debug`",
             config.filter
         )
     })?;
+    let out = weir_io::output::start_log().context("failed to start the log thread")?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        // A line that cannot be written is lost. To say so on the same standard error would panic.
+        // These would go directly to standard error, which can block or panic.
         .log_internal_errors(false);
     let coloured = std::io::IsTerminal::is_terminal(&std::io::stderr());
     let form = match config.json {
         true => LineForm::Json,
         false => LineForm::Text { coloured },
     };
-    let builder = builder.with_writer(move || LogLines {
-        out: std::io::stderr(),
-        form,
-    });
+    let builder = builder.with_writer(move || LogLines { out, form });
     let outcome = match config.json {
         true => {
             let builder = builder.json().with_filter_reloading();
@@ -120,7 +118,9 @@ pub(super) fn start_log(config: &LogConfig) -> anyhow::Result<()> {
             builder.try_init()
         }
     };
-    outcome.map_err(|error| anyhow::anyhow!("failed to initialize logging: {error}"))
+    outcome.map_err(|error| anyhow::anyhow!("failed to initialize logging: {error}"))?;
+    log::capture_panics(out);
+    Ok(FinalFlush(out))
 }
 
 /// Replaces the log filter whenever the configuration is reloaded.

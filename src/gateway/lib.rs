@@ -32,7 +32,6 @@ mod standalone;
 mod standing;
 
 use std::fmt;
-use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -181,18 +180,19 @@ impl Gateway {
     async fn run_until_signal(
         config: Config,
         source: &Source,
-        mut hangups: Hangups,
+        Hangups { mut reload, reopen }: Hangups,
     ) -> anyhow::Result<Ending> {
         let mut signals = StopSignals::install()?;
         allow_connections(config.proxy.connections_max);
         let mut gateway = Self::start(config).await?;
         gateway.announce(source)?;
+        gateway.reopen_log_at(reopen);
         let cluster = Arc::clone(&gateway.cluster);
         let stop = tokio::select! {
             stop = signals.next() => stop,
             error = cluster.failed() => return Err(error.into()),
             // A stop does not wait for a reload: that changes everything or nothing.
-            never = gateway.reload_at(&mut hangups, source) => match never {},
+            never = gateway.reload_at(&mut reload, source) => match never {},
         };
         Ok(gateway.shut_down(stop, signals).await)
     }
@@ -418,10 +418,7 @@ impl Gateway {
         if source.file.paths().next().is_none() && !config.kubernetes.enabled {
             lines.push_str(&greeting::greeting(&config, self.addresses.admin));
         }
-        let mut out = std::io::stdout().lock();
-        // In one piece: a program may read the first line and close the pipe.
-        let announced = out.write_all(lines.as_bytes()).and_then(|()| out.flush());
-        announced.context("failed to write to standard output")
+        weir_io::output::print(lines).context("failed to write to standard output")
     }
 }
 

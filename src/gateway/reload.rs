@@ -35,20 +35,27 @@ pub struct Source {
     pub file: Look,
 }
 
-/// SIGHUP, by which an operator asks for a reload. Whoever does not heed it is ended by it.
-pub struct Hangups(Signal);
+/// The signals that must not end a node: SIGHUP reloads it, SIGUSR1 reopens its access log, and SIGUSR2 is ignored.
+pub struct Hangups {
+    pub(super) reload: Signal,
+    pub(super) reopen: Signal,
+}
 
 impl Hangups {
-    /// Heeds it from now on.
+    /// Installs their handlers for the life of the process. Signals are remembered from now on.
     ///
     /// # Errors
-    /// The system has no handle left for it.
+    /// The process has no free file descriptor.
     pub fn heeded() -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_io()
             .build()?;
         let _entered = runtime.enter();
-        signal(SignalKind::hangup()).map(Self)
+        drop(signal(SignalKind::user_defined2())?);
+        Ok(Self {
+            reload: signal(SignalKind::hangup())?,
+            reopen: signal(SignalKind::user_defined1())?,
+        })
     }
 }
 
@@ -80,9 +87,20 @@ impl NotReloaded {
 }
 
 impl Gateway {
+    /// Reopens the access log at each of `signals`, as nginx does at SIGUSR1. The task also runs during reloads and shutdown.
+    pub(super) fn reopen_log_at(&self, mut signals: Signal) {
+        let reopen = self.proxy.access_log_reopener();
+        tokio::spawn(async move {
+            while signals.recv().await.is_some() {
+                reopen();
+                weir_io::log::info!("received SIGUSR1; reopening the access log file, if any");
+            }
+        });
+    }
+
     /// Puts in force what `source` says, whenever one of `hangups` comes, or a file has changed where
     /// `reload.interval` has it looked at. Those that come meanwhile count as one.
-    pub(super) async fn reload_at(&mut self, hangups: &mut Hangups, source: &Source) -> Infallible {
+    pub(super) async fn reload_at(&mut self, hangups: &mut Signal, source: &Source) -> Infallible {
         let mut files = self.follow(source, source.file.clone()).await;
         let objects = self.objects.as_ref().map(Followed::objects);
         let load = match &objects {
@@ -100,7 +118,7 @@ impl Gateway {
                 let file_refusal = self.reloads.refusal.load_full();
                 loop {
                     tokio::select! {
-                        hangup = hangups.0.recv() => match hangup {
+                        hangup = hangups.recv() => match hangup {
                             Some(()) => break,
                             None => return pending().await,
                         },

@@ -11,7 +11,6 @@ mod pod;
 mod search;
 
 use std::convert::Infallible;
-use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,7 +36,7 @@ const FORCED_START_WAIT: Duration = Duration::from_secs(2);
 /// # Errors
 /// An address cannot be bound, or a part of the node died.
 pub fn run_ratelimit(service: Standalone, config: Config, placement: &Placement) -> anyhow::Result<Ending> {
-    // Files are polled, so SIGHUP has nothing to do, but it must not end the process.
+    // Files are polled and there is no access log, so these signals have nothing to do, but they must not end the process.
     let _hangups = Hangups::heeded().context("failed to install signal handlers")?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.context("failed to start the async runtime")?;
@@ -167,9 +166,7 @@ impl Gateway {
             Arc::new(Replica { node, workload }),
         );
         self.ratelimit = Some(running.context("failed to start the rate limit service")?);
-        std::io::stdout()
-            .write_all(line.as_bytes())
-            .context("failed to write to standard output")
+        weir_io::output::print(line).context("failed to write to standard output")
     }
 
     /// Reloads the node with `config` and the rules of each update.

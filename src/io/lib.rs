@@ -6,6 +6,7 @@
 //! - [`heavy`]: large values that are freed on another thread.
 //! - [`log`]: logging macros with stable targets.
 //! - [`metrics`]: declarations of metrics.
+//! - [`output`]: lines that are written without blocking the caller.
 //! - [`pages`]: detection of cross-site browser requests.
 //! - [`problem`]: conditions that need an operator's attention.
 //! - [`resolver`]: name resolution for upstreams and peers.
@@ -19,6 +20,7 @@ pub mod heavy;
 pub mod log;
 pub mod memory;
 pub mod metrics;
+pub mod output;
 pub mod pages;
 pub mod problem;
 #[cfg_attr(not(feature = "dns"), path = "resolver_disabled.rs")]

@@ -8,40 +8,33 @@
     reason = "a shell: lines carry the time of day and how long a request took"
 )]
 
+mod file;
 mod line;
-mod sink;
 
 use std::cell::RefCell;
-use std::convert::Infallible;
-use std::io::{self, BufWriter, Write};
+use std::io;
 use std::net::IpAddr;
-use std::sync::mpsc::{Receiver, channel};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use http::header::{self, HeaderValue};
 use http::uri::PathAndQuery;
 use http::{Method, Request, StatusCode, Version};
 use rand::Rng;
-use tracing_appender::non_blocking::{NonBlocking, NonBlockingBuilder, WorkerGuard};
 
 use line::{Line, TextBuffers, clipped};
-pub(super) use sink::LostLines;
-use sink::Sink;
 use weir_core::limit::Tokens;
+use weir_io::output::{self, Options, Output};
 use weir_settings::config::{AccessLogConfig, AccessLogFormat, AccessLogPath};
 
-/// The capacity of the writer's queue: at most some tens of megabytes, and seconds of traffic on a busy node.
-const QUEUED_LINES_MAX: usize = 65_536;
-
-/// Whole lines are written together up to this size, for which a write to a pipe is atomic (`PIPE_BUF`, pipe(7)).
-const BATCH_BYTES: usize = 4096;
+/// The pause saves a wake-up and a system call for most lines.
+pub(super) const OUTPUT: Options = Options {
+    pause: Duration::from_millis(10),
+    ..Options::new("the access log")
+};
 
 /// The maximum length of a logged method: twice that of the methods in use.
 const METHOD_BYTES_MAX: usize = 32;
-
-/// The maximum wait for the last lines at shutdown. The guard stops waiting for the writer after 1.1 s.
-const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An open access log. Dropping it does not block, and queued lines are still written. A worker may drop it, when its last
 /// request from before a reload ends.
@@ -49,10 +42,8 @@ pub struct AccessLog {
     format: AccessLogFormat,
     sample_permille: u32,
     text_bytes: usize,
-    writer: NonBlocking,
-    lost: LostLines,
-    /// Stops the writer and waits for it when dropped. `None` once the shutdown has begun.
-    guard: Mutex<Option<WorkerGuard>>,
+    /// Outlives reloads that keep the path.
+    output: Arc<Output>,
 }
 
 impl AccessLog {
@@ -64,12 +55,14 @@ impl AccessLog {
         let Some(format) = config.format else {
             return Ok(None);
         };
-        let sink: Box<dyn Write + Send> = match &config.path {
-            AccessLogPath::Stdout => Box::new(io::stdout()),
-            AccessLogPath::Stderr => Box::new(io::stderr()),
-            AccessLogPath::File(path) => Box::new(sink::open(path)?),
+        let output = match config.path.clone() {
+            AccessLogPath::Stdout => Output::start(OUTPUT, output::stdout()?),
+            AccessLogPath::Stderr => Output::start(OUTPUT, io::stderr()),
+            AccessLogPath::File(path) => {
+                Output::start_reopening(OUTPUT, file::open(&path)?, move || Some(file::open(&path)))
+            }
         };
-        Ok(Some(Self::writing(sink, format, config, QUEUED_LINES_MAX)))
+        Ok(Some(Self::new(Arc::new(output?), format, config)))
     }
 
     /// Checks that the log in `config` can be opened, without side effects.
@@ -78,61 +71,28 @@ impl AccessLog {
     /// The log file cannot be opened.
     pub fn check(config: &AccessLogConfig) -> io::Result<()> {
         match &config.path {
-            AccessLogPath::File(path) if config.format.is_some() => sink::check(path),
+            AccessLogPath::File(path) if config.format.is_some() => file::check(path),
             _ => Ok(()),
         }
     }
 
-    /// Creates a log that writes to `sink` and queues up to `queued_lines_max` lines. Other settings come from `config`.
-    pub(super) fn writing(
-        sink: impl Write + Send + 'static,
-        format: AccessLogFormat,
-        config: &AccessLogConfig,
-        queued_lines_max: usize,
-    ) -> Self {
-        let (sink, unwritten) = Sink::new(sink);
-        let (writer, guard) = NonBlockingBuilder::default()
-            .lossy(true)
-            .buffered_lines_limit(queued_lines_max)
-            .thread_name("weir-access-log")
-            .finish(BufWriter::with_capacity(BATCH_BYTES, sink));
-        let lost = LostLines::new(writer.error_counter(), unwritten);
+    /// Creates a log that writes to `output`. Other settings come from `config`.
+    pub(super) fn new(output: Arc<Output>, format: AccessLogFormat, config: &AccessLogConfig) -> Self {
         Self {
             format,
             sample_permille: config.sample_permille,
             text_bytes: config.text_bytes,
-            lost,
-            writer,
-            guard: Mutex::new(Some(guard)),
+            output,
         }
     }
 
-    /// Counts the lines that were never written.
-    pub(super) fn lost(&self) -> &LostLines {
-        &self.lost
+    pub(super) fn output(&self) -> &Arc<Output> {
+        &self.output
     }
 
-    /// Writes the queued lines, and accepts no more. Blocks for a bounded time.
+    /// Waits for a bounded time until the queued lines are written.
     pub(super) fn finish(&self) {
-        // An error means that the writer has stopped, or the wait has timed out.
-        let _ = self.end().recv_timeout(FLUSH_TIMEOUT);
-    }
-
-    /// Stops the writer from a separate thread. The returned channel is closed when that is done.
-    fn end(&self) -> Receiver<Infallible> {
-        let (ending, ended) = channel();
-        let guard = self.guard.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if let Some(guard) = guard {
-            let end = move || {
-                drop(guard);
-                drop(ending);
-            };
-            // If the thread cannot be started, dropping the closure stops the writer here.
-            let _ = std::thread::Builder::new()
-                .name("weir-log-end".to_owned())
-                .spawn(end);
-        }
-        ended
+        self.output.flush(output::FINAL_FLUSH);
     }
 
     /// Creates the entry of a request, if the request is sampled.
@@ -166,12 +126,6 @@ impl AccessLog {
             bytes: 0,
             complete: false,
         }))
-    }
-}
-
-impl Drop for AccessLog {
-    fn drop(&mut self) {
-        drop(self.end());
     }
 }
 
@@ -337,14 +291,11 @@ impl Drop for Entry {
         thread_local! {
             static BUFFERS: RefCell<TextBuffers> = RefCell::default();
         }
-        let (line, mut writer) = (self.line(), self.log.writer.clone());
-        // The writer counts the lines that it has no room for, and fails only after it has stopped.
-        let _ = match self.log.format {
-            AccessLogFormat::Json => writer.write_all(&line.as_json()),
-            AccessLogFormat::Text => {
-                BUFFERS.with_borrow_mut(|buffers| writer.write_all(line.as_text(buffers)))
-            }
-        };
+        let line = self.line();
+        self.log.output.send(match self.log.format {
+            AccessLogFormat::Json => line.as_json(),
+            AccessLogFormat::Text => BUFFERS.with_borrow_mut(|buffers| line.as_text(buffers).to_vec()),
+        });
     }
 }
 

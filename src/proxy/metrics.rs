@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 
-use super::access_log::LostLines;
+use super::access_log::AccessLog;
 use super::memory::MemoryBudget;
 use super::metering::CostCounts;
 use super::upstream::{UpstreamReading, Upstreams};
@@ -30,7 +30,8 @@ pub struct ProxyMetrics {
     decisions: Arc<DecisionCounts>,
     upstreams: ArcSwapOption<Upstreams>,
     issuer_keys: ArcSwap<Vec<Arc<PublishedKeys>>>,
-    access_log: ArcSwapOption<LostLines>,
+    /// The dropped lines of the current access log.
+    access_log: ArcSwapOption<AtomicU64>,
     /// What former access logs dropped.
     dropped_before: AtomicU64,
     certificates: ArcSwap<Vec<CertificateReading>>,
@@ -539,9 +540,11 @@ impl ProxyMetrics {
     }
 
     /// Reads what this access log drops from now on.
-    pub(super) fn watch_log(&self, lost: LostLines) {
-        if let Some(former) = self.access_log.swap(Some(Arc::new(lost))) {
-            self.dropped_before.fetch_add(former.count(), Relaxed);
+    pub(super) fn watch_log(&self, log: &AccessLog) {
+        let dropped = log.output().dropped();
+        let former = self.access_log.swap(Some(Arc::clone(dropped)));
+        if let Some(former) = former.filter(|former| !Arc::ptr_eq(former, dropped)) {
+            self.dropped_before.fetch_add(former.load(Relaxed), Relaxed);
         }
     }
 
@@ -620,7 +623,11 @@ impl ProxyMetrics {
             tls_handshakes: self.sum(|shard| &shard.tls_handshakes),
             upstream_connections: self.sum(|shard| &shard.upstream_connections),
             access_log_dropped: self.dropped_before.load(Relaxed)
-                + self.access_log.load().as_ref().map_or(0, |log| log.count()),
+                + self
+                    .access_log
+                    .load()
+                    .as_ref()
+                    .map_or(0, |dropped| dropped.load(Relaxed)),
             certificates: self.certificates.load().to_vec(),
             denials: self.decisions.denials(),
             admitted_by_rule: self.decisions.admitted_by_rule(),
@@ -726,7 +733,6 @@ mod tests {
     use weir_settings::config::{AccessLogConfig, AccessLogFormat, AccessLogPath};
 
     use super::*;
-    use crate::access_log::AccessLog;
 
     #[test]
     fn a_snapshot_adds_up_the_shards_and_sorts_latencies_by_upper_bound() {
@@ -773,7 +779,7 @@ mod tests {
         let metrics = ProxyMetrics::new(1);
         for dropped in 1..=3 {
             let log = Arc::new(AccessLog::open(&full).unwrap().unwrap());
-            metrics.watch_log(log.lost().clone());
+            metrics.watch_log(&log);
             let client = "192.0.2.1".parse().unwrap();
             let mut rng = SmallRng::seed_from_u64(7);
             drop(log.begin(&http::Request::new(()), client, Instant::now(), &mut rng));

@@ -110,6 +110,19 @@ impl Proxy {
         Ok(())
     }
 
+    /// Returns a function that reopens the file of the current access log without blocking. It does not keep the proxy alive.
+    pub fn access_log_reopener(&self) -> impl Fn() + Send + use<> {
+        let in_force = Arc::downgrade(&self.in_force);
+        move || {
+            let log = in_force
+                .upgrade()
+                .and_then(|it| it.edition().shared.access_log.clone());
+            if let Some(log) = log {
+                log.output().reopen();
+            }
+        }
+    }
+
     /// Prepares reloads, on whatever thread. One at a time: each follows what is in force when it begins.
     #[must_use]
     pub fn preparation(&self) -> Preparation {
@@ -205,11 +218,8 @@ impl Successor {
         shared
             .metrics()
             .watch(&shared.upstreams, shared.consumers.published());
-        let known = former.shared.access_log.as_ref();
-        if let Some(log) = &shared.access_log
-            && !known.is_some_and(|known| Arc::ptr_eq(known, log))
-        {
-            shared.metrics().watch_log(log.lost().clone());
+        if let Some(log) = &shared.access_log {
+            shared.metrics().watch_log(log);
         }
         report_listeners(&addresses(&former.listeners), &addresses(&self.listeners));
         self.in_force.publish(Edition {
@@ -231,12 +241,23 @@ fn report_listeners(former: &[SocketAddr], next: &[SocketAddr]) {
     }
 }
 
-/// A file is opened anew in any case: whoever rotates logs has moved it.
+/// A log that keeps its path keeps its queue and thread, so a stalled file neither delays reloads nor costs memory with each one.
 fn open_log(former: &ProxyShared, config: &Config) -> Result<Option<Arc<AccessLog>>, ReloadError> {
     let log = &config.access_log;
     let is_file = matches!(log.path, AccessLogPath::File(_));
     if !is_file && *log == former.config.access_log {
         return Ok(former.access_log.clone());
+    }
+    if let Some((known, format)) = former.access_log.as_ref().zip(log.format)
+        && log.path == former.config.access_log.path
+    {
+        // The file may have been rotated.
+        known.output().reopen();
+        return Ok(Some(Arc::new(AccessLog::new(
+            Arc::clone(known.output()),
+            format,
+            log,
+        ))));
     }
     let opened = AccessLog::open(log).map_err(|error| ReloadError::AccessLog {
         path: log.path.clone(),

@@ -164,7 +164,7 @@ impl ProxyShared {
     pub fn with_access_log(mut self, log: Option<AccessLog>) -> Self {
         self.access_log = log.map(Arc::new);
         if let Some(log) = &self.access_log {
-            self.metrics().watch_log(log.lost().clone());
+            self.metrics().watch_log(log);
         }
         self
     }

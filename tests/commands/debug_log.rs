@@ -96,7 +96,20 @@ impl Node {
         Self::start("{filter: debug, json: true}")
     }
 
+    /// Returns the log with all earlier events. They are written asynchronously, so it waits for a later one.
     fn log(&self) -> String {
+        let markers = || self.written().matches("received SIGUSR1").count();
+        let (before, start) = (markers(), Instant::now());
+        kill_process(Pid::from_child(&self.process), Signal::USR1).unwrap();
+        while markers() == before {
+            assert!(start.elapsed() < TIMEOUT, "{}", self.written());
+            thread::sleep(Duration::from_millis(1));
+        }
+        let log = self.written();
+        log[..=log.rfind('\n').unwrap()].to_owned()
+    }
+
+    fn written(&self) -> String {
         fs::read_to_string(self.directory.path().join("log")).unwrap()
     }
 
@@ -126,13 +139,13 @@ impl Node {
     }
 
     fn reload(&self, log: &str) {
-        let reloads = || self.log().matches("configuration reloaded").count();
+        let reloads = || self.written().matches("configuration reloaded").count();
         let (before, start) = (reloads(), Instant::now());
         let path = self.directory.path().join("weir.yaml");
         fs::write(path, format!("{}log: {log}\n", self.config)).unwrap();
         kill_process(Pid::from_child(&self.process), Signal::HUP).unwrap();
         while reloads() == before {
-            let log = self.log();
+            let log = self.written();
             assert!(
                 !log.contains("reload failed") && start.elapsed() < TIMEOUT,
                 "{log}"

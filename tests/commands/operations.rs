@@ -9,6 +9,8 @@
 
 mod access;
 mod limits;
+#[path = "operations/output.rs"]
+mod output;
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read, Write};

@@ -23,19 +23,18 @@ async fn sighup_puts_a_valid_file_in_force_and_any_other_changes_nothing() {
 
     cluster.configure("limits:\n  hide_haeders: true\n  overflow: maybe\n");
     reloaded(node, "refused", 1).await;
-    let log = node.log();
     for error in [
         "weir.yaml:2:3: limits.hide_haeders: ",
         "weir.yaml:3:13: limits.overflow: ",
     ] {
-        assert!(log.contains(error), "no `{error}` in\n{log}");
+        node.logged(error).await;
     }
     assert_eq!(client.get(node).await.remaining(), Some(8));
 
     cluster.configure(&format!("{}sync:\n  tick: 77ms\n", headers(true)));
     reloaded(node, "refused", 2).await;
     let refusal = "changing `sync.tick` requires a restart";
-    assert!(node.log().contains(refusal), "{}", node.log());
+    node.logged(refusal).await;
     assert_eq!(client.get(node).await.remaining(), Some(7));
 
     cluster.configure(&headers(true));

@@ -1,7 +1,7 @@
 //! Nodes that stood still, and clocks that are set.
 
 use cluster_tests::clock::{SettableClock, at, now};
-use cluster_tests::{Client, Cluster, DEADLINE, Node, wait_until};
+use cluster_tests::{Client, Cluster, DEADLINE, wait_until};
 
 /// Milliseconds: long enough to be noticed.
 const PAUSE: u64 = 1_000;
@@ -51,15 +51,6 @@ async fn a_node_reports_a_stall_after_which_its_peers_seem_dead() {
     .await;
 }
 
-/// Waits until `node` has said `what` in its log.
-async fn says(node: &Node, what: &str) {
-    wait_until(what, DEADLINE, async || {
-        let log = node.log();
-        log.contains(what).then_some(()).ok_or(log)
-    })
-    .await;
-}
-
 #[tokio::test]
 async fn a_clock_that_is_set_wrong_and_right_again_forgets_no_count_and_is_told_of_once() {
     cluster_tests::require!(FakeTime);
@@ -76,12 +67,12 @@ async fn a_clock_that_is_set_wrong_and_right_again_forgets_no_count_and_is_told_
     assert_eq!(tally.admitted(), 5);
     clock.set_ahead(400 * 86_400_000);
     for node in &cluster.nodes {
-        says(node, "system clock jumped forward").await;
+        node.logged("system clock jumped forward").await;
     }
     assert_eq!(client.get(&cluster.nodes[0]).await.status, 200, "another year");
     clock.set_ahead(0);
     for node in &cluster.nodes {
-        says(node, "system clock jumped backward").await;
+        node.logged("system clock jumped backward").await;
     }
     let tally = client.round_robin(&cluster.nodes, 6).await;
     assert_eq!(tally.admitted(), 0);

@@ -1,5 +1,7 @@
 //! The node itself: its version, whether it is ready, its mode, its table, its certificates and reloads.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use weir_core::limit::SyncMode;
 use weir_io::metrics::{Metric, counter, gauge};
 
@@ -33,6 +35,12 @@ pub(super) const NODE: &[Metric<Metrics>] = &[
                 to.of([mode.to_string().as_str()], mode == it.mode);
             }
         },
+    ),
+    counter(
+        "log_dropped",
+        &[],
+        "Log lines dropped because standard error was [stalled or closed](operations.md#blocked-output)",
+        |_, to| to.one(weir_io::output::log().map_or(0, |log| log.dropped().load(Relaxed))),
     ),
 ];
 

@@ -1,5 +1,6 @@
 //! Entries from the request to the sink.
 
+use std::io::Write;
 use std::sync::mpsc;
 
 use rand::SeedableRng;
@@ -12,8 +13,6 @@ struct Lines(mpsc::Sender<Vec<u8>>);
 
 impl Write for Lines {
     fn write(&mut self, batch: &[u8]) -> io::Result<usize> {
-        // Anything else could be interleaved with the output of other writers.
-        assert!(batch.len() <= BATCH_BYTES && batch.ends_with(b"\n"));
         for line in batch.split_inclusive(|byte| *byte == b'\n') {
             let _ = self.0.send(line.to_vec());
         }
@@ -32,12 +31,8 @@ fn an_entry_is_written_once_when_it_ends_and_only_for_the_sample() {
         sample_permille: 250,
         ..AccessLogConfig::default()
     };
-    let log = Arc::new(AccessLog::writing(
-        Lines(lines),
-        AccessLogFormat::Json,
-        &config,
-        4096,
-    ));
+    let output = Arc::new(Output::start(OUTPUT, Lines(lines)).unwrap());
+    let log = Arc::new(AccessLog::new(output, AccessLogFormat::Json, &config));
     let request = Request::get("http://a.test/x?y").body(()).unwrap();
     let client = "192.0.2.1".parse().unwrap();
     let mut rng = SmallRng::seed_from_u64(7);

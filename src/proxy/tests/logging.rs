@@ -4,6 +4,8 @@ use std::sync::mpsc::{Receiver, channel};
 
 use super::super::AccessLog;
 use super::*;
+use crate::access_log::OUTPUT;
+use weir_io::output::{Options, Output};
 use weir_settings::config::AccessLogFormat;
 
 /// Hands every line to the test.
@@ -32,7 +34,8 @@ pub(super) fn run_logged(yaml: &str) -> (Gateway, Receiver<Vec<u8>>) {
     let (lines, written) = channel();
     let shared = wired(yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     let config = &shared.config().access_log;
-    let log = AccessLog::writing(Lines(lines), AccessLogFormat::Json, config, 4096);
+    let output = Arc::new(Output::start(OUTPUT, Lines(lines)).unwrap());
+    let log = AccessLog::new(output, AccessLogFormat::Json, config);
     (Gateway::serve(shared.with_access_log(Some(log))), written)
 }
 
@@ -205,8 +208,12 @@ async fn requests_do_not_wait_for_a_log_that_cannot_be_written() {
         Arc::new(|| Box::pin(std::future::ready(()))),
     );
     let config = &shared.config().access_log;
-    let log = AccessLog::writing(Stuck(waits), AccessLogFormat::Text, config, 10);
-    let dropped = log.lost().clone();
+    let options = Options {
+        lines_max: 10,
+        ..OUTPUT
+    };
+    let output = Arc::new(Output::start(options, Stuck(waits)).unwrap());
+    let log = AccessLog::new(output, AccessLogFormat::Text, config);
     let gateway = Gateway::serve(shared.with_access_log(Some(log)));
     within(async {
         for _ in 0..100 {
@@ -215,8 +222,9 @@ async fn requests_do_not_wait_for_a_log_that_cannot_be_written() {
         }
     })
     .await;
-    // One batch of at most 40 lines is being written, and ten lines wait.
-    assert!(dropped.count() >= 48, "{}", dropped.count());
+    // The line of the last request may still be missing.
+    let dropped = gateway.metrics().access_log_dropped;
+    assert!((89..=90).contains(&dropped), "{dropped}");
     drop(go);
 }
 

@@ -1,0 +1,193 @@
+//! Writes lines from a dedicated thread, so that no other thread waits for a disk or a pipe.
+//!
+//! The log, the access log and standard output each have an [`Output`]. If its destination stalls or fails, lines are dropped and
+//! counted, and a warning gives their number once it has recovered.
+
+#[cfg(test)]
+mod tests;
+mod writer;
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::AsFd as _;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::mpsc::{Sender, channel};
+use std::sync::{Arc, OnceLock};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use self::writer::Writer;
+
+/// The longest wait for the last lines at shutdown.
+pub const FINAL_FLUSH: Duration = Duration::from_secs(2);
+/// The longest wait of a thread that serves others, for the listening line and for a panic message.
+pub const BRIEF_FLUSH: Duration = Duration::from_millis(250);
+
+/// Global, like the subscriber that writes to it.
+static LOG: OnceLock<Output> = OnceLock::new();
+
+/// A bounded queue of lines, with the thread that writes them. Dropping it does not block, and queued lines are still written.
+pub struct Output {
+    sender: Sender<Vec<u8>>,
+    lines_max: usize,
+    state: Arc<State>,
+}
+
+/// The settings of an [`Output`].
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// Its name in warnings, such as `the access log`.
+    pub name: &'static str,
+    /// The capacity of the queue.
+    pub lines_max: usize,
+    /// The pause once the queue is empty. Lines that arrive meanwhile do not wake the thread, and share a system call.
+    pub pause: Duration,
+}
+
+#[derive(Default)]
+struct State {
+    /// Includes the lines that are being written.
+    queued: AtomicUsize,
+    dropped: Arc<AtomicU64>,
+    must_reopen: AtomicBool,
+    /// A flush has timed out, and no write has ended since.
+    is_stalled: AtomicBool,
+}
+
+impl Options {
+    /// Returns the defaults for the output `name`.
+    #[must_use]
+    pub const fn new(name: &'static str) -> Self {
+        Self {
+            name,
+            // Some tens of megabytes at most, and seconds of traffic on a busy node.
+            lines_max: 65_536,
+            pause: Duration::ZERO,
+        }
+    }
+}
+
+impl Output {
+    /// Starts writing to `destination`, which must not buffer.
+    ///
+    /// # Errors
+    /// The thread cannot be started.
+    pub fn start(options: Options, destination: impl Write + Send + 'static) -> io::Result<Self> {
+        Self::start_reopening(options, destination, || None)
+    }
+
+    /// Like [`Output::start`]. After [`Output::reopen`], the thread replaces the destination with any result of `open`.
+    ///
+    /// # Errors
+    /// The thread cannot be started.
+    pub fn start_reopening<W: Write + Send + 'static>(
+        options: Options,
+        destination: W,
+        open: impl Fn() -> Option<io::Result<W>> + Send + 'static,
+    ) -> io::Result<Self> {
+        let ((sender, receiver), state) = (channel(), Arc::<State>::default());
+        let writer = Writer::new(options, destination, Box::new(open), Arc::clone(&state));
+        let builder = thread::Builder::new().name("weir-output".to_owned());
+        builder.spawn(move || writer.run(&receiver))?;
+        Ok(Self {
+            sender,
+            lines_max: options.lines_max,
+            state,
+        })
+    }
+
+    /// Queues `line`, which ends with a newline, or drops it if the queue is full.
+    pub fn send(&self, line: Vec<u8>) {
+        if !self.enqueue(line) {
+            self.state.dropped.fetch_add(1, Relaxed);
+        }
+    }
+
+    /// Makes the thread reopen its destination before it writes another line. If that fails, it logs an error and keeps the old one.
+    pub fn reopen(&self) {
+        self.state.must_reopen.store(true, SeqCst);
+        // An idle thread must release the old file too.
+        self.enqueue(Vec::new());
+    }
+
+    /// Waits up to `timeout` until the queue is empty. Does not wait again for a write that has outlasted a timeout.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "a shell: the wait is timed by a real clock"
+    )]
+    pub fn flush(&self, timeout: Duration) {
+        let start = Instant::now();
+        while self.state.queued.load(SeqCst) > 0 && !self.state.is_stalled.load(SeqCst) {
+            if start.elapsed() >= timeout {
+                self.state.is_stalled.store(true, SeqCst);
+                return;
+            }
+            thread::sleep(Duration::from_millis(1));
+        }
+    }
+
+    /// Returns the counter of dropped lines.
+    #[must_use]
+    pub fn dropped(&self) -> &Arc<AtomicU64> {
+        &self.state.dropped
+    }
+
+    fn enqueue(&self, line: Vec<u8>) -> bool {
+        let has_room = self.state.queued.fetch_add(1, SeqCst) < self.lines_max;
+        let is_queued = has_room && self.sender.send(line).is_ok();
+        if !is_queued {
+            self.state.queued.fetch_sub(1, SeqCst);
+        }
+        is_queued
+    }
+}
+
+/// Each write is one line.
+impl Write for &Output {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        self.send(line.to_vec());
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Returns the output of the log, which is standard error, and starts it if necessary.
+///
+/// # Errors
+/// The thread cannot be started.
+pub fn start_log() -> io::Result<&'static Output> {
+    let output = Output::start(Options::new("the log"), io::stderr())?;
+    Ok(LOG.get_or_init(|| output))
+}
+
+/// Returns the output of the log, if it has been started.
+#[must_use]
+pub fn log() -> Option<&'static Output> {
+    LOG.get()
+}
+
+/// Returns standard output without the buffer of [`io::stdout`], which the runtime flushes at exit.
+///
+/// # Errors
+/// The process has no free file descriptor.
+pub fn stdout() -> io::Result<File> {
+    Ok(io::stdout().as_fd().try_clone_to_owned()?.into())
+}
+
+/// Prints `lines` to standard output in one write. With working readers, they follow the earlier log lines and precede later output.
+///
+/// # Errors
+/// The process has no free file descriptor or thread.
+pub fn print(lines: String) -> io::Result<()> {
+    if let Some(log) = log() {
+        log.flush(BRIEF_FLUSH);
+    }
+    let output = Output::start(Options::new("standard output"), stdout()?)?;
+    output.send(lines.into_bytes());
+    output.flush(BRIEF_FLUSH);
+    Ok(())
+}

@@ -1,0 +1,141 @@
+//! The thread of an [`Output`](super::Output).
+
+use std::io::{self, ErrorKind, Write};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::mpsc::Receiver;
+use std::thread::sleep;
+use std::time::Duration;
+
+use super::{Options, State};
+use crate::log::{error, warn};
+
+/// Whole lines are written together up to this size, for which a write to a pipe is atomic (`PIPE_BUF`, pipe(7)).
+pub(super) const BATCH_BYTES: usize = 4096;
+/// The first wait for room in a nonblocking pipe. It doubles up to [`RETRY_MAX`].
+const RETRY_MIN: Duration = Duration::from_micros(200);
+const RETRY_MAX: Duration = Duration::from_millis(50);
+
+type Open<W> = Box<dyn Fn() -> Option<io::Result<W>> + Send>;
+
+pub(super) struct Writer<W> {
+    options: Options,
+    destination: W,
+    open: Open<W>,
+    state: Arc<State>,
+    /// The dropped lines that a warning has counted.
+    reported: u64,
+    is_failing: bool,
+    /// The last successful write ended within a line.
+    is_in_line: bool,
+}
+
+impl<W: Write> Writer<W> {
+    pub(super) fn new(options: Options, destination: W, open: Open<W>, state: Arc<State>) -> Self {
+        Self {
+            options,
+            destination,
+            open,
+            state,
+            reported: 0,
+            is_failing: false,
+            is_in_line: false,
+        }
+    }
+
+    /// Writes `lines` until their sender is dropped.
+    pub(super) fn run(mut self, lines: &Receiver<Vec<u8>>) {
+        let mut next = lines.recv().ok();
+        while let Some(mut batch) = next.take() {
+            let mut count = 1;
+            for line in lines.try_iter() {
+                if batch.len() + line.len() > BATCH_BYTES {
+                    next = Some(line);
+                    break;
+                }
+                batch.extend_from_slice(&line);
+                count += 1;
+            }
+            self.write_batch(&batch);
+            next = next.or_else(|| lines.try_recv().ok());
+            // A warning about the log needs room in this queue, and a flush must wait for it.
+            if next.is_none() {
+                self.report_dropped();
+            }
+            self.state.is_stalled.store(false, SeqCst);
+            self.state.queued.fetch_sub(count, SeqCst);
+            if next.is_none() {
+                sleep(self.options.pause);
+                next = lines.recv().ok();
+            }
+        }
+    }
+
+    fn write_batch(&mut self, mut rest: &[u8]) {
+        self.reopen_if_requested();
+        if rest.is_empty() {
+            return;
+        }
+        // Ends a line that a failure has cut short.
+        let mut separator: &[u8] = if self.is_in_line { b"\n" } else { b"" };
+        let outcome = self
+            .write_all(&mut separator)
+            .and_then(|()| self.write_all(&mut rest));
+        if let Err(error) = &outcome {
+            let lines = rest.iter().filter(|byte| **byte == b'\n').count();
+            self.state.dropped.fetch_add(lines as u64, Relaxed);
+            if !self.is_failing {
+                warn!(%error, "failed to write {}; dropping lines", self.options.name);
+            }
+        }
+        self.is_failing = outcome.is_err();
+    }
+
+    /// Writes `bytes`, and leaves the unwritten part in it.
+    fn write_all(&mut self, bytes: &mut &[u8]) -> io::Result<()> {
+        let mut delay = RETRY_MIN;
+        while !bytes.is_empty() {
+            match self.destination.write(bytes) {
+                Ok(0) => return Err(ErrorKind::WriteZero.into()),
+                Ok(length) => {
+                    let (written, rest) = bytes.split_at(length);
+                    self.is_in_line = !written.ends_with(b"\n");
+                    *bytes = rest;
+                }
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    sleep(delay);
+                    delay = RETRY_MAX.min(2 * delay);
+                    // A new pipe may have replaced the stalled one.
+                    self.reopen_if_requested();
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    fn reopen_if_requested(&mut self) {
+        if !self.state.must_reopen.swap(false, SeqCst) {
+            return;
+        }
+        match (self.open)() {
+            Some(Ok(destination)) => self.destination = destination,
+            Some(Err(error)) => {
+                error!(%error, "failed to reopen {}; keeping the previous file", self.options.name);
+            }
+            None => {}
+        }
+    }
+
+    fn report_dropped(&mut self) {
+        let dropped = self.state.dropped.load(Relaxed);
+        if dropped > self.reported && !self.is_failing {
+            warn!(
+                lines = dropped - self.reported,
+                "dropped lines of {}", self.options.name
+            );
+            self.reported = dropped;
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Opens the file of the access log.
+
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+
+use rustix::fs::{Access, access};
+
+/// Opens a file for appending, and creates its directory if necessary. A pipe is nonblocking: one without a reader is an error, and a
+/// stalled one can be reopened.
+pub(super) fn open(path: &Path) -> io::Result<File> {
+    if let Some(folder) = path.parent() {
+        std::fs::create_dir_all(folder)?;
+    }
+    OpenOptions::new()
+        .create(true)
+        .append(true)
+        .custom_flags(libc::O_NONBLOCK)
+        .open(path)
+}
+
+/// Whether [`open`] could do so. Makes no file, and leaves alone what is none: the reader of a pipe would take this for its
+/// end.
+pub(super) fn check(path: &Path) -> io::Result<()> {
+    match std::fs::metadata(path) {
+        Ok(about) if about.is_file() => OpenOptions::new().append(true).open(path).map(drop),
+        Ok(about) if about.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
+        Ok(_) => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            // What is missing of its folders is made in the nearest that is there.
+            let mut folders = path
+                .ancestors()
+                .skip(1)
+                .filter(|folder| !folder.as_os_str().is_empty());
+            let folder = folders.find(|folder| folder.exists()).unwrap_or(Path::new("."));
+            if !folder.is_dir() {
+                return Err(io::ErrorKind::NotADirectory.into());
+            }
+            access(folder, Access::WRITE_OK | Access::EXEC_OK).map_err(Into::into)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pipe_that_nobody_reads_is_an_error_at_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let pipe = folder.path().join("pipe");
+        assert!(
+            std::process::Command::new("mkfifo")
+                .arg(&pipe)
+                .status()
+                .unwrap()
+                .success()
+        );
+        assert_eq!(open(&pipe).unwrap_err().raw_os_error(), Some(libc::ENXIO));
+        let _reader = OpenOptions::new().read(true).write(true).open(&pipe).unwrap();
+        open(&pipe).unwrap();
+    }
+
+    #[test]
+    fn a_check_finds_what_cannot_be_opened_and_makes_no_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let at = |name: &str| folder.path().join(name);
+        check(&at("log")).unwrap();
+        assert!(!at("log").exists());
+        std::fs::write(at("log"), "a line\n").unwrap();
+        check(&at("log")).unwrap();
+        assert_eq!(std::fs::read(at("log")).unwrap(), b"a line\n");
+        check(&at("new/folder/log")).unwrap();
+        assert!(!at("new").exists());
+        open(&at("new/folder/log")).unwrap();
+        assert!(at("new/folder/log").exists());
+        for wrong in [at("log/below"), at(".")] {
+            assert!(check(&wrong).is_err() && open(&wrong).is_err(), "{wrong:?}");
+        }
+    }
+}
