@@ -73,6 +73,7 @@ impl Limiter {
         let table = RuleTable::new(Rules::new(rules), mode);
         let counters = Arc::new(Counters::new(max_keys));
         counters.set_schedules(table.schedules());
+        counters.client_store().configure(&table);
         let buckets = table.gates().filter_map(|(_, gate)| gate.definition());
         counters.pools().set_buckets(buckets);
         Self {
@@ -540,6 +541,7 @@ impl Limiter {
         let invalidates_leases = table.invalidates_leases(&self.table.load());
         let shapes: HashMap<_, _> = table.gates().flat_map(|(_, gate)| gate.shapes()).collect();
         self.counters.set_schedules(table.schedules());
+        self.counters.client_store().configure(&table);
         let (pools, now) = (self.counters.pools(), self.counters.last_told());
         let previous = self.table.load_full();
         let previous: HashMap<_, _> = previous.gates().map(|(_, gate)| (gate.turn_id(), gate)).collect();

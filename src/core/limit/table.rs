@@ -37,6 +37,7 @@ pub(super) struct RuleTable {
     pub(super) header_names: Arc<HeaderNames>,
     pub(super) client_rules: Arc<ClientRules>,
     entries: Vec<RuleEntry>,
+    has_operator_bans: bool,
 }
 
 /// The limits of one rule.
@@ -137,7 +138,7 @@ impl RuleTable {
         })
     }
 
-    /// The table that follows this one when a rule gets its first override for a client.
+    /// The table that follows this one when a rule starts or stops using overrides for clients.
     pub(super) fn with_client_rules(&self, client_rules: Arc<ClientRules>) -> Self {
         let rules = (self.rules.clone(), client_rules);
         self.followed_by(rules, self.mode, self.failing, |former, _, _, _| former.clone())
@@ -233,12 +234,14 @@ impl RuleTable {
                 gate,
             }
         };
-        let entries = rules
+        let entries: Vec<RuleEntry> = rules
             .places()
             .iter()
             .map(|rule| rule.as_ref().map_or_else(RuleEntry::default, entry_of))
             .collect();
         let header_names = Arc::new(HeaderNames::new(&rules));
+        let mut client_entries = entries.iter().filter_map(|entry| entry.client.as_deref());
+        let has_operator_bans = client_entries.any(|client| client.has_operator_bans);
         Self {
             rules,
             mode,
@@ -247,6 +250,7 @@ impl RuleTable {
             header_names,
             client_rules,
             entries,
+            has_operator_bans,
         }
     }
 
@@ -277,7 +281,7 @@ impl RuleTable {
 
     #[inline]
     pub(super) fn has_operator_bans(&self) -> bool {
-        !self.client_rules.with_bans.is_empty()
+        self.has_operator_bans
     }
 
     /// Returns the longest ban that an operator has put on a key of `charges`.

@@ -82,7 +82,7 @@ pub struct Excess {
 pub(super) struct Audit {
     /// Each with the time at which the next one is over.
     judged: BTreeMap<RuleId, (UnixMillis, WindowAudit)>,
-    /// As many as there were rules since the node started.
+    /// Since the node started, for the current rules.
     totals: BTreeMap<(RuleId, SyncMode), u64>,
     worst: Vec<Excess>,
     is_changed: bool,
@@ -156,6 +156,13 @@ impl Audit {
 
     fn forget_old(&mut self, now: UnixMillis) {
         self.worst.retain(|excess| excess.forgotten_at() > now);
+    }
+
+    /// Drops the totals of removed rules. Only judged rows add totals, so it does nothing without any.
+    pub(super) fn retain_rules(&mut self, is_current: impl Fn(RuleId) -> bool) {
+        if self.is_changed {
+            self.totals.retain(|(rule, _), _| is_current(*rule));
+        }
     }
 
     /// Every row that ceased to matter by `ended_by` was judged: what the windows came to may be read. Of a rule that

@@ -288,9 +288,7 @@ impl ClientSync {
         let streams = self.limiter.clients().store().streams();
         if now.monotonic >= self.sweep_at {
             (self.sweep_at, self.sweeps) = (now.monotonic + SWEEP_INTERVAL, self.sweeps + 1);
-            streams
-                .iter()
-                .for_each(|stream| stream.sweep(self.sweeps, now.wall));
+            self.limiter.clients().sweep(self.sweeps, now.wall);
         }
         let mut has_more = false;
         for follower in &mut self.followers {

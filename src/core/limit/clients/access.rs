@@ -9,7 +9,7 @@ use weir_rules::{
     Hits, Identity, KeyHash, LimitKind, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, WindowLimit,
 };
 
-use super::record::{ClientId, LimitList, Override, OverrideKind, Profile, TierHistory};
+use super::record::{ClientId, LimitList, Override, OverrideKind, Profile, RETENTION, TierHistory};
 use super::table::{LOCAL, ReadOptions};
 use super::{
     ClientRules, ClientStore, LIMITED_NAMES_MAX, OVERRIDES_MAX, RuleTraits, TraitsByRule, family_id,
@@ -22,6 +22,9 @@ use crate::limit::table::{ClientEntry, RuleTable};
 const LASTING: Duration = Duration::from_secs(60);
 /// Profiles expire at multiples of this, so that short windows do not renew them all the time.
 const EXPIRY_STEP_MILLIS: u64 = 600_000;
+/// A rule consults its overrides this much longer than they matter. This outlasts the longest grace period before the audit of a window,
+/// and limits the rebuilds of the rule table, each of which scans all counters.
+const RELEASE_DELAY: Duration = Duration::from_secs(65 * 60);
 /// The size of the batches in a snapshot.
 const SNAPSHOT_BATCH_BYTES: usize = 16 << 10;
 
@@ -60,22 +63,53 @@ impl<'l> Clients<'l> {
             let (rules, starts) = amended.configure(rules, from);
             table.with_rules(rules, &starts, self.client_rules(traits))
         });
+        self.activate();
     }
 
-    /// Makes decisions consult the overrides of rules that had none before. Call it after merging records.
+    /// Makes decisions consult the overrides of exactly the rules that use any. Call it after merging records.
     pub fn activate(self) {
-        let (store, active) = (self.store(), &self.limiter.table().client_rules);
-        let counts = (store.limits.families().len(), store.bans.families().len());
-        if counts != (active.with_limits.len(), active.with_bans.len()) {
+        let is_outdated = || {
+            let (store, table) = (self.store(), self.limiter.table());
+            store.limits.families.in_use() != table.client_rules.with_limits
+                || store.bans.families.in_use() != table.client_rules.with_bans
+        };
+        // A record that arrives while its rule is released finds the previous table current.
+        while is_outdated() {
             self.limiter.change(|_, table| {
                 table.with_client_rules(self.client_rules(table.client_rules.traits.clone()))
             });
         }
     }
 
+    /// Sweeps one shard of each table, and returns the rules whose overrides have all ended to the fast path.
+    pub(crate) fn sweep(self, turn: usize, now: UnixMillis) {
+        let store = self.store();
+        store.streams().iter().for_each(|stream| stream.sweep(turn, now));
+        let is_over = |time: UnixMillis| time.plus(RELEASE_DELAY) <= now;
+        store.bans.families.release(|_, last_used| is_over(last_used));
+        let limits = &store.limits.families;
+        limits.release(|family, last_used| is_over(self.windows_end(family, last_used)));
+        self.activate();
+    }
+
+    /// Returns when the counters of `family` that were current at `time` are removed. Until then, their limits can vary.
+    fn windows_end(self, family: RuleId, time: UnixMillis) -> UnixMillis {
+        let (table, counters) = (self.limiter.table(), self.limiter.counters());
+        let is_member = |place: &usize| table.client_entry(*place).is_some_and(|it| it.family == family);
+        let end_of = |place: usize| {
+            let windows = table.windows(place).iter();
+            let ends = windows.map(|it| counters.until(it.id, it.period.window_at(time)));
+            ends.fold(time, UnixMillis::max)
+        };
+        let places = table.rules.iter().map(|(place, _)| place);
+        // A node that has just started can get the rule later.
+        let end = places.filter(is_member).map(end_of).max();
+        end.unwrap_or(time.plus(RETENTION))
+    }
+
     fn client_rules(self, traits: TraitsByRule) -> Arc<ClientRules> {
-        let with_limits = self.store().limits.families().clone();
-        let with_bans = self.store().bans.families().clone();
+        let with_limits = self.store().limits.families.in_use();
+        let with_bans = self.store().bans.families.in_use();
         Arc::new(ClientRules {
             traits,
             with_limits,
@@ -109,9 +143,9 @@ impl<'l> Clients<'l> {
         let table = self.limiter.table();
         let entry = table.windows(place).iter().find(|entry| entry.period == period)?;
         let policy = entry.schedule.at(period.window_at(time).start);
-        let own = entry
-            .client_limits
-            .filter(|_| policy.mode != SyncMode::Bounded)
+        // An ended limit still applies to its past windows.
+        let own = Some(table.client_entry(place)?.family)
+            .filter(|_| self.store().limits.len() > 0 && policy.mode != SyncMode::Bounded)
             .and_then(|family| {
                 let client = ClientId::new(family, key);
                 // The clock of the node that wrote it may be ahead.
@@ -179,12 +213,12 @@ impl<'l> Clients<'l> {
         now: UnixMillis,
     ) -> Result<Override, TooManyOverrides> {
         let table = self.store().overrides(kind);
-        if until > now && table.len() >= OVERRIDES_MAX && self.get(kind, client, now).is_none() {
-            let mut active = 0;
-            self.for_each(kind, now, |_| active += 1);
-            if active >= OVERRIDES_MAX {
-                return Err(TooManyOverrides);
-            }
+        if until > now
+            && table.families.active_max() >= OVERRIDES_MAX
+            && self.get(kind, client, now).is_none()
+            && self.count(kind, now) >= OVERRIDES_MAX
+        {
+            return Err(TooManyOverrides);
         }
         let next = table.get(client, |known| known.written_millis.saturating_add(1));
         let record = Override {
@@ -198,6 +232,15 @@ impl<'l> Clients<'l> {
             return Err(TooManyOverrides);
         }
         Ok(record)
+    }
+
+    /// Returns the number of active overrides. Those of removed rules do not count.
+    fn count(self, kind: OverrideKind, now: UnixMillis) -> usize {
+        let (configured, mut count) = (self.store().overrides(kind).families.configured(), 0);
+        self.for_each(kind, now, |it| {
+            count += usize::from(configured.contains(&it.client.family()));
+        });
+        count
     }
 
     /// Merges and activates `record`. Returns false if there is no room.
@@ -217,7 +260,7 @@ impl<'l> Clients<'l> {
     /// Returns the names of the rules that have a runtime limit of a client which none of their tiers enforces.
     #[must_use]
     pub fn rules_with_unenforced_limits(self, now: UnixMillis) -> Vec<String> {
-        if self.store().limits.len() == 0 {
+        if self.store().limits.families.is_unused() {
             return Vec::new();
         }
         let rules = self.limiter.rules();
@@ -239,11 +282,8 @@ impl<'l> Clients<'l> {
     /// Returns whether there is any runtime limit or operator ban.
     #[must_use]
     pub fn has_overrides(self, now: UnixMillis) -> bool {
-        let mut has_any = false;
-        for kind in [OverrideKind::Limits, OverrideKind::Ban] {
-            self.for_each(kind, now, |_| has_any = true);
-        }
-        has_any
+        let kinds = [OverrideKind::Limits, OverrideKind::Ban];
+        kinds.into_iter().any(|kind| self.count(kind, now) > 0)
     }
 
     // Names and tiers.
@@ -404,8 +444,10 @@ impl<'l> Clients<'l> {
                 keys.push(client.key());
             }
         };
-        self.store().bans.for_each(|it| visit(it.client, &it.name));
-        self.store().limits.for_each(|it| visit(it.client, &it.name));
+        self.store().bans.for_each_active(|it| visit(it.client, &it.name));
+        self.store()
+            .limits
+            .for_each_active(|it| visit(it.client, &it.name));
         self.store().profiles.for_each(|it| visit(it.client, &it.name));
         keys
     }
@@ -479,7 +521,11 @@ impl ClientStore {
         now: UnixMillis,
         mut visit: impl FnMut(&Override),
     ) {
-        self.overrides(kind).for_each(|it| {
+        let table = self.overrides(kind);
+        if table.families.is_unused() {
+            return;
+        }
+        table.for_each(|it| {
             if it.is_active(now) {
                 visit(it);
             }

@@ -4,9 +4,13 @@
 //! [`crate::replication::ClientSync`] sends to peers. `access` connects them to the rules, and `survey` describes the state that
 //! is not replicated to a peer that asks for it.
 //!
-//! A decision reads these tables only for rules that have a record. It then locks one shard briefly.
+//! A decision reads these tables only for rules that have an active or recent record, which `families` tracks. It then locks one
+//! shard briefly.
 
 mod access;
+#[cfg(test)]
+mod churn_tests;
+mod families;
 mod record;
 mod survey;
 mod table;
@@ -20,9 +24,9 @@ pub use self::access::{Clients, TooManyOverrides};
 pub use self::record::{ClientId, LimitList, Override, OverrideKind};
 pub use self::survey::{Answer, KeyDenials, KeyRequests, Question, search_term};
 pub(crate) use self::table::{ReadOptions, Stream};
-pub use weir_rules::{RuleTraits, TraitsByRule, counts_service, family_name};
-
+use super::table::RuleTable;
 use weir_rules::{CountBy, Rule, RuleId, RuleIds};
+pub use weir_rules::{RuleTraits, TraitsByRule, counts_service, family_name};
 
 use self::record::Profile;
 use self::table::Table;
@@ -38,9 +42,9 @@ const CREDENTIAL_WORDS: [&str; 7] = ["auth", "cookie", "key", "password", "secre
 #[derive(Clone, Default)]
 pub(super) struct ClientRules {
     pub(super) traits: TraitsByRule,
-    /// The [`family_id`]s that have had a runtime limit since the start.
+    /// The [`family_id`]s with a runtime limit that is active, or was in a window that is still needed.
     pub(super) with_limits: BTreeSet<RuleId>,
-    /// The same for operator bans.
+    /// Those with an active or recent operator ban.
     pub(super) with_bans: BTreeSet<RuleId>,
 }
 
@@ -79,6 +83,17 @@ impl ClientStore {
     /// Returns the tables in their order on the wire.
     pub(crate) fn streams(&self) -> [&dyn Stream; Self::STREAMS] {
         [&self.limits, &self.bans, &self.profiles]
+    }
+
+    /// Sets the rules whose overrides count toward [`OVERRIDES_MAX`].
+    pub(super) fn configure(&self, table: &RuleTable) {
+        let entries = table
+            .rules
+            .iter()
+            .filter_map(|(place, _)| table.client_entry(place));
+        let families: BTreeSet<_> = entries.map(|entry| entry.family).collect();
+        self.limits.families.configure(families.clone());
+        self.bans.families.configure(families);
     }
 
     fn overrides(&self, kind: OverrideKind) -> &Table<Override> {

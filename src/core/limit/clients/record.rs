@@ -11,7 +11,7 @@ use weir_rules::{KeyHash, RuleId, UnixMillis, WindowLimit};
 use super::table::Record;
 
 /// How long an inactive override is kept, so that an older one from a snapshot or a partitioned node cannot return.
-const RETENTION: Duration = Duration::from_secs(35 * 86_400);
+pub(super) const RETENTION: Duration = Duration::from_secs(35 * 86_400);
 /// The largest `limits.name_bytes` is below this.
 const NAME_BYTES_MAX: usize = 8192;
 /// Twelve windows, a bucket and a concurrency limit.
@@ -94,6 +94,8 @@ impl Override {
 }
 
 impl Record for Override {
+    const IS_OVERRIDE: bool = true;
+
     fn client(&self) -> ClientId {
         self.client
     }
@@ -118,8 +120,12 @@ impl Record for Override {
         self.since().max(self.until()).plus(RETENTION) <= now
     }
 
-    fn is_dispensable(&self, now: UnixMillis) -> bool {
-        !self.is_active(now)
+    fn end(&self) -> UnixMillis {
+        self.until()
+    }
+
+    fn last_used(&self) -> UnixMillis {
+        self.since().max(UnixMillis(self.until_millis.saturating_sub(1)))
     }
 
     fn is_valid(&self) -> bool {
@@ -203,6 +209,8 @@ impl TierHistory {
 }
 
 impl Record for Profile {
+    const IS_OVERRIDE: bool = false;
+
     fn client(&self) -> ClientId {
         self.client
     }
@@ -223,8 +231,12 @@ impl Record for Profile {
         self.expires_millis <= now.0
     }
 
-    fn is_dispensable(&self, now: UnixMillis) -> bool {
-        self.is_expired(now)
+    fn end(&self) -> UnixMillis {
+        UnixMillis(self.expires_millis)
+    }
+
+    fn last_used(&self) -> UnixMillis {
+        self.end()
     }
 
     fn is_valid(&self) -> bool {

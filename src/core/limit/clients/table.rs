@@ -1,6 +1,6 @@
 //! A bounded map of mergeable records, with a log of their changes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicU64, AtomicUsize};
@@ -9,6 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockW
 use bincode::{Decode, Encode};
 use weir_rules::{KeyHash, RuleId, UnixMillis};
 
+use super::families::Families;
 use super::record::ClientId;
 
 /// The most log entries that one batch covers.
@@ -20,12 +21,17 @@ pub(super) const LOCAL: u64 = 0;
 
 /// A value of a state-based CRDT.
 pub(super) trait Record: Clone + Encode + Decode<()> + Send + Sync {
+    /// Decisions consult it, so the table maintains its [`Families`].
+    const IS_OVERRIDE: bool;
+
     fn client(&self) -> ClientId;
     /// Merges `other` into this record, and returns whether it changed.
     fn merge(&mut self, other: Self) -> bool;
     fn is_expired(&self, now: UnixMillis) -> bool;
-    /// Returns whether it may be dropped early, to make room.
-    fn is_dispensable(&self, now: UnixMillis) -> bool;
+    /// Returns the time from which it no longer applies, and may be evicted.
+    fn end(&self) -> UnixMillis;
+    /// Returns the last time at which it, or the record that it replaced, can have applied.
+    fn last_used(&self) -> UnixMillis;
     /// Checks the bounds of a record from a peer.
     fn is_valid(&self) -> bool;
     fn remove_name(&mut self);
@@ -40,7 +46,7 @@ pub(crate) trait Stream {
     fn read(&self, versions: Range<u64>, options: ReadOptions) -> (Vec<u8>, u64);
     /// Merges the output of [`Stream::read`] from the peer `source`. Returns false if it is malformed.
     fn merge_encoded(&self, bytes: &[u8], source: u64, now: UnixMillis) -> bool;
-    /// Removes the expired records of one shard. Each `turn` selects another.
+    /// Removes the expired records of one shard, and notes those that have ended. Each `turn` selects another.
     fn sweep(&self, turn: usize, now: UnixMillis);
 }
 
@@ -54,8 +60,33 @@ pub(crate) struct ReadOptions {
     pub(crate) has_names: bool,
 }
 
-/// Records with their versions.
-type Shard<R> = BTreeMap<ClientId, (R, u64)>;
+type Shard<R> = BTreeMap<ClientId, Entry<R>>;
+
+struct Entry<R> {
+    record: R,
+    version: u64,
+    /// Its state at its last change or sweep.
+    is_active: bool,
+    /// It is a removal, or has superseded a record with a later end. Without it, a peer or a snapshot could restore that record.
+    is_tombstone: bool,
+}
+
+impl<R: Record> Entry<R> {
+    fn new(record: R) -> Self {
+        Self {
+            is_tombstone: record.end() < record.last_used(),
+            record,
+            version: 0,
+            is_active: false,
+        }
+    }
+
+    /// Returns the position of an ended record in the order of eviction: tombstones last, and otherwise the oldest first.
+    fn eviction_rank(&self, now: UnixMillis) -> Option<(bool, UnixMillis, ClientId)> {
+        let record = &self.record;
+        (record.end() <= now).then(|| (self.is_tombstone, record.last_used(), record.client()))
+    }
+}
 
 /// See the module. A shard is locked before the log.
 pub(super) struct Table<R> {
@@ -65,8 +96,7 @@ pub(super) struct Table<R> {
     head: AtomicU64,
     len: AtomicUsize,
     len_max: usize,
-    /// The rules that have had a record since the start.
-    families: RwLock<BTreeSet<RuleId>>,
+    pub(super) families: Families,
 }
 
 impl<R: Record> Table<R> {
@@ -77,7 +107,7 @@ impl<R: Record> Table<R> {
             head: AtomicU64::new(0),
             len: AtomicUsize::new(0),
             len_max,
-            families: RwLock::default(),
+            families: Families::default(),
         }
     }
 
@@ -85,26 +115,31 @@ impl<R: Record> Table<R> {
         self.len.load(Relaxed)
     }
 
-    pub(super) fn families(&self) -> RwLockReadGuard<'_, BTreeSet<RuleId>> {
-        read(&self.families)
-    }
-
     /// Calls `look` with the record of `client`, if there is one.
     pub(super) fn get<T>(&self, client: ClientId, look: impl FnOnce(&R) -> T) -> Option<T> {
         let shard = read(self.shard(client.key()));
-        shard.get(&client).map(|(record, _)| look(record))
+        shard.get(&client).map(|entry| look(&entry.record))
     }
 
     /// Returns the first result of `look` for the records of `key` under all rules.
     pub(super) fn find_by_key<T>(&self, key: KeyHash, look: impl Fn(&R) -> Option<T>) -> Option<T> {
         let all = ClientId::new(RuleId(0), key)..=ClientId::new(RuleId(u64::MAX), key);
         let shard = read(self.shard(key));
-        shard.range(all).find_map(|(_, (record, _))| look(record))
+        shard.range(all).find_map(|(_, entry)| look(&entry.record))
     }
 
     pub(super) fn for_each(&self, mut visit: impl FnMut(&R)) {
         for shard in &self.shards {
-            read(shard).values().for_each(|(record, _)| visit(record));
+            read(shard).values().for_each(|entry| visit(&entry.record));
+        }
+    }
+
+    /// Like [`Table::for_each`], without the records that had ended at their last change or sweep.
+    pub(super) fn for_each_active(&self, mut visit: impl FnMut(&R)) {
+        for shard in &self.shards {
+            let shard = read(shard);
+            let active = shard.values().filter(|entry| entry.is_active);
+            active.for_each(|entry| visit(&entry.record));
         }
     }
 
@@ -113,39 +148,70 @@ impl<R: Record> Table<R> {
         if record.is_expired(now) {
             return true;
         }
-        let client = record.client();
+        let (client, mut new) = (record.client(), Entry::new(record));
         let mut shard = write(self.shard(client.key()));
-        if let Some((known, version)) = shard.get_mut(&client) {
-            if known.merge(record) {
+        if let Some(known) = shard.get_mut(&client) {
+            let latest_end = known.record.end().max(new.record.end());
+            let is_changed = known.record.merge(new.record);
+            known.is_tombstone |= new.is_tombstone || known.record.end() < latest_end;
+            if is_changed {
                 // The result can contain more than the source sent, so it goes to every peer.
-                *version = self.append(Some(*version), client, LOCAL);
+                known.version = self.append(Some(known.version), client, LOCAL);
+                let last_used = if known.is_active {
+                    now
+                } else {
+                    known.record.last_used()
+                };
+                self.update_state(known, last_used, now);
             }
             return true;
         }
-        if self.len() >= self.len_max && !self.drop_oldest_dispensable(&mut shard, now) {
-            return false;
-        }
-        if !self.families().contains(&client.family()) {
-            write(&self.families).insert(client.family());
+        if self.len() >= self.len_max {
+            // Workers add profiles, and can find the table full on every request.
+            let sample = shard.values().take(if R::IS_OVERRIDE {
+                usize::MAX
+            } else {
+                BATCH_ENTRIES_MAX
+            });
+            let victim = match sample.filter_map(|entry| entry.eviction_rank(now)).min() {
+                // The new record would be the next to be evicted.
+                Some(lowest) if new.eviction_rank(now).is_some_and(|rank| rank < lowest) => return true,
+                Some((_, _, client)) => Some(client),
+                None => self.oldest_without_rule(&shard),
+            };
+            let Some(evicted) = victim.and_then(|client| shard.remove(&client)) else {
+                return false;
+            };
+            self.forget(&evicted, now);
         }
         self.len.fetch_add(1, Relaxed);
-        shard.insert(client, (record, self.append(None, client, source)));
+        new.version = self.append(None, client, source);
+        let last_used = new.record.last_used();
+        self.update_state(&mut new, last_used, now);
+        shard.insert(client, new);
         true
     }
 
-    /// Looks at a few records only, because a full table can be hit on every request.
-    fn drop_oldest_dispensable(&self, shard: &mut Shard<R>, now: UnixMillis) -> bool {
-        let sample = shard.iter().take(BATCH_ENTRIES_MAX);
-        let dispensable = sample.filter(|(_, (record, _))| record.is_dispensable(now));
-        let oldest = dispensable
-            .map(|(client, (_, version))| (*version, *client))
-            .min();
-        let Some((version, client)) = oldest else {
-            return false;
-        };
-        shard.remove(&client);
-        self.unlog(version);
-        true
+    /// Returns an override of a rule that this node does not have. It is the last resort, because the rule may still arrive.
+    fn oldest_without_rule(&self, shard: &Shard<R>) -> Option<ClientId> {
+        let configured = R::IS_OVERRIDE.then(|| self.families.configured())?;
+        let orphans = shard
+            .iter()
+            .filter(|(client, _)| !configured.contains(&client.family()));
+        orphans
+            .min_by_key(|(_, entry)| entry.version)
+            .map(|(client, _)| *client)
+    }
+
+    /// Updates [`Entry::is_active`] and the families. `last_used` applies if the record has ended.
+    fn update_state(&self, entry: &mut Entry<R>, last_used: UnixMillis, now: UnixMillis) {
+        let (family, is_active) = (entry.record.client().family(), entry.record.end() > now);
+        match (std::mem::replace(&mut entry.is_active, is_active), is_active) {
+            _ if !R::IS_OVERRIDE => {}
+            (true, true) => {}
+            (false, true) => self.families.add_active(family),
+            (was_active, false) => self.families.add_ended(family, was_active, last_used),
+        }
     }
 
     fn append(&self, replaced: Option<u64>, client: ClientId, source: u64) -> u64 {
@@ -158,9 +224,14 @@ impl<R: Record> Table<R> {
         version
     }
 
-    fn unlog(&self, version: u64) {
-        self.log().remove(&version);
+    /// Accounts for an `entry` that leaves its shard.
+    fn forget(&self, entry: &Entry<R>, now: UnixMillis) {
+        self.log().remove(&entry.version);
         self.len.fetch_sub(1, Relaxed);
+        if R::IS_OVERRIDE && entry.is_active {
+            let (family, last_used) = (entry.record.client().family(), entry.record.last_used());
+            self.families.add_ended(family, true, last_used.min(now));
+        }
     }
 
     fn shard(&self, key: KeyHash) -> &RwLock<Shard<R>> {
@@ -224,10 +295,12 @@ impl<R: Record> Stream for Table<R> {
         if self.len() == 0 {
             return;
         }
-        write(&self.shards[turn % self.shards.len()]).retain(|_, (record, version)| {
-            let is_expired = record.is_expired(now);
+        write(&self.shards[turn % self.shards.len()]).retain(|_, entry| {
+            let (is_expired, last_used) = (entry.record.is_expired(now), entry.record.last_used());
             if is_expired {
-                self.unlog(*version);
+                self.forget(entry, now);
+            } else if entry.is_active != (entry.record.end() > now) {
+                self.update_state(entry, last_used, now);
             }
             !is_expired
         });

@@ -18,24 +18,24 @@ use crate::replica::{Generation, ReplicaId};
 use crate::replication::{ClientSync, Endpoint, Replication, ReplicationConfig, SyncContext};
 
 /// The start of an hour.
-const NOW: UnixMillis = UnixMillis(1_767_571_200_000);
-const HOUR: Duration = Duration::from_secs(3600);
-const ANN: KeyHash = KeyHash(1);
+pub(super) const NOW: UnixMillis = UnixMillis(1_767_571_200_000);
+pub(super) const HOUR: Duration = Duration::from_secs(3600);
+pub(super) const ANN: KeyHash = KeyHash(1);
 const BOB: KeyHash = KeyHash(2);
-const REPORTS: RuleTraits = RuleTraits {
+pub(super) const REPORTS: RuleTraits = RuleTraits {
     reports: true,
     shares_counters: false,
     tracks_tier: false,
     counts_credentials: false,
 };
 
-fn rule(name: &str, limits: &str) -> Rule {
+pub(super) fn rule(name: &str, limits: &str) -> Rule {
     let mut rule = Rule::new(name, limits.split(", ").map(|limit| limit.parse().unwrap()));
     rule.overrides = name.split_once('/').map(|(family, _)| family.to_owned());
     rule
 }
 
-fn limiter(rules: &[(Rule, RuleTraits)]) -> Arc<Limiter> {
+pub(super) fn limiter(rules: &[(Rule, RuleTraits)]) -> Arc<Limiter> {
     let plain: Vec<_> = rules.iter().map(|(rule, _)| rule.clone()).collect();
     let limiter = Limiter::new(plain.clone(), SyncMode::Gossip, Significance::default(), 4096);
     let traits = rules.iter().map(|(rule, traits)| (rule.name.clone(), *traits));
@@ -43,7 +43,7 @@ fn limiter(rules: &[(Rule, RuleTraits)]) -> Arc<Limiter> {
     Arc::new(limiter)
 }
 
-fn charge(rule: usize, key: KeyHash) -> [Charge; 1] {
+pub(super) fn charge(rule: usize, key: KeyHash) -> [Charge; 1] {
     [Charge {
         rule,
         key,
@@ -52,7 +52,7 @@ fn charge(rule: usize, key: KeyHash) -> [Charge; 1] {
 }
 
 /// Returns how many of 20 concurrent requests are admitted.
-fn admitted(limiter: &Limiter, place: usize, key: KeyHash, now: UnixMillis) -> usize {
+pub(super) fn admitted(limiter: &Limiter, place: usize, key: KeyHash, now: UnixMillis) -> usize {
     let all: Vec<_> = (0..20)
         .map(|_| limiter.acquire(&charge(place, key), now))
         .collect();
@@ -61,7 +61,13 @@ fn admitted(limiter: &Limiter, place: usize, key: KeyHash, now: UnixMillis) -> u
         .count()
 }
 
-fn write(limiter: &Limiter, key: KeyHash, limit: Option<&str>, until: UnixMillis, now: UnixMillis) {
+pub(super) fn write(
+    limiter: &Limiter,
+    key: KeyHash,
+    limit: Option<&str>,
+    until: UnixMillis,
+    now: UnixMillis,
+) {
     let client = ClientId::new(family_id(&limiter.rules()[0]), key);
     let kind = limit.map_or(OverrideKind::Ban, |_| OverrideKind::Limits);
     let limits = limit.iter().map(|limit| limit.parse().unwrap()).collect();
@@ -199,7 +205,7 @@ fn a_credential_is_never_replicated_or_sent_to_a_peer() {
     );
 }
 
-fn replica(index: usize) -> ReplicaId {
+pub(super) fn replica(index: usize) -> ReplicaId {
     ReplicaId {
         node: format!("n{index}").parse().unwrap(),
         generation: Generation(1),

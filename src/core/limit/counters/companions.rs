@@ -1,7 +1,7 @@
 //! Reads and writes companion rows (`limit/companion.rs`), and counts hits regardless of a limit.
 
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use weir_rules::{Companion, RowKey, RuleId, SyncMode, UnixMillis};
 
@@ -13,8 +13,10 @@ use crate::limit::schedule::{Policy, Role};
 #[derive(Default)]
 pub(super) struct CompanionUse {
     pub(super) has_refunds: AtomicBool,
-    pub(super) has_generations: AtomicBool,
-    has_stated_limits: AtomicBool,
+    /// The latest end of a window with a generation.
+    pub(super) generations_until: AtomicU64,
+    /// The latest end of a window with a stated limit.
+    stated_limits_until: AtomicU64,
     pub(super) ban_classes: BanClasses,
 }
 
@@ -153,13 +155,14 @@ impl Counters {
         self.decided_by(key.rule, key.window).filter(|_| is_audited)
     }
 
-    pub(in crate::limit) fn has_stated_limits(&self) -> bool {
-        self.companions.has_stated_limits.load(Relaxed)
+    /// Returns whether a window that lasts until `time` or longer may have a stated limit.
+    pub(in crate::limit) fn has_stated_limits(&self, time: UnixMillis) -> bool {
+        self.companions.stated_limits_until.load(Relaxed) >= time.0
     }
 
     /// Returns the limit that the last request stated for a row.
     pub(in crate::limit) fn stated_limit(&self, key: &RowKey) -> Option<u64> {
-        if !self.has_stated_limits() {
+        if !self.has_stated_limits(key.window.end) {
             return None;
         }
         let stated = self.counts_of(&key.companion(Companion::StatedLimit));
@@ -170,7 +173,9 @@ impl Counters {
         if self.stated_limit(key) == limit {
             return;
         }
-        self.companions.has_stated_limits.store(true, Relaxed);
+        self.companions
+            .stated_limits_until
+            .fetch_max(key.window.end.0, Relaxed);
         if let Some(row) = self.local_row(&key.companion(Companion::StatedLimit), now) {
             // The peers' word can fall, and is not replicated.
             self.replace_peers(row, limit.map_or(0, |limit| limit.saturating_add(1)));

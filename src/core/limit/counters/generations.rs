@@ -43,7 +43,7 @@ impl Counters {
     }
 
     fn generation(&self, holds: &RowKey) -> u64 {
-        if !self.companions.has_generations.load(Relaxed) {
+        if self.companions.generations_until.load(Relaxed) < holds.window.end.0 {
             return 0;
         }
         self.register(&register_of(holds), SyncMode::Gossip)

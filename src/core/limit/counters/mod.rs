@@ -240,7 +240,9 @@ impl Counters {
         self.note_time(now);
         match rule.companion_kind() {
             Some(Companion::Ban) => self.ban_classes().note(window),
-            Some(Companion::Generation) => self.companions.has_generations.store(true, Relaxed),
+            Some(Companion::Generation) => {
+                self.companions.generations_until.fetch_max(window.end.0, Relaxed);
+            }
             _ => {}
         }
         let window = (window, self.until(rule, window));
@@ -767,6 +769,11 @@ impl Counters {
                 }
             });
         }
+    }
+
+    /// Returns whether a current rule has counters with this ID.
+    pub(crate) fn has_rule(&self, rule: RuleId) -> bool {
+        self.policies.is(rule, |_| true)
     }
 
     /// Tells the time. Changes count as made when it was last told, so whoever judges windows tells it all the time.

@@ -110,7 +110,7 @@ impl Limiter {
     /// Replaces the limit of `key` in the current windows of the rule at `place`, or restores it with `None`. Applies to
     /// rules that count by descriptor, outside of bounded mode.
     pub fn state_limit(&self, place: usize, key: KeyHash, limit: Option<u64>, now: UnixMillis) {
-        if limit.is_none() && !self.counters.has_stated_limits() {
+        if limit.is_none() && !self.counters.has_stated_limits(now) {
             return;
         }
         let charge = Charge {

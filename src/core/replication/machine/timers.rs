@@ -117,6 +117,7 @@ impl Replication {
         self.let_go_early(now);
         self.backlog = self.rows.has_backlog(now.wall, expired, is_kept);
         if !self.backlog {
+            self.audit.retain_rules(|rule| counters.has_rule(rule));
             self.audit.conclude(expired);
         }
     }

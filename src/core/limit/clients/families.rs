@@ -1,0 +1,77 @@
+//! Tracks the rules whose decisions must consult a table of overrides.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use weir_rules::{RuleId, UnixMillis};
+
+/// The use of one table by each [`family_id`](super::family_id). Decisions do not read it.
+#[derive(Default)]
+pub(super) struct Families(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    configured: BTreeSet<RuleId>,
+    in_use: BTreeMap<RuleId, Usage>,
+}
+
+#[derive(Default)]
+struct Usage {
+    /// Includes the records that have expired since their last sweep.
+    active: usize,
+    /// The last time at which one of the ended records applied.
+    last_used: UnixMillis,
+}
+
+impl Families {
+    /// Sets the families of the current rules.
+    pub(super) fn configure(&self, families: BTreeSet<RuleId>) {
+        self.state().configured = families;
+    }
+
+    pub(super) fn configured(&self) -> BTreeSet<RuleId> {
+        self.state().configured.clone()
+    }
+
+    /// Counts a record that has become active.
+    pub(super) fn add_active(&self, family: RuleId) {
+        self.state().in_use.entry(family).or_default().active += 1;
+    }
+
+    /// Notes an ended record. It `was_active` if [`Families::add_active`] has counted it.
+    pub(super) fn add_ended(&self, family: RuleId, was_active: bool, last_used: UnixMillis) {
+        let mut state = self.state();
+        let usage = state.in_use.entry(family).or_default();
+        usage.active -= usize::from(was_active);
+        usage.last_used = usage.last_used.max(last_used);
+    }
+
+    /// Returns the families that have had a record, and have not been released since.
+    pub(super) fn in_use(&self) -> BTreeSet<RuleId> {
+        self.state().in_use.keys().copied().collect()
+    }
+
+    pub(super) fn is_unused(&self) -> bool {
+        self.state().in_use.is_empty()
+    }
+
+    /// Returns an upper bound on the active records of the current rules.
+    pub(super) fn active_max(&self) -> usize {
+        let state = self.state();
+        let current = state
+            .in_use
+            .iter()
+            .filter(|(id, _)| state.configured.contains(id));
+        current.map(|(_, usage)| usage.active).sum()
+    }
+
+    /// Releases the families without an active record for which `is_due` holds, given their last use.
+    pub(super) fn release(&self, is_due: impl Fn(RuleId, UnixMillis) -> bool) {
+        let in_use = &mut self.state().in_use;
+        in_use.retain(|family, usage| usage.active > 0 || !is_due(*family, usage.last_used));
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
