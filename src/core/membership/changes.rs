@@ -210,7 +210,11 @@ impl LimitChanges {
                 continue;
             }
             let known = self.0.get(rule);
-            if change.is_over(now) || known.is_some_and(|known| !change.supersedes(known)) {
+            // Nodes that joined later do not know a removal that is over, and start the versions of its rule again.
+            let is_newer = |known: &LimitChange| {
+                change.supersedes(known) || (known.is_over(now) && change.at > known.at)
+            };
+            if change.is_over(now) || !known.is_none_or(is_newer) {
                 continue;
             }
             if known.is_none() && self.0.len() >= CHANGES_MAX && !self.gives_way(rule, change) {
@@ -438,6 +442,34 @@ mod tests {
         let mut fresh = LimitChanges::default();
         assert!(!fresh.merge(&told, NOW.plus(TAKEN_BACK * 2)));
         assert!(fresh.merge(&told, NOW));
+    }
+
+    #[test]
+    fn after_a_year_of_overrides_a_new_node_can_change_any_rule_and_no_removal_is_undone() {
+        const DAY: u64 = 86_400_000;
+        let (mut old, mut snapshots) = (LimitChanges::default(), Vec::new());
+        for day in 0..365 {
+            let rule = format!("r{}", day % 50);
+            set(&mut old, &rule, Some("5/minute"), day * DAY, "old");
+            snapshots.push(old.clone());
+            set(&mut old, &rule, None, day * DAY + 1, "old");
+        }
+        let now = UnixMillis(NOW.0 + 365 * DAY);
+        for snapshot in &snapshots[365 - CHANGES_MAX..] {
+            old.merge(snapshot, now);
+        }
+        assert!(old.iter().all(|(_, change)| change.windows.is_none()));
+        for rule in (0..50).map(|rule| format!("r{rule}")) {
+            let (mut old, mut new) = (old.clone(), LimitChanges::default());
+            new.merge(&old, now);
+            set(&mut new, &rule, Some("9/minute"), 365 * DAY, "new");
+            old.merge(&new, now);
+            new.merge(&old, now);
+            for node in [old, new] {
+                assert_eq!(node.get(&rule).unwrap().windows, windows("9/minute"), "{rule}");
+                assert!(node.iter().count() <= CHANGES_MAX);
+            }
+        }
     }
 
     /// A node in bounded mode: its limiter, what it knows to be changed, and what it last heard others say.

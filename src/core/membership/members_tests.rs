@@ -175,3 +175,24 @@ fn whoever_vanished_without_a_word_is_remembered_and_called_for_ten_minutes() {
     let view = table.view(vec![sighting("b", 2, true)], 701 * second);
     assert_eq!((view.members.len(), view.missing().count()), (2, 0));
 }
+
+#[test]
+fn after_a_year_of_rollouts_the_view_is_that_of_a_new_node() {
+    let (mut old, hour) = (table(), Duration::from_secs(3600));
+    let pod = |number: u32, live| sighting(&format!("pod-{number}"), 1, live);
+    for number in 0..365 * 24 {
+        let seen = vec![sighting("me", 5, true), pod(number, false), pod(number + 1, true)];
+        old.view(seen, hour * number);
+    }
+    let [old, new] = [old, table()].map(|mut table| {
+        let view = table.view(vec![sighting("me", 5, true), pod(0, true)], hour * 366 * 24);
+        (
+            peers(&view),
+            view.members.len(),
+            view.replicas,
+            table.last_live.len(),
+            table.dead.len(),
+        )
+    });
+    assert_eq!(old, new);
+}
