@@ -2,8 +2,9 @@
 //!
 //! Every worker counts in a shard of its own, so workers share no cache line; readers add the shards up.
 
-use std::sync::Arc;
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 
@@ -17,6 +18,7 @@ use super::untrusted_proxies::{Traffic, UntrustedProxies};
 use weir_io::metrics::{Metric, counter, gauge, histogram};
 use weir_io::problem::Problems;
 use weir_node::{DecisionCounts, DenialReading};
+use weir_settings::config::RouteConfig;
 use weir_settings::consumers::{PublishedKeys, TokenRejection};
 
 pub use weir_node::admission::{LATENCY_BUCKETS, WaitEnd};
@@ -25,6 +27,8 @@ pub use weir_node::admission::{LATENCY_BUCKETS, WaitEnd};
 pub struct ProxyMetrics {
     shards: Box<[Shard]>,
     routes: Tallies<RouteName, Responses>,
+    /// The responses of removed routes, which remain part of the totals.
+    removed_routes: Mutex<RouteReading>,
     /// Of requests without a route.
     unrouted: Arc<Tally<Responses>>,
     decisions: Arc<DecisionCounts>,
@@ -247,6 +251,14 @@ pub struct RouteReading {
     pub latency_micros: u64,
 }
 
+impl RouteReading {
+    fn add(&mut self, shard: &Responses) {
+        add_all(&mut self.responses, &shard.by_class);
+        add_all(&mut self.latency, &shard.by_latency);
+        self.latency_micros += shard.micros.get();
+    }
+}
+
 /// Sums over all workers at about one time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProxySnapshot {
@@ -304,7 +316,7 @@ pub struct ProxySnapshot {
     pub latency_micros: u64,
     /// Each upstream, in the order of the configuration.
     pub upstreams: Vec<UpstreamReading>,
-    /// Each route that there was since the start.
+    /// Each current route.
     pub routes: Vec<RouteReading>,
     /// Requests that each rule admitted, by its name.
     pub admitted_by_rule: Vec<(String, u64)>,
@@ -469,6 +481,7 @@ impl ProxyMetrics {
             shards: (0..workers.max(1)).map(|_| Shard::default()).collect(),
             unrouted: routes.of(&RouteName::default()),
             routes,
+            removed_routes: Mutex::default(),
             decisions: Arc::new(DecisionCounts::new(workers)),
             upstreams: ArcSwapOption::empty(),
             issuer_keys: ArcSwap::default(),
@@ -558,6 +571,19 @@ impl ProxyMetrics {
         self.routes.of(name)
     }
 
+    /// Removes the series of the route and upstream pairs that `routes` does not have.
+    pub(super) fn retain_routes(&self, routes: &[RouteConfig]) {
+        let actions: HashMap<_, _> = routes.iter().map(|route| (&route.name, &route.action)).collect();
+        let is_current = |(route, upstream): &RouteName| {
+            let action = actions.get(route);
+            action.is_some_and(|it| upstream.is_empty() || it.forwards().any(|to| to.upstream == *upstream))
+        };
+        let mut removed = self.removed_routes.lock().unwrap_or_else(PoisonError::into_inner);
+        for tally in self.routes.retain(is_current) {
+            tally.shards().for_each(|shard| removed.add(shard));
+        }
+    }
+
     /// The shard of one worker; only that worker's thread counts in it.
     pub(super) fn shard(&self, worker: usize) -> &Shard {
         &self.shards[worker % self.shards.len()]
@@ -639,6 +665,7 @@ impl ProxyMetrics {
             add_all(&mut sum.refused, &shard.refused);
             add_all(&mut sum.transport_failures, &shard.transport_failures);
         }
+        let removed = self.removed_routes.lock().unwrap_or_else(PoisonError::into_inner);
         sum.routes = self.routes.read(|(route, upstream), shards| {
             let mut reading = RouteReading {
                 route: route.clone(),
@@ -646,13 +673,11 @@ impl ProxyMetrics {
                 ..RouteReading::default()
             };
             for shard in shards {
-                add_all(&mut reading.responses, &shard.by_class);
-                add_all(&mut reading.latency, &shard.by_latency);
-                reading.latency_micros += shard.micros.get();
+                reading.add(shard);
             }
             reading
         });
-        for route in &sum.routes {
+        for route in sum.routes.iter().chain([&*removed]) {
             let add = |sums: &mut [u64], counts: &[u64]| {
                 sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
             };
@@ -660,6 +685,7 @@ impl ProxyMetrics {
             add(&mut sum.latency, &route.latency);
             sum.latency_micros += route.latency_micros;
         }
+        drop(removed);
         let upstreams = self.upstreams.load();
         sum.upstreams = upstreams
             .as_ref()

@@ -286,6 +286,7 @@ impl ProxyShared {
             drop(self.on_due()());
         }
         limiter.set_overflow(config.limits.overflow);
+        self.metrics().retain_routes(&config.routes);
         Self::build(config, tables, self.lasting.clone(), upstreams, access_log)
     }
 }

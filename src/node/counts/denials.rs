@@ -8,7 +8,7 @@ use std::sync::{PoisonError, RwLock};
 
 use weir_core::limit::{DenialReason, UnixMillis};
 
-/// The most rules with counters, over all reloads.
+/// The most rules with counters.
 const RULES_MAX: usize = 10_000;
 
 /// The denials of one rule for one reason.
@@ -22,7 +22,7 @@ pub struct DenialReading {
     pub count: u64,
 }
 
-/// The counts of all rules that ever denied.
+/// The counts of the current rules that have denied.
 #[derive(Default)]
 pub(super) struct Denials(RwLock<BTreeMap<String, DenialCounts>>);
 
@@ -77,6 +77,12 @@ impl Denials {
         if rules.len() < RULES_MAX || rules.contains_key(rule) {
             number(rules.entry(rule.to_owned()).or_default()).fetch_add(1, Relaxed);
         }
+    }
+
+    /// Removes the counts of the rules that are not current.
+    pub(super) fn retain(&self, is_current: impl Fn(&str) -> bool) {
+        let mut rules = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        rules.retain(|rule, _| is_current(rule));
     }
 
     /// Returns all nonzero counts.

@@ -6,7 +6,7 @@ mod tallies;
 mod unenforced;
 pub(crate) mod waits;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -26,7 +26,7 @@ use self::waits::WaitCounts;
 pub use self::denials::DenialReading;
 pub use self::tallies::{Tallies, Tally};
 
-/// The counters of one entry point. They outlive reloads.
+/// The counters of one entry point. They outlive reloads, except for those of removed rules.
 pub struct DecisionCounts {
     outcomes: Tally<Outcomes>,
     admitted: Tallies<String, AtomicU64>,
@@ -202,8 +202,15 @@ impl fmt::Debug for DecisionCounts {
 }
 
 impl RuleCounters {
+    /// The rule name of the lists that apply to all rules.
+    pub const ALL_RULES: &str = "*";
+
     pub(crate) fn new(limiter: Arc<Limiter>, counts: Arc<DecisionCounts>) -> Self {
         let rules = limiter.rules();
+        let names = rules.iter().map(|(_, rule)| rule.name.as_str());
+        let names: HashSet<_> = names.chain([Self::ALL_RULES]).collect();
+        counts.admitted.retain(|name| names.contains(name.as_str()));
+        counts.denials.retain(|name| names.contains(name));
         let mut admitted = vec![None; rules.iter().map(|(place, _)| place + 1).max().unwrap_or(0)];
         for (place, rule) in rules.iter() {
             admitted[place] = Some(counts.admitted.of(&rule.name));
@@ -288,5 +295,51 @@ fn denying_window(decision: &Decision) -> Option<&WindowState> {
     match decision.outcome {
         Outcome::Denied { window } => decision.windows.get(window),
         Outcome::Admitted => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use weir_core::limit::Significance;
+    use weir_core::limit::{Rule, SyncMode};
+
+    use super::*;
+
+    #[test]
+    fn after_a_year_of_new_rules_exactly_the_current_ones_have_counters_and_none_was_reset() {
+        let rule = |name: &str| Rule::new(name, ["1/day".parse().unwrap()]);
+        let limiter = Arc::new(Limiter::new(
+            Vec::new(),
+            SyncMode::Local,
+            Significance::default(),
+            64,
+        ));
+        let counts = Arc::new(DecisionCounts::new(2));
+        for day in 1..=365 {
+            // Each rule lasts one day, except for the last in the list.
+            let names = (0..40)
+                .map(|number| format!("{day}-{number}"))
+                .chain(["lasting".to_owned()]);
+            let mut expected: BTreeMap<_, _> = names.clone().map(|name| (name, (Some(1), 1))).collect();
+            expected.extend([
+                ("lasting".to_owned(), (Some(day), day)),
+                ("*".to_owned(), (None, day)),
+            ]);
+            limiter.set_rules(names.map(|name| rule(&name)).collect(), UnixMillis(0));
+            let counters = RuleCounters::new(Arc::clone(&limiter), Arc::clone(&counts));
+            counters.rejected(RuleCounters::ALL_RULES, DenialReason::DenyList);
+            for (place, rule) in limiter.rules().iter() {
+                counters.admitted([place], place);
+                counters.rejected(&rule.name, DenialReason::DenyList);
+            }
+            let mut readings = BTreeMap::new();
+            counts.add_to(&mut readings);
+            let totals =
+                |(name, it): (String, RuleReading)| (name, (it.admitted, it.denied.values().sum::<u64>()));
+            assert_eq!(
+                readings.into_iter().map(totals).collect::<BTreeMap<_, _>>(),
+                expected
+            );
+        }
     }
 }

@@ -1,13 +1,13 @@
-//! Counters by the name of a route or rule, sharded by worker. They outlive reloads.
+//! Counters by the name of a route or rule, sharded by worker. They outlive the reloads that keep their name.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The most names with dedicated counters, over all reloads. Further names share the counters of the empty name. Each name costs
+/// The most names with dedicated counters. Further names share the counters of the empty name. Each name costs
 /// at least two cache lines per worker, and about twenty lines in a scrape.
 const NAMES_MAX: usize = 500;
 
-/// The counters of all names so far.
+/// The counters of the current names.
 pub struct Tallies<K, T> {
     workers: usize,
     named: Mutex<BTreeMap<K, Arc<Tally<T>>>>,
@@ -44,6 +44,14 @@ impl<K: Ord + Clone + Default, T: Default> Tallies<K, T> {
         )
     }
 
+    /// Removes the names that are not current, other than the empty one, and returns their counters. Call it before [`Tallies::of`]
+    /// for a new configuration.
+    pub fn retain(&self, is_current: impl Fn(&K) -> bool) -> Vec<Arc<Tally<T>>> {
+        let mut named = self.named.lock().unwrap_or_else(PoisonError::into_inner);
+        let removed = named.extract_if(.., |name, _| *name != K::default() && !is_current(name));
+        removed.map(|(_, tally)| tally).collect()
+    }
+
     /// Passes the shards of each name to `read`, and returns the results.
     pub fn read<R>(&self, read: impl Fn(&K, &mut dyn Iterator<Item = &T>) -> R) -> Vec<R> {
         let named = self.named.lock().unwrap_or_else(PoisonError::into_inner);
@@ -67,7 +75,8 @@ impl<T> Tally<T> {
         self.0.get(worker % self.0.len().max(1)).map(|shard| &shard.0)
     }
 
-    pub(super) fn shards(&self) -> impl Iterator<Item = &T> {
+    /// Returns the shards of all workers.
+    pub fn shards(&self) -> impl Iterator<Item = &T> {
         self.0.iter().map(|shard| &shard.0)
     }
 }

@@ -28,7 +28,7 @@ use weir_node::admission::Slots;
 use weir_node::{Announcement, Attempt, Pending, WaitBudget};
 
 /// The rule name for a list that applies to all rules.
-const ALL_RULES: &str = "*";
+const ALL_RULES: &str = weir_node::RuleCounters::ALL_RULES;
 
 /// The rate limit state of a request.
 #[derive(Default)]

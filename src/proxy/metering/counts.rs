@@ -1,12 +1,13 @@
 //! The metrics of reported and estimated costs, and the rules whose costs cannot be read.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use http::{HeaderMap, StatusCode};
 
 use crate::tallies::{Count, Tallies, Tally};
-use weir_core::limit::{RequestHits, UnixMillis};
+use weir_core::limit::{RequestHits, Rules, UnixMillis};
 use weir_io::clock::wall_clock;
 use weir_io::problem::NOTICE;
 
@@ -41,7 +42,7 @@ impl Estimate {
     }
 }
 
-/// The counters of all rules with reported costs. They outlive reloads.
+/// The counters of all rules with reported costs. They last as long as their rule.
 pub(crate) struct CostCounts(Tallies<String, RuleCounts>);
 
 /// The counters of one rule on one worker.
@@ -102,6 +103,12 @@ impl RuleCounts {
 impl CostCounts {
     pub(crate) fn new(workers: usize) -> Self {
         Self(Tallies::new(workers))
+    }
+
+    /// Removes the counters of other rules than `rules`.
+    pub(super) fn retain(&self, rules: &Rules) {
+        let names: HashSet<_> = rules.iter().map(|(_, rule)| &rule.name).collect();
+        self.0.retain(|name| names.contains(name));
     }
 
     pub(super) fn of(&self, rule: &String) -> Arc<Tally<RuleCounts>> {

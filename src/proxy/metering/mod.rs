@@ -30,6 +30,7 @@ struct MeteredRule {
 
 impl Metering {
     pub(crate) fn new(rules: &Rules, costs: &TokenCosts, decider: Decider, counts: &CostCounts) -> Self {
+        counts.retain(rules);
         let metered = rules.iter().filter_map(|(place, rule)| {
             let (usage, header) = (costs.of(&rule.name), &rule.options.hits.response_header);
             let metered = (usage.is_some() || header.is_some()).then(|| MeteredRule {

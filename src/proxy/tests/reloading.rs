@@ -279,3 +279,54 @@ async fn an_upstream_that_stays_keeps_its_connections() {
     assert_eq!(gateway.ask(GET).await.text(), "a");
     assert_eq!(a.connections(), 1);
 }
+
+#[tokio::test]
+async fn after_a_year_of_deployments_exactly_the_current_names_have_series_and_none_was_reset() {
+    let upstream = saying("a").await;
+    // The lasting upstream changes every day, and refuses connections.
+    let refusing = tokio::net::TcpSocket::new_v4().unwrap();
+    refusing.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let config = |day: u64| {
+        format!(
+            "upstreams:\n\
+             - {{name: up{day}, targets: ['http://{}']}}\n\
+             - {{name: lasting, targets: ['http://{}'], response_timeout: {day}s}}\n\
+             routes:\n\
+             - {{name: new{day}, path: /new, upstream: up{day}}}\n\
+             - {{name: moving, path: /moving, upstream: up{day}}}\n\
+             - {{name: lasting, path: /lasting, upstream: lasting}}\n\
+             rules: [{{name: cost{day}, windows: [100/day], hits: {{response_header: x-cost}}}}]\n",
+            upstream.address,
+            refusing.local_addr().unwrap()
+        )
+    };
+    let mut gateway = gateway(&config(366));
+    let mut client = gateway.connect().await;
+    for day in 1..=365 {
+        gateway.reload(&config(day)).await.unwrap();
+        for path in ["new", "moving", "lasting"] {
+            client
+                .send(&format!("GET /{path} HTTP/1.1\r\nHost: a\r\n\r\n"))
+                .await;
+            within(client.receive()).await;
+        }
+        let metrics = gateway.metrics();
+        let series = metrics
+            .routes
+            .iter()
+            .map(|it| (it.route.as_str(), it.responses.iter().sum::<u64>()));
+        let new = format!("new{day}");
+        assert_eq!(
+            series.collect::<Vec<_>>(),
+            [("", 0), ("lasting", day), ("moving", 1), (&new, 1)]
+        );
+        assert_eq!(metrics.responses.iter().sum::<u64>(), 3 * day);
+        let failures = metrics.upstreams.iter().map(|it| it.failures.iter().sum::<u64>());
+        assert_eq!(failures.collect::<Vec<_>>(), [0, day]);
+        let costs = gateway.shared.metrics().costs.costs().into_iter();
+        assert_eq!(
+            costs.map(|(rule, _)| rule).collect::<Vec<_>>(),
+            [format!("cost{day}")]
+        );
+    }
+}

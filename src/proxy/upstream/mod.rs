@@ -104,7 +104,7 @@ impl Upstreams {
             let known = named.get(config.name.as_str()).copied();
             let kept = known.filter(|state| *state.config == *config && !state.has_files());
             kept.cloned()
-                .unwrap_or_else(|| Arc::new(UpstreamState::new(config, workers)))
+                .unwrap_or_else(|| Arc::new(UpstreamState::new(config, workers).with_counters_of(known)))
         };
         Self {
             states: configs.iter().map(state).collect(),

@@ -33,10 +33,10 @@ pub(crate) struct UpstreamState {
     snapshot: ArcSwap<Snapshot>,
     generation: AtomicU64,
     changes: watch::Sender<()>,
-    ejections: AtomicU64,
+    ejections: Arc<AtomicU64>,
     /// What secures connections to `https` targets, once it was read.
     tls: ArcSwapOption<ClientTls>,
-    slots: Box<[Slot]>,
+    slots: Arc<[Slot]>,
 }
 
 /// What one worker counts of one upstream, alone on its cache lines.
@@ -78,11 +78,20 @@ impl UpstreamState {
             streak: Streak::default(),
             generation: AtomicU64::new(0),
             changes: watch::channel(()).0,
-            ejections: AtomicU64::new(0),
+            ejections: Arc::default(),
             tls: ArcSwapOption::empty(),
             slots: (0..workers.max(1)).map(|_| Slot::default()).collect(),
             config,
         }
+    }
+
+    /// Continues the counters of `former`, the upstream of the same name before a reload.
+    pub(super) fn with_counters_of(mut self, former: Option<&Arc<Self>>) -> Self {
+        if let Some(former) = former {
+            self.ejections = Arc::clone(&former.ejections);
+            self.slots = Arc::clone(&former.slots);
+        }
+        self
     }
 
     /// Whether the configuration names files for TLS, which may change.
