@@ -95,6 +95,7 @@ impl Standalone {
         let tree = update.inspect_err(|_| self.stats.count(ServiceStat::ConfigLoadError))?;
         self.stats.count(ServiceStat::ConfigLoadSuccess);
         self.problems.set(Problem::NoConfiguration, None);
+        self.stats.configure(&tree);
         let rules = tree.rules().to_vec();
         self.tree.store(Some(Arc::new(tree)));
         Ok(rules)

@@ -1,17 +1,24 @@
 //! The statistics of envoyproxy/ratelimit under their statsd names (src/stats/manager_impl.go).
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use crate::tree::{Descriptor, Entry};
+use weir_core::limit::UnixMillis;
+use weir_io::clock::wall_clock;
+
+use crate::tree::{Descriptor, Entry, Tree};
 
 /// Most keys that contain values from requests. Further ones are counted under the configured key.
 const REQUEST_KEYS_MAX: usize = 32_768;
-/// Most keys in all; configured keys accumulate over reloads.
+/// Most keys in all.
 const KEYS_MAX: usize = 4 * REQUEST_KEYS_MAX;
+/// In a full table, keys from requests make room after this time without a call. It far exceeds scrape and flush intervals.
+const IDLE_MAX: Duration = Duration::from_secs(3600);
+/// The least time between two searches for idle keys, which calls wait for.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// Longer keys are cut.
 const KEY_BYTES_MAX: usize = 2048;
 /// Response times are kept in whole milliseconds, as in the original. Slower calls count as this many.
@@ -62,12 +69,23 @@ const SERVICE_STATS: [&str; 5] = [
 
 /// The counters of one key, such as `edge.path_/login`.
 #[derive(Default)]
-pub(crate) struct LimitStats([AtomicU64; LIMIT_STATS.len()]);
+pub(crate) struct LimitStats {
+    counts: [AtomicU64; LIMIT_STATS.len()],
+    used_at: AtomicU64,
+}
+
+#[derive(Default)]
+struct Limits {
+    by_key: HashMap<Arc<str>, Arc<LimitStats>>,
+    /// The keys of the configured descriptors, whose counters are never evicted.
+    configured: HashSet<String>,
+    swept_at: UnixMillis,
+}
 
 /// All statistics.
 pub(crate) struct Stats {
     near_limit_ratio: f32,
-    limits: RwLock<HashMap<Arc<str>, Arc<LimitStats>>>,
+    limits: RwLock<Limits>,
     service: [AtomicU64; SERVICE_STATS.len()],
     response_millis: [AtomicU64; RESPONSE_MILLIS_MAX + 1],
     response_micros: AtomicU64,
@@ -94,6 +112,20 @@ impl Stats {
         }
     }
 
+    /// Removes the counters of the descriptors that `tree` no longer has.
+    pub(super) fn configure(&self, tree: &Tree) {
+        let keys = tree.policies().map(|(node, _)| configured_key(&tree.path(node)));
+        self.set_configured(keys.collect());
+    }
+
+    fn set_configured(&self, keys: HashSet<String>) {
+        let limits = &mut *self.limits.write().unwrap_or_else(PoisonError::into_inner);
+        for removed in limits.configured.difference(&keys) {
+            limits.by_key.remove(removed.as_str());
+        }
+        limits.configured = keys;
+    }
+
     pub(crate) fn count(&self, stat: ServiceStat) {
         self.service[stat as usize].fetch_add(1, Relaxed);
     }
@@ -116,12 +148,6 @@ impl Stats {
         let Some((domain, levels)) = path.split_first() else {
             return Arc::default();
         };
-        let configured = || {
-            key(
-                &domain.key,
-                levels.iter().map(|level| (&*level.key, level.value.as_deref())),
-            )
-        };
         let shows_value =
             |level: &Descriptor| (is_detailed || level.value_to_metric) && !level.share_threshold;
         let detailed = levels.iter().any(|level| shows_value(level)).then(|| {
@@ -137,7 +163,7 @@ impl Stats {
                 });
             key(&domain.key, parts)
         });
-        self.by_key(detailed.as_deref(), configured)
+        self.by_key(detailed.as_deref(), wall_clock(), || configured_key(path))
     }
 
     /// Returns the counters of a descriptor whose limit came with the request.
@@ -145,33 +171,45 @@ impl Stats {
         let parts = entries
             .iter()
             .map(|(key, value)| (&**key, Some(&**value).filter(|value| !value.is_empty())));
-        self.by_key(Some(&key(domain, parts)), || {
+        self.by_key(Some(&key(domain, parts)), wall_clock(), || {
             key(domain, entries.iter().map(|(key, _)| (&**key, None)))
         })
     }
 
     pub(crate) fn of_unknown_domain(&self, domain: &str) -> Arc<LimitStats> {
-        self.by_key(Some(&key(domain, std::iter::empty())), || "other".to_owned())
+        self.by_key(Some(&key(domain, std::iter::empty())), wall_clock(), || {
+            "other".to_owned()
+        })
     }
 
-    fn by_key(&self, of_request: Option<&str>, configured: impl FnOnce() -> String) -> Arc<LimitStats> {
-        let stats = of_request.and_then(|key| self.find_or_add(key, REQUEST_KEYS_MAX));
+    fn by_key(
+        &self,
+        of_request: Option<&str>,
+        now: UnixMillis,
+        configured: impl FnOnce() -> String,
+    ) -> Arc<LimitStats> {
+        let stats = of_request.and_then(|key| self.find_or_add(key, REQUEST_KEYS_MAX, now));
+        let stats = stats
+            .or_else(|| self.find_or_add(&configured(), KEYS_MAX, now))
+            .unwrap_or_default();
+        stats.used_at.store(now.0, Relaxed);
         stats
-            .or_else(|| self.find_or_add(&configured(), KEYS_MAX))
-            .unwrap_or_default()
     }
 
-    fn find_or_add(&self, key: &str, keys_max: usize) -> Option<Arc<LimitStats>> {
+    fn find_or_add(&self, key: &str, keys_max: usize, now: UnixMillis) -> Option<Arc<LimitStats>> {
         let limits = self.limits.read().unwrap_or_else(PoisonError::into_inner);
-        if let found @ Some(_) = limits.get(key) {
+        if let found @ Some(_) = limits.by_key.get(key) {
             return found.cloned();
         }
-        let is_full = limits.len() >= keys_max;
+        if limits.by_key.len() >= keys_max && !limits.is_sweep_due(now) {
+            return None;
+        }
         drop(limits);
-        (!is_full).then(|| {
-            let mut limits = self.limits.write().unwrap_or_else(PoisonError::into_inner);
-            Arc::clone(limits.entry(key.into()).or_default())
-        })
+        let mut limits = self.limits.write().unwrap_or_else(PoisonError::into_inner);
+        if limits.by_key.len() >= keys_max && limits.is_sweep_due(now) {
+            limits.evict_idle(now);
+        }
+        (limits.by_key.len() < keys_max).then(|| Arc::clone(limits.by_key.entry(key.into()).or_default()))
     }
 
     /// Splits the hits as the original does (`GetResponseDescriptorStatus` in src/limiter/base_limiter.go).
@@ -202,14 +240,19 @@ impl Stats {
     /// Returns the counters above zero, sorted by name.
     pub(super) fn counters(&self) -> Vec<(String, u64)> {
         // Copied first, so that a call that adds a key does not wait for the formatting.
-        let limits = self.limits.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let limits = self
+            .limits
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .by_key
+            .clone();
         let mut counters: Vec<_> = above_zero(&SERVICE_STATS, &self.service)
             .map(|(name, count)| (name.to_owned(), count))
             .collect();
         for (key, stats) in limits {
             let key = sanitized(&key);
             let named = |(name, count)| (format!("ratelimit.service.rate_limit.{key}.{name}"), count);
-            counters.extend(above_zero(&LIMIT_STATS, &stats.0).map(named));
+            counters.extend(above_zero(&LIMIT_STATS, &stats.counts).map(named));
         }
         counters.sort_unstable();
         // Different keys can have the same sanitized name.
@@ -231,10 +274,23 @@ impl Stats {
     }
 }
 
+impl Limits {
+    fn is_sweep_due(&self, now: UnixMillis) -> bool {
+        !(self.swept_at..self.swept_at.plus(SWEEP_INTERVAL)).contains(&now)
+    }
+
+    fn evict_idle(&mut self, now: UnixMillis) {
+        self.swept_at = now;
+        let is_recent = |stats: &LimitStats| stats.used_at.load(Relaxed) > now.minus(IDLE_MAX).0;
+        self.by_key
+            .retain(|key, stats| is_recent(stats) || self.configured.contains(&**key));
+    }
+}
+
 impl LimitStats {
     pub(crate) fn add(&self, stat: LimitStat, hits: u64) {
         if hits > 0 {
-            self.0[stat as usize].fetch_add(hits, Relaxed);
+            self.counts[stat as usize].fetch_add(hits, Relaxed);
         }
     }
 }
@@ -248,6 +304,15 @@ fn above_zero<'a>(
         .zip(counts)
         .map(|(name, count)| (*name, count.load(Relaxed)));
     counts.filter(|(_, count)| *count > 0)
+}
+
+/// Returns the key of a descriptor as it is configured. `path` starts with the domain.
+fn configured_key(path: &[&Descriptor]) -> String {
+    let levels = path
+        .iter()
+        .skip(1)
+        .map(|level| (&*level.key, level.value.as_deref()));
+    key(path.first().map_or("", |domain| &domain.key), levels)
 }
 
 /// Returns `DOMAIN.KEY_VALUE.KEY`.
@@ -289,4 +354,36 @@ fn sanitized(key: &str) -> String {
         }
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_year_of_new_values_and_descriptors_new_keys_are_counted_and_no_current_one_was_reset() {
+        let stats = Stats::new(0.8);
+        let hit = |value: Option<&str>, configured: &str, now| {
+            let found = stats.by_key(value, now, || configured.to_owned());
+            found.counts[LimitStat::TotalHits as usize].fetch_add(1, Relaxed) + 1
+        };
+        let day_of = |day: u64| UnixMillis(day * 86_400_000);
+        for day in 1..=365 {
+            let (now, descriptor) = (day_of(day), format!("d.day{day}"));
+            stats.set_configured([descriptor.as_str(), "d.user", "d.rare"].map(String::from).into());
+            assert_eq!(hit(None, &descriptor, now), 1);
+            assert_eq!(hit(Some("d.user_regular"), "d.user", now), day);
+            for user in 0..300 {
+                assert_eq!(hit(Some(&format!("d.user_{day}-{user}")), "d.user", now), 1);
+            }
+            if day == 1 {
+                hit(None, "d.rare", now);
+            }
+        }
+        assert_eq!(hit(None, "d.rare", day_of(365)), 2);
+        let keys = &stats.limits.read().unwrap().by_key;
+        assert!(
+            keys.len() <= REQUEST_KEYS_MAX && !keys.contains_key("d.user") && !keys.contains_key("d.day364")
+        );
+    }
 }

@@ -48,12 +48,14 @@ impl<'a> Sink<'a> {
 
     fn lines(&mut self, counters: Vec<(String, u64)>, response_times: Vec<u64>) -> Vec<String> {
         let mut lines = Vec::new();
+        // A removed counter starts at zero if it returns.
+        let previous = std::mem::take(&mut self.counters);
         for (name, count) in counters {
-            let increase = count.saturating_sub(self.counters.get(&name).copied().unwrap_or_default());
+            let increase = count.saturating_sub(previous.get(&name).copied().unwrap_or_default());
             if increase > 0 {
                 lines.push(self.line(&name, &format!("{increase}|c")));
-                self.counters.insert(name, count);
             }
+            self.counters.insert(name, count);
         }
         for (millis, count) in response_times.iter().enumerate() {
             // With a sample rate, one line stands for all calls that took this long.
