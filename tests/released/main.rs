@@ -10,15 +10,29 @@ mod exports;
 #[expect(dead_code, deprecated, unused_variables, clippy::all, clippy::needless_pass_by_value, reason = "generated, and never run")]
 mod v0_3_0;
 
+#[rustfmt::skip]
+#[expect(dead_code, deprecated, unused_variables, clippy::all, clippy::needless_pass_by_value, reason = "generated, and never run")]
+mod v0_4_0;
+
 /// The exported paths of each release, and those added since the last one.
-const EXPORTS: [&str; 2] = [include_str!("v0_3_0.txt"), include_str!("unreleased.txt")];
+const EXPORTS: [&str; 3] = [
+    include_str!("v0_3_0.txt"),
+    include_str!("v0_4_0.txt"),
+    include_str!("unreleased.txt"),
+];
 
 /// Types that appear in released signatures but have no public path. Update a path here when its type moves.
 mod unnamed {
     pub(crate) use {
-        weir_cluster::snapshot as cluster, weir_core::membership as core, weir_io::metrics as io,
-        weir_settings::document as settings, weir_sim as experiments,
+        weir_cluster::snapshot as cluster, weir_core::membership as core, weir_node as node,
+        weir_ratelimit::standalone as ratelimit, weir_settings::document as settings,
+        weir_sim as experiments,
     };
+
+    pub(crate) mod io {
+        pub(crate) use weir_io::metrics::*;
+        pub(crate) use weir_io::problem::Finding;
+    }
 
     pub(crate) mod kubernetes {
         pub(crate) use weir::gateway::ManifestOptions as Options;

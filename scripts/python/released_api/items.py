@@ -44,6 +44,10 @@ class Item:
         return bool(self.data["visibility"] == "public")
 
     @property
+    def is_hidden(self) -> bool:
+        return {"other": "#[doc(hidden)]"} in self.data["attrs"]
+
+    @property
     def is_exhaustive(self) -> bool:
         return "non_exhaustive" not in self.data["attrs"]
 

@@ -90,13 +90,15 @@ def shape(syntax: Syntax, item: Item, path: str) -> Iterator[str]:
 
 
 def inherent(syntax: Syntax, block: Item) -> Iterator[str]:
-    """Uses the public methods and constants of an `impl` block."""
+    """Uses the public methods and constants of an `impl` block. Hidden ones are for the workspace only (ADR 44)."""
     syntax = replace(syntax, self_type=syntax.type(block.inner["for"]))
     for member in block.children(block.inner["items"]):
         path = f"<{syntax.self_type}>::{member.name}"
-        if member.is_public and member.kind == "function":
+        if not member.is_public or member.is_hidden or block.is_hidden:
+            continue
+        if member.kind == "function":
             yield function(syntax, member, path, block.inner["generics"])
-        elif member.is_public:
+        else:
             yield pin(
                 declaration(syntax, block.inner["generics"], ""),
                 f"let _: {syntax.type(member.inner['type'])} = {path};",
@@ -140,6 +142,8 @@ def trait(syntax: Syntax, item: Item, path: str) -> Iterator[str]:
     required: list[str] = []
     provided: list[str] = []
     for method in item.children(item.inner["items"]):
+        if method.is_hidden and method.inner["has_body"]:
+            continue
         generics, signature = method.inner["generics"], method.inner["sig"]
         arguments = ", ".join(
             f"{'self' if name == 'self' else '_'}: {syntax.type(written)}" for name, written in signature["inputs"]
@@ -169,7 +173,9 @@ def pins(syntax: Syntax, item: Item, path: str) -> Iterator[str]:
     applied = angled(names(generics))
     syntax = replace(syntax, self_type=path + applied)
     if item.kind == "trait":
-        yield from trait(syntax, item, path)
+        # Programs cannot implement a trait that they cannot name.
+        if not path.startswith("crate::unnamed::"):
+            yield from trait(syntax, item, path)
     elif item.kind == "type_alias":
         yield pin(declaration(syntax, generics, f"value: {path}{applied}", syntax.returns(item.inner["type"])), "value")
     elif path != canonical:
