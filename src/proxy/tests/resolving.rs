@@ -362,15 +362,24 @@ async fn srv_targets_keep_their_addresses_while_their_lookups_fail() {
     ];
     let zone = Arc::new(Mutex::new(steps[0].0.clone()));
     let (dns, queries) = zone_server(Arc::clone(&zone)).await;
-    let gateway = start(&format!(
-        "dns: {{servers: ['{dns}'], ttl_min: 100ms, ttl_max: 100ms, srv: true}}\n\
-         upstreams: [{{name: up, targets: ['http://app.test']}}]\n"
-    ));
+    let config = |timeout: usize| {
+        format!(
+            "dns: {{servers: ['{dns}'], ttl_min: 100ms, ttl_max: 100ms, srv: true}}\n\
+             upstreams: [{{name: up, targets: ['http://app.test'], response_timeout: {timeout}s}}]\n"
+        )
+    };
+    let mut gateway = start(&config(9));
     for (index, (next, expected)) in steps.into_iter().enumerate() {
         *zone.lock().unwrap() = next;
-        // A lookup sends up to two SRV queries, so one has begun and ended before the fourth.
-        let before = queries.load(SeqCst);
-        eventually("it is looked up", async || queries.load(SeqCst) >= before + 4).await;
-        assert_eq!(addresses(&gateway), expected, "step {index}");
+        // Without a reload, after one that changes nothing, and after one that replaces the upstream.
+        for timeout in [None, Some(9 + index), Some(10 + index)] {
+            if let Some(timeout) = timeout {
+                gateway.reload_whole(&with_head(&config(timeout))).await.unwrap();
+            }
+            // A lookup sends up to two SRV queries, and so may the one that a reload ends.
+            let before = queries.load(SeqCst);
+            eventually("it is looked up", async || queries.load(SeqCst) >= before + 6).await;
+            assert_eq!(addresses(&gateway), expected, "step {index}, timeout {timeout:?}");
+        }
     }
 }

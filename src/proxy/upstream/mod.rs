@@ -97,14 +97,19 @@ impl Upstreams {
 
     /// The upstreams of `configs` in place of these. One whose configuration stays keeps its endpoints, their health
     /// and the workers' connections, unless it has files: whoever is no longer trusted loses them.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "a shell: endpoints are timed by a real clock"
+    )]
     pub(super) fn followed_by(&self, configs: &[UpstreamConfig], dns: &DnsConfig, workers: usize) -> Self {
+        let now = std::time::Instant::now();
         let named = self.states.iter();
         let named: HashMap<&str, _> = named.map(|state| (state.config.name.as_str(), state)).collect();
         let state = |config: &UpstreamConfig| {
             let known = named.get(config.name.as_str()).copied();
             let kept = known.filter(|state| *state.config == *config && !state.has_files());
             kept.cloned()
-                .unwrap_or_else(|| Arc::new(UpstreamState::new(config, workers).with_counters_of(known)))
+                .unwrap_or_else(|| Arc::new(UpstreamState::new(config, workers).continuing(known, now)))
         };
         Self {
             states: configs.iter().map(state).collect(),

@@ -61,6 +61,17 @@ impl Schedule {
     }
 }
 
+/// The last usable answers for one target. They outlive reloads, because the next lookup can fail.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Resolution {
+    /// The addresses of the name itself.
+    ips: Vec<IpAddr>,
+    /// Set while SRV records define the endpoints.
+    targets: Option<Vec<Target>>,
+    /// The endpoints that result, once there has been an answer.
+    pub(super) addresses: Option<Vec<Address>>,
+}
+
 /// The targets of an upstream that are names, with their index.
 pub(super) fn names(config: &UpstreamConfig) -> impl Iterator<Item = (usize, &str)> {
     let targets = config.targets.iter().enumerate();
@@ -81,9 +92,11 @@ pub(super) async fn keep_up(
     let mut schedule = Schedule::new(&dns);
     let mut rng = SmallRng::from_os_rng();
     let port = state.config.targets[target].port;
-    let mut known = Vec::new();
-    // Set while SRV records define the endpoints.
-    let mut targets: Option<Vec<Target>> = None;
+    let Resolution {
+        ips: mut known,
+        mut targets,
+        addresses: mut last,
+    } = state.resolution(target);
     loop {
         let resolver = servers.borrow_mut().resolver();
         let service = match dns.srv {
@@ -136,7 +149,7 @@ pub(super) async fn keep_up(
         }
         let pause = match found {
             Some((addresses, ttl)) => {
-                update(&state, target, &name, &addresses);
+                update(&state, target, &name, last.insert(addresses));
                 match failed {
                     None => schedule.after_answer(ttl),
                     Some(_) => schedule.after_part(ttl, &mut rng),
@@ -147,6 +160,14 @@ pub(super) async fn keep_up(
                 schedule.after_failure(&mut rng)
             }
         };
+        state.set_resolution(
+            target,
+            Resolution {
+                ips: known.clone(),
+                targets: targets.clone(),
+                addresses: last.clone(),
+            },
+        );
         tokio::time::sleep(pause).await;
     }
 }

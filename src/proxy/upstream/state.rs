@@ -3,6 +3,7 @@
 //! Workers look at one number per request, the generation; only when it has changed do they look at the
 //! endpoints again. Whoever changes the endpoints holds a lock, workers that read do not.
 
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Acquire, Ordering::Relaxed, Ordering::Release};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
@@ -17,6 +18,7 @@ use super::budget::RetryBudget;
 use super::endpoint::Endpoint;
 use super::endpoints::Endpoints;
 use super::reading::{EndpointReading, UpstreamReading};
+use super::resolve::{self, Resolution};
 use super::snapshot::{Place, Snapshot, Standing};
 use super::streak::Streak;
 use super::target::TargetInfo;
@@ -30,6 +32,8 @@ pub(crate) struct UpstreamState {
     pub(super) budget: RetryBudget,
     pub(super) streak: Streak,
     endpoints: Mutex<Endpoints>,
+    /// By the index of the target.
+    resolutions: Mutex<HashMap<usize, Resolution>>,
     snapshot: ArcSwap<Snapshot>,
     generation: AtomicU64,
     changes: watch::Sender<()>,
@@ -75,6 +79,7 @@ impl UpstreamState {
             budget: RetryBudget::new(config.retries.budget_permille, config.retries.budget_min),
             snapshot: ArcSwap::from_pointee(endpoints.snapshot()),
             endpoints: Mutex::new(endpoints),
+            resolutions: Mutex::default(),
             streak: Streak::default(),
             generation: AtomicU64::new(0),
             changes: watch::channel(()).0,
@@ -85,13 +90,35 @@ impl UpstreamState {
         }
     }
 
-    /// Continues the counters of `former`, the upstream of the same name before a reload.
-    pub(super) fn with_counters_of(mut self, former: Option<&Arc<Self>>) -> Self {
-        if let Some(former) = former {
-            self.ejections = Arc::clone(&former.ejections);
-            self.slots = Arc::clone(&former.slots);
+    /// Continues the counters and the DNS answers of `former`, the upstream of the same name before a reload.
+    pub(super) fn continuing(mut self, former: Option<&Arc<Self>>, now: Instant) -> Self {
+        let Some(former) = former else { return self };
+        self.ejections = Arc::clone(&former.ejections);
+        self.slots = Arc::clone(&former.slots);
+        let former_names: HashMap<_, _> = resolve::names(&former.config)
+            .map(|(target, host)| ((host, former.config.targets[target].port), target))
+            .collect();
+        for (target, host) in resolve::names(&self.config) {
+            let Some(same) = former_names.get(&(host, self.config.targets[target].port)) else {
+                continue;
+            };
+            let resolution = former.resolution(*same);
+            if let Some(addresses) = &resolution.addresses {
+                self.change(|endpoints| endpoints.resolved(target, addresses, now));
+            }
+            self.set_resolution(target, resolution);
         }
         self
+    }
+
+    pub(super) fn resolution(&self, target: usize) -> Resolution {
+        let resolutions = self.resolutions.lock().unwrap_or_else(PoisonError::into_inner);
+        resolutions.get(&target).cloned().unwrap_or_default()
+    }
+
+    pub(super) fn set_resolution(&self, target: usize, resolution: Resolution) {
+        let mut resolutions = self.resolutions.lock().unwrap_or_else(PoisonError::into_inner);
+        resolutions.insert(target, resolution);
     }
 
     /// Whether the configuration names files for TLS, which may change.
