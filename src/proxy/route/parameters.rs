@@ -191,6 +191,14 @@ fn has_restrictions_of(route: &RouteConfig, other: &RouteConfig) -> bool {
                 && includes(&own.query, &theirs.query)
         })
     };
+    // Changes of headers and queries are meant for the route's own upstreams.
+    let shares_upstream = route
+        .upstreams()
+        .any(|own| other.upstreams().any(|theirs| own == theirs));
+    let has_changes = || {
+        includes(&route.response_headers, &other.response_headers)
+            && route.action.forwards().all(includes_changes)
+    };
     let (own, theirs) = (&route.terms, &other.terms);
     includes(&route.auth, &other.auth)
         && includes(&own.basic_auth, &theirs.basic_auth)
@@ -200,6 +208,5 @@ fn has_restrictions_of(route: &RouteConfig, other: &RouteConfig) -> bool {
         && own.body_bytes_max.unwrap_or(u64::MAX) <= theirs.body_bytes_max.unwrap_or(u64::MAX)
         // CORS grants access.
         && includes(&theirs.cors, &own.cors)
-        && includes(&route.response_headers, &other.response_headers)
-        && route.action.forwards().all(includes_changes)
+        && (!shares_upstream || has_changes())
 }

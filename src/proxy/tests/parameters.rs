@@ -67,6 +67,22 @@ async fn parameters_skip_no_restriction_and_pass_on_open_paths() {
 }
 
 #[tokio::test]
+async fn header_changes_for_another_upstream_are_no_restriction() {
+    let config = |keys: &str| {
+        format!(
+            "  - {{name: other, targets: 'http://127.0.0.1:9'}}\n\
+             routes: [{{name: app, path_prefix: /app, upstream: other, {keys}}}, {{name: rest, upstream: up}}]"
+        )
+    };
+    assert_results(
+        &config("request_headers: {set: {X-A: '1'}}"),
+        &[("/app;jsessionid=1", "=")],
+    )
+    .await;
+    assert_results(&config("CLOSED"), &[("/app;jsessionid=1", "400")]).await;
+}
+
+#[tokio::test]
 async fn parameters_reach_no_path_that_has_no_route() {
     let config = "routes: [{name: png, path_regex: '/files/.*[.]png', upstream: up}]";
     let expected = [
