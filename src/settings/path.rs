@@ -127,13 +127,15 @@ struct Spelling {
     is_normal: bool,
     has_escaped_slashes: bool,
     has_parameters: bool,
+    has_encoded_punctuation: bool,
 }
 
 impl Spelling {
     /// One look at every byte, which finds all that is wrong, too.
     fn of(path: &[u8], slashes: EscapedSlashes) -> Result<Self, PathError> {
         let mut normal = true;
-        let (mut has_escaped_slashes, mut has_parameters) = (false, false);
+        let (mut has_escaped_slashes, mut has_parameters, mut has_encoded_punctuation) =
+            (false, false, false);
         let mut rest = path;
         while let Some((&byte, after)) = rest.split_first() {
             rest = after;
@@ -152,6 +154,7 @@ impl Spelling {
                         }
                         _ => {
                             has_parameters |= octet == b';';
+                            has_encoded_punctuation |= is_punctuation(octet);
                             normal &= spelt_normally && !is_unreserved(octet);
                         }
                     }
@@ -168,6 +171,7 @@ impl Spelling {
             is_normal: normal,
             has_escaped_slashes,
             has_parameters,
+            has_encoded_punctuation,
         })
     }
 }
@@ -193,6 +197,11 @@ fn is_unreserved(octet: u8) -> bool {
     octet.is_ascii_alphanumeric() || b"-._~".contains(&octet)
 }
 
+/// Whether a segment can have `octet` both literally and encoded, and the normal form keeps the difference.
+fn is_punctuation(octet: u8) -> bool {
+    octet.is_ascii_punctuation() && !is_unreserved(octet) && !b"/\\%?#".contains(&octet)
+}
+
 /// Segment by segment, so that each byte is written once and taken back at most once.
 fn rewritten(path: &str) -> String {
     let mut normal = String::with_capacity(path.len());
@@ -200,7 +209,7 @@ fn rewritten(path: &str) -> String {
     for segment in path.split('/').skip(1) {
         let start = normal.len();
         normal.push('/');
-        push_decoded(&mut normal, segment);
+        push_decoded(&mut normal, segment, is_unreserved);
         let parent = match normal.get(start..).unwrap_or_default() {
             "/" | "/." => Some(start),
             "/.." => normal
@@ -220,14 +229,14 @@ fn rewritten(path: &str) -> String {
     normal
 }
 
-/// Appends `segment`, whose encodings are valid, with each in its normal form.
-fn push_decoded(normal: &mut String, segment: &str) {
+/// Appends `segment`, whose encodings are valid, with the `selected` octets decoded and the digits of others in upper case.
+fn push_decoded(normal: &mut String, segment: &str, selected: impl Fn(u8) -> bool) {
     let mut rest = segment;
     while let Some((before, after)) = rest.split_once('%') {
         normal.push_str(before);
         let (digits, behind) = after.split_at_checked(2).unwrap_or((after, ""));
         match encoded(digits.as_bytes()) {
-            Some((octet, _)) if is_unreserved(octet) => normal.push(char::from(octet)),
+            Some((octet, _)) if selected(octet) => normal.push(char::from(octet)),
             _ => {
                 normal.push('%');
                 normal.extend(digits.chars().map(|digit| digit.to_ascii_uppercase()));

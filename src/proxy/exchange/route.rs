@@ -14,9 +14,10 @@ use crate::charge::Subject;
 use crate::forwarding::client_scheme;
 use crate::respond::Refusal;
 use crate::route::{
-    Asked, Destination, PathForm, RouteState, Step, Visitor, Wanted, make_no_difference, may_keep_dots,
-    route_with_parameters,
+    Asked, Destination, Found, PathForm, RouteState, Step, Visitor, Wanted, covers_decoded, has_encoding,
+    make_no_difference, may_keep_dots, route_with_parameters,
 };
+use crate::shared::ProxyShared;
 use weir_settings::config::{IdGenerator, PathMatch, UrlScheme};
 use weir_settings::path::{PathError, RequestPath};
 
@@ -59,24 +60,13 @@ pub(super) fn route<'r, 'c>(
         query: request.uri().query().unwrap_or_default(),
         scheme,
     };
-    if path.has_readings() && !make_no_difference(&path, &wanted, |wanted| shared.route(wanted)) {
-        return Err(bad_path(PathError::AmbiguousSlash).into());
-    }
-    let Some((route, hit)) = shared.route(&wanted) else {
+    let Some(found @ (route, hit, form)) = find(shared, &path, &wanted)? else {
         events::routed(received, host, None);
         return Err(Refusal::NoRoute.into());
     };
-    let (route, hit, form) = if path.has_parameters() {
-        let routes = &shared.config().routes;
-        route_with_parameters((&path, slashes), &wanted, (route, hit), routes, |wanted| {
-            shared.route(wanted)
-        })
-        .ok_or(Refusal::BadRequest(
-            "the request path is ambiguous because of a semicolon",
-        ))?
-    } else {
-        (route, hit, PathForm::Literal)
-    };
+    if let Some(decoded) = path.decoded() {
+        check_decoded(shared, (&path, found), decoded, &wanted)?;
+    }
     events::routed(received, host, Some(route));
     let marks = report.routed(route);
     let visitor = Sender {
@@ -101,6 +91,61 @@ pub(super) fn route<'r, 'c>(
     })
 }
 
+/// Finds the route of `path`, whose normal form is `wanted`.
+#[inline]
+fn find<'c>(
+    shared: &'c ProxyShared,
+    path: &RequestPath<'_>,
+    wanted: &Wanted<'_>,
+) -> Result<Option<Found<'c>>, Refusal> {
+    if path.has_readings() && !make_no_difference(path, wanted, |wanted| shared.route(wanted)) {
+        return Err(bad_path(PathError::AmbiguousSlash));
+    }
+    let Some((route, hit)) = shared.route(wanted) else {
+        return Ok(None);
+    };
+    if !path.has_parameters() {
+        return Ok(Some((route, hit, PathForm::Literal)));
+    }
+    let (routes, slashes) = (&shared.config().routes, shared.config().routing.escaped_slashes);
+    let found = route_with_parameters((path, slashes), wanted, (route, hit), routes, |wanted| {
+        shared.route(wanted)
+    });
+    found.map(Some).ok_or(Refusal::BadRequest(
+        "the request path is ambiguous because of a semicolon",
+    ))
+}
+
+/// Rejects a path such as `/jobs%3Acancel` if a server that decodes it would serve `/jobs:cancel` without its restrictions.
+#[cold]
+fn check_decoded<'c>(
+    shared: &'c ProxyShared,
+    sent: (&RequestPath<'_>, Found<'c>),
+    decoded: &str,
+    wanted: &Wanted<'_>,
+) -> Result<(), Refusal> {
+    let (_, (_, hit, _)) = sent;
+    if has_encoding(hit.path) {
+        return Ok(());
+    }
+    let (routes, slashes) = (&shared.config().routes, shared.config().routing.escaped_slashes);
+    let decoded = RequestPath::try_new(decoded, slashes).map_err(bad_path)?;
+    let other = find(
+        shared,
+        &decoded,
+        &Wanted {
+            path: decoded.normal(),
+            ..*wanted
+        },
+    )?;
+    match other {
+        Some(other) if !covers_decoded(sent, (&decoded, other), routes, slashes) => Err(Refusal::BadRequest(
+            "the request path is ambiguous because of encoded punctuation",
+        )),
+        _ => Ok(()),
+    }
+}
+
 impl<'c> Routed<'_, 'c> {
     /// Returns the request as rules see it without a caller. `host` is the `host_name` of its Host field.
     #[inline]
@@ -113,10 +158,7 @@ impl<'c> Routed<'_, 'c> {
             method: request.method(),
             headers: request.headers(),
             host,
-            path: match self.form {
-                PathForm::Literal => self.path.normal().as_ref(),
-                PathForm::WithoutParameters => self.path.counted(),
-            },
+            path: self.form.of(&self.path),
             counted_path: self.path.counted(),
             query: request.uri().query().unwrap_or_default(),
             route: &self.route.name,

@@ -29,7 +29,7 @@ pub(super) use answer::OwnAnswer;
 pub(super) use candidate::{Wanted, meets_conditions};
 pub(super) use destination::{Counted, Destination, Split};
 pub(super) use dots::may_keep_dots;
-pub(super) use parameters::{PathForm, route_with_parameters};
+pub(super) use parameters::{Found, PathForm, covers_decoded, has_encoding, route_with_parameters};
 pub(super) use router::{Hit, Router};
 pub(super) use slashes::make_no_difference;
 pub(super) use terms::{Marks, Visitor};

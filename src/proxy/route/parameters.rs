@@ -20,6 +20,20 @@ pub(crate) enum PathForm {
     WithoutParameters,
 }
 
+impl PathForm {
+    /// Returns `path` in this form.
+    #[inline]
+    pub(crate) fn of<'p>(self, path: &'p RequestPath<'_>) -> &'p str {
+        match self {
+            Self::Literal => path.normal(),
+            Self::WithoutParameters => path.counted(),
+        }
+    }
+}
+
+/// A route, how it matched, and the form of the path that it matched.
+pub(crate) type Found<'c> = (&'c RouteState, Hit<'c>, PathForm);
+
 /// One way in which a server can read the path, with its route.
 struct Reading<'c> {
     path: String,
@@ -39,7 +53,7 @@ pub(crate) fn route_with_parameters<'c>(
     literal: (&'c RouteState, Hit<'c>),
     routes: &'c [RouteConfig],
     find: impl Fn(&Wanted<'_>) -> Option<(&'c RouteState, Hit<'c>)>,
-) -> Option<(&'c RouteState, Hit<'c>, PathForm)> {
+) -> Option<Found<'c>> {
     let route_of = |path: &str| find(&Wanted { path, ..*wanted });
     let reading = |path: String, (route, hit): (&'c RouteState, Hit<'c>)| Reading {
         path,
@@ -84,6 +98,32 @@ pub(crate) fn route_with_parameters<'c>(
     // The routes do not expose the literal path of another upstream.
     let is_exposed = !stripped.forwards() || stripped.config.upstreams().eq(literal.config.upstreams());
     (is_exposed && is_safe(stripped)).then_some((stripped.route, stripped.hit, PathForm::WithoutParameters))
+}
+
+/// Returns whether the route of a path as it was `sent` applies all restrictions of the route of its [`RequestPath::decoded`] form.
+#[cold]
+pub(crate) fn covers_decoded<'c>(
+    sent: (&RequestPath<'_>, Found<'c>),
+    decoded: (&RequestPath<'_>, Found<'c>),
+    routes: &'c [RouteConfig],
+    slashes: EscapedSlashes,
+) -> bool {
+    let reading = |(path, (route, hit, form)): (&RequestPath<'_>, Found<'c>)| Reading {
+        path: form.of(path).to_owned(),
+        route,
+        config: &routes[hit.route],
+        hit,
+        lacks_own_parameters: false,
+    };
+    reading(sent).covers(&reading(decoded), decoded.0.counted(), slashes)
+}
+
+/// Returns whether `matched` spells out an encoding. Such a route is meant for the path as it was sent.
+pub(crate) fn has_encoding(matched: &PathMatch) -> bool {
+    match matched {
+        PathMatch::Exact(text) | PathMatch::Prefix(text) | PathMatch::Start(text) => text.contains('%'),
+        PathMatch::Regex(pattern) => literal_prefix(pattern.as_str()).0.contains('%'),
+    }
 }
 
 /// Splits `path` after the last segment in which `matched` spells out a parameter.

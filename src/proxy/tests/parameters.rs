@@ -165,6 +165,36 @@ async fn a_route_can_spell_out_a_parameter() {
     }
 }
 
+#[tokio::test]
+async fn encoded_punctuation_skips_no_restriction() {
+    // Every character that a path can have in both spellings.
+    for character in "!$&'()*+,:=@;".chars() {
+        let encoded = format!("%{:02x}", u32::from(character));
+        let config = format!(
+            "routes:\n\
+             - {{name: closed, path_prefix: \"/a{character}b\", upstream: up, CLOSED}}\n\
+             - {{name: open, path_prefix: \"/c{character}d\", upstream: up}}\n\
+             - {{name: rest, upstream: up}}\n\
+             rules: [{{name: r, windows: 99/year, by: path}}]"
+        );
+        let expected = [
+            (format!("/a{character}b/x"), "403"),
+            (format!("/a{encoded}b/x"), "400"),
+            (format!("/a{encoded}b/x;jsessionid=1"), "400"),
+            (format!("/a{encoded}b%2Fx"), "400"),
+            (format!("/c{encoded}d"), "="),
+            (format!("/users/ann{encoded}example.org"), "="),
+        ];
+        let expected: Vec<_> = expected.iter().map(|(path, result)| (&**path, *result)).collect();
+        assert_results(&config, &expected).await;
+    }
+    let selected = "rules: [{name: r, windows: 9/year, for: 'path:/a:b'}]";
+    assert_results(selected, &[("/a%3Ab", "400"), ("/a:b", "="), ("/c%3Ad", "=")]).await;
+    let spelled =
+        "routes: [{name: open, path_prefix: /%40scope, upstream: up}, {name: rest, upstream: up, CLOSED}]";
+    assert_results(spelled, &[("/%40scope/a", "="), ("/@scope/a", "403")]).await;
+}
+
 /// Returns the path that a server serves for `target`. It performs `steps` in order: `;` removes parameters, and the others decode.
 fn served(target: &str, steps: &[&str]) -> String {
     let mut path = target.to_owned();

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use super::{
-    EscapedSlashes, PathError, Spelling, has_dot_parameter, last_parameter, normal_form, rewritten,
-    without_parameters,
+    EscapedSlashes, PathError, Spelling, has_dot_parameter, is_punctuation, last_parameter, normal_form,
+    push_decoded, rewritten, without_parameters,
 };
 
 /// `%2F` and `%5C`, as a normal form has them.
@@ -25,6 +25,8 @@ struct Variants {
     separated: Option<Box<str>>,
     /// Also without parameters. `None` if it has none.
     stripped: Option<Box<str>>,
+    /// The normal form with its punctuation decoded. `None` if none is encoded.
+    decoded: Option<Box<str>>,
 }
 
 impl Variants {
@@ -41,7 +43,20 @@ impl Variants {
         };
         let path = separated.as_deref().unwrap_or(normal);
         let stripped = last_parameter(path).map(|_| without_parameters(path).into());
-        Ok((separated.is_some() || stripped.is_some()).then(|| Box::new(Self { separated, stripped })))
+        let decoded = spelling.has_encoded_punctuation.then(|| {
+            let mut decoded = String::with_capacity(normal.len());
+            push_decoded(&mut decoded, normal, is_punctuation);
+            decoded.into_boxed_str()
+        });
+        let decoded = decoded.filter(|decoded| **decoded != *normal);
+        let has_any = separated.is_some() || stripped.is_some() || decoded.is_some();
+        Ok(has_any.then(|| {
+            Box::new(Self {
+                separated,
+                stripped,
+                decoded,
+            })
+        }))
     }
 }
 
@@ -53,11 +68,12 @@ impl<'p> RequestPath<'p> {
     #[inline]
     pub fn try_new(path: &'p str, slashes: EscapedSlashes) -> Result<Self, PathError> {
         let (normal, spelling) = normal_form(path, slashes)?;
-        let variants = if spelling.has_escaped_slashes || spelling.has_parameters {
-            Variants::try_new(&normal, &spelling, slashes)?
-        } else {
-            None
-        };
+        let variants =
+            if spelling.has_escaped_slashes || spelling.has_parameters || spelling.has_encoded_punctuation {
+                Variants::try_new(&normal, &spelling, slashes)?
+            } else {
+                None
+            };
         Ok(Self { normal, variants })
     }
 
@@ -89,6 +105,14 @@ impl<'p> RequestPath<'p> {
     #[must_use]
     pub fn has_parameters(&self) -> bool {
         self.variants.as_ref().is_some_and(|it| it.stripped.is_some())
+    }
+
+    /// Returns the path that most servers read if it has encoded punctuation: `/a:b` for `/a%3Ab`.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn decoded(&self) -> Option<&str> {
+        self.variants.as_ref()?.decoded.as_deref()
     }
 
     /// Whether its encoded slashes make some servers read another path, and that is to make no difference.
