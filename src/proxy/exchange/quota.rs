@@ -31,9 +31,10 @@ fn charge(identified: &Identified<'_, '_>, subject: &Subject<'_>, rule: &QuotaRu
     }
     for &(index, upstream) in &rule.routes {
         let matches = &shared.config().routes.get(index)?.matches;
-        let is_matched = matches
-            .iter()
-            .any(|one| meets_conditions(one, subject.headers, subject.query));
+        let is_matched = !rule.has_chosen_key
+            || matches
+                .iter()
+                .any(|one| meets_conditions(one, subject.headers, subject.query));
         let Some((route, caller)) = is_matched.then(|| admit(index)).flatten() else {
             continue;
         };

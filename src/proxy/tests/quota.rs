@@ -90,10 +90,16 @@ async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() 
             "{name: quota, path: /quota, respond: {quota: true}, auth: {from: [jwt, 'header:x-api-key']}}"
                 .to_owned(),
         ];
-        let mut rules = Vec::new();
+        let (mut rules, mut completions) = (Vec::new(), Vec::new());
         for index in 0..5 {
             let [restriction, key, tier] =
                 [&restrictions[..], &keys, &tiers].map(|all| *all.choose(rng).unwrap());
+            // A caller can use a route by adding its header, and learns only its own usage unless it chooses the key.
+            completions.push(if key.starts_with("header:") {
+                ""
+            } else {
+                "|X-Version: 2"
+            });
             routes.push(format!(
                 "{{name: r{index}, path: /{index}, upstream: up, {restriction}}}"
             ));
@@ -107,8 +113,18 @@ async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() 
         for _ in 0..12 {
             let fields = format!("{}|{}", callers.choose(rng).unwrap(), extras.choose(rng).unwrap());
             let mut expected = Vec::new();
-            for index in 0..5 {
-                let response = within(get(&gateway, &format!("/{index}"), &fields)).await;
+            for (index, completion) in completions.iter().enumerate() {
+                let completion = if fields.contains("X-Version") {
+                    ""
+                } else {
+                    completion
+                };
+                let response = within(get(
+                    &gateway,
+                    &format!("/{index}"),
+                    &format!("{fields}{completion}"),
+                ))
+                .await;
                 if response.status() == 200 {
                     let [limit, remaining] =
                         ["limit", "remaining"].map(|it| response.field(&format!("ratelimit-{it}")).unwrap());

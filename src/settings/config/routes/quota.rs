@@ -52,6 +52,8 @@ pub struct QuotaRule {
     pub routes: Vec<(usize, usize)>,
     /// Whether the client-chosen key also selects the route. A route that rejects the caller then protects some of the counters.
     pub needs_all_routes: bool,
+    /// Whether the client chooses a part of the key. A secret in a route's header or query conditions then protects the counters.
+    pub has_chosen_key: bool,
 }
 
 /// The reason why a quota route never lists a rule.
@@ -157,7 +159,7 @@ fn quota_rule(
     quota: &RouteConfig,
 ) -> Result<QuotaRule, QuotaOmission> {
     let parts = rule.count_by.parts();
-    let mut needs_all_routes = false;
+    let (mut needs_all_routes, mut has_chosen_key) = (false, false);
     for part in parts {
         let authenticates =
             |to: &&Destination<'_>| matches!(part, CountBy::Header(name) if to.authenticated.contains(&name));
@@ -165,6 +167,7 @@ fn quota_rule(
             // Other routes would take the client's word for it.
             scope.retain(authenticates);
         } else {
+            has_chosen_key |= matches!(part, CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Query(_));
             needs_all_routes |= scope.iter().any(|to| is_selected_by(to.route, part));
         }
     }
@@ -190,6 +193,7 @@ fn quota_rule(
         name: rule.name.clone(),
         routes: scope.iter().map(|to| to.indexes).collect(),
         needs_all_routes,
+        has_chosen_key,
     })
 }
 
