@@ -53,12 +53,21 @@ pub(super) fn capture_panics(log: &'static Output) {
     }));
 }
 
+/// Prints an error that keeps a node from starting. It exits even if standard error is stalled.
+pub(super) fn startup_error(error: impl std::fmt::Display) {
+    drop(output::start_log());
+    final_message(&error.to_string());
+}
+
 /// Prints the error that ends a command. A node exits even if standard error is stalled.
 pub(super) fn fatal(error: &anyhow::Error) {
-    let message = format!("weir: {error:#}");
+    final_message(&format!("weir: {error:#}"));
+}
+
+fn final_message(message: &str) {
     match output::log() {
         Some(log) => {
-            log.send(format!("{}\n", plain_lines(&message)).into_bytes());
+            log.send(format!("{}\n", plain_lines(message)).into_bytes());
             log.flush(FINAL_FLUSH);
         }
         None => weir_client::output::complain(message),

@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
+use super::log::startup_error;
 use anyhow::Context as _;
-use weir_client::output::complain;
 use weir_ratelimit::standalone::{Environment, Standalone};
 
 use super::args::RatelimitArgs;
@@ -17,14 +17,14 @@ pub(super) fn run(args: &RatelimitArgs) -> anyhow::Result<ExitCode> {
     let environment = match Environment::new(variables) {
         Ok(environment) => environment,
         Err(errors) => {
-            errors.iter().for_each(complain);
+            errors.iter().for_each(startup_error);
             return Ok(ExitCode::FAILURE);
         }
     };
     let config = match args.load(&environment) {
         Ok(config) => config,
         Err(errors) => {
-            complain(errors);
+            startup_error(errors);
             return Ok(ExitCode::FAILURE);
         }
     };

@@ -12,8 +12,7 @@ use weir_settings::config::LogConfig;
 
 use super::args::{Loaded, RunArgs, UnknownVariables, kong_files};
 use super::inspect::Inspection;
-use super::log::{self, FinalFlush, LineForm, LogLines};
-use weir_client::output::complain;
+use super::log::{self, FinalFlush, LineForm, LogLines, startup_error};
 
 /// What a shell reports of a program that SIGINT ended (128 + 2).
 const INTERRUPTED: u8 = 130;
@@ -37,13 +36,13 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         Ok(loaded) => loaded,
         Err(errors) => {
             // Every error names its own origin.
-            complain(errors);
+            startup_error(errors);
             return Ok(ExitCode::FAILURE);
         }
     };
     let faults = Inspection::of(&loaded).faults;
     if !faults.is_empty() {
-        faults.iter().for_each(complain);
+        faults.iter().for_each(startup_error);
         return Ok(ExitCode::FAILURE);
     }
     let _flush = start_log(&loaded.config.log)?;

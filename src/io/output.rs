@@ -160,6 +160,9 @@ impl Write for &Output {
 /// # Errors
 /// The thread cannot be started.
 pub fn start_log() -> io::Result<&'static Output> {
+    if let Some(log) = log() {
+        return Ok(log);
+    }
     let output = Output::start(Options::new("the log"), io::stderr())?;
     Ok(LOG.get_or_init(|| output))
 }

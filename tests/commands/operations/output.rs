@@ -130,6 +130,18 @@ fn a_node_starts_serves_reloads_and_stops_with_a_stalled_or_closed_reader() {
 }
 
 #[test]
+fn an_invalid_configuration_ends_a_node_with_a_stalled_reader() {
+    let (_reader, writer) = full_pipe();
+    let mut node = Process::spawn(writer, |command, directory, _| {
+        let path = directory.join("weir.yaml");
+        fs::write(&path, "unknown: 1\n").unwrap();
+        command.args(["run", "--config"]).arg(path);
+    });
+    wait_until("the exit", || node.child.try_wait().unwrap().is_some());
+    assert_eq!(node.child.wait().unwrap().code(), Some(1));
+}
+
+#[test]
 fn the_rate_limit_service_starts_and_stops_with_a_stalled_reader_and_survives_user_signals() {
     let (_reader, writer) = full_pipe();
     let mut node = Process::spawn(writer, |command, directory, _| {
