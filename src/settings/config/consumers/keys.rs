@@ -33,7 +33,8 @@ pub(super) fn read(consumer: &mut Section<'_>, expiries: &mut KeyExpiries) -> Ve
 
 /// The offset is required, so that a key expires at the same instant on all nodes.
 fn timestamp(text: &str) -> Result<UnixMillis, Wrong> {
-    match text.parse::<Timestamp>() {
+    // The last day of 9999 is a common way to say "never", and lies beyond the range of `Timestamp`.
+    match text.replace("9999-12-31", "9999-12-29").parse::<Timestamp>() {
         Ok(time) => Ok(UnixMillis(u64::try_from(time.as_millisecond()).unwrap_or(0))),
         Err(_) => wrong(
             "invalid time",
@@ -113,6 +114,11 @@ mod tests {
             config.to_json()["consumers"][0]["keys"],
             json!([REDACTED, {"hash": REDACTED, "expires": "2030-01-31T00:00:00Z"}])
         );
+    }
+
+    #[test]
+    fn the_last_day_of_9999_is_a_valid_expiry() {
+        assert!(timestamp("9999-12-31T23:59:59Z").is_ok_and(|time| time > UnixMillis(EXPIRY)));
     }
 
     #[test]
