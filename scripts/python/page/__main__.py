@@ -11,16 +11,14 @@ import urllib.request
 from pathlib import Path
 from typing import Any
 
-from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import Browser, ConsoleMessage, Page, Route, sync_playwright
+from playwright.sync_api import Browser, Page, Route, sync_playwright
 
 from conformance.report import Report, summary
 from processes import free_address, root, url, wait_until, weir_binary
 
+from .browser import WIDE, cells, is_for_everybody, opened
 from .cluster import HOSTILE, Node, ask, cluster, traffic
 
-WIDE = {"width": 1440, "height": 900}
-PHONE = {"width": 375, "height": 740}
 ROUTES = 1000
 # It looks up and connects to nothing but this machine.
 OPTIONS = ["--disable-background-networking", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
@@ -29,27 +27,6 @@ OPTIONS = ["--disable-background-networking", "--host-resolver-rules=MAP * ~NOTF
 def mode_of(node: Node) -> str:
     with urllib.request.urlopen(f"{url(node.admin)}/v1/mode", timeout=5) as answer:
         return str(json.load(answer)["mode"])
-
-
-def opened(browser: Browser, node: Node, complaints: list[str], **options: Any) -> Page:
-    """The page, once it shows the cluster."""
-
-    def note(message: ConsoleMessage) -> None:
-        if message.type == "error":
-            complaints.append(message.text)
-
-    page = browser.new_page(**options)
-    page.on("console", note)
-    page.on("pageerror", lambda error: complaints.append(str(error)))
-    page.goto(url(node.admin))
-    return page
-
-
-def cells(page: Page, table: str) -> list[list[str]]:
-    """The text of a table's body, read at once because the page replaces its rows at each refresh."""
-    read = "id => [...document.getElementById(id).rows].map(row => [...row.cells].map(cell => cell.innerText))"
-    rows: list[list[str]] = page.evaluate(read, table)
-    return rows
 
 
 def shows(report: Report, browser: Browser, nodes: list[Node]) -> None:
@@ -131,18 +108,6 @@ def manages_a_client(report: Report, browser: Browser, nodes: list[Node]) -> Non
     page.locator("#chart-denied[points*=',']").wait_for(state="attached")
     report.equal("the actions cause no browser errors", complaints, [])
     page.close()
-
-
-def is_for_everybody(report: Report, browser: Browser, nodes: list[Node], case: str = "") -> None:
-    for scheme in ("light", "dark"):
-        for name, viewport in (("wide", WIDE), ("phone", PHONE)):
-            page = opened(browser, nodes[0], [], viewport=viewport, color_scheme=scheme, bypass_csp=True)
-            page.locator("#limits tr").first.wait_for()
-            found = [violation["id"] for violation in Axe().run(page).response["violations"]]
-            report.equal(f"{case}{scheme}, {name}: axe finds nothing", found, [])
-            too_wide = page.evaluate("document.documentElement.scrollWidth > innerWidth")
-            report.equal(f"{case}{scheme}, {name}: nothing is cut off", too_wide, False)
-            page.close()
 
 
 def is_guarded(report: Report, browser: Browser, nodes: list[Node]) -> None:
