@@ -4,8 +4,16 @@
 # `bounded`: the limit is never exceeded, even during failures; uses a StatefulSet.
 syncMode: gossip
 
-# Migration to `bounded`. Replacing the Deployment in one step would deny all requests until the new pods have shares.
-# Run `weir mode bounded` in a pod, upgrade with `true` to run both workloads, then with `false` once the new pods have shares.
+# Keep quotas, usage, bans and client limits when all pods stop. Uses a StatefulSet with one volume per pod, mounted at
+# /var/lib/weir. The volumes and the generated Secret, which is needed to load them, outlive `helm uninstall`.
+persistence:
+  enabled: false
+  # Empty uses the cluster's default. Kubernetes rejects later changes to the class and the size; resize the claims instead.
+  storageClass: ""
+  size: 1Gi
+
+# Migration from the Deployment to a StatefulSet, for `bounded` or `persistence`. Upgrade with `true` to run both workloads, then
+# with `false` once the new pods are ready. For `bounded`, run `weir mode bounded` first, and wait until the new pods have shares.
 # If unset, an upgrade that finds a Deployment fails with these instructions. Tools that render charts without cluster access,
 # such as Argo CD, cannot perform that check.
 keepDeployment: null
@@ -66,6 +74,8 @@ autoscaling:
   maxReplicas: 10
   # Percentage of the CPU request. May exceed 100, because there is no CPU limit.
   targetCpuUtilization: 200
+  # Scaling behavior of the HorizontalPodAutoscaler, such as `{scaleDown: {stabilizationWindowSeconds: 600}}`.
+  behavior: {}
 
 resources:
   requests: {cpu: 250m, memory: 256Mi}

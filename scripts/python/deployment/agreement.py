@@ -10,6 +10,8 @@ from .objects import WORKLOADS, Objects, data, gateways
 
 # What tells one release of a chart from another, which kustomize does not know.
 HELMS = {"app.kubernetes.io/instance", "app.kubernetes.io/version", "app.kubernetes.io/managed-by", "helm.sh/chart"}
+# Kustomize has no uninstall step that spares the volumes.
+HELMS |= {"helm.sh/resource-policy"}
 GROUPS = {"app.kubernetes.io/part-of"}
 # A chart can work out more: which settings take new pods, and what cluster they are, which kustomize leaves to the pod.
 WORKED_OUT = {"checksum/fixed"}

@@ -18,7 +18,6 @@ from .objects import NAMESPACE, Object, Objects, container, data, named, pod
 SOME_SECRET = "a-secret-that-is-made-elsewhere-than-here"
 SOME_KEY = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
 POD_IP = "10.0.0.1"
-MOUNTS = "/etc/weir"
 
 
 def flags() -> set[str]:
@@ -37,8 +36,18 @@ def configuration(objects: Objects, workload: Object, address: str = POD_IP) -> 
     with tempfile.TemporaryDirectory() as directory:
         top = Path(directory)
         complete = _lay_files(objects, workload, top)
-        args = [arg.replace(MOUNTS, f"{top}{MOUNTS}") for arg in container(workload)["args"][1:]]
-        return _check(args if complete else ["--skip-files", *args], _environment(objects, workload, address))
+        args = [_relocated(arg, workload, top) for arg in container(workload)["args"][1:]]
+        environment = _environment(objects, workload, address)
+        environment = {name: _relocated(value, workload, top) for name, value in environment.items()}
+        config = _check(args if complete else ["--skip-files", *args], environment)
+    in_pod: dict[str, Any] = json.loads(json.dumps(config).replace(directory, ""))
+    return in_pod
+
+
+def _relocated(text: str, workload: Object, top: Path) -> str:
+    """Moves the paths in `text` that are on the pod's volumes under `top`."""
+    mounts = "|".join(re.escape(mount["mountPath"].rstrip("/")) for mount in container(workload)["volumeMounts"])
+    return re.sub(rf"(?<![\w/+])({mounts})/", rf"{top}\1/", text)
 
 
 def _check(args: list[str], environment: dict[str, str]) -> dict[str, Any]:
@@ -55,17 +64,20 @@ def _lay_files(objects: Objects, workload: Object, top: Path) -> bool:
     """Puts the files of a pod's volumes under `top`. Whether all of them are in the manifests."""
     complete = True
     volumes = {volume["name"]: volume for volume in pod(workload)["volumes"]}
+    volumes |= {claim["metadata"]["name"]: claim for claim in workload["spec"].get("volumeClaimTemplates", [])}
     for mount in container(workload)["volumeMounts"]:
         volume = volumes[mount["name"]]
-        if "configMap" in volume:
-            source = named(objects, "ConfigMap", volume["configMap"]["name"])
-        else:
-            source = named(objects, "Secret", volume["secret"]["secretName"])
-        complete = complete and source is not None
         folder = Path(f"{top}{mount['mountPath']}")
         folder.mkdir(parents=True)
+        if "configMap" in volume:
+            source = named(objects, "ConfigMap", volume["configMap"]["name"])
+        elif "secret" in volume:
+            source = named(objects, "Secret", volume["secret"]["secretName"])
+        else:
+            continue
+        complete = complete and source is not None
         for key, text in (data(source) if source else {"gossip.key": SOME_KEY}).items():
-            (folder / key).write_text(text.replace(MOUNTS, f"{top}{MOUNTS}"))
+            (folder / key).write_text(_relocated(text, workload, top))
     return complete
 
 

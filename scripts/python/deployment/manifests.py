@@ -18,7 +18,7 @@ import yaml
 
 from conformance.report import Report
 
-from . import agreement, alerts, gateway, instructions, releases
+from . import agreement, alerts, gateway, instructions, persistence, releases
 from .objects import CHART, DEPLOY, NAMESPACE, Objects, chart, gateways, kustomize, of_kind, parse
 from .rules import RULES
 
@@ -57,6 +57,7 @@ def run(report: Report) -> None:
     _check_agreement(report, overlays)
     _check_chart(report)
     releases.check(report)
+    persistence.check(report)
     instructions.check(report, everything)
     _check_ipv6(report, everything["component ipv6"])
     _check_ratelimit(report, everything["component ratelimit"])
@@ -70,13 +71,13 @@ def render_overlays() -> dict[str, Objects]:
         return {mode: kustomize(directory / "overlays" / mode) for mode in MODES}
 
 
-def _render_with_options() -> dict[str, Objects]:
-    """What each overlay applies with everything that can be added, by its mode."""
+def _render_with_options(*last: str) -> dict[str, Objects]:
+    """What each overlay applies with everything that can be added, and then the components `last`, by its mode."""
     with _kubernetes() as directory:
         route = parse((directory / "examples" / "httproute.yaml").read_text())
         for file in (directory / "overlays").glob("*/kustomization.yaml"):
             overlay = yaml.safe_load(file.read_text())
-            overlay["components"] = ADDED + overlay["components"]
+            overlay["components"] = [*ADDED, *overlay["components"], *last]
             file.write_text(yaml.safe_dump(overlay))
         return {mode: kustomize(directory / "overlays" / mode) + route for mode in MODES}
 
@@ -88,7 +89,7 @@ def _render_others() -> dict[str, Objects]:
         gossip = kustomize(directory / "overlays" / "gossip")
         for example in ("httproute", "ingress"):
             others[f"example {example}"] = gossip + parse((directory / "examples" / f"{example}.yaml").read_text())
-        for component in ("ipv6", "ratelimit"):
+        for component in ("ipv6", "ratelimit", "persistence"):
             added = directory / "overlays" / component
             added.mkdir()
             used = [f"../../components/{component}"]
@@ -131,7 +132,7 @@ def _check_schemas(report: Report, name: str, objects: Objects) -> None:
 
 
 def _check_agreement(report: Report, overlays: dict[str, Objects]) -> None:
-    whole = _render_with_options()
+    whole, persistent = _render_with_options(), _render_with_options("../../components/persistence")
     for mode in MODES:
         [route] = of_kind(whole[mode], "HTTPRoute")
         options = {
@@ -139,7 +140,11 @@ def _check_agreement(report: Report, overlays: dict[str, Objects]) -> None:
             "serviceMonitor": {"enabled": True},
             "httpRoute": {"enabled": True, **{key: route["spec"][key] for key in ("parentRefs", "hostnames")}},
         }
-        for name, ours, values in ((mode, overlays[mode], {}), (f"{mode} with every option", whole[mode], options)):
+        for name, ours, values in (
+            (mode, overlays[mode], {}),
+            (f"{mode} with every option", whole[mode], options),
+            (f"{mode} with persistence", persistent[mode], options | persistence.ENABLED),
+        ):
             theirs = chart(CHART, {"syncMode": mode, **values})
             found = agreement.differences(agreement.essence(ours), agreement.essence(theirs))
             report.check(f"kustomize and Helm agree on {name}", not found, "; ".join(found))

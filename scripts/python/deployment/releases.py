@@ -39,6 +39,10 @@ FIXED: tuple[dict[str, Any], ...] = (
     {"proxy": {"connections_max": 4}},
     {"proxy": {"connections_per_client_max": 4}},
 )
+SNAPSHOT_VOLUME = {
+    "extraVolumes": [{"name": "snapshots", "emptyDir": {}}],
+    "extraVolumeMounts": [{"name": "snapshots", "mountPath": "/snapshots"}],
+}
 # More pods than any manifest asks for.
 SCALED = 7
 # Names as long as Helm and Kubernetes take them.
@@ -69,7 +73,7 @@ def _check_changes(report: Report) -> None:
     """Pods are replaced for a changed configuration where running ones would refuse it, and only there."""
 
     def pods(config: dict[str, Any]) -> dict[str, Any]:
-        return _pods(chart(CHART, {"config": config}), "Deployment")
+        return _pods(chart(CHART, {"config": config, **SNAPSHOT_VOLUME}), "Deployment")
 
     former = pods({})
     report.equal("running pods take up what they can", [of for of in TAKEN_UP if pods(of) != former], [])

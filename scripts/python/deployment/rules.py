@@ -249,6 +249,21 @@ def _restricted(objects: Objects) -> Iterator[str]:
                 yield f"{_name(found)}: has privileges"
 
 
+def _snapshots(objects: Objects) -> Iterator[str]:
+    workload = gateways(objects)
+    snapshot = gateway.configuration(objects, workload)["limits"].get("snapshot")
+    claims = [claim["metadata"]["name"] for claim in workload["spec"].get("volumeClaimTemplates", [])]
+    mounts = [mount["mountPath"] for mount in container(workload)["volumeMounts"] if mount["name"] in claims]
+    directories = [snapshot["path"].rpartition("/")[0]] if snapshot else []
+    if directories != mounts or len(mounts) != len(claims):
+        yield f"snapshots in {directories}, claims {claims} mounted at {mounts}"
+    security = pod(workload)["securityContext"]
+    if claims and security.get("fsGroup") != security["runAsGroup"]:
+        yield "a new volume is writable only by root"
+    if claims and workload["spec"].get("persistentVolumeClaimRetentionPolicy", {}).get("whenScaled") == "Delete":
+        yield "scaling to zero deletes the snapshots"
+
+
 def _name(found: Object) -> str:
     return f"{found['kind']} {found['metadata']['name']}"
 
@@ -314,5 +329,10 @@ RULES = (
     Rule("alerts come with monitors, and are those of deploy/prometheus", _alerts, _forget_alert),
     Rule("gateways find each other before they are ready", _discovery, _unlist_starting_pods),
     Rule("what is referred to exists", _references, _move_config),
+    Rule(
+        "snapshots are on a writable claim",
+        _snapshots,
+        _set("spec.volumeClaimTemplates", [{"metadata": {"name": "unused"}}]),
+    ),
     Rule("pods keep to the restricted profile", _restricted, _set("spec.template.spec.hostNetwork", True)),
 )

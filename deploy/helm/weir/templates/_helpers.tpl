@@ -25,15 +25,15 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- default (include "weir.fullname" .) .Values.secret.existing -}}
 {{- end -}}
 
-{{/* Bounded mode requires stable pod names. */}}
+{{/* Bounded mode requires stable pod names, and persistence a volume for each pod. */}}
 {{- define "weir.kind" -}}
-{{- ternary "StatefulSet" "Deployment" (eq .Values.syncMode "bounded") -}}
+{{- if or (eq .Values.syncMode "bounded") (include "weir.persistent" .) }}StatefulSet{{ else }}Deployment{{ end -}}
 {{- end -}}
 
-{{/* Space-separated workload kinds. Both exist during a migration to bounded mode. */}}
+{{/* Space-separated workload kinds. Both exist during a migration to a StatefulSet. */}}
 {{- define "weir.kinds" -}}
 {{- include "weir.kind" . -}}
-{{- if and (eq .Values.syncMode "bounded") .Values.keepDeployment }} Deployment{{ end -}}
+{{- if and (eq (include "weir.kind" .) "StatefulSet") .Values.keepDeployment }} Deployment{{ end -}}
 {{- end -}}
 
 {{/* Cluster ID, unique per release even with a shared Secret. Hashed if it exceeds Weir's 64-byte limit. */}}

@@ -1,10 +1,21 @@
 {{- $deployment := include "weir.deployment" . | fromYaml }}
 {{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "weir.fullname" .) }}
-{{- if and $deployment (eq .Values.syncMode "bounded") (kindIs "invalid" .Values.keepDeployment) }}
-{{- include "weir.toBounded" . | fail }}
+{{- $bounded := eq .Values.syncMode "bounded" }}
+{{- $persistent := not (empty (include "weir.persistent" .)) }}
+{{- $snapshot := include "weir.snapshot" . | fromYaml }}
+{{- include "weir.checkSnapshot" . }}
+{{- if eq (include "weir.kind" .) "StatefulSet" }}
+{{- if and $deployment (kindIs "invalid" .Values.keepDeployment) }}
+{{- include (ternary "weir.toBounded" "weir.toPersistent" $bounded) . | fail }}
+{{- end }}
+{{- if and $statefulSet (ne $persistent (has "snapshots" (include "weir.claims" $statefulSet | splitList " "))) }}
+{{- include "weir.replaceStatefulSet" . | fail }}
+{{- end }}
 {{- end }}
 {{- range $kind := include "weir.kinds" . | splitList " " }}
 {{- $stateful := eq $kind "StatefulSet" }}
+{{- /* A retained Deployment stays unchanged, unless the shared configuration makes it write snapshots. */}}
+{{- $mounted := and $persistent (or $stateful $snapshot.configured) }}
 {{- with $ }}
 ---
 apiVersion: apps/v1
@@ -27,8 +38,21 @@ spec:
   serviceName: {{ include "weir.fullname" . }}-peers
   # Start all pods together so that they can form a roster. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
+  {{- if $bounded }}
   # Wait for a new one-minute window, so that each new pod has a share before the next pod stops.
   minReadySeconds: 65
+  {{- end }}
+  {{- if $persistent }}
+  volumeClaimTemplates:
+    - metadata: {name: snapshots}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ .Values.persistence.size | default "1Gi" }}}
+  {{- end }}
   {{- else }}
   # A new pod loads the cluster's counters and becomes ready before an old pod stops.
   strategy:
@@ -55,7 +79,7 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - run
-            - --sync-mode={{ if or $stateful (ne .Values.syncMode "bounded") }}{{ .Values.syncMode }}{{ else }}{{ include "weir.keptMode" . }}{{ end }}
+            - --sync-mode={{ if or $stateful (not $bounded) }}{{ .Values.syncMode }}{{ else }}{{ include "weir.keptMode" . }}{{ end }}
             - --config=/etc/weir/config/weir.yaml
           env:
             - name: POD_NAME
@@ -71,6 +95,10 @@ spec:
               value: "{{ if .Values.ipv6 }}[::]{{ else }}0.0.0.0{{ end }}:8081"
             - name: WEIR_RATELIMIT_TOKEN
               valueFrom: {secretKeyRef: {name: {{ include "weir.secret" . }}, key: ratelimit-token}}
+            {{- end }}
+            {{- if and $mounted (not $snapshot.path) (not $snapshot.indirect) }}
+            - name: WEIR_SNAPSHOT
+              value: {{ include "weir.volumePath" . }}/counts
             {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
@@ -108,6 +136,9 @@ spec:
             {{- if .Values.gatewayApi.enabled }}
             - {name: objects, mountPath: /run/weir}
             {{- end }}
+            {{- if $mounted }}
+            - {name: snapshots, mountPath: {{ include "weir.volumePath" . }}}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -122,6 +153,9 @@ spec:
         # Memory-backed, because the resource cache contains Secrets.
         - name: objects
           emptyDir: {medium: Memory, sizeLimit: 64Mi}
+        {{- end }}
+        {{- if and $mounted (not $stateful) }}
+        - {name: snapshots, emptyDir: {}}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
@@ -144,6 +178,11 @@ spec:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
+        {{- if and $persistent $stateful }}
+        # Makes a new volume writable, without changing the mode of existing files at each start.
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        {{- end }}
         seccompProfile: {type: RuntimeDefault}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}

@@ -6,6 +6,10 @@ kind: Secret
 metadata:
   name: {{ $name }}
   labels: {{- include "weir.labels" . | nindent 4 }}
+  {{- if include "weir.persistent" . }}
+  # The volumes outlive the release, and their snapshots load only with the same identity secret.
+  annotations: {helm.sh/resource-policy: keep}
+  {{- end }}
 type: Opaque
 data:
   {{- range list "gossip.key" "identity-secret" "admin-token" "ratelimit-token" }}
