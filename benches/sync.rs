@@ -45,7 +45,7 @@ impl Node {
         // Everything is sent, so that a hit far from its limit shows how long the tick takes.
         config.sync.significance.epsilon_permille = 0;
         let limiter = Limiter::new(
-            config.limits.rules.clone(),
+            config.limiter_rules(),
             config.sync.mode,
             config.sync.significance,
             65_536,

@@ -29,7 +29,7 @@ mod compat;
 
 /// Parses and validates the configuration.
 pub mod config {
-    pub use crate::compat::config::Config;
+    pub use crate::compat::config::{Config, LimitsConfig};
     pub use crate::compat::settings::Settings;
     #[doc(hidden)]
     pub use weir_settings::config::refused_header;
@@ -40,15 +40,14 @@ pub mod config {
         ConfigErrors, CorrelationId, CorsConfig, DescriptorConfig, DescriptorLimit, DescriptorOptions,
         DnsConfig, DomainConfig, EjectionConfig, ExternalAuth, FILE_BYTES_MAX, FixedResponse, Forward,
         GatewayServiceConfig, HashBy, HeaderCase, HeaderChanges, HeaderMatch, HealthConfig, HostMatch,
-        IdGenerator, IpRestriction, KEPT_WINDOW_MIN, KubernetesConfig, LONG_WINDOW, Layer, LimitsConfig,
-        ListenerConfig, LogConfig, Mirror, NoBalance, Origin, OriginMatch, Origins, PartAction, PathChange,
-        PathMatch, Pattern, PatternError, PemSource, ProxyConfig, QueryChanges, QueryMatch, RatelimitConfig,
-        Redirect, ReloadConfig, Replacement, ResponseChanges, RetryConfig, RouteAction, RouteConfig,
-        RouteMatch, RoutePart, RouteTerms, RoutingConfig, SessionCookie, SnapshotConfig, StatusRange,
-        Surroundings, SyncConfig, Target, Template, TlsConfig, TlsVersion, TracingConfig, UpstreamConfig,
-        UpstreamHost, UpstreamProtocol, UpstreamTls, UrlScheme, UserAgents, ValueMatch, WithoutShare,
-        arguments, clash, has_other_identities, json_schema, nearest, plain_beginning, rule_object_schema,
-        rule_of_object,
+        IdGenerator, IpRestriction, KEPT_WINDOW_MIN, KubernetesConfig, LONG_WINDOW, Layer, ListenerConfig,
+        LogConfig, Mirror, NoBalance, Origin, OriginMatch, Origins, PartAction, PathChange, PathMatch,
+        Pattern, PatternError, PemSource, ProxyConfig, QueryChanges, QueryMatch, RatelimitConfig, Redirect,
+        ReloadConfig, Replacement, ResponseChanges, RetryConfig, RouteAction, RouteConfig, RouteMatch,
+        RoutePart, RouteTerms, RoutingConfig, SessionCookie, SnapshotConfig, StatusRange, Surroundings,
+        SyncConfig, Target, Template, TlsConfig, TlsVersion, TracingConfig, UpstreamConfig, UpstreamHost,
+        UpstreamProtocol, UpstreamTls, UrlScheme, UserAgents, ValueMatch, WithoutShare, arguments, clash,
+        has_other_identities, json_schema, nearest, plain_beginning, rule_object_schema, rule_of_object,
     };
 }
 

@@ -69,7 +69,7 @@ fn start(index: usize, setting: &Setting) -> (ClusterHandle, Arc<Limiter>) {
     // Rows of two windows at a time, those that ended and those that run, and some to spare.
     let rows = setting.keys * LOAD_POOL_TICKS * 3 + SAMPLE_POOL * setting.nodes as u32;
     let limiter = Limiter::new(
-        config.limits.rules.clone(),
+        config.limiter_rules(),
         config.sync.mode,
         config.sync.significance,
         rows,

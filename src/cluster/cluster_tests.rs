@@ -78,7 +78,7 @@ impl Setup<'_> {
     fn start(&self) -> Node {
         let config = self.config();
         let sync = &config.sync;
-        let limiter = Limiter::new(config.limits.rules.clone(), sync.mode, sync.significance, 4096);
+        let limiter = Limiter::new(config.limiter_rules(), sync.mode, sync.significance, 4096);
         let limiter = Arc::new(limiter);
         let me = ReplicaId {
             node: config.node_id.clone(),

@@ -3,15 +3,15 @@
 use std::path::PathBuf;
 
 use serde_json::Value;
-use weir_core::limit::{Rule, SyncMode, Windows};
+use weir_core::limit::{HeaderSettings, IpPrefixes, Overflow, Rule, SyncMode, Who, Windows};
 use weir_core::replica::NodeId;
 use weir_settings::config as current;
 
 use super::Convert;
 use crate::config::{
     AccessLogConfig, AdminConfig, BoundedConfig, ClusterConfig, ConfigError, ConfigErrors, DnsConfig,
-    KubernetesConfig, Layer, LimitsConfig, ListenerConfig, LogConfig, ProxyConfig, RatelimitConfig,
-    ReloadConfig, RouteConfig, RoutingConfig, Surroundings, SyncConfig, TracingConfig, UpstreamConfig,
+    KubernetesConfig, Layer, ListenerConfig, LogConfig, ProxyConfig, RatelimitConfig, ReloadConfig,
+    RouteConfig, RoutingConfig, SnapshotConfig, Surroundings, SyncConfig, TracingConfig, UpstreamConfig,
 };
 use crate::consumers::Consumer;
 
@@ -65,12 +65,48 @@ released_struct! {
         pub kubernetes: KubernetesConfig,
     }
     added {
-        token_costs: current::TokenCosts::default(),
         tenancy: current::TenancyConfig::default(),
         counter_names: current::CounterNames::default(),
         extensions: current::Extensions::default(),
         secret_files: Vec::new(),
         table_size_origin: current::TableSizeOrigin::default(),
+    }
+}
+
+released_struct! {
+    /// The rules, and the settings that they share.
+    #[derive(Clone, Debug, PartialEq)]
+    pub struct LimitsConfig as current::LimitsConfig {
+        /// The maximum number of counters.
+        pub max_keys: u32,
+        /// The rate limit headers.
+        pub headers: HeaderSettings,
+        /// The handling of a request under a bounded rule when the counter table is full.
+        pub overflow: Overflow,
+        /// The prefix lengths that identify a client.
+        pub ip_prefixes: IpPrefixes,
+        /// The bytes of a client's name that operators see.
+        pub name_bytes: usize,
+        /// The clients that are exempt from all rules.
+        pub exempt: Vec<Who>,
+        /// The clients that are rejected on all routes.
+        pub deny: Vec<Who>,
+        /// The snapshot of long windows.
+        pub snapshot: Option<SnapshotConfig>,
+        /// The rules, with those of the rate limit service last.
+        pub rules: Vec<Rule>,
+    }
+}
+
+impl Convert<Vec<current::RuleDefinition>> for Vec<Rule> {
+    fn convert(self) -> Vec<current::RuleDefinition> {
+        self.into_iter().map(Into::into).collect()
+    }
+}
+
+impl Convert<Vec<Rule>> for Vec<current::RuleDefinition> {
+    fn convert(self) -> Vec<Rule> {
+        self.into_iter().map(|definition| definition.rule).collect()
     }
 }
 

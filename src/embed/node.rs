@@ -82,7 +82,10 @@ impl Node {
         used: &[String],
     ) -> Result<Self, Error> {
         remove_unused_settings(&mut config, topology);
-        let startup = Startup::new(&config, config.limits.rules.clone());
+        let startup = Startup::new(
+            &config,
+            config.limits.rules.iter().map(|it| it.rule.clone()).collect(),
+        );
         let places = startup.limiter().rules();
         let rules = RuleSet::new(&places, &config);
         rules.validate(used, topology == Topology::Cluster)?;

@@ -154,7 +154,7 @@ fn require_support(rule: &Rule, config: &Config) -> Result<(), String> {
         ),
         (
             "claim and certificate selectors",
-            config.extensions.of(rule).selectors().next().is_some(),
+            (config.rule(&rule.name)).is_some_and(|it| it.selectors().next().is_some()),
         ),
     ];
     match settings.into_iter().find(|(_, is_used)| *is_used) {

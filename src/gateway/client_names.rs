@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use weir_admin::Selection;
 use weir_core::limit::clients::{counts_service, family_name};
 use weir_core::limit::{CountBy, FormText, Identity, IdentityHasher, KeyHash, KeyPart, Missing, Rule, Who};
-use weir_settings::config::{Config, Selector};
+use weir_settings::config::{Config, Facts};
 use weir_settings::consumers::Consumer;
 use weir_settings::path::RequestPath;
 
@@ -191,44 +191,6 @@ pub(super) fn configured(config: &Config, keys: &HashSet<KeyHash>) -> HashMap<Ke
         .collect()
 }
 
-/// The facts that follow from the name of a client.
-struct Client<'c> {
-    address: Option<IpAddr>,
-    consumer: Option<&'c Consumer>,
-}
-
-impl Client<'_> {
-    /// Returns whether a list selects the client; `None` if that depends on the request.
-    fn is_in(&self, named: &[Who], selectors: &[Selector]) -> Option<bool> {
-        let of = |who: &Who| match who {
-            Who::Network(_) | Who::Private => {
-                let address = self.address?.to_canonical();
-                Some(who.networks().any(|network| network.contains(&address)))
-            }
-            Who::Consumer(name) => Some(self.consumer?.name == *name),
-            Who::Group(name) => Some(self.consumer?.groups.contains(name)),
-            Who::Header(..) | Who::Path(_) => None,
-        };
-        let results: Vec<_> = named
-            .iter()
-            .map(of)
-            .chain(selectors.iter().map(|_| None))
-            .collect();
-        match results.contains(&Some(true)) {
-            true => Some(true),
-            false => (!results.contains(&None)).then_some(false),
-        }
-    }
-
-    /// Like [`Client::is_in`], for a `for` list, which selects all clients if it is empty.
-    fn is_selected(&self, named: &[Who], selectors: &[Selector]) -> Option<bool> {
-        match named.len() + selectors.len() {
-            0 => Some(true),
-            _ => self.is_in(named, selectors),
-        }
-    }
-}
-
 /// Returns how the selectors of `rule` and of its tiers treat the client `name`.
 pub(super) fn select(config: &Config, rule: &Rule, name: &str) -> Selection {
     let parts = rule.count_by.key_parts();
@@ -236,7 +198,7 @@ pub(super) fn select(config: &Config, rule: &Rule, name: &str) -> Selection {
     let is_shared = counts_service(rule);
     let by_consumer = has(CountBy::Consumer) || has(CountBy::Credential) || is_shared;
     let mut texts = name.split(SEPARATOR);
-    let client = Client {
+    let client = Facts {
         address: texts
             .clone()
             .find_map(|text| text.parse().ok())
@@ -247,7 +209,13 @@ pub(super) fn select(config: &Config, rule: &Rule, name: &str) -> Selection {
     };
     // The rate limit service counts any name.
     let is_checked = config.ratelimit.listen.is_none() && address_in(name).is_none();
-    let mut selection = Selection {
+    let selected = config.select(family_name(rule), |selector| client.matches(selector));
+    let tiers = selected.tiers.iter().map(|tier| tier.name.clone());
+    // A hidden rule of the rate limit service has no definition.
+    let hidden = config.rule(&rule.name).is_none().then(|| rule.name.clone());
+    Selection {
+        tiers: tiers.chain(hidden).collect(),
+        rejected_by: selected.rejected_by.map(str::to_owned),
         is_configured: match parts.as_slice() {
             [KeyPart::Basic(CountBy::Consumer)] => Some(client.consumer.is_some()),
             [KeyPart::Group] => Some(
@@ -259,47 +227,5 @@ pub(super) fn select(config: &Config, rule: &Rule, name: &str) -> Selection {
             _ => None,
         }
         .filter(|is_configured| *is_configured || is_checked),
-        ..Selection::default()
-    };
-    let limits = &config.limits;
-    if client.is_in(&limits.deny, &[]) == Some(true) {
-        selection.rejected_by = Some("limits.deny".to_owned());
     }
-    let members: Vec<_> = limits
-        .rules
-        .iter()
-        .filter(|it| family_name(it) == family_name(rule))
-        .collect();
-    if members.is_empty() {
-        // A hidden rule of the rate limit service.
-        selection.tiers.push(rule.name.clone());
-    }
-    for tier in members {
-        let more = config.extensions.of(tier);
-        let audiences = [
-            client.is_selected(&tier.only, &more.only),
-            client.is_selected(&tier.within, &more.within),
-        ];
-        if audiences.contains(&Some(false)) {
-            continue;
-        }
-        let is_certain = !audiences.contains(&None);
-        if is_certain && !tier.options.shadow && client.is_in(&tier.deny, &more.deny) == Some(true) {
-            selection
-                .rejected_by
-                .get_or_insert_with(|| family_name(tier).to_owned());
-        }
-        if ![
-            client.is_in(&tier.exempt, &more.exempt),
-            client.is_in(&limits.exempt, &[]),
-        ]
-        .contains(&Some(true))
-        {
-            selection.tiers.push(tier.name.clone());
-        }
-        if is_certain {
-            break;
-        }
-    }
-    selection
 }

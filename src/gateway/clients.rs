@@ -59,7 +59,10 @@ impl ClientAdmin for Observed {
 
     fn route_costs(&self, rule: &Rule) -> Vec<(String, u64)> {
         let config = self.config.load();
-        let costs = config.extensions.of(rule).hits_by_route.iter();
+        let costs = config
+            .rule(&rule.name)
+            .into_iter()
+            .flat_map(|it| &it.hits_by_route);
         costs
             .map(|(route, hits)| (route.clone(), hits.get().into()))
             .collect()

@@ -162,7 +162,7 @@ impl Observed {
 
     fn checked(&self, rule: &Rule, windows: &[String]) -> Result<Windows, Refused> {
         let config = self.config.load();
-        let checked = config.check_windows_of(rule, windows, self.limiter.mode());
+        let checked = config.check_change(rule, windows, &self.limiter.live_windows(), self.limiter.mode());
         checked.map_err(Refused::Invalid)
     }
 

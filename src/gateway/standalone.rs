@@ -59,7 +59,7 @@ async fn run(service: Arc<Standalone>, mut config: Config, placement: &Placement
     };
     let first = first.map(|update| service.stage(update));
     match &first {
-        Some(Ok(rules)) => config.limits.rules.clone_from(rules),
+        Some(Ok(rules)) => config.limits.rules = rules.iter().cloned().map(Into::into).collect(),
         Some(Err(error)) => service
             .problems
             .set(Problem::NoConfiguration, Some(error.to_string())),
@@ -180,7 +180,7 @@ impl Gateway {
             let (rules, config) = (service.stage(update), config.clone());
             let load: Load = Arc::new(move || {
                 let mut config = config.clone();
-                config.limits.rules = rules.clone()?;
+                config.limits.rules = rules.clone()?.into_iter().map(Into::into).collect();
                 Ok(config)
             });
             self.reload(&load).await;

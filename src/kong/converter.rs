@@ -94,15 +94,15 @@ impl<'m, 'a> Converter<'m, 'a> {
     /// The keys of what the file says of the route at `route`.
     fn places(&self, route: usize) -> Vec<String> {
         let model = self.model;
-        let mut places = vec![model.routes[route].entity.record.at.key.clone()];
+        let mut places = vec![model.routes[route].entity.record.at.key.to_string()];
         if let Some(service) = model.routes[route].service {
             let service = &model.services[service];
-            places.push(service.record.at.key.clone());
+            places.push(service.record.at.key.to_string());
             let host = service.record.text("host").unwrap_or_default();
             let upstreams = model.upstreams.iter().filter(|upstream| upstream.name == host);
-            places.extend(upstreams.map(|upstream| upstream.record.at.key.clone()));
+            places.extend(upstreams.map(|upstream| upstream.record.at.key.to_string()));
         }
-        places.extend(model.plugins_at(route).map(|plugin| plugin.at.key.clone()));
+        places.extend(model.plugins_at(route).map(|plugin| plugin.at.key.to_string()));
         places
     }
 
@@ -116,7 +116,7 @@ impl<'m, 'a> Converter<'m, 'a> {
         if self.drafts.is_empty() {
             let at = At {
                 origin: origin.clone(),
-                key: "routes".to_owned(),
+                key: "routes".into(),
             };
             let problem = "no route could be converted";
             self.notes

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use super::authentication;
 use super::plugins::may_bar;
 use super::source::{Defaults, Notes, Record};
-use weir_settings::config::{At, Node, shown};
+use weir_settings::config::{At, KeyPath, Node, shown};
 
 /// Versions of the format whose paths are regular expressions without a mark (Kong before 3.0).
 const UNMARKED_PATTERNS: [&str; 2] = ["1.1", "2.1"];
@@ -260,7 +260,7 @@ impl<'a> Entity<'a> {
 impl<'a> Model<'a> {
     /// Reads what `root` holds.
     pub(super) fn read(root: &'a Node, notes: &'a Notes) -> Self {
-        let root = Record::open(root, String::new(), notes);
+        let root = Record::open(root, KeyPath::default(), notes);
         let version = root.text("_format_version");
         check_version(&root, version, notes);
         let named = |key, fields: &[&'static str], names: &[&'static str]| -> Vec<Entity<'a>> {

@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use super::placeholders::missing;
 use super::substitutions::Substitutions;
-use weir_settings::config::{At, ConfigError, ConfigErrors, Entry, Node, Report, Value, did_you_mean, shown};
+use weir_settings::config::{
+    At, ConfigError, ConfigErrors, Entry, KeyPath, Node, Report, Value, did_you_mean, shown,
+};
 
 /// What a conversion has to say.
 #[derive(Default)]
@@ -37,7 +39,7 @@ impl Notes {
     pub(super) fn differs(&self, at: &At, problem: impl Into<String>, instead: impl Into<String>) {
         self.findings.borrow_mut().push(ConfigError {
             origin: at.origin.clone(),
-            key: at.key.clone(),
+            key: at.key.to_string(),
             problem: problem.into(),
             remedy: instead.into(),
         });
@@ -45,7 +47,7 @@ impl Notes {
 
     /// The same, where it changes nothing for a request.
     pub(super) fn differs_beside(&self, at: &At, problem: impl Into<String>, instead: impl Into<String>) {
-        self.beside.borrow_mut().insert(at.key.clone());
+        self.beside.borrow_mut().insert(at.key.to_string());
         self.differs(at, problem, instead);
     }
 
@@ -108,7 +110,7 @@ pub(super) struct Defaults<'a> {
 
 impl<'a> Record<'a> {
     /// Opens `node`; what is no record is reported, and read as an empty one.
-    pub(super) fn open(node: &'a Node, key: String, notes: &'a Notes) -> Self {
+    pub(super) fn open(node: &'a Node, key: KeyPath, notes: &'a Notes) -> Self {
         let at = node.at(key);
         let entries = match &node.value {
             Value::Map(entries) => entries.as_slice(),
@@ -331,7 +333,7 @@ impl<'a> Record<'a> {
         };
         let numbered = nodes.iter().enumerate();
         numbered
-            .map(|(index, node)| Record::open(node, format!("{path}[{index}]"), self.notes))
+            .map(|(index, node)| Record::open(node, path.element(index), self.notes))
             .collect()
     }
 
@@ -382,7 +384,7 @@ impl<'a> Record<'a> {
         };
         let path = self.at.child(key).key;
         let reference = |(index, node): (usize, &'a Node)| match &node.value {
-            Value::Map(_) => Record::open(node, format!("{path}[{index}]"), self.notes).name(),
+            Value::Map(_) => Record::open(node, path.element(index), self.notes).name(),
             _ => self.single(node, &self.at_of(key)),
         };
         nodes.iter().enumerate().filter_map(reference).collect()

@@ -189,7 +189,7 @@ impl Substitutions {
         if let Some(at) = &*filled.read_at.borrow() {
             self.findings.borrow_mut().push(ConfigError {
                 origin: at.origin.clone(),
-                key: at.key.clone(),
+                key: at.key.to_string(),
                 problem,
                 remedy,
             });

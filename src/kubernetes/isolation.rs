@@ -7,12 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use weir_settings::config::{Config, ConfigError, ConfigErrors, Origin, Surroundings, maxima};
+use weir_settings::config::{Config, ConfigErrors, Origin, Step, Surroundings, maxima};
 use weir_settings::document::Item;
 
 use crate::backends::service_of;
 use crate::judge::told;
-use crate::salvage::{locate, root_causes, salvage, without};
+use crate::salvage::{root_causes, salvage, without};
 
 /// The lists of a configuration. An error in one can cause errors in later ones, so they are repaired in this order.
 const LISTS: [&str; 6] = [
@@ -74,7 +74,7 @@ pub(crate) fn validate(
     let config = loop {
         draft.remove_dangling_references();
         match resolve(draft.document.clone()) {
-            Err(errors) if draft.repair(errors.as_slice()) => {}
+            Err(errors) if draft.repair(&errors) => {}
             outcome => break outcome,
         }
     };
@@ -183,15 +183,20 @@ impl Draft {
     }
 
     /// Repairs the first list that has `errors`. Returns false if nothing can be repaired.
-    fn repair(&mut self, errors: &[ConfigError]) -> bool {
+    fn repair(&mut self, errors: &ConfigErrors) -> bool {
         for list in LISTS {
-            let mut paths = BTreeMap::<usize, Vec<&str>>::new();
-            for error in root_causes(errors) {
-                let (of, index, path) = locate(&error.key);
+            let mut paths = BTreeMap::<usize, Vec<&[Step]>>::new();
+            for (path, error) in root_causes(errors) {
                 let length = self.list(list).len();
-                // An error of the list itself is an exceeded maximum, and the newest elements come last.
-                let indexes = index.map_or(excess(list, length), |index| index..length.min(index + 1));
-                for index in indexes.filter(|_| of == list) {
+                let (indexes, path) = match path {
+                    [of, Step::Index(index), path @ ..] if of.is_key(list) => {
+                        (*index..length.min(index + 1), path)
+                    }
+                    // An error of the list itself is an exceeded maximum, and the newest elements come last.
+                    [of, path @ ..] if of.is_key(list) => (excess(list, length), path),
+                    _ => continue,
+                };
+                for index in indexes {
                     paths.entry(index).or_default().push(path);
                     self.reject(list, index, told(error));
                 }
@@ -204,7 +209,7 @@ impl Draft {
         false
     }
 
-    fn repair_list(&mut self, list: &str, paths: &BTreeMap<usize, Vec<&str>>) {
+    fn repair_list(&mut self, list: &str, paths: &BTreeMap<usize, Vec<&[Step]>>) {
         let (mut routes, mut services) = (BTreeSet::new(), BTreeSet::new());
         self.edit(list, |index, element| {
             let Some(paths) = paths.get(&index) else {
@@ -278,27 +283,23 @@ fn excess(list: &str, length: usize) -> Range<usize> {
 }
 
 /// Only certificates are removed from a listener: without any other TLS setting it would be less secure than specified.
-fn repaired_listener(listener: &Item, paths: &[&str]) -> Option<Item> {
-    let certificate = |path: &'_ str| {
-        let (index, _) = path.strip_prefix(".tls.certificates[")?.split_once(']')?;
-        Some(format!(".tls.certificates[{index}]"))
-    };
-    let certificates: Vec<String> = paths
-        .iter()
-        .map(|path| certificate(path))
-        .collect::<Option<_>>()?;
-    let rest = without(
-        listener,
-        &certificates.iter().map(String::as_str).collect::<Vec<_>>(),
-    )?;
+fn repaired_listener(listener: &Item, paths: &[&[Step]]) -> Option<Item> {
+    let certificates = paths.iter().map(|path| match path {
+        [tls, list, Step::Index(_), ..] if tls.is_key("tls") && list.is_key("certificates") => path.get(..3),
+        _ => None,
+    });
+    let rest = without(listener, &certificates.collect::<Option<Vec<_>>>()?)?;
     rest.get("tls")?.get("certificates")?;
     Some(rest)
 }
 
 /// Closes a route, or removes it if it is invalid even when closed.
-fn repaired_route(route: &Item, paths: &[&str]) -> Option<Item> {
+fn repaired_route(route: &Item, paths: &[&[Step]]) -> Option<Item> {
     let mut repaired = closed(route);
-    if paths.iter().any(|path| path.starts_with(".auth")) {
+    if paths
+        .iter()
+        .any(|path| path.first().is_some_and(|step| step.is_key("auth")))
+    {
         repaired.take("auth");
     }
     (repaired.to_yaml() != route.to_yaml()).then_some(repaired)

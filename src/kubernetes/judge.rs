@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use weir_settings::config::{Config, ConfigError, ConfigErrors, Origin, Surroundings};
+use weir_settings::config::{Config, ConfigError, ConfigErrors, Origin, Step, Surroundings};
 use weir_settings::document::Item;
 
-use crate::salvage::{locate, root_causes, salvage};
+use crate::salvage::{root_causes, salvage};
 
 /// The most repair passes over the rules of one object. Rules that are still invalid afterwards are dropped.
 const PASSES_MAX: usize = 12;
@@ -59,10 +59,13 @@ fn repair(rules: &mut [Checked], common: &Item) {
         let Err(errors) = read_rules(&[group], common) else {
             return;
         };
-        let mut by_rule = BTreeMap::<usize, Vec<&ConfigError>>::new();
-        for error in root_causes(errors.as_slice()) {
-            if let ("rules", Some(index), _) = locate(&error.key) {
-                by_rule.entry(index).or_default().push(error);
+        let mut by_rule = BTreeMap::<usize, Vec<_>>::new();
+        for (path, error) in root_causes(&errors) {
+            if let [list, Step::Index(index), path @ ..] = path
+                && list.is_key("rules")
+            {
+                let path = if pass < PASSES_MAX { path } else { &[] };
+                by_rule.entry(*index).or_default().push((path, error));
             }
         }
         by_rule.retain(|index, _| *index < left.len());
@@ -72,15 +75,8 @@ fn repair(rules: &mut [Checked], common: &Item) {
         for (index, errors) in by_rule {
             let checked = &mut *left[index];
             let Some(rule) = checked.rule.take() else { continue };
-            let path = |error: &&'_ ConfigError| {
-                if pass < PASSES_MAX {
-                    locate(&error.key).2.to_owned()
-                } else {
-                    String::new()
-                }
-            };
-            let paths: Vec<String> = errors.iter().map(path).collect();
-            let salvaged = salvage(&rule, &paths.iter().map(String::as_str).collect::<Vec<_>>());
+            let (paths, errors): (Vec<_>, Vec<_>) = errors.into_iter().unzip();
+            let salvaged = salvage(&rule, &paths);
             checked.rule = salvaged.rule;
             checked.closes_routes |= salvaged.closes_routes;
             checked.problems.extend(errors.into_iter().map(told));

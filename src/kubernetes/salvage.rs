@@ -4,7 +4,7 @@
 //! closed: if a client that it names could otherwise get through, the rule's routes are closed.
 
 use weir_rules::Who;
-use weir_settings::config::ConfigError;
+use weir_settings::config::{ConfigError, ConfigErrors, Step};
 use weir_settings::document::Item;
 
 use crate::enforcement::is_shadow;
@@ -20,9 +20,9 @@ pub(crate) struct Salvaged {
     pub(crate) closes_routes: bool,
 }
 
-/// Removes the values at `paths` from `rule`. A path is relative to the rule, such as `.windows[1]`; the empty path is the rule
+/// Removes the values at `paths` from `rule`. A path is relative to the rule, and the empty path is the rule
 /// itself. The result can be invalid in turn, so callers validate it again.
-pub(crate) fn salvage(rule: &Item, paths: &[&str]) -> Salvaged {
+pub(crate) fn salvage(rule: &Item, paths: &[&[Step]]) -> Salvaged {
     let has_deny = rule.get("deny").is_some() && !is_shadow(rule);
     let mut closes_routes = has_deny && paths.iter().any(|path| weakens_deny(rule, path));
     let Some(mut rest) = without(rule, paths).filter(|rest| rest.get("name").is_some()) else {
@@ -55,21 +55,19 @@ fn has_quota(rule: &Item) -> bool {
 }
 
 /// Whether removing the value at `path` could admit a client that the rule denies.
-fn weakens_deny(rule: &Item, path: &str) -> bool {
+fn weakens_deny(rule: &Item, path: &[Step]) -> bool {
     let entries = |key| -> Vec<Option<Who>> {
         let elements = rule.get(key).map_or(&[][..], Item::elements);
         elements.iter().map(|one| one.as_text()?.parse().ok()).collect()
     };
-    let Some((key, rest)) = ["deny", "for"]
-        .into_iter()
-        .find_map(|key| Some((key, below(path, &format!(".{key}"))?)))
-    else {
+    let is_first = |key: &&str| path.first().is_some_and(|step| step.is_key(key));
+    let Some(key) = ["deny", "for"].into_iter().find(is_first) else {
         return false;
     };
     let listed = entries(key);
-    let index = match rest.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
-        Some(index) => index.parse().ok(),
-        None => (listed.len() == 1).then_some(0),
+    let index = match path {
+        [_, Step::Index(index)] => Some(*index),
+        _ => (listed.len() == 1).then_some(0),
     };
     let Some((index, Some(who))) = index.and_then(|index: usize| Some((index, listed.get(index)?))) else {
         return true;
@@ -83,7 +81,7 @@ fn weakens_deny(rule: &Item, path: &str) -> bool {
 
 /// Returns `item` without the values at `paths`, or `None` if it has to go as a whole: a path names it or a key that it lacks, or
 /// nothing is left of it.
-pub(crate) fn without(item: &Item, paths: &[&str]) -> Option<Item> {
+pub(crate) fn without(item: &Item, paths: &[&[Step]]) -> Option<Item> {
     if paths.is_empty() {
         return Some(item.clone());
     }
@@ -91,50 +89,35 @@ pub(crate) fn without(item: &Item, paths: &[&str]) -> Option<Item> {
         return None;
     }
     let mut matched = 0;
-    let mut child = |step: String, child: &Item| {
-        let paths: Vec<_> = paths.iter().filter_map(|path| below(path, &step)).collect();
+    let mut child = |step: Step, child: &Item| {
+        let paths: Vec<_> = paths
+            .iter()
+            .filter_map(|path| path.strip_prefix(std::slice::from_ref(&step)))
+            .collect();
         matched += paths.len();
         without(child, &paths)
     };
     let rest = if item.elements().is_empty() {
         let mut section = Item::section(item.origin());
         for (key, value) in item.entries() {
-            if let Some(value) = child(format!(".{key}"), value) {
+            if let Some(value) = child(Step::Key(key.into()), value) {
                 section.put(key, value);
             }
         }
         section
     } else {
         let elements = item.elements().iter().enumerate();
-        let kept = elements.filter_map(|(index, element)| child(format!("[{index}]"), element));
+        let kept = elements.filter_map(|(index, element)| child(Step::Index(index), element));
         Item::list(item.origin(), kept)
     };
     (matched >= paths.len() && !rest.is_empty()).then_some(rest)
 }
 
-/// The remainder of `path` after its first `step`.
-fn below<'p>(path: &'p str, step: &str) -> Option<&'p str> {
-    let rest = path.strip_prefix(step)?;
-    (rest.is_empty() || rest.starts_with(['.', '['])).then_some(rest)
-}
-
-/// Splits the key of a configuration error, such as `rules[3].windows[1]`, into the list, the index and the path below.
-pub(crate) fn locate(key: &str) -> (&str, Option<usize>, &str) {
-    let (list, rest) = key.split_at(key.find(['.', '[']).unwrap_or(key.len()));
-    match rest.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-        Some((index, path)) => (list, index.parse().ok(), path),
-        None => (list, None, rest),
-    }
-}
-
-/// The errors to repair first. An invalid part of one rule can make it appear to hide another rule, so errors of a rule as a whole
-/// wait until no other error is left.
-pub(crate) fn root_causes(errors: &[ConfigError]) -> Vec<&ConfigError> {
-    let is_of_part = |error: &&ConfigError| !matches!(locate(&error.key), ("rules", Some(_), ""));
-    let of_parts: Vec<_> = errors.iter().filter(is_of_part).collect();
-    if of_parts.is_empty() {
-        errors.iter().collect()
-    } else {
-        of_parts
-    }
+/// The errors to repair first, with their paths. An invalid part of one rule can make it appear to hide another rule, so errors of a
+/// rule as a whole wait until no other error is left.
+pub(crate) fn root_causes(errors: &ConfigErrors) -> Vec<(&[Step], &ConfigError)> {
+    let all = errors.located().map(|(path, error)| (path.steps(), error));
+    let (of_rules, of_parts): (Vec<_>, Vec<_>) =
+        all.partition(|(path, _)| matches!(path, [list, Step::Index(_)] if list.is_key("rules")));
+    if of_parts.is_empty() { of_rules } else { of_parts }
 }

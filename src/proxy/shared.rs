@@ -133,7 +133,7 @@ impl ProxyShared {
             counters: lasting.decider.rule_counters(),
             metering: Arc::new(Metering::new(
                 &rules,
-                &config.token_costs,
+                &config.limits.rules,
                 lasting.decider.clone(),
                 &lasting.metrics.costs,
             )),

@@ -76,7 +76,7 @@ pub(crate) fn uses_client_address(config: &Config) -> bool {
             .any(|route| route.terms.ip_restriction.is_some())
         || limits.rules.iter().any(|rule| {
             rule.count_by.parts().contains(&CountBy::Ip)
-                || [&rule.only, &rule.exempt, &rule.deny]
+                || [&rule.rule.only, &rule.rule.exempt, &rule.rule.deny]
                     .iter()
                     .any(|clients| has_address(clients))
         })

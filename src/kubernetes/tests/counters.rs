@@ -127,6 +127,6 @@ fn a_policy_keeps_the_prices_of_its_models() {
         cache_write: 0,
         output: 1,
     };
-    let cost = config.token_costs.of(&config.limits.rules[0].name).unwrap();
+    let cost = config.limits.rules[0].usage.as_ref().unwrap();
     assert_eq!(cost.hits(tokens, "gpt-4.1_myModel-1"), 213);
 }

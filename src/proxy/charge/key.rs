@@ -9,6 +9,7 @@ use weir_core::limit::{
     Combination, CountBy, FormText, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Missing, Rule,
     Who,
 };
+use weir_settings::config::Lacking;
 
 /// The key of one rule for the requests of one route.
 pub(super) struct PlannedKey {
@@ -57,13 +58,6 @@ impl Groups {
             .or(own.first())?;
         self.names.get(*place).map(String::as_str)
     }
-}
-
-/// The handling of a request that lacks the key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Lacking {
-    Skip,
-    Deny,
 }
 
 impl PlannedKey {

@@ -2,10 +2,10 @@
 
 use http::{HeaderMap, StatusCode};
 
-use super::key::Lacking;
-use super::who::{Gate, Passage};
+use super::who::Gate;
 use super::{ChargePlan, Charges, Subject};
-use weir_core::limit::{Charge, IdentityHasher, Rule};
+use weir_core::limit::{IdentityHasher, Rule};
+use weir_settings::config::{Lacking, RuleMatch, select};
 
 /// The statuses of failed authentication and authorization.
 pub(crate) const FAILURES: [StatusCode; 2] = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN];
@@ -30,37 +30,26 @@ impl ChargePlan {
     pub(crate) fn login_charges(&self, subject: &Subject<'_>, hasher: &IdentityHasher) -> Charges {
         let mut charges = Charges::new();
         // A denylist takes precedence over exemptions.
-        let everywhere = Gate::passage(self.everywhere.as_deref(), subject);
-        let is_denied =
-            everywhere == Passage::Barred || self.check_lists(0..self.entries.len(), subject).is_err();
-        if everywhere == Passage::Exempt && !is_denied {
-            return charges;
-        }
-        let mut at = 0;
-        while let Some(planned) = self.entries.get(at) {
-            at += 1;
-            match Gate::passage(planned.gate.as_deref(), subject) {
-                Passage::Elsewhere => continue,
-                Passage::Exempt if !is_denied => {
-                    at = planned.next;
-                    continue;
-                }
-                Passage::Applies | Passage::Barred | Passage::Exempt => {}
-            }
-            let key = match planned.key.hash(subject, hasher) {
-                Ok(key) => key,
-                Err(Lacking::Skip) => continue,
-                Err(Lacking::Deny) => planned.key.hash_of_address(subject, hasher),
-            };
-            if planned.counts_failed_logins {
-                charges.push(Charge {
-                    rule: planned.rule,
-                    hits: planned.hits,
-                    key,
-                });
-            }
-            at = planned.next;
-        }
+        let is_listed = self.is_listed(subject);
+        let counted = |found| match found {
+            RuleMatch::Exempt if is_listed => RuleMatch::Applies,
+            RuleMatch::Denied => RuleMatch::Applies,
+            found => found,
+        };
+        // Nothing is rejected.
+        let _ = select(
+            counted(Gate::matches(self.everywhere.as_deref(), subject)),
+            &self.entries,
+            |planned| counted(planned.matches(subject)),
+            |planned| match planned.key.hash(subject, hasher) {
+                Err(Lacking::Deny) => Ok(planned.key.hash_of_address(subject, hasher)),
+                found => found,
+            },
+            |planned, key| {
+                let key = key.filter(|_| planned.counts_failed_logins);
+                charges.extend(key.map(|key| planned.charge(key)));
+            },
+        );
         charges
     }
 }

@@ -10,51 +10,32 @@ mod who;
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::ops::Range;
 use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, Method};
 use smallvec::SmallVec;
 
-use key::{Lacking, PlannedKey};
+use key::PlannedKey;
 pub(super) use login::FAILURES as LOGIN_FAILURES;
 use weir_core::limit::clients::TraitsByRule;
 use weir_core::limit::{
-    Charge, CountBy, DenialReason, Hits, Identity, IdentityHasher, IpPrefixes, KeyPart, Rule, RuleScope,
-    Rules,
+    Charge, CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Rule, RuleScope, Rules,
 };
+pub(super) use weir_settings::config::Barred;
 use weir_settings::config::{
-    Config, CounterNames, Forward, QuotaRule, RouteConfig, headers_of_clients, headers_of_rule,
+    Candidate, Config, CounterNames, Forward, QuotaRule, RouteConfig, RuleDefinition, RuleMatch,
+    headers_of_clients, headers_of_rule, select,
 };
 use weir_settings::consumers::{Caller, Directory, FIELDS as CONSUMER_HEADERS};
-use who::{Gate, Passage};
+use who::Gate;
 
 use crate::tls::client_cert::ClientCertificate;
 
 /// The charges of one request; four rules are decided without an allocation.
 pub(super) type Charges = SmallVec<[Charge; 4]>;
 
-/// Why the limits refuse a request whatever is left of them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Barred {
-    /// A list refuses whoever it is from.
-    Listed,
-    /// It lacks what it would be counted by.
-    Unidentified,
-}
-
-impl Barred {
-    /// The word for it in headers, logs and metrics.
-    pub(super) fn reason(self) -> DenialReason {
-        match self {
-            Self::Listed => DenialReason::DenyList,
-            Self::Unidentified => DenialReason::Unidentified,
-        }
-    }
-}
-
 /// A rule with its place, and whom it concerns.
-type Listed = (usize, Rule, Option<Arc<Gate>>);
+type Listed = (usize, RuleDefinition, Option<Arc<Gate>>);
 
 /// The rules in force in the order of the configuration, and whom they concern.
 pub(super) struct RuleBook<'c> {
@@ -84,18 +65,19 @@ impl<'c> RuleBook<'c> {
         let named = config.rules.iter().enumerate();
         let order: HashMap<&str, usize> = named.map(|(at, rule)| (rule.name.as_str(), at)).collect();
         let with_gate = |(place, rule): (usize, &Rule)| {
-            let more = whole.extensions.of(rule);
-            let only = [(&*rule.only, &*more.only), (&*rule.within, &*more.within)];
-            let gate = Gate::new(
-                only,
-                (&rule.exempt, &more.exempt),
-                (&rule.deny, &more.deny),
-                directory,
-            );
-            (place, rule.clone(), gate)
+            // A program can give the limiter rules that its configuration lacks.
+            let configured = order.get(rule.name.as_str()).map(|at| config.rules[*at].clone());
+            let rule = configured.unwrap_or_else(|| rule.clone().into());
+            let gate = Gate::new(&rule, directory);
+            (place, rule, gate)
         };
         let mut rules: Vec<_> = in_force.iter().map(with_gate).collect();
         rules.sort_by_key(|(_, rule, _)| order.get(rule.name.as_str()).copied());
+        let everywhere = Rule {
+            exempt: config.exempt.clone(),
+            deny: config.deny.clone(),
+            ..Rule::new("", [])
+        };
         let by_group = rules
             .iter()
             .any(|(_, rule, _)| rule.count_by.key_parts().contains(&KeyPart::Group));
@@ -110,12 +92,7 @@ impl<'c> RuleBook<'c> {
             of_routes: HashMap::new(),
             of_upstreams: HashMap::new(),
             of_all: Vec::new(),
-            everywhere: Gate::new(
-                [(&[], &[]); 2],
-                (&config.exempt, &[]),
-                (&config.deny, &[]),
-                directory,
-            ),
+            everywhere: Gate::new(&everywhere.into(), directory),
             everywhere_headers: (headers_of_clients(&config.exempt).chain(headers_of_clients(&config.deny)))
                 .cloned()
                 .collect(),
@@ -199,7 +176,7 @@ impl<'c> RuleBook<'c> {
             if set == sets.len() {
                 sets.push(Vec::new());
             }
-            let route_cost = self.config.extensions.of(rule).hits_by_route.get(route).copied();
+            let route_cost = rule.hits_by_route.get(route).copied();
             sets[set].push(Planned {
                 rule: *place,
                 hits: route_cost.unwrap_or(rule.hits),
@@ -208,15 +185,10 @@ impl<'c> RuleBook<'c> {
                 gate: gate.clone(),
                 is_shadow: rule.options.shadow,
                 counts_failed_logins: login::counts_failures(rule),
-                next: 0,
+                set,
             });
         }
-        let mut entries = Vec::with_capacity(rules.len());
-        for set in sets {
-            let next = entries.len() + set.len();
-            entries.extend(set.into_iter().map(|planned| Planned { next, ..planned }));
-        }
-        entries
+        sets.into_iter().flatten().collect()
     }
 }
 
@@ -247,8 +219,33 @@ struct Planned {
     is_shadow: bool,
     /// It counts requests that fail authentication.
     counts_failed_logins: bool,
-    /// The entry that comes next once this one applies: those between exclude it.
-    next: usize,
+    /// Equal for the rules that exclude one another.
+    set: usize,
+}
+
+impl Candidate for Planned {
+    fn is_shadow(&self) -> bool {
+        self.is_shadow
+    }
+
+    fn excludes(&self, next: &Self) -> bool {
+        self.set == next.set
+    }
+}
+
+impl Planned {
+    #[inline]
+    fn matches(&self, subject: &Subject<'_>) -> RuleMatch {
+        Gate::matches(self.gate.as_deref(), subject)
+    }
+
+    fn charge(&self, key: KeyHash) -> Charge {
+        Charge {
+            rule: self.rule,
+            hits: self.hits,
+            key,
+        }
+    }
 }
 
 /// The identities that a request can be counted under.
@@ -384,7 +381,7 @@ impl ChargePlan {
 
     /// Returns the groups of rules that exclude one another.
     fn sets(&self) -> impl Iterator<Item = &[Planned]> {
-        self.entries.chunk_by(|one, next| one.next == next.next)
+        self.entries.chunk_by(Planned::excludes)
     }
 
     /// Whether a rule selects, exempts or denies `directory` or a path in it.
@@ -413,62 +410,25 @@ impl ChargePlan {
         shadowed: &mut SmallVec<[usize; 2]>,
     ) -> Result<Charges, (Barred, Option<usize>)> {
         let mut charges = Charges::new();
-        match Gate::passage(self.everywhere.as_deref(), subject) {
-            Passage::Applies | Passage::Elsewhere => {}
-            Passage::Exempt => return self.check_lists(0..self.entries.len(), subject).map(|()| charges),
-            Passage::Barred => return Err((Barred::Listed, None)),
-        }
-        let mut at = 0;
-        while let Some(planned) = self.entries.get(at) {
-            at += 1;
-            match Gate::passage(planned.gate.as_deref(), subject) {
-                Passage::Applies => {}
-                Passage::Elsewhere => continue,
-                Passage::Exempt => {
-                    self.check_lists(at..planned.next, subject)?;
-                    at = planned.next;
-                    continue;
-                }
-                Passage::Barred if planned.is_shadow => {
-                    shadowed.push(planned.rule);
-                    at = planned.next;
-                    continue;
-                }
-                Passage::Barred => return Err((Barred::Listed, Some(planned.rule))),
-            }
-            let key = match planned.key.hash(subject, hasher) {
-                Ok(key) => key,
-                Err(Lacking::Skip) => continue,
-                Err(Lacking::Deny) if planned.is_shadow => {
-                    shadowed.push(planned.rule);
-                    at = planned.next;
-                    continue;
-                }
-                Err(Lacking::Deny) => return Err((Barred::Unidentified, Some(planned.rule))),
-            };
-            charges.push(Charge {
-                rule: planned.rule,
-                hits: planned.hits,
-                key,
-            });
-            at = planned.next;
-        }
+        let selected = select(
+            Gate::matches(self.everywhere.as_deref(), subject),
+            &self.entries,
+            |planned| planned.matches(subject),
+            |planned| planned.key.hash(subject, hasher),
+            |planned, key| match key {
+                Some(key) => charges.push(planned.charge(key)),
+                None => shadowed.push(planned.rule),
+            },
+        );
+        selected.map_err(|(barred, planned)| (barred, planned.map(|it| it.rule)))?;
         Ok(charges)
     }
 
-    /// A deny list takes precedence over an exemption.
-    #[cold]
-    fn check_lists(
-        &self,
-        entries: Range<usize>,
-        subject: &Subject<'_>,
-    ) -> Result<(), (Barred, Option<usize>)> {
-        let entries = self.entries.get(entries).unwrap_or_default();
-        let bars = |planned: &&Planned| {
-            !planned.is_shadow && Gate::passage(planned.gate.as_deref(), subject) == Passage::Barred
-        };
-        let barring = entries.iter().find(bars);
-        barring.map_or(Ok(()), |planned| Err((Barred::Listed, Some(planned.rule))))
+    /// Returns whether any denylist selects the request, even that of a rule which another one excludes.
+    fn is_listed(&self, subject: &Subject<'_>) -> bool {
+        let denies = |planned: &Planned| !planned.is_shadow && planned.matches(subject) == RuleMatch::Denied;
+        Gate::matches(self.everywhere.as_deref(), subject) == RuleMatch::Denied
+            || self.entries.iter().any(denies)
     }
 
     /// Tells `note` who the request is counted as by each of its `charges`, for the table that names keys to operators.

@@ -2,12 +2,11 @@
 
 use serde::Serialize;
 
-use super::key::Lacking;
-use super::who::{Gate, Passage};
+use super::who::Gate;
 use super::{ChargePlan, Charges, Subject};
 use weir_core::limit::clients::family_name;
 use weir_core::limit::{Charge, HeaderStyle, Hits, IdentityHasher, Limiter, Rule, UnixMillis, WindowState};
-use weir_settings::config::QuotaRule;
+use weir_settings::config::{Lacking, QuotaRule, select};
 
 #[derive(Default, Serialize)]
 struct Quota<'r> {
@@ -37,31 +36,21 @@ impl ChargePlan {
     ///
     /// Unlike [`Self::charges`], it ignores `missing: deny`: a real request may have keys that the quota request lacks.
     pub(crate) fn quota_charges(&self, subject: &Subject<'_>, hasher: &IdentityHasher) -> Option<Charges> {
-        self.check_lists(0..self.entries.len(), subject).ok()?;
         let mut charges = Charges::new();
-        match Gate::passage(self.everywhere.as_deref(), subject) {
-            Passage::Applies | Passage::Elsewhere => {}
-            Passage::Exempt => return Some(charges),
-            Passage::Barred => return None,
-        }
-        for set in self.sets() {
-            for planned in set {
-                match (
-                    Gate::passage(planned.gate.as_deref(), subject),
-                    planned.key.hash(subject, hasher),
-                ) {
-                    (Passage::Elsewhere, _) | (Passage::Applies, Err(Lacking::Skip)) => continue,
-                    (Passage::Applies, Ok(key)) => charges.push(Charge {
-                        rule: planned.rule,
-                        key,
-                        hits: Hits::ONE,
-                    }),
-                    _ => {}
-                }
-                break;
-            }
-        }
-        Some(charges)
+        let selected = select(
+            Gate::matches(self.everywhere.as_deref(), subject),
+            &self.entries,
+            |planned| planned.matches(subject),
+            |planned| match planned.key.hash(subject, hasher) {
+                Err(Lacking::Deny) => Ok(None),
+                found => found.map(Some),
+            },
+            |planned, key| {
+                let (rule, hits) = (planned.rule, Hits::ONE);
+                charges.extend(key.flatten().map(|key| Charge { rule, key, hits }));
+            },
+        );
+        (selected.is_ok() && !self.is_listed(subject)).then_some(charges)
     }
 }
 

@@ -8,11 +8,8 @@ use subtle::ConstantTimeEq as _;
 
 use super::Subject;
 use weir_core::limit::{Networks, Who};
-use weir_settings::config::Selector;
+use weir_settings::config::{RuleDefinition, RuleMatch, Selector};
 use weir_settings::consumers::{Callers, Directory};
-
-/// The two parts of a list in a rule.
-pub(super) type List<'l> = (&'l [Who], &'l [Selector]);
 
 /// Whom a rule concerns.
 pub(super) struct Gate {
@@ -22,48 +19,25 @@ pub(super) struct Gate {
     deny: Named,
 }
 
-/// What a rule is to a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Passage {
-    /// It applies.
-    Applies,
-    /// It is for others.
-    Elsewhere,
-    /// It spares it.
-    Exempt,
-    /// It refuses it.
-    Barred,
-}
-
 impl Gate {
-    /// `None` where nobody is named: such a rule costs nothing here. Of the lists in `only`, those that are empty name
-    /// everybody.
-    pub(super) fn new(
-        only: [List<'_>; 2],
-        exempt: List<'_>,
-        deny: List<'_>,
-        directory: &Directory,
-    ) -> Option<Arc<Self>> {
-        let is_empty = |(named, selectors): List<'_>| named.is_empty() && selectors.is_empty();
-        let only: Box<[Named]> = only
+    /// Returns `None` if `rule` has no selectors, so that it costs nothing here.
+    pub(super) fn new(rule: &RuleDefinition, directory: &Directory) -> Option<Arc<Self>> {
+        let only = [&rule.only, &rule.within]
             .into_iter()
-            .filter(|named| !is_empty(*named))
-            .map(|named| Named::new(named, directory))
-            .collect();
-        let is_open = only.is_empty() && is_empty(exempt) && is_empty(deny);
-        (!is_open).then(|| {
+            .filter(|list| !list.is_empty());
+        rule.selectors().next().map(|_| {
             Arc::new(Self {
-                only,
-                exempt: Named::new(exempt, directory),
-                deny: Named::new(deny, directory),
+                only: only.map(|list| Named::new(list, directory)).collect(),
+                exempt: Named::new(&rule.exempt, directory),
+                deny: Named::new(&rule.deny, directory),
             })
         })
     }
 
-    /// What a rule with `gate` is to the request of `subject`.
+    /// Evaluates the lists of a rule with `gate` for the request of `subject`.
     #[inline]
-    pub(super) fn passage(gate: Option<&Self>, subject: &Subject<'_>) -> Passage {
-        gate.map_or(Passage::Applies, |gate| gate.look(subject))
+    pub(super) fn matches(gate: Option<&Self>, subject: &Subject<'_>) -> RuleMatch {
+        gate.map_or(RuleMatch::Applies, |gate| gate.look(subject))
     }
 
     /// Whether each of its lists names both of two paths, or neither.
@@ -92,16 +66,10 @@ impl Gate {
         })
     }
 
-    fn look(&self, subject: &Subject<'_>) -> Passage {
-        if !self.only.iter().all(|only| only.has(subject)) {
-            Passage::Elsewhere
-        } else if self.deny.has(subject) {
-            Passage::Barred
-        } else if self.exempt.has(subject) {
-            Passage::Exempt
-        } else {
-            Passage::Applies
-        }
+    fn look(&self, subject: &Subject<'_>) -> RuleMatch {
+        RuleMatch::of(self.only.iter(), &self.exempt, &self.deny, |list| {
+            Some(list.has(subject))
+        })
     }
 }
 
@@ -116,7 +84,8 @@ struct Named {
 }
 
 impl Named {
-    fn new((named, selectors): List<'_>, directory: &Directory) -> Self {
+    fn new(list: &[Selector], directory: &Directory) -> Self {
+        let named: &Vec<Who> = &list.iter().filter_map(Selector::who).cloned().collect();
         let header = |who: &Who| match who {
             Who::Header(name, value) => Some((name.clone(), value.clone())),
             _ => None,
@@ -132,7 +101,7 @@ impl Named {
             callers: Callers::new(named, directory),
             headers: named.iter().filter_map(header).collect(),
             paths: paths.into_boxed_slice(),
-            selectors: selectors.into(),
+            selectors: list.iter().filter(|it| it.is_newer()).cloned().collect(),
         }
     }
 
@@ -145,6 +114,7 @@ impl Named {
             || self.has_header(subject)
             || self.has_path(subject.path)
             || self.selectors.iter().any(|selector| match selector {
+                Selector::Who(_) => false,
                 Selector::Claim { name, value } => subject
                     .caller
                     .as_ref()

@@ -14,7 +14,7 @@ use super::receive::Received;
 use crate::ProxyShared;
 use crate::access_log::{Counted, Denial, Verdict};
 use crate::body::Inbound;
-use crate::charge::{ChargePlan, Charges, Subject};
+use crate::charge::{Barred, ChargePlan, Charges, Subject};
 use crate::fields::Fields;
 use crate::metering::{Ending, Estimate, Meter};
 use crate::respond::Refusal;
@@ -132,8 +132,12 @@ impl<'c> Bill<'c> {
         let charges = charges.map_err(|(barred, rule)| {
             let rule = rule.and_then(|index| shared.rules.get(index));
             let rule = rule.map_or(ALL_RULES, |rule| rule.name.as_str());
-            shared.counters.rejected(rule, barred.reason());
-            self.barred = Some((rule, barred.reason()));
+            let reason = match barred {
+                Barred::Listed => DenialReason::DenyList,
+                Barred::Unidentified => DenialReason::Unidentified,
+            };
+            shared.counters.rejected(rule, reason);
+            self.barred = Some((rule, reason));
             Refusal::Barred(barred)
         })?;
         for rule in shadowed {

@@ -5,12 +5,13 @@
 mod counts;
 mod meter;
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::tallies::Tally;
 use weir_core::limit::{Rules, TokenCost};
 use weir_node::Decider;
-use weir_settings::config::TokenCosts;
+use weir_settings::config::RuleDefinition;
 
 pub(crate) use counts::{CostCounts, Estimate, RuleCounts};
 pub(crate) use meter::{Ending, Meter};
@@ -29,10 +30,17 @@ struct MeteredRule {
 }
 
 impl Metering {
-    pub(crate) fn new(rules: &Rules, costs: &TokenCosts, decider: Decider, counts: &CostCounts) -> Self {
+    pub(crate) fn new(
+        rules: &Rules,
+        definitions: &[RuleDefinition],
+        decider: Decider,
+        counts: &CostCounts,
+    ) -> Self {
         counts.retain(rules);
+        let by_name: HashMap<_, _> = definitions.iter().map(|rule| (&rule.name, rule)).collect();
         let metered = rules.iter().filter_map(|(place, rule)| {
-            let (usage, header) = (costs.of(&rule.name), &rule.options.hits.response_header);
+            let usage = by_name.get(&rule.name).and_then(|it| it.usage.as_ref());
+            let header = &rule.options.hits.response_header;
             let metered = (usage.is_some() || header.is_some()).then(|| MeteredRule {
                 name: rule.name.clone(),
                 usage: usage.cloned(),

@@ -175,7 +175,7 @@ fn wired(yaml: &str, on_due: OnDue) -> ProxyShared {
 
 fn wired_by(config: Config, on_due: OnDue) -> ProxyShared {
     let limiter = Limiter::new(
-        config.limits.rules.clone(),
+        config.limiter_rules(),
         config.sync.mode,
         config.sync.significance,
         64,

@@ -68,7 +68,7 @@ fn uses_client_names(config: &Config) -> bool {
         .filter_map(|listener| listener.tls.as_ref()?.client_auth.as_ref());
     listeners.any(|auth| auth.forward)
         || config.limits.rules.iter().any(|rule| {
-            let mut selectors = config.extensions.of(rule).selectors();
+            let mut selectors = rule.selectors();
             rule.count_by.key_parts().contains(&KeyPart::ClientCert)
                 || selectors.any(|selector| matches!(selector, Selector::ClientCert(_)))
         })

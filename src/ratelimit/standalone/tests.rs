@@ -68,7 +68,7 @@ impl Service {
             .stage(Ok(load(&[&file(descriptors)], false).unwrap().0))
             .unwrap();
         let mut config = Config::from_yaml("w.yaml", "node_id: a\nratelimit: {insecure: true}").unwrap();
-        config.limits.rules = rules;
+        config.limits.rules = rules.into_iter().map(Into::into).collect();
         let limiter = Limiter::new(
             config.limiter_rules(),
             SyncMode::Gossip,

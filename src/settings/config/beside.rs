@@ -24,7 +24,6 @@ impl Config {
             config.keep_routes_to_own_listeners();
             config.keep_rules_to_own_routes();
         }
-        self.token_costs.0.append(&mut others.token_costs.0);
         self.listen.append(&mut others.listen);
         self.upstreams.append(&mut others.upstreams);
         self.routes.append(&mut others.routes);
@@ -61,7 +60,7 @@ impl Config {
     fn report_clashes(&self, others: &Self, report: &Report) {
         let place = |key: &str| At {
             origin: Origin::Nowhere,
-            key: key.to_owned(),
+            key: key.into(),
         };
         let names = |config: &Self| {
             [

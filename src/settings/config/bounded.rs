@@ -64,7 +64,7 @@ impl Config {
             ));
         }
         if mode == SyncMode::Bounded
-            && let Some(tier) = following().find(|rule| self.extensions.of(rule).shares_counters)
+            && let Some(tier) = following().find(|rule| rule.shares_counters)
         {
             let (name, objection) = (&tier.name, super::rules::SHARED_IN_BOUNDED);
             return Some(format!(

@@ -31,7 +31,7 @@ pub struct Surroundings {
 /// Reads and checks a whole configuration.
 pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Config, ConfigErrors> {
     let report = Report::default();
-    let mut root = Section::open(&layer.root, String::new(), &report);
+    let mut root = Section::open(&layer.root, super::KeyPath::default(), &report);
     let node_id = node::read(&mut root, surroundings, &report);
     let mut names = Names::default();
     let listen = listeners::read(&mut root, &mut names.listeners, &report);
@@ -64,7 +64,7 @@ pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Confi
     limits.exempt = traffic.exempt;
     limits.deny = traffic.deny;
     limits.rules = traffic.rules;
-    limits.rules.extend(ratelimit.rules());
+    limits.rules.extend(ratelimit.rules().map(Into::into));
     let snapshot_at = root.at_of("limits").child("snapshot");
     snapshot::check(&snapshot_at, &limits, &sync, &report);
     let consumers_file = root.value("consumers_file", path).map(|found| found.value);
@@ -94,7 +94,6 @@ pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Confi
         dns: traffic.dns,
         upstreams: traffic.upstreams,
         routing: traffic.routing,
-        token_costs: traffic.token_costs,
         routes: traffic.routes,
         proxy,
         access_log,

@@ -173,7 +173,8 @@ impl Config {
             });
             rule
         });
-        self.limits.rules.iter().cloned().chain(hidden).collect()
+        let configured = self.limits.rules.iter().map(|it| it.rule.clone());
+        configured.chain(hidden).collect()
     }
 }
 

@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
+use super::KeyPath;
+
 /// Most errors that are kept; the rest is counted. A person mends a screenful at a time.
 const ERRORS_MAX: usize = 100;
 
@@ -84,6 +86,8 @@ impl fmt::Display for ConfigError {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub struct ConfigErrors {
     errors: Vec<ConfigError>,
+    /// The path of each error.
+    paths: Vec<KeyPath>,
     omitted: usize,
 }
 
@@ -92,6 +96,12 @@ impl ConfigErrors {
     #[must_use]
     pub fn as_slice(&self) -> &[ConfigError] {
         &self.errors
+    }
+
+    /// Returns the errors with the paths of their values. The path is empty for an error that arose before parsing.
+    #[doc(hidden)]
+    pub fn located(&self) -> impl Iterator<Item = (&KeyPath, &ConfigError)> {
+        self.paths.iter().zip(&self.errors)
     }
 
     /// How many more there are.
@@ -105,6 +115,7 @@ impl From<ConfigError> for ConfigErrors {
     fn from(error: ConfigError) -> Self {
         Self {
             errors: vec![error],
+            paths: vec![KeyPath::default()],
             omitted: 0,
         }
     }
@@ -128,28 +139,24 @@ impl fmt::Display for ConfigErrors {
 /// Collects errors while the rest is read on.
 #[derive(Debug, Default)]
 pub struct Report {
-    errors: std::cell::RefCell<Vec<ConfigError>>,
+    errors: std::cell::RefCell<Vec<(ConfigError, KeyPath)>>,
 }
 
 impl Report {
-    /// Notes an error.
-    pub fn push(&self, error: ConfigError) {
-        self.errors.borrow_mut().push(error);
-    }
-
     /// Notes that the value at `at` is wrong.
     pub fn wrong(&self, at: &At, problem: impl Into<String>, remedy: impl Into<String>) {
-        self.push(ConfigError {
+        let error = ConfigError {
             origin: at.origin.clone(),
-            key: at.key.clone(),
+            key: at.key.to_string(),
             problem: problem.into(),
             remedy: remedy.into(),
-        });
+        };
+        self.errors.borrow_mut().push((error, at.key.clone()));
     }
 
     /// Adds the errors that arose before parsing. One that has a key explains why that value is invalid, and replaces the
     /// parser's errors about it. Each of the `warnings` about an invalid value is added as a hint.
-    pub(super) fn add_causes(&self, mut causes: Vec<ConfigError>, warnings: Vec<ConfigError>) {
+    pub(super) fn add_causes(&self, causes: Vec<ConfigError>, warnings: Vec<ConfigError>) {
         let mut errors = self.errors.borrow_mut();
         let with_key = |error: &&ConfigError| !error.key.is_empty();
         let explained: BTreeSet<_> = causes
@@ -157,23 +164,32 @@ impl Report {
             .filter(with_key)
             .map(|cause| &cause.origin)
             .collect();
-        errors.retain(|error| !explained.contains(&error.origin));
-        let invalid: BTreeSet<_> = errors.iter().map(|error| error.origin.clone()).collect();
+        errors.retain(|(error, _)| !explained.contains(&error.origin));
+        let invalid: BTreeSet<_> = errors.iter().map(|(error, _)| error.origin.clone()).collect();
         let hints = warnings.into_iter().filter(|warning| !warning.key.is_empty());
-        errors.extend(hints.filter(|warning| invalid.contains(&warning.origin)));
-        causes.append(&mut errors);
-        *errors = causes;
+        let unlocated = |error| (error, KeyPath::default());
+        errors.extend(
+            hints
+                .filter(|warning| invalid.contains(&warning.origin))
+                .map(unlocated),
+        );
+        errors.splice(..0, causes.into_iter().map(unlocated));
     }
 
     /// The errors noted, sorted by where they were written, or `None`.
     pub fn into_errors(self) -> Option<ConfigErrors> {
         let mut errors = self.errors.into_inner();
-        errors.sort_by(|a, b| a.origin.cmp(&b.origin));
+        errors.sort_by(|a, b| a.0.origin.cmp(&b.0.origin));
         // What is read twice is told of once.
-        errors.dedup();
+        errors.dedup_by(|a, b| a.0 == b.0);
         let omitted = errors.len().saturating_sub(ERRORS_MAX);
         errors.truncate(ERRORS_MAX);
-        (!errors.is_empty()).then_some(ConfigErrors { errors, omitted })
+        let (errors, paths): (Vec<_>, _) = errors.into_iter().unzip();
+        (!errors.is_empty()).then_some(ConfigErrors {
+            errors,
+            paths,
+            omitted,
+        })
     }
 }
 
@@ -183,7 +199,7 @@ pub struct At {
     /// Where it was written.
     pub origin: Origin,
     /// Its key.
-    pub key: String,
+    pub key: KeyPath,
 }
 
 impl At {
@@ -191,15 +207,7 @@ impl At {
     pub fn child(&self, key: &str) -> Self {
         Self {
             origin: self.origin.clone(),
-            key: self.key_of_child(key),
-        }
-    }
-
-    /// What `key` in the section at this place is called in whole.
-    pub fn key_of_child(&self, key: &str) -> String {
-        match self.key.as_str() {
-            "" => key.to_owned(),
-            parent => [parent, key].join("."),
+            key: self.key.child(key),
         }
     }
 }

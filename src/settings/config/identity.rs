@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use sha2::{Digest as _, Sha256};
 
 use super::Config;
-use super::rules::digest_text;
+use super::rules::digest_texts;
 use weir_rules::Who;
 
 impl Config {
@@ -33,16 +33,12 @@ impl Config {
     pub fn digest(&self) -> String {
         let key = hex(&self.identity_key());
         let who = |who: &Who| told(who, &key);
-        let rules = self.limits.rules.iter();
-        let mut rules: Vec<String> = rules.map(|rule| digest_text(rule, who)).collect();
-        rules.sort_unstable();
-        rules.extend(self.token_costs.digest_texts());
+        let rules = digest_texts(&self.limits.rules, who);
         let skew = self.bounded.skew.as_millis().to_string();
         let prefixes = self.limits.ip_prefixes;
         let prefixes = format!("{}/{}", prefixes.v4, prefixes.v6);
         let named = |named: &[Who]| named.iter().map(who).collect::<Vec<_>>().join("\n");
         let (exempt, deny) = (named(&self.limits.exempt), named(&self.limits.deny));
-        rules.extend(self.extensions.digest_texts());
         let mut parts = vec![
             "weir config v5",
             &self.cluster.id,

@@ -86,7 +86,7 @@ impl Layer {
         }
         match root.value {
             Value::Map(_) => Ok(Self::of(root)),
-            _ => Err(root.no_section(String::new()).into()),
+            _ => Err(root.no_section().into()),
         }
     }
 
@@ -290,18 +290,18 @@ impl Node {
         }
     }
 
-    /// That there should be keys, under `key`.
-    pub(super) fn no_section(&self, key: String) -> ConfigError {
+    /// The error for a value that should be a mapping.
+    pub(super) fn no_section(&self) -> ConfigError {
         ConfigError {
             origin: self.origin.clone(),
-            key,
+            key: String::new(),
             problem: format!("expected a mapping, found {}", self.kind()),
             remedy: "add indented `KEY: VALUE` lines below it".to_owned(),
         }
     }
 
     /// The place of this node under `key`.
-    pub fn at(&self, key: String) -> At {
+    pub fn at(&self, key: super::KeyPath) -> At {
         At {
             origin: self.origin.clone(),
             key,

@@ -3,14 +3,11 @@
 use serde_json::json;
 
 use super::error::Report;
-use super::json::without_nulls;
 use super::read::Section;
 use super::traffic::Names;
-use super::{Config, Layer, rules};
-use weir_rules::{Rule, SyncMode, Windows};
-
-/// The rule, in the document that is checked.
-const RULE: &str = "rules[0]";
+use super::{Config, KeyPath, Origin, RuleDefinition, rules};
+use crate::document::Item;
+use weir_rules::{Rule, SyncMode, Windows, family_name};
 
 impl Config {
     /// Why this configuration cannot hold, while the cluster is in `mode`, with the windows that were set `live`, by the
@@ -18,9 +15,8 @@ impl Config {
     #[must_use]
     pub fn objection_to_live(&self, live: &[(String, Windows)], mode: SyncMode) -> Option<String> {
         live.iter().find_map(|(name, windows)| {
-            let rule = self.limits.rules.iter().find(|rule| rule.name == *name)?;
             let texts: Vec<_> = windows.iter().map(ToString::to_string).collect();
-            let problem = self.check_windows_of(rule, &texts, mode).err()?;
+            let problem = self.check_change(self.rule(name)?, &texts, live, mode).err()?;
             Some(format!(
                 "rule `{name}` has a runtime override ({}) that conflicts with this configuration: \
                  {problem}. Remove the override first: `weir limits unset {name}`",
@@ -29,44 +25,67 @@ impl Config {
         })
     }
 
-    /// Reads the `windows` that `rule` is to have while the cluster is in `mode`. It keeps its queue and its ban.
+    /// Like [`Config::check_change`] without other runtime changes.
     ///
     /// # Errors
-    /// Everything that a check of the configuration would say of the rule with these windows, in a sentence.
+    /// The same.
     pub fn check_windows_of(
         &self,
         rule: &Rule,
         windows: &[String],
         mode: SyncMode,
     ) -> Result<Windows, String> {
-        // Those of the rate limit service stand elsewhere, and say no more than this.
-        let synthetic = || json!({ "name": "live", "by": "all", "hits": rule.hits.get(), "mode": rule.mode });
-        let own = rules::all_to_json(std::slice::from_ref(rule));
-        let own = without_nulls(self.token_costs.added_to(own));
-        let mut own = own.get(0).cloned().unwrap_or_else(synthetic);
-        own["windows"] = windows.into();
-        if let Some(keys) = own.as_object_mut() {
+        self.check_change(rule, windows, &[], mode)
+    }
+
+    /// Reads the `windows` that `rule` is to have while the cluster is in `mode`, and other rules have their `live` limits. It keeps
+    /// its queue and its ban.
+    ///
+    /// # Errors
+    /// Everything that the reader of files reports about the changed rule and its tiers, in a sentence.
+    pub fn check_change(
+        &self,
+        rule: &Rule,
+        windows: &[String],
+        live: &[(String, Windows)],
+        mode: SyncMode,
+    ) -> Result<Windows, String> {
+        let members = self.limits.rules.iter();
+        let members = members.filter(|it| family_name(it) == family_name(rule));
+        let mut family: Vec<RuleDefinition> = members.cloned().collect();
+        for (name, windows) in live {
+            if let Some(member) = family.iter_mut().find(|it| it.name == *name) {
+                member.windows.clone_from(windows);
+            }
+        }
+        // A rule of the rate limit service has no other settings.
+        let plain = || json!({ "name": "live", "by": "all", "hits": rule.hits.get(), "mode": rule.mode });
+        let mut json = rules::all_to_json(&family).get(0).cloned().unwrap_or_else(plain);
+        let tier = family
+            .iter()
+            .position(|it| it.name == rule.name && it.overrides.is_some());
+        let changed = match tier {
+            Some(tier) => &mut json["overrides"][tier],
+            None => &mut json,
+        };
+        if let Some(keys) = changed.as_object_mut() {
             keys.retain(|key, _| !rules::kinds::KEYS.contains(&key.as_str()));
         }
-        if own["mode"].is_null() {
-            own["mode"] = json!(mode);
-        }
-        // The rule by itself: whom and what it names was there before, and there may be a hundred thousand of them.
-        let layer = Layer::from_yaml("the request", &json!({ "rules": [own] }).to_string());
-        let layer = layer.map_err(|errors| errors.to_string())?;
+        changed["windows"] = windows.into();
+        // The names that the rule refers to were checked before, and there may be a hundred thousand of them.
+        let layer = Item::of_json(&Origin::Nowhere, &json).into_layer();
         let report = Report::default();
-        let mut root = Section::open(&layer.root, String::new(), &report);
-        for section in root.sections("rules") {
-            rules::read(section, &mut Names::default(), (mode, &self.bounded), &report);
-        }
+        let section = Section::open(&layer.root, KeyPath::default(), &report);
+        // A switch to local mode is allowed under rules that a file in that mode cannot have. It restricts no limit.
+        let mode = mode.max(SyncMode::Gossip);
+        rules::read(section, &mut Names::default(), (mode, &self.bounded), &report);
         if let Some(errors) = report.into_errors() {
-            let of_rule = errors.as_slice().iter().filter_map(|error| {
-                let key = error.key.strip_prefix(RULE)?.trim_start_matches('.');
+            let described = errors.as_slice().iter().map(|error| {
                 let remedy = if error.remedy.is_empty() { "" } else { "; " };
-                Some(format!("{key}: {}{remedy}{}", error.problem, error.remedy))
+                format!("{}: {}{remedy}{}", error.key, error.problem, error.remedy)
             });
-            let of_rule: Vec<_> = of_rule.collect();
-            return Err(of_rule.join(". ").replace("rules[0].", ""));
+            let own = tier.map_or_else(String::new, |tier| format!("overrides[{tier}]."));
+            return Err(described.collect::<Vec<_>>().join(". ").replace(&own, ""));
         }
         let windows = windows.iter().map(|text| text.parse());
         let mut limits = windows
@@ -143,6 +162,54 @@ mod tests {
         assert!(long.contains("bounded mode"), "{long}");
         let other = [("gone".to_owned(), live("2/day")[0].1.clone())];
         assert_eq!(config.objection_to_live(&other, SyncMode::Gossip), None);
+    }
+
+    #[test]
+    fn a_runtime_change_is_valid_exactly_if_the_same_file_is() {
+        let limits = [
+            "5/hour",
+            "100/hour",
+            "100/day",
+            "9/hour, 99/day",
+            "10/second burst 20",
+            "3 concurrent",
+        ];
+        let settings = [
+            "by: ip",
+            "hits: {by_route: {default: 10}}",
+            "report: true",
+            "algorithm: sliding",
+        ];
+        let (mut valid, mut invalid) = (0, 0);
+        for (setting, counters) in settings
+            .into_iter()
+            .flat_map(|it| [(it, "shared"), (it, "separate")])
+        {
+            let load = |own: &str, tier: &str| {
+                let tier = format!("{{name: t, for: private, windows: [{tier}], counters: {counters}}}");
+                let rule = format!("{{name: r, windows: [{own}], {setting}, overrides: [{tier}]}}");
+                let head = FILE.split("rules:").next().unwrap();
+                Config::from_yaml("test", &format!("{head}rules: [{rule}]"))
+            };
+            let config = load("50/hour", "60/hour").unwrap();
+            let texts = |limits: &str| limits.split(", ").map(str::to_owned).collect::<Vec<_>>();
+            for (own, tier) in limits.into_iter().flat_map(|own| limits.map(|tier| (own, tier))) {
+                let is_valid = load(own, tier).is_ok();
+                *(if is_valid { &mut valid } else { &mut invalid }) += 1;
+                for [(name, new), (other, set)] in [[("r", own), ("r/t", tier)], [("r/t", tier), ("r", own)]]
+                {
+                    let set = texts(set).iter().map(|it| it.parse().unwrap()).collect();
+                    let (rule, live) = (config.rule(name).unwrap(), [(other.to_owned(), set)]);
+                    let checked = config.check_change(rule, &texts(new), &live, SyncMode::Gossip);
+                    assert_eq!(
+                        checked.is_ok(),
+                        is_valid,
+                        "{setting}, {counters}, {own}, {tier}: {checked:?}"
+                    );
+                }
+            }
+        }
+        assert!(valid > 50 && invalid > 50, "{valid} {invalid}");
     }
 
     #[test]

@@ -23,6 +23,7 @@ mod error;
 mod file;
 mod identity;
 mod json;
+mod key_path;
 mod layer;
 mod live;
 #[doc(hidden)]
@@ -66,6 +67,7 @@ pub use error::{At, ConfigError, ConfigErrors, Origin, Report, did_you_mean, nea
 pub(crate) use file::BOUNDS;
 pub use file::{Bounds, Document, FILE_BYTES_MAX, parse, parse_documents};
 pub use identity::has_other_identities;
+pub use key_path::{KeyPath, Step};
 pub use layer::{Entry, Layer, Node, Value};
 pub use pem::PemSource;
 pub use reference::{json_schema, rule_object_schema, rule_of_object};
@@ -80,7 +82,10 @@ pub use routes::{
 };
 pub use routes::{CredentialType, QuotaOmission, QuotaRule, literal_prefix, plain_beginning};
 #[doc(hidden)]
-pub use rules::{Extensions, RuleExtension, Selector, TokenCosts, headers_of_clients, headers_of_rule};
+pub use rules::{
+    Barred, Candidate, Extensions, Facts, Lacking, RuleDefinition, RuleMatch, Selected, Selector,
+    headers_of_clients, headers_of_rule, select,
+};
 pub use scalars::shown;
 #[doc(hidden)]
 pub use secrets::SecretSources;
@@ -125,8 +130,6 @@ pub struct Config {
     pub bounded: BoundedConfig,
     /// The rules and the bounds of counting.
     pub limits: LimitsConfig,
-    /// The rules with `hits.usage`.
-    pub token_costs: TokenCosts,
     /// The names of groups, if they are declared.
     pub consumer_groups: Vec<String>,
     /// Whom requests can prove to be from.
@@ -159,7 +162,7 @@ pub struct Config {
     pub tenancy: TenancyConfig,
     /// The routes and upstreams from Kubernetes that are counted as one.
     pub counter_names: CounterNames,
-    /// The settings of rules and routes that their released types have no field for.
+    /// The settings of routes and consumers that their released types have no field for.
     pub extensions: Extensions,
     /// The files that secrets were read from.
     pub secret_files: Vec<PathBuf>,

@@ -2,6 +2,7 @@
 //!
 //! A section notes what is wrong in the [`Report`] and goes on, so that one pass finds every error.
 
+use super::KeyPath;
 use super::error::{At, Origin, Report, did_you_mean};
 use super::layer::{Entry, Node, Value};
 use super::scalars::{Wrong, shown};
@@ -40,13 +41,14 @@ pub(super) struct Section<'a> {
 
 impl<'a> Section<'a> {
     /// Opens `node` as a section. Anything else than a map is reported and read as an empty one.
-    pub(super) fn open(node: &'a Node, key: String, report: &'a Report) -> Self {
+    pub(super) fn open(node: &'a Node, key: KeyPath, report: &'a Report) -> Self {
         let at = node.at(key);
         let entries = match &node.value {
             Value::Map(entries) => entries.as_slice(),
             Value::Null => &[],
             Value::Scalar(_) | Value::List(_) => {
-                report.push(node.no_section(at.key.clone()));
+                let error = node.no_section();
+                report.wrong(&at, error.problem, error.remedy);
                 &[]
             }
         };
@@ -186,7 +188,7 @@ impl<'a> Section<'a> {
         let node = self.node(key)?;
         let path = self.path(key);
         let report = self.report;
-        let element = |(path, node): (String, &'a Node)| match node.value {
+        let element = |(path, node): (KeyPath, &'a Node)| match node.value {
             Value::Map(_) => Some(Element::Section(Section::open(node, path, report))),
             _ => read_scalar(node, path, report, &read).map(Element::Value),
         };
@@ -300,38 +302,42 @@ impl<'a> Section<'a> {
         self.peek(key)
     }
 
-    fn path(&self, key: &str) -> String {
-        self.at.key_of_child(&shown(key))
+    fn path(&self, key: &str) -> KeyPath {
+        self.at.key.child(&shown(key))
     }
 
-    fn elements(&self, node: &'a Node, path: &str) -> impl Iterator<Item = (String, &'a Node)> + use<'a> {
+    fn elements(
+        &self,
+        node: &'a Node,
+        path: &KeyPath,
+    ) -> impl Iterator<Item = (KeyPath, &'a Node)> + use<'a> {
         self.elements_up_to(node, path, LIST_MAX)
     }
 
     fn elements_up_to(
         &self,
         node: &'a Node,
-        path: &str,
+        path: &KeyPath,
         most: usize,
-    ) -> impl Iterator<Item = (String, &'a Node)> + use<'a> {
+    ) -> impl Iterator<Item = (KeyPath, &'a Node)> + use<'a> {
         let nodes: &'a [Node] = match &node.value {
             Value::List(nodes) => nodes,
             Value::Null => &[],
             Value::Scalar(_) | Value::Map(_) => {
-                let at = node.at(path.to_owned());
+                let at = node.at(path.clone());
                 let problem = format!("expected a list, found {}", node.kind());
                 self.report.wrong(&at, problem, "start each item with `- `");
                 &[]
             }
         };
         if nodes.len() > most {
-            let at = node.at(path.to_owned());
+            let at = node.at(path.clone());
             let problem = format!("too many items ({})", nodes.len());
             self.report.wrong(&at, problem, format!("the maximum is {most}"));
         }
-        let path = path.to_owned();
+        let path = path.clone();
         let numbered = nodes.iter().take(most).enumerate();
-        numbered.map(move |(index, node)| (format!("{path}[{index}]"), node))
+        numbered.map(move |(index, node)| (path.element(index), node))
     }
 
     fn report_duplicates(&self) {
@@ -354,7 +360,7 @@ impl<'a> Section<'a> {
 
 fn read_scalar<T>(
     node: &Node,
-    path: String,
+    path: KeyPath,
     report: &Report,
     read: &impl Fn(&str) -> Result<T, Wrong>,
 ) -> Option<Found<T>> {

@@ -13,7 +13,7 @@ use super::{
     BoundedConfig, DnsConfig, Surroundings, UpstreamConfig, consumers, maxima, routes, rules, upstreams,
 };
 use crate::consumers::Consumer;
-use weir_rules::{Rule, SyncMode, Who};
+use weir_rules::{SyncMode, Who};
 
 /// Most unknown names for which the nearest known one is looked for, as it is held against all: more is not shown at once.
 const NEAREST_MAX: usize = 100;
@@ -24,8 +24,7 @@ pub(super) struct Traffic {
     pub(super) consumers: Vec<Consumer>,
     pub(super) exempt: Vec<Who>,
     pub(super) deny: Vec<Who>,
-    pub(super) rules: Vec<Rule>,
-    pub(super) token_costs: rules::TokenCosts,
+    pub(super) rules: Vec<rules::RuleDefinition>,
     pub(super) dns: DnsConfig,
     pub(super) upstreams: Vec<UpstreamConfig>,
     pub(super) routing: RoutingConfig,
@@ -99,7 +98,6 @@ pub(super) fn read(
         exempt: values(everywhere.exempt),
         deny: values(everywhere.deny),
         rules: written.into_iter().map(|one| one.rule).collect(),
-        token_costs: names.token_costs,
         dns,
         upstreams,
         routing,
@@ -114,7 +112,6 @@ pub(super) struct Names {
     pub(super) extensions: rules::Extensions,
     pub(super) listeners: HashMap<String, At>,
     pub(super) rules: HashMap<String, At>,
-    pub(super) token_costs: rules::TokenCosts,
     upstreams: HashMap<String, At>,
     upstream_timeouts: HashMap<String, UpstreamTimeouts>,
     routes: HashMap<String, At>,

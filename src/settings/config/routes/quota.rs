@@ -10,7 +10,7 @@ use http::header::{COOKIE, HOST};
 use thiserror::Error;
 
 use super::{ExternalAuth, Forward, RouteConfig};
-use crate::config::{Config, headers_of_rule};
+use crate::config::{Config, RuleDefinition, headers_of_rule};
 use crate::consumers::{AuthConfig, Source};
 use weir_rules::{CountBy, Rule, RuleScope, counts_service, family_name};
 
@@ -108,7 +108,7 @@ impl Config {
                 RuleScope::Upstream(name) => by_upstream.get(group(name)).cloned().unwrap_or_default(),
             };
             if !scope.is_empty() {
-                rules.push((rule, quota_rule(rule, family, scope, quota)));
+                rules.push((&rule.rule, quota_rule(rule, family, scope, quota)));
             }
         }
         rules
@@ -154,7 +154,7 @@ fn counts_caller(rule: &Rule) -> bool {
 
 fn quota_rule(
     rule: &Rule,
-    family: &[Rule],
+    family: &[RuleDefinition],
     mut scope: Vec<&Destination<'_>>,
     quota: &RouteConfig,
 ) -> Result<QuotaRule, QuotaOmission> {
@@ -185,7 +185,7 @@ fn quota_rule(
     }
     // The routes that know the most about the caller select its tier.
     scope.sort_by_cached_key(|to| {
-        let read = family.iter().flat_map(headers_of_rule);
+        let read = family.iter().flat_map(|rule| headers_of_rule(rule));
         let unknown = read.filter(|(_, name)| !to.authenticated.contains(name));
         (unknown.count(), to.route.auth.is_none())
     });

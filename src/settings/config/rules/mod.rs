@@ -4,6 +4,7 @@
 //! with its default.
 
 mod count_by;
+mod definition;
 mod denied;
 mod extensions;
 mod headers;
@@ -13,6 +14,8 @@ mod options;
 mod overrides;
 mod reach;
 mod scope;
+mod select;
+mod selector;
 mod text;
 mod token_costs;
 mod whom;
@@ -26,19 +29,20 @@ use super::syntax::sync_mode;
 use super::traffic::{Names, unique_name};
 use weir_rules::{Rule, SyncMode};
 
-pub use extensions::{Extensions, RuleExtension, Selector};
+pub use definition::RuleDefinition;
+pub use extensions::Extensions;
 pub use headers::{headers_of_clients, headers_of_rule};
 pub(super) use overrides::SHARED_IN_BOUNDED;
 pub(super) use reach::check_reach;
-pub(super) use text::{all_to_json, digest_text, listed};
-pub use token_costs::TokenCosts;
+pub use select::{Barred, Candidate, Facts, Lacking, RuleMatch, Selected, select};
+pub use selector::Selector;
+pub(super) use text::{all_to_json, digest_texts, listed};
 pub(super) use whom::{Everywhere, everywhere};
 pub(super) use windows::check_windows;
 
 /// A rule, and where it was written.
 pub(super) struct Written {
-    pub(super) rule: Rule,
-    extension: RuleExtension,
+    pub(super) rule: RuleDefinition,
     places: Places,
 }
 
@@ -97,16 +101,12 @@ pub(super) fn read(
     let Some((name, windows)) = name.zip(windows) else {
         return Vec::new();
     };
-    let extension = RuleExtension {
-        hits_by_route: hits.route_costs(&scope, names, report),
-        reports,
-        ..whom.selectors
-    };
+    let hits_by_route = hits.route_costs(&scope, names, report);
     let rule = Rule {
         scope,
-        only: whom.only,
-        exempt: whom.exempt,
-        deny: whom.deny,
+        only: whom::released(&whom.only),
+        exempt: whom::released(&whom.exempt),
+        deny: whom::released(&whom.deny),
         one_of: whom.one_of,
         count_by: by.count_by,
         missing: by.missing,
@@ -119,10 +119,16 @@ pub(super) fn read(
 
         ..Rule::new(name, windows.into_iter().map(|found| found.value))
     };
-    let mut all: Vec<_> = overrides
-        .into_iter()
-        .map(|one| one.of(&rule, &extension, report))
-        .collect();
+    let rule = RuleDefinition {
+        only: whom.only,
+        exempt: whom.exempt,
+        deny: whom.deny,
+        hits_by_route,
+        usage: hits.usage,
+        reports,
+        ..rule.into()
+    };
+    let mut all: Vec<_> = overrides.into_iter().map(|one| one.of(&rule, report)).collect();
     if reports
         && all
             .iter()
@@ -143,17 +149,6 @@ pub(super) fn read(
             "set `mode: gossip` on the rule",
         );
     }
-    all.push(Written {
-        rule,
-        extension,
-        places,
-    });
-    for one in &all {
-        names.extensions.insert(&one.rule, one.extension.clone());
-    }
-    if let Some(usage) = hits.usage {
-        let named = all.iter().map(|one| (one.rule.name.clone(), usage.clone()));
-        names.token_costs.0.extend(named);
-    }
+    all.push(Written { rule, places });
     all
 }

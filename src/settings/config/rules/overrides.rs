@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 
 use super::hits::WrittenHits;
-use super::{Places, RuleExtension, Selector, Written, kinds, whom, windows};
+use super::{Places, RuleDefinition, Selector, Written, kinds, whom, windows};
 use crate::config::BoundedConfig;
 use crate::config::error::Report;
 use crate::config::read::{Found, Section};
 use crate::config::scalars::{Wrong, shown, wrong};
 use crate::config::traffic::{Names, unique_name};
-use weir_rules::{Rule, SyncMode, Who, WindowLimit};
+use weir_rules::{Rule, SyncMode, WindowLimit};
 
 /// Why bounded mode cannot honor `counters: shared`.
 pub(in crate::config) const SHARED_IN_BOUNDED: &str =
@@ -18,8 +18,7 @@ pub(in crate::config) const SHARED_IN_BOUNDED: &str =
 /// What takes the place of a rule for some.
 pub(super) struct Override {
     name: String,
-    only: Vec<Who>,
-    selectors: Vec<Selector>,
+    only: Vec<Selector>,
     shares_counters: bool,
     windows: Vec<Found<WindowLimit>>,
     places: Places,
@@ -27,7 +26,7 @@ pub(super) struct Override {
 
 impl Override {
     /// The rule that takes the place of `rule`. It says the same but for its name, its windows and whom it applies to.
-    pub(super) fn of(self, rule: &Rule, extension: &RuleExtension, report: &Report) -> Written {
+    pub(super) fn of(self, rule: &RuleDefinition, report: &Report) -> Written {
         let is_common = |found: &Found<WindowLimit>| {
             found.value.is_window() && rule.counted_windows().any(|it| it.period == found.value.period)
         };
@@ -39,25 +38,24 @@ impl Override {
                 "use the rule's periods, or remove this key",
             );
         }
-        let extension = RuleExtension {
-            only: self.selectors,
-            within: extension.only.clone(),
-            shares_counters: self.shares_counters,
-            ..extension.clone()
-        };
         let mut limits = self.windows.into_iter().map(|found| found.value).collect();
         kinds::inherit(&mut limits, &rule.windows);
-        let rule = Rule {
+        let released = Rule {
             name: format!("{}/{}", rule.name, self.name),
-            only: self.only,
-            within: rule.only.clone(),
+            only: whom::released(&self.only),
+            within: whom::released(&rule.only),
             overrides: Some(rule.name.clone()),
             windows: limits.into(),
-            ..rule.clone()
+            ..rule.rule.clone()
         };
         Written {
-            rule,
-            extension,
+            rule: RuleDefinition {
+                rule: released,
+                only: self.only,
+                within: rule.only.clone(),
+                shares_counters: self.shares_counters,
+                ..rule.clone()
+            },
             places: self.places,
         }
     }
@@ -91,8 +89,7 @@ pub(super) fn read(
         section.finish();
         Some(Override {
             name: name?,
-            only: only.into_iter().map(|found| found.value).collect(),
-            selectors,
+            only: whom::joined(only, selectors),
             shares_counters,
             windows: windows?,
             places,

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::{Everywhere, Selector, Written};
+use super::{Everywhere, RuleDefinition, Selector, Written};
 use crate::config::RouteConfig;
 use crate::config::error::{At, Report, did_you_mean};
 use crate::config::read::Found;
@@ -27,7 +27,7 @@ pub(in crate::config) fn check_reach(
     for found in everywhere.exempt.iter().chain(&everywhere.deny) {
         reach.check_provable(
             &found.at,
-            std::slice::from_ref(&found.value),
+            [&found.value].into_iter(),
             &RuleScope::Everything,
             report,
         );
@@ -41,14 +41,12 @@ pub(in crate::config) fn check_reach(
 impl Reach<'_> {
     fn check_rule(self, written: &Written, report: &Report) {
         let rule = &written.rule;
-        for (key, named) in [
-            ("for", &rule.only),
-            ("exempt", &rule.exempt),
-            ("deny", &rule.deny),
-        ] {
-            // An override has its own `for`, and the other two from its rule.
-            if rule.overrides.is_none() || key == "for" {
-                self.check_provable(&written.places.at_of(key), named, &rule.scope, report);
+        for (key, list) in rule.written_lists() {
+            let at = written.places.at_of(key);
+            self.check_provable(&at, list.iter().filter_map(Selector::who), &rule.scope, report);
+            if list.iter().any(|it| matches!(it, Selector::Claim { .. })) && !self.has_tokens(&rule.scope) {
+                let problem = "requires a JWT, but no matching route accepts one";
+                report.wrong(&at, problem, "add `jwt` to `auth.from`");
             }
         }
         let by_caller =
@@ -59,22 +57,11 @@ impl Reach<'_> {
         if needs_caller && rule.overrides.is_none() && !self.has_callers(&rule.scope) {
             report.wrong(&written.places.at_of("by"), NOBODY, AUTH);
         }
-        let extension = &written.extension;
-        for (key, selectors) in [
-            ("for", &extension.only),
-            ("exempt", &extension.exempt),
-            ("deny", &extension.deny),
-        ] {
-            let has_claim = selectors.iter().any(|it| matches!(it, Selector::Claim { .. }));
-            if has_claim && (rule.overrides.is_none() || key == "for") && !self.has_tokens(&rule.scope) {
-                let problem = "requires a JWT, but no matching route accepts one";
-                report.wrong(&written.places.at_of(key), problem, "add `jwt` to `auth.from`");
-            }
-        }
         // A claim or a certificate can belong to any client.
-        if !extension.only.is_empty() || !extension.within.is_empty() {
+        if rule.only.iter().chain(&rule.within).any(Selector::is_newer) {
             return;
         }
+        let rule = &rule.rule;
         let is_outside = |who: &Who| rule.within.iter().all(|within| within.excludes(who));
         if let Some(whole) = &rule.overrides
             && !rule.within.is_empty()
@@ -98,9 +85,15 @@ impl Reach<'_> {
     }
 
     /// Consumers are known where a route has clients prove who they are.
-    fn check_provable(self, at: &At, named: &[Who], scope: &RuleScope, report: &Report) {
+    fn check_provable<'w>(
+        self,
+        at: &At,
+        mut named: impl Iterator<Item = &'w Who>,
+        scope: &RuleScope,
+        report: &Report,
+    ) {
         let by_caller = |who: &Who| matches!(who, Who::Consumer(_) | Who::Group(_));
-        if named.iter().any(by_caller) && !self.has_callers(scope) {
+        if named.any(by_caller) && !self.has_callers(scope) {
             report.wrong(at, NOBODY, AUTH);
         }
     }
@@ -141,7 +134,10 @@ fn check_precedence(written: &[Written], report: &Report) {
     for one in written {
         let rule = &one.rule;
         let rivals = sets.entry(rule.set()).or_default();
-        let first = rivals.iter().find(|earlier| takes_all_of(earlier, one)).copied();
+        let first = rivals
+            .iter()
+            .find(|earlier| takes_all_of(&earlier.rule, rule))
+            .copied();
         rivals.push(one);
         if let Some(first) = first {
             let problem = format!(
@@ -172,9 +168,17 @@ fn check_precedence(written: &[Written], report: &Report) {
     }
 }
 
-fn takes_all_of(earlier: &Written, later: &Written) -> bool {
-    let audiences = [audience(earlier), audience(later)];
-    let (earlier, later) = (&earlier.rule, &later.rule);
+fn takes_all_of(earlier: &RuleDefinition, later: &RuleDefinition) -> bool {
+    let takes_all = |list: &Vec<Selector>| {
+        let is_listed = |selector| list.iter().any(|other| other.covers(selector));
+        let mut later = [&later.only, &later.within].into_iter();
+        list.is_empty() || later.any(|some| !some.is_empty() && some.iter().all(is_listed))
+    };
+    sees_all_of(earlier, later) && [&earlier.only, &earlier.within].into_iter().all(takes_all)
+}
+
+/// Returns whether only its selectors can keep `earlier` from a request of `later`.
+pub(super) fn sees_all_of(earlier: &RuleDefinition, later: &RuleDefinition) -> bool {
     let in_scope = match (&earlier.scope, &later.scope) {
         (RuleScope::Everything, _) => true,
         (RuleScope::Routes(all), RuleScope::Routes(some)) => {
@@ -183,26 +187,7 @@ fn takes_all_of(earlier: &Written, later: &Written) -> bool {
         }
         (earlier, later) => earlier == later,
     };
-    let takes_all = |(named, selectors): Audience<'_>| {
-        let is_named = |who: &Who| named.iter().any(|other| other.covers(who));
-        let is_covered = |(some, more): Audience<'_>| {
-            some.len() + more.len() > 0
-                && some.iter().all(is_named)
-                && more.iter().all(|it| selectors.contains(it))
-        };
-        named.len() + selectors.len() == 0 || audiences[1].into_iter().any(is_covered)
-    };
-    let for_all = audiences[0].into_iter().all(takes_all);
     let may_pass = (earlier.missing == Missing::Skip && earlier.count_by.may_be_missing())
         || earlier.count_by.parts().contains(&CountBy::Upstream);
-    in_scope && for_all && !may_pass
-}
-
-/// The two parts of a `for` list.
-type Audience<'w> = (&'w [Who], &'w [Selector]);
-
-/// Returns the `for` of a rule or tier, and that of the tier's rule.
-fn audience(written: &Written) -> [Audience<'_>; 2] {
-    let (rule, extension) = (&written.rule, &written.extension);
-    [(&rule.only, &extension.only), (&rule.within, &extension.within)]
+    in_scope && !may_pass
 }

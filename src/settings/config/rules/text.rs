@@ -2,30 +2,85 @@
 
 use serde_json::{Value, json};
 
-use super::{kinds, options};
+use super::{RuleDefinition, Selector, kinds, options, token_costs};
 use weir_rules::{CountBy, Missing, Rule, RuleScope, Who};
 
 /// The rules of a file, as it would say them.
-pub(in crate::config) fn all_to_json(rules: &[Rule]) -> Value {
+pub(in crate::config) fn all_to_json(rules: &[RuleDefinition]) -> Value {
+    // Tiers precede their rule.
+    let families = rules.split_inclusive(|rule| rule.overrides.is_none());
+    let families = families.filter_map(<[_]>::split_last);
     // Those of the rate limit service stand with their descriptors.
-    let own = |rule: &&Rule| rule.count_by != CountBy::Descriptor && rule.overrides.is_none();
-    let with_overrides = |rule: &Rule| {
+    let own = families.filter(|(rule, _)| rule.count_by != CountBy::Descriptor);
+    let with_tiers = |(rule, tiers): (&RuleDefinition, &[RuleDefinition])| {
         let mut json = to_json(rule, ToString::to_string);
-        let overrides = rules
-            .iter()
-            .filter(|one| one.overrides.as_ref() == Some(&rule.name));
-        let overrides: Vec<Value> = overrides.map(override_to_json).collect();
-        if !overrides.is_empty() {
-            json["overrides"] = overrides.into();
+        if !tiers.is_empty() {
+            json["overrides"] = tiers.iter().map(override_to_json).collect();
         }
+        if let Some(usage) = &rule.usage {
+            (json["hits"]["usage"], json["hits"]["prices"]) = token_costs::to_json(usage);
+        }
+        add_newer_settings(rule, &mut json);
         json
     };
-    rules.iter().filter(own).map(with_overrides).collect()
+    own.map(with_tiers).collect()
+}
+
+/// Adds the settings that the released [`Rule`] lacks, except `usage`. A default must add nothing, or the digest would differ from
+/// that of earlier versions.
+fn add_newer_settings(rule: &RuleDefinition, json: &mut Value) {
+    for (key, list) in [
+        ("for", &rule.only),
+        ("exempt", &rule.exempt),
+        ("deny", &rule.deny),
+    ] {
+        let newer = list.iter().filter(|it| it.is_newer());
+        let newer: Vec<Value> = newer.map(|it| it.to_string().into()).collect();
+        if !newer.is_empty() {
+            json[key] = [json[key].as_array().cloned().unwrap_or_default(), newer]
+                .concat()
+                .into();
+        }
+    }
+    if rule.shares_counters {
+        json["counters"] = "shared".into();
+    }
+    if rule.reports {
+        json["report"] = true.into();
+    }
+    if !rule.hits_by_route.is_empty() {
+        if json["hits"].is_number() {
+            json["hits"] = json!({"all": json["hits"]});
+        }
+        let costs = rule.hits_by_route.iter();
+        json["hits"]["by_route"] = costs.map(|(route, hits)| (route.clone(), hits.get())).collect();
+    }
+}
+
+/// Returns the texts of `rules` for the configuration digest, in the form and order that all versions use.
+pub(in crate::config) fn digest_texts(rules: &[RuleDefinition], who: impl Fn(&Who) -> String) -> Vec<String> {
+    let mut texts: Vec<_> = rules.iter().map(|rule| digest_text(rule, &who)).collect();
+    texts.sort_unstable();
+    let mut by_name: Vec<_> = rules.iter().collect();
+    by_name.sort_unstable_by_key(|rule| &rule.name);
+    for rule in &by_name {
+        let usage = rule.usage.as_deref().map(token_costs::to_json);
+        texts.extend(usage.map(|usage| json!([rule.name, usage]).to_string()));
+    }
+    for rule in by_name {
+        let blank = json!({"extends": rule.name, "hits": 1});
+        let mut json = blank.clone();
+        add_newer_settings(rule, &mut json);
+        if json != blank || rule.within.iter().any(Selector::is_newer) {
+            texts.push(json.to_string());
+        }
+    }
+    texts
 }
 
 /// A text that two rules share exactly when they say the same, as far as `who` tells those apart whom they name; the order of
 /// windows says nothing.
-pub(in crate::config) fn digest_text(rule: &Rule, who: impl Fn(&Who) -> String) -> String {
+fn digest_text(rule: &Rule, who: impl Fn(&Who) -> String) -> String {
     let mut json = to_json(rule, who);
     json["overrides"] = json!(rule.overrides);
     if let Some(Value::Array(windows)) = json.get_mut("windows") {
@@ -77,9 +132,10 @@ fn to_json(rule: &Rule, who: impl Fn(&Who) -> String) -> Value {
     json
 }
 
-fn override_to_json(rule: &Rule) -> Value {
+fn override_to_json(rule: &RuleDefinition) -> Value {
     let name = rule.name.rsplit('/').next().unwrap_or_default();
-    let mut json = json!({ "name": name, "for": listed(&rule.only) });
+    let only: Vec<_> = rule.only.iter().map(ToString::to_string).collect();
+    let mut json = json!({ "name": name, "for": only, "counters": rule.shares_counters.then_some("shared") });
     kinds::add_json(&rule.windows, &mut json);
     json
 }

@@ -14,35 +14,6 @@ use weir_rules::{Price, TokenCost};
 /// More than the largest providers offer.
 const MODELS_MAX: usize = 10_000;
 
-/// The `hits.usage` of each rule and tier, by name. The released `Rule` cannot gain a field for it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TokenCosts(pub(in crate::config) BTreeMap<String, Arc<TokenCost>>);
-
-impl TokenCosts {
-    /// Returns the `hits.usage` of `rule`.
-    #[must_use]
-    pub fn of(&self, rule: &str) -> Option<&Arc<TokenCost>> {
-        self.0.get(rule)
-    }
-
-    /// Adds the settings to the JSON of a list of `rules`.
-    pub(in crate::config) fn added_to(&self, mut rules: Value) -> Value {
-        for rule in rules.as_array_mut().into_iter().flatten() {
-            if let Some(cost) = rule["name"].as_str().and_then(|name| self.of(name)) {
-                (rule["hits"]["usage"], rule["hits"]["prices"]) = to_json(cost);
-            }
-        }
-        rules
-    }
-
-    /// Returns one text for each rule, for the digest that nodes compare.
-    pub(in crate::config) fn digest_texts(&self) -> impl Iterator<Item = String> {
-        self.0
-            .iter()
-            .map(|(rule, cost)| json!([rule, to_json(cost)]).to_string())
-    }
-}
-
 /// Reads both keys of the section `hits`.
 pub(super) fn read(hits: &mut Section<'_>, report: &Report) -> Option<Arc<TokenCost>> {
     let is_priced = hits.value("usage", is_priced);
@@ -148,7 +119,7 @@ fn in_currency(millionths: u64) -> f64 {
 }
 
 /// Returns the values of `usage` and `prices`.
-fn to_json(cost: &TokenCost) -> (Value, Value) {
+pub(super) fn to_json(cost: &TokenCost) -> (Value, Value) {
     let TokenCost::Priced(prices) = cost else {
         return ("tokens".into(), Value::Null);
     };
@@ -190,10 +161,7 @@ mod tests {
             output: 1_000_000,
         };
         for rule in &config.limits.rules {
-            assert_eq!(
-                config.token_costs.of(&rule.name).unwrap().hits(million, ""),
-                1_000_000_150_000
-            );
+            assert_eq!(rule.usage.as_ref().unwrap().hits(million, ""), 1_000_000_150_000);
             assert!(rule.options.hits.is_known_later() && !rule.options.hits.selects_statuses());
         }
         assert_eq!(

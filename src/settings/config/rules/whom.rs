@@ -1,6 +1,6 @@
 //! Whom a rule concerns: `for`, `exempt`, `deny`, `one_of`; and whom all rules spare or refuse.
 
-use super::{RuleExtension, Selector};
+use super::Selector;
 use crate::config::error::Report;
 use crate::config::read::{Found, Section};
 use crate::config::routes::values::exact_path;
@@ -13,14 +13,11 @@ use weir_rules::{RuleError, Who};
 const WHO_BYTES_MAX: usize = 1024;
 
 /// What the keys say.
-#[derive(Default)]
 pub(super) struct Whom {
-    pub(super) only: Vec<Who>,
-    pub(super) exempt: Vec<Who>,
-    pub(super) deny: Vec<Who>,
+    pub(super) only: Vec<Selector>,
+    pub(super) exempt: Vec<Selector>,
+    pub(super) deny: Vec<Selector>,
     pub(super) one_of: Option<String>,
-    /// The claims and certificates in the three lists.
-    pub(super) selectors: RuleExtension,
 }
 
 /// Whom all rules spare or refuse.
@@ -32,23 +29,19 @@ pub(in crate::config) struct Everywhere {
 
 /// Reads the keys of a rule.
 pub(super) fn read(section: &mut Section<'_>, names: &mut Names, report: &Report) -> Whom {
-    let mut selectors = RuleExtension::default();
-    let (only, exempt, deny);
-    (only, selectors.only) = list(section, "for", report);
-    (exempt, selectors.exempt) = list(section, "exempt", report);
-    (deny, selectors.deny) = list(section, "deny", report);
+    let [(only, more_only), (exempt, more_exempt), (deny, more_deny)] =
+        ["for", "exempt", "deny"].map(|key| list(section, key, report));
     check_contradiction(&exempt, &deny, report);
-    if selectors.only.is_empty() {
+    if more_only.is_empty() {
         check_somebody_is_left(&only, [("exempt", &exempt), ("deny", &deny)], report);
     }
     let one_of = section.value("one_of", plain_name);
     names.want_all(only.iter().chain(&exempt).chain(&deny));
     Whom {
-        only: values(only),
-        exempt: values(exempt),
-        deny: values(deny),
+        only: joined(only, more_only),
+        exempt: joined(exempt, more_exempt),
+        deny: joined(deny, more_deny),
         one_of: one_of.map(|found| found.value),
-        selectors,
     }
 }
 
@@ -82,8 +75,8 @@ pub(super) fn list(
     let (mut named, mut selectors) = (Vec::new(), Vec::new());
     for Found { value, at } in section.values(key, entry).map_or(Vec::new(), |list| list.value) {
         match value {
-            Entry::Who(value) => named.push(Found { value, at }),
-            Entry::Selector(selector) => selectors.push(selector),
+            Selector::Who(value) => named.push(Found { value, at }),
+            selector => selectors.push(selector),
         }
     }
     for (at, found) in named.iter().enumerate() {
@@ -126,18 +119,19 @@ fn check_somebody_is_left(only: &[Found<Who>], lists: [(&str, &[Found<Who>]); 2]
 /// All addresses.
 const EVERYBODY: [&str; 2] = ["0.0.0.0/0", "::/0"];
 
-fn values(found: Vec<Found<Who>>) -> Vec<Who> {
-    found.into_iter().map(|found| found.value).collect()
+/// Returns both parts of a list as one.
+pub(super) fn joined(named: Vec<Found<Who>>, newer: Vec<Selector>) -> Vec<Selector> {
+    let named = named.into_iter().map(|found| Selector::Who(found.value));
+    named.chain(newer).collect()
 }
 
-/// An element of `for`, `exempt` or `deny`.
-enum Entry {
-    Who(Who),
-    Selector(Selector),
+/// Returns the entries of `list` that a released rule can have.
+pub(super) fn released(list: &[Selector]) -> Vec<Who> {
+    list.iter().filter_map(Selector::who).cloned().collect()
 }
 
 /// The value of a header may be a secret: no message repeats it.
-fn entry(text: &str) -> Result<Entry, Wrong> {
+fn entry(text: &str) -> Result<Selector, Wrong> {
     if text.len() > WHO_BYTES_MAX || text.chars().any(char::is_control) {
         let beginning: String = text.chars().take(8).collect();
         return wrong(
@@ -148,17 +142,12 @@ fn entry(text: &str) -> Result<Entry, Wrong> {
             "",
         );
     }
-    if let Some(selector) = Selector::parse(text) {
-        return selector
-            .map(Entry::Selector)
-            .or_else(|RuleError(problem)| wrong(problem, ""));
-    }
     match text.parse() {
         // In the form that requests have. Whether encoded slashes can be told from others is for the routes to say.
-        Ok(Who::Path(path)) => exact_path(EscapedSlashes::Pass)(&path)
+        Ok(Selector::Who(Who::Path(path))) => exact_path(EscapedSlashes::Pass)(&path)
             .map(Who::Path)
-            .map(Entry::Who),
-        Ok(who) => Ok(Entry::Who(who)),
+            .map(Selector::Who),
+        Ok(selector) => Ok(selector),
         Err(RuleError(problem)) => wrong(problem, ""),
     }
 }

@@ -9,9 +9,9 @@ use super::values::Values::{Boolean, Bytes, Integer, Keys, List, Text, Words};
 use crate::config::TableSizeOrigin;
 use crate::config::error::Report;
 use crate::config::read::Section;
-use crate::config::rules::{self, Everywhere};
+use crate::config::rules::{self, Everywhere, RuleDefinition};
 use crate::config::syntax::{overflow, rule_text};
-use weir_rules::{HeaderSettings, HeaderStyle, IpPrefixes, Overflow, Rule, Who};
+use weir_rules::{HeaderSettings, HeaderStyle, IpPrefixes, Overflow, Who};
 
 /// The rules and the bounds of counting.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,7 +33,7 @@ pub struct LimitsConfig {
     /// Where counts of long windows are kept on disk, if they are.
     pub snapshot: Option<SnapshotConfig>,
     /// The rules, those of the rate limit service at the end.
-    pub rules: Vec<Rule>,
+    pub rules: Vec<RuleDefinition>,
 }
 
 pub(in crate::config) static MAX_KEYS: Setting<u32> = key("max_keys", Integer(1024, 100_000_000))

@@ -191,7 +191,7 @@ pub(in crate::config) fn read(
     let Some(elements) = root.values_or_sections(LISTEN.key.name, |text| LISTEN.parse(text)) else {
         let at = At {
             origin: Origin::Nowhere,
-            key: "listen".to_owned(),
+            key: "listen".into(),
         };
         let value = LISTEN.default().into();
         return vec![Found { value, at }];

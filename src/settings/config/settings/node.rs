@@ -39,7 +39,7 @@ pub(in crate::config) fn read(
         root.require("node_id", "set a node ID with --node-id");
         return None;
     };
-    let key = "node_id".to_owned();
+    let key = "node_id".into();
     NODE_ID
         .parse(text)
         .map_err(|Wrong { problem, .. }| {

@@ -41,6 +41,24 @@ fn the_json_and_the_digest_have_every_setting() {
 }
 
 #[test]
+fn the_digest_is_that_of_release_0_4_0() {
+    let file = "\
+node_id: n1
+all_routes: {auth: {from: jwt}}
+consumers: [{name: app, tokens: [{issuer: id, audience: api, secret: xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx}]}]
+routes: [{name: a, respond: {body: ok}}]
+rules:
+- {name: z, windows: 20/day, for: ['claim:org=a', private], exempt: 'client_cert:ci', overrides: [{name: t, for: 10.0.0.1, windows: 30/day}]}
+- {name: y, windows: 20/day, for: 'claim:org=b', overrides: [{name: t, for: 'header:a=b', rate: 3/second}]}
+- {name: plan, windows: 20/day, report: true, hits: {all: 2, by_route: {a: 10}, usage: cost, prices: {m: {input: 1, output: 2.5}}},
+   overrides: [{name: pro, for: ['claim:plan=pro', 'consumer:app'], windows: 30/day, counters: shared}]}
+- {name: plain, rate: 5/second, deny: ['claim:blocked=true', 192.0.2.0/24]}
+";
+    let config = Config::from_yaml("w.yaml", file).unwrap();
+    assert_eq!(config.digest(), "44672aecead29682c1f3fb13");
+}
+
+#[test]
 fn a_header_that_authentication_reads_is_a_credential() {
     let config = Config::from_yaml("w.yaml", &document("by: 'header:x-id'", "")).unwrap();
     assert!(config.rule_traits()["plan"].counts_credentials);

@@ -43,7 +43,7 @@ fn an_override_is_a_rule_that_says_the_same_for_some() {
         .collect();
     assert_eq!(rules, ["plan/carol", "plan/paid", "plan", "per-key", "guests"]);
     let paid = &config.limits.rules[1];
-    assert_eq!(paid.only, [Who::Group("paid".to_owned())]);
+    assert_eq!(paid.rule.only, [Who::Group("paid".to_owned())]);
     assert_eq!(paid.overrides.as_deref(), Some("plan"));
     assert_eq!(
         (&paid.count_by, paid.missing),

@@ -20,7 +20,7 @@ fn overrides_replace_the_limits_and_inherit_the_queue_and_the_ban() {
          queue: {wait: 1s}\n    ban: {after: 20/minute, for: 31d}\n    overrides:\n      \
          - {name: b, for: private, rate: 7/minute, queue: {wait: 90s, requests_max: 3}}",
     );
-    let all: Vec<_> = config.limits.rules.iter().map(limits).collect();
+    let all: Vec<_> = config.limits.rules.iter().map(|rule| limits(rule)).collect();
     assert_eq!(
         all,
         [
@@ -107,7 +107,7 @@ fn a_live_change_can_set_any_kind_and_keeps_the_ban() {
     let windows = config.check_windows_of(rule, &texts, SyncMode::Gossip).unwrap();
     let changed = Rule {
         windows,
-        ..rule.clone()
+        ..rule.rule.clone()
     };
     assert_eq!(limits(&changed), "3 concurrent, ban 2h after 9/day");
     let refusal = config

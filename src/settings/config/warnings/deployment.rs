@@ -48,8 +48,8 @@ fn check_clients(config: &Config, warnings: &mut Warnings<'_>) {
     let mut listeners = config.listen.iter().flat_map(|listener| &listener.tls);
     let has_certificates = listeners.any(|tls| tls.client_auth.is_some());
     for (index, rule) in positioned(config) {
-        let (extension, is_tier) = (config.extensions.of(rule), rule.overrides.is_some());
-        if extension.reports && !is_tier && has_peers && is_unencrypted {
+        let is_tier = rule.overrides.is_some();
+        if rule.reports && !is_tier && has_peers && is_unencrypted {
             warnings.add(
                 &format!("rules[{index}].report"),
                 "client names are not replicated, because gossip is not encrypted",
@@ -58,10 +58,7 @@ fn check_clients(config: &Config, warnings: &mut Warnings<'_>) {
         }
         let by_certificate = !is_tier && rule.count_by.key_parts().contains(&KeyPart::ClientCert);
         if !has_certificates
-            && (by_certificate
-                || extension
-                    .selectors()
-                    .any(|it| matches!(it, Selector::ClientCert(_))))
+            && (by_certificate || rule.selectors().any(|it| matches!(it, Selector::ClientCert(_))))
         {
             warnings.add(
                 &format!("rules[{index}]"),

@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use super::Warnings;
 use super::authentication::accepts_tokens;
 use super::paths::pattern_syntax;
-use crate::config::{Config, PathMatch, RouteConfig, shown};
+use crate::config::{Config, PathMatch, RouteConfig, RuleDefinition, shown};
 use weir_rules::{CountBy, FRAME_VERSION_LEASES, HeaderStyle, KeyPart, LimitKind, Rule, RuleScope, Who};
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
@@ -17,6 +17,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     check_sharing(config, warnings);
     check_quota(config, warnings);
     for (index, rule) in positioned(config) {
+        let rule = &rule.rule;
         let routes = || routes_of(config, rule);
         let own = if rule.overrides.is_some() {
             "overrides"
@@ -42,7 +43,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
 }
 
 /// Returns the rules and their overrides, each with its index in `rules`.
-pub(super) fn positioned(config: &Config) -> impl Iterator<Item = (usize, &Rule)> {
+pub(super) fn positioned(config: &Config) -> impl Iterator<Item = (usize, &RuleDefinition)> {
     let rules = config.limits.rules.iter();
     let rules = rules.filter(|rule| rule.count_by != CountBy::Descriptor);
     // Overrides precede their rule, and share its position in the file.

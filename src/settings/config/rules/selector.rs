@@ -1,0 +1,76 @@
+//! The entries of `for`, `exempt` and `deny`.
+
+use std::fmt;
+use std::str::FromStr;
+
+use weir_rules::{RuleError, Who};
+
+/// Selects requests by one fact.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Selector {
+    /// An address, consumer, group, header or path.
+    Who(Who),
+    /// The JWT has this value in the claim `name`, or in the list that the claim holds.
+    Claim {
+        /// Dots select nested claims.
+        name: String,
+        /// `*` accepts any value.
+        value: String,
+    },
+    /// The client certificate has this name.
+    ClientCert(String),
+}
+
+impl Selector {
+    /// Returns its released form, if it has one.
+    #[must_use]
+    pub fn who(&self) -> Option<&Who> {
+        match self {
+            Self::Who(who) => Some(who),
+            _ => None,
+        }
+    }
+
+    /// Returns whether it has no released form.
+    #[must_use]
+    pub fn is_newer(&self) -> bool {
+        self.who().is_none()
+    }
+
+    /// Returns whether it selects every request that `other` selects.
+    #[must_use]
+    pub fn covers(&self, other: &Self) -> bool {
+        let named = self.who().zip(other.who());
+        named.map_or_else(|| self == other, |(own, other)| own.covers(other))
+    }
+}
+
+impl FromStr for Selector {
+    type Err = RuleError;
+
+    fn from_str(text: &str) -> Result<Self, RuleError> {
+        let invalid = |form: &str| RuleError(format!("invalid selector: expected `{form}`"));
+        match text.split_once(':') {
+            Some(("claim", claim)) => match claim.split_once('=') {
+                Some((name, value)) if !name.is_empty() && !value.is_empty() => Ok(Self::Claim {
+                    name: name.to_owned(),
+                    value: value.to_owned(),
+                }),
+                _ => Err(invalid("claim:NAME=VALUE")),
+            },
+            Some(("client_cert", "")) => Err(invalid("client_cert:NAME")),
+            Some(("client_cert", name)) => Ok(Self::ClientCert(name.to_owned())),
+            _ => text.parse().map(Self::Who),
+        }
+    }
+}
+
+impl fmt::Display for Selector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Who(who) => write!(f, "{who}"),
+            Self::Claim { name, value } => write!(f, "claim:{name}={value}"),
+            Self::ClientCert(name) => write!(f, "client_cert:{name}"),
+        }
+    }
+}
