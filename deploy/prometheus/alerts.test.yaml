@@ -20,6 +20,34 @@ tests:
               description: "The previous configuration remains active, but a restarted node loads the new file and may fail to start. The log lists each error or key that requires a restart. Validate the file with `weir check`."
               runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirreloadrefused
 
+  - name: an unreadable snapshot fires at once, and a failed write only if it lasts
+    interval: 1m
+    input_series:
+      - series: weir_problems{job="weir", instance="a", code="snapshot-write-failed"}
+        values: 1x10
+      - series: weir_problems{job="weir", instance="recovers", code="snapshot-write-failed"}
+        values: 1 1 stale
+      - series: weir_problems{job="weir", instance="b", code="snapshot-unreadable"}
+        values: 1x10
+    alert_rule_test:
+      - {eval_time: 4m, alertname: WeirSnapshotFails, exp_alerts: []}
+      - eval_time: 6m
+        alertname: WeirSnapshotFails
+        exp_alerts:
+          - exp_labels: {severity: warning, job: weir, instance: a, code: snapshot-write-failed}
+            exp_annotations:
+              summary: a cannot write snapshots
+              description: "A stop of all nodes would lose quotas, usage and bans. Check the free space and the permissions of the snapshot directory."
+              runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirsnapshotfails
+      - eval_time: 1m
+        alertname: WeirSnapshotUnreadable
+        exp_alerts:
+          - exp_labels: {severity: warning, job: weir, instance: b, code: snapshot-unreadable}
+            exp_annotations:
+              summary: b could not load its snapshot
+              description: "Unless a peer had them, quotas, usage and bans are missing. The file is kept, and `weir status` names it and the cause."
+              runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirsnapshotunreadable
+
   - name: differing credentials fire only after a rollout would have finished
     interval: 1m
     input_series:

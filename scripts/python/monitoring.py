@@ -49,6 +49,8 @@ UNIT_TESTED = {
     "WeirLeaseTimeouts",
     "WeirMemoryPressure",
     "WeirPolicyNotEnforced",
+    "WeirSnapshotFails",
+    "WeirSnapshotUnreadable",
 }
 # The clusters that are scraped, by the names of their namespaces.
 TROUBLED, HEALTHY = "troubled", "healthy"

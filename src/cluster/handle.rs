@@ -15,6 +15,7 @@ use weir_core::limit::{Limiter, RowRef, SyncMode, UnixMillis, Windows};
 use weir_core::readings::RowCounts;
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::replication::LeaseHealth;
+use weir_io::problem::Problem;
 
 use super::ClusterError;
 use super::attributes;
@@ -24,6 +25,7 @@ use super::driver::{DriverCommand, KeptRows};
 use super::keyring::Keyring;
 use super::membership::MembershipCommand;
 use super::seal::Envelope;
+use super::snapshot::Store;
 use super::status::ClusterStatus;
 use super::wake::Flusher;
 use weir_core::membership::LimitChanges;
@@ -41,6 +43,7 @@ pub(super) type GossipEnd = Result<(), Arc<str>>;
 pub struct ClusterHandle {
     /// Only read, for snapshots. The released handle is unwind-safe.
     pub(super) limiter: AssertUnwindSafe<Arc<Limiter>>,
+    pub(super) store: Option<Arc<Store>>,
     pub(super) older: OlderReplicas,
     pub(super) inquiries: Mutex<Option<mpsc::Receiver<Inquiry>>>,
     pub(super) address: SocketAddr,
@@ -304,6 +307,13 @@ impl ClusterHandle {
         let (view, older) = (self.view.borrow(), self.older.load());
         let peers = view.peers.iter().map(|(replica, _)| replica);
         peers.filter(|replica| older.contains(replica)).cloned().collect()
+    }
+
+    /// Returns the failures to load and to write snapshots.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn snapshot_problems(&self, now: UnixMillis) -> Vec<Problem> {
+        self.store.iter().flat_map(|store| store.problems(now)).collect()
     }
 
     /// The counts of long windows in some slots of the table from `from` on, and where to go on: for a snapshot.

@@ -140,8 +140,7 @@ impl Cluster {
         let mut thread = GossipThread::new(config, me, advertise, envelope, follow);
         thread.follow_seeds(seeds);
         if let Some(place) = snapshot::Place::of(config) {
-            thread.restore(&place);
-            place.restore_clients(&limiter, weir_io::clock::wall_clock());
+            thread.restore(snapshot::Store::new(place), &limiter);
         }
         thread.start(socket, limiter, signals)
     }

@@ -1,5 +1,6 @@
 //! The gossip thread: builds what runs on it, and reports how it ended.
 
+use std::io::BufReader;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
@@ -9,7 +10,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use rand::{RngCore, SeedableRng};
 use tokio::sync::{mpsc, watch};
-use weir_io::log::{error, info, warn};
+use weir_io::log::{error, info};
 
 use weir_core::bounded::{self, RosterConfig};
 use weir_core::limit::Limiter;
@@ -31,7 +32,7 @@ use super::keyring::Keyring;
 use super::keys;
 use super::membership::{Membership, MembershipCommand, MembershipConfig, MembershipPorts};
 use super::seal::Envelope;
-use super::snapshot::{Found, Place};
+use super::snapshot::{Found, PREVIOUS, Reader, SnapshotError, Store};
 use super::status::{ClusterStatus, Readiness};
 use super::transport::{BoundSocket, Receiver, Sender, Transport};
 use super::{ClusterError, DynamicSeeds, Signals};
@@ -57,8 +58,9 @@ pub(super) struct GossipThread {
     envelope: Arc<ArcSwap<Envelope>>,
     follow: Option<(PathBuf, Keyring)>,
     mode: ModeVersion,
-    /// What a former life left behind, and the limits that were changed in it.
-    found: Option<Found>,
+    store: Option<Arc<Store>>,
+    /// The files of counts to restore, with their suffixes.
+    found: Vec<(&'static str, Found)>,
     limits: LimitChanges,
 }
 
@@ -116,7 +118,8 @@ impl GossipThread {
             envelope,
             follow,
             mode,
-            found: None,
+            store: None,
+            found: Vec::new(),
             limits: LimitChanges::default(),
         }
     }
@@ -126,19 +129,17 @@ impl GossipThread {
         self.places.dynamic_seeds = seeds;
     }
 
-    /// Starts with what the snapshot at `place` holds, if there is a good one.
-    pub(super) fn restore(&mut self, place: &Place) {
-        let path = place.path().display();
-        match place.open() {
-            Ok(None) => info!(%path, "no snapshot file found"),
-            Ok(Some(found)) => {
-                self.limits = LimitChanges::from_text(&found.head().limits).unwrap_or_default();
-                self.found = Some(found);
-            }
-            Err(error) => {
-                warn!(%path, %error, "failed to load the snapshot; restoring counters from peers only");
-            }
+    /// Starts with the content of the files in `store`. Blocks.
+    pub(super) fn restore(&mut self, store: Store, limiter: &Limiter) {
+        let load = |suffix| Some((suffix, store.load(suffix, |file| Reader::new(BufReader::new(file)))?));
+        let (snapshot, now) = (load(""), weir_io::clock::wall_clock());
+        match &snapshot {
+            Some((_, found)) => self.limits = LimitChanges::from_text(&found.head().limits).unwrap_or_default(),
+            None => info!("starting without a snapshot"),
         }
+        self.found.extend(snapshot.into_iter().chain(load(PREVIOUS)));
+        store.restore_clients(limiter, now);
+        self.store = Some(Arc::new(store));
     }
 
     /// Starts the thread on `socket`.
@@ -164,6 +165,7 @@ impl GossipThread {
         let (inquiry_sender, inquiries) = mpsc::channel(INQUIRIES_MAX);
         let handle = ClusterHandle {
             limiter: AssertUnwindSafe(Arc::clone(&limiter)),
+            store: self.store.clone(),
             older: Arc::default(),
             inquiries: Mutex::new(Some(inquiries)),
             address: self.membership.advertise,
@@ -269,8 +271,10 @@ impl GossipThread {
         replication.set_bounded(Arc::clone(escrow.shares()));
         replication.set_confirmation_patience(self.confirmation_wait);
         let searching = discovery.run(ports.view.clone(), membership.chitchat(), clock);
-        if let Some(found) = self.found {
-            read_in(found, &mut replication, clock);
+        for (suffix, found) in self.found {
+            if let (Err(error), Some(store)) = (read_in(found, &mut replication, clock), &self.store) {
+                let _ = store.set_aside(suffix, &error);
+            }
         }
         let mut driver = Driver {
             flushing: None,
@@ -309,24 +313,16 @@ impl GossipThread {
     }
 }
 
-/// Takes in a snapshot, up to the first thing in it that makes no sense.
-fn read_in(mut found: Found, replication: &mut Replication, clock: Clock) {
+/// Restores the rows of a snapshot, up to the first error.
+fn read_in(mut found: Found, replication: &mut Replication, clock: Clock) -> Result<(), SnapshotError> {
     let written_at = found.head().written_at;
     let (mut rows, mut restored) = (0, 0);
-    let outcome = loop {
-        match found.next_rows() {
-            Ok(Some(some)) => {
-                rows += some.len();
-                restored += replication.restore(&some, clock.now());
-            }
-            Ok(None) => break Ok(()),
-            Err(error) => break Err(error),
-        }
-    };
-    if let Err(error) = outcome {
-        warn!(%error, "failed to read part of the snapshot; skipping the remainder");
+    while let Some(some) = found.next_rows()? {
+        rows += some.len();
+        restored += replication.restore(&some, clock.now());
     }
     info!(%written_at, rows, restored, "counts restored from the snapshot");
+    Ok(())
 }
 
 fn replication_config(config: &Config) -> ReplicationConfig {

@@ -12,7 +12,7 @@ use weir_proxy::{AccessLog, FileFinding, inspect_files};
 use weir_settings::config::{AccessLogPath, Config, RouteAction};
 use weir_settings::path::EscapedSlashes;
 
-/// What there is to say, at `now`, of the files and addresses that `config` names; blocks, and changes nothing. A node does
+/// What there is to say, at `now`, of the files and addresses that `config` names; blocks, and leaves no change. A node does
 /// not start where one is a fault. Addresses are none: somebody may listen there who is gone by then, or this very node.
 #[must_use]
 pub fn inspect(config: &Config, now: SystemTime) -> Vec<FileFinding> {
@@ -85,15 +85,29 @@ fn gossip_keys(config: &Config) -> Option<FileFinding> {
     Some(fault(key, problem, remedy))
 }
 
-fn snapshot(config: &Config) -> Option<FileFinding> {
-    let place = Place::of(config)?;
-    let error = place.check_folder().err()?;
-    let problem = format!("cannot write snapshots to {}: {error}", place.path().display());
-    Some(fault(
-        "limits.snapshot.path",
-        problem,
-        "use a path in an existing directory",
-    ))
+/// A node serves despite a full disk or a damaged file, so only a missing directory is a fault.
+fn snapshot(config: &Config) -> Vec<FileFinding> {
+    const KEY: &str = "limits.snapshot.path";
+    let Some(place) = Place::of(config) else {
+        return Vec::new();
+    };
+    let path = place.path().display();
+    let unwritable = |error| format!("cannot write snapshots to {path}: {error}");
+    if let Err(error) = place.check_folder() {
+        return vec![fault(KEY, unwritable(error), "use a path in an existing directory")];
+    }
+    let warning = |problem, remedy| FileFinding {
+        is_fault: false,
+        ..fault(KEY, problem, remedy)
+    };
+    let write = place.probe().err().map(|error| {
+        warning(unwritable(error), "give the user that runs Weir write access to the directory, and check its free space")
+    });
+    let load = place.open().err().map(|error| {
+        let problem = format!("a node would start without the snapshot {path}: {error}");
+        warning(problem, "use the `cluster.id` and the identity secret that wrote it")
+    });
+    write.into_iter().chain(load).collect()
 }
 
 fn access_log(config: &Config) -> Option<FileFinding> {

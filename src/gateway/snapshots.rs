@@ -35,8 +35,7 @@ impl Snapshots {
 
     /// Writes the last one. Nothing is counted any more, and the gossip thread still runs.
     pub(super) async fn stop(self) {
-        self.task.abort();
-        let last = self.keeper.write(wall_clock());
+        let last = self.keeper.save(wall_clock(), true);
         if tokio::time::timeout(LAST_MAX, last).await.is_err() {
             weir_io::log::warn!("the final snapshot timed out; keeping the previous snapshot");
         }

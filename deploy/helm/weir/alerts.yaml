@@ -116,6 +116,23 @@ groups:
           description: "The previous configuration remains active, but a restarted node loads the new file and may fail to start. The log lists each error or key that requires a restart. Validate the file with `weir check`."
           runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirreloadrefused
 
+      - alert: WeirSnapshotFails
+        expr: weir_problems{job="weir", code="snapshot-write-failed"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write snapshots"
+          description: "A stop of all nodes would lose quotas, usage and bans. Check the free space and the permissions of the snapshot directory."
+          runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirsnapshotfails
+
+      - alert: WeirSnapshotUnreadable
+        expr: weir_problems{job="weir", code="snapshot-unreadable"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not load its snapshot"
+          description: "Unless a peer had them, quotas, usage and bans are missing. The file is kept, and `weir status` names it and the cause."
+          runbook_url: https://github.com/weir-gateway/weir/blob/main/docs/runbook.md#weirsnapshotunreadable
+
       - alert: WeirCertificateEnds
         expr: weir_certificate_not_after_seconds{job="weir"} - time() < 14 * 86400
         labels: {severity: warning}

@@ -7,28 +7,31 @@
 //! ```
 
 use std::fs::{self, File};
-use std::io::{self, BufReader, BufWriter, Read as _, Write as _};
+use std::io::{self, BufReader, Read as _};
 
-use ring::hmac;
 use weir_core::limit::{Limiter, UnixMillis};
-use weir_io::log::warn;
 
-use super::file::Place;
-use super::{SnapshotError, format};
+use super::file::SignedFile;
+use super::{SnapshotError, Store, format};
 
+const CLIENTS: &str = ".clients";
 const MAGIC: &[u8; 15] = b"weir clients 1\n";
 /// Twice the size of the batches that are written.
 const BATCH_BYTES_MAX: usize = 32 << 10;
 
-impl Place {
+impl Store {
     /// Replaces the file with the records of `limiter`. Without any, there is no file. Blocks.
     pub(super) fn write_clients(&self, limiter: &Limiter) -> io::Result<()> {
-        let place = self.with_suffix(".clients");
-        let mut draft: Option<Draft> = None;
+        let place = self.place.with_suffix(CLIENTS);
+        let mut draft: Option<SignedFile> = None;
         limiter.clients().export(|stream, records| {
             let draft = match &mut draft {
                 Some(draft) => draft,
-                none => none.insert(Draft::new(&place)?),
+                none => {
+                    let draft = none.insert(place.create()?);
+                    draft.put(MAGIC)?;
+                    draft
+                }
             };
             let length = u32::try_from(records.len() + 1).map_err(io::Error::other)?;
             [&length.to_le_bytes()[..], &[stream], records]
@@ -38,8 +41,7 @@ impl Place {
         match draft {
             Some(mut draft) => {
                 draft.put(&0_u32.to_le_bytes())?;
-                draft.file.write_all(draft.checksum.sign().as_ref())?;
-                place.replace_with(draft.file)
+                draft.commit()
             }
             None => match fs::remove_file(place.path()) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -50,39 +52,11 @@ impl Place {
 
     /// Merges the records in the file, if there is a valid one. Blocks.
     pub(crate) fn restore_clients(&self, limiter: &Limiter, now: UnixMillis) {
-        let place = self.with_suffix(".clients");
-        if let Err(error) = read(&place, limiter, now) {
-            let path = place.path().display();
-            warn!(%path, %error, "failed to load per-client limits, bans and names; restoring them from peers only");
-        }
+        self.load(CLIENTS, |file| read(file, limiter, now));
     }
 }
 
-struct Draft {
-    file: BufWriter<File>,
-    checksum: hmac::Context,
-}
-
-impl Draft {
-    fn new(place: &Place) -> io::Result<Self> {
-        let mut draft = Self {
-            file: BufWriter::new(place.create_draft()?),
-            checksum: hmac::Context::with_key(place.key()),
-        };
-        draft.put(MAGIC)?;
-        Ok(draft)
-    }
-
-    fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.checksum.update(bytes);
-        self.file.write_all(bytes)
-    }
-}
-
-fn read(place: &Place, limiter: &Limiter, now: UnixMillis) -> Result<(), SnapshotError> {
-    let Some(file) = place.open_verified()? else {
-        return Ok(());
-    };
+fn read(file: File, limiter: &Limiter, now: UnixMillis) -> Result<(), SnapshotError> {
     let (mut file, mut magic) = (BufReader::new(file), [0; MAGIC.len()]);
     file.read_exact(&mut magic)?;
     if magic != *MAGIC {

@@ -1,5 +1,6 @@
 //! The file: written beside its place and then moved there, so that a crash at any moment leaves a whole one.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, BufWriter, Seek as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -30,6 +31,13 @@ pub struct Draft {
     writer: Writer<BufWriter<File>>,
     rows: u64,
     is_full: bool,
+}
+
+/// A file next to a snapshot that is being written. It ends with a checksum, like the snapshot.
+pub(super) struct SignedFile {
+    place: Place,
+    file: BufWriter<File>,
+    checksum: hmac::Context,
 }
 
 /// What was written.
@@ -83,6 +91,17 @@ impl Place {
             .ok_or_else(|| io::ErrorKind::NotADirectory.into())
     }
 
+    /// Creates, syncs and removes a file in the directory.
+    ///
+    /// # Errors
+    /// The directory is read-only or full.
+    pub fn probe(&self) -> io::Result<()> {
+        let place = self.with_suffix(&format!(".{}", std::process::id()));
+        let mut file = place.create_draft()?;
+        let written = file.write_all(b"weir").and_then(|()| file.sync_all());
+        fs::remove_file(place.draft_path()).and(written)
+    }
+
     /// In the same folder, since a file can only be moved within its file system. Another node beside this one has
     /// another.
     fn draft_path(&self) -> PathBuf {
@@ -117,12 +136,28 @@ impl Place {
         place
     }
 
-    pub(super) fn key(&self) -> &hmac::Key {
-        &self.key
+    /// Returns the existing files whose names begin with the name of this one, sorted.
+    pub(super) fn extensions(&self) -> Vec<Self> {
+        let start = self.path.file_name().unwrap_or_default().to_string_lossy();
+        let entries = fs::read_dir(folder(&self.path)).into_iter().flatten().flatten();
+        let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
+        let suffixes: BTreeSet<_> = names
+            .filter_map(|name| Some(name.strip_prefix(&*start)?.to_owned()))
+            .collect();
+        suffixes.iter().map(|suffix| self.with_suffix(suffix)).collect()
+    }
+
+    /// Begins a file of another format than a snapshot's.
+    pub(super) fn create(&self) -> io::Result<SignedFile> {
+        Ok(SignedFile {
+            place: self.clone(),
+            file: BufWriter::new(self.create_draft()?),
+            checksum: hmac::Context::with_key(&self.key),
+        })
     }
 
     /// Creates the temporary file that [`Place::replace_with`] moves into place.
-    pub(super) fn create_draft(&self) -> io::Result<File> {
+    fn create_draft(&self) -> io::Result<File> {
         let path = self.draft_path();
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -137,7 +172,7 @@ impl Place {
     }
 
     /// Syncs the temporary file, and renames it.
-    pub(super) fn replace_with(&self, mut draft: BufWriter<File>) -> io::Result<()> {
+    fn replace_with(&self, mut draft: BufWriter<File>) -> io::Result<()> {
         draft.flush()?;
         draft.get_ref().sync_all()?;
         fs::rename(self.draft_path(), &self.path)?;
@@ -200,6 +235,19 @@ impl Draft {
     }
 }
 
+impl SignedFile {
+    pub(super) fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.checksum.update(bytes);
+        self.file.write_all(bytes)
+    }
+
+    /// Adds the checksum, and replaces the previous file.
+    pub(super) fn commit(mut self) -> io::Result<()> {
+        self.file.write_all(self.checksum.sign().as_ref())?;
+        self.place.replace_with(self.file)
+    }
+}
+
 fn folder(path: &Path) -> &Path {
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     folder.unwrap_or(Path::new("."))
@@ -254,5 +302,8 @@ mod tests {
         let nowhere = at("no/folder");
         assert!(nowhere.draft(&head(1)).is_err() && nowhere.check_folder().is_err());
         at("empty").check_folder().unwrap();
+        at("empty").probe().unwrap();
+        nowhere.probe().unwrap_err();
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 3);
     }
 }

@@ -1,5 +1,6 @@
 //! Writes snapshots of a running node.
 
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -7,18 +8,20 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
-use super::SnapshotError;
-use super::file::{Place, Written};
+use super::file::{Draft, Place, Written};
 use super::format::Head;
+use super::{PREVIOUS, SnapshotError, Store};
 use crate::ClusterHandle;
 use weir_core::limit::UnixMillis;
 use weir_core::readings::SnapshotReading;
+use weir_core::replication::codec::DeltaRow;
 
 /// Writes the counts of one node to its place, one snapshot at a time.
 pub struct Keeper {
-    place: Place,
+    store: Arc<Store>,
     cluster: Arc<ClusterHandle>,
-    writing: Mutex<()>,
+    /// Held during a write. True once the last one has begun.
+    is_finished: Mutex<bool>,
     counts: SnapshotCounts,
 }
 
@@ -34,10 +37,11 @@ impl Keeper {
     /// A keeper of the counts of `cluster`.
     #[must_use]
     pub fn new(place: Place, cluster: Arc<ClusterHandle>) -> Self {
+        let loaded = cluster.store.clone().filter(|it| it.place.path() == place.path());
         Self {
-            place,
+            store: loaded.unwrap_or_else(|| Arc::new(Store::new(place))),
             cluster,
-            writing: Mutex::new(()),
+            is_finished: Mutex::new(false),
             counts: SnapshotCounts::default(),
         }
     }
@@ -50,19 +54,33 @@ impl Keeper {
         }
     }
 
-    /// Writes one now. A failure is logged and counted: the node goes on without.
+    /// Writes one now. A failure is logged, counted and reported as a problem.
     pub async fn write(&self, now: UnixMillis) {
-        let _writing = self.writing.lock().await;
-        let path = self.place.path().display();
-        match self.try_write(now).await {
+        let _ = self.save(now, false).await;
+    }
+
+    /// Like [`Keeper::write`]. No write follows the one that `is_last`, before which the node must have stopped counting.
+    ///
+    /// Do not cancel it and write again, because its threads may still use the temporary files.
+    ///
+    /// # Errors
+    /// The snapshot was not written, or lacks counters.
+    pub async fn save(&self, now: UnixMillis, is_last: bool) -> Result<(), SnapshotError> {
+        let mut is_finished = self.is_finished.lock().await;
+        if *is_finished {
+            return Err(SnapshotError::Stopped("this node is shutting down".to_owned()));
+        }
+        *is_finished = is_last;
+        self.store.note_start(now);
+        let outcome = self.try_write(now).await;
+        self.store.note_end(outcome.as_ref().err().map(ToString::to_string));
+        let path = self.store.place.path().display();
+        match &outcome {
             Ok(written) => {
                 self.counts.written.fetch_add(1, Relaxed);
                 self.counts.rows.store(written.rows, Relaxed);
                 self.counts.written_at.store(now.0, Relaxed);
                 weir_io::log::debug!(%path, rows = written.rows, bytes = written.bytes, "snapshot written");
-                if written.is_full {
-                    weir_io::log::warn!(%path, "snapshot reached its maximum size; some counters were omitted");
-                }
             }
             Err(error) => {
                 self.counts.failed.fetch_add(1, Relaxed);
@@ -72,6 +90,7 @@ impl Keeper {
                 );
             }
         }
+        outcome.map(drop)
     }
 
     async fn try_write(&self, now: UnixMillis) -> Result<Written, SnapshotError> {
@@ -79,8 +98,8 @@ impl Keeper {
             written_at: now,
             limits: self.cluster.limit_changes().to_text(),
         };
-        let place = self.place.clone();
-        let mut draft = off_thread(move || place.draft(&head)).await?;
+        let store = Arc::clone(&self.store);
+        let mut drafts = off_thread(move || Drafts::new(&store, &head)).await?;
         let mut next = Some(0);
         while let Some(from) = next {
             let (rows, then) = self
@@ -90,13 +109,20 @@ impl Keeper {
                 .map_err(|error| SnapshotError::Stopped(error.to_string()))?;
             next = then;
             if !rows.is_empty() {
-                draft = off_thread(move || draft.add(rows).map(|()| draft)).await?;
+                drafts = off_thread(move || drafts.add(rows).map(|()| drafts)).await?;
             }
         }
-        let written = off_thread(move || draft.commit()).await?;
-        let (place, limiter) = (self.place.clone(), Arc::clone(&self.cluster.limiter.0));
-        off_thread(move || place.write_clients(&limiter)).await?;
-        Ok(written)
+        let (store, limiter) = (Arc::clone(&self.store), Arc::clone(&self.cluster.limiter.0));
+        off_thread(move || {
+            drafts.ended.map(Draft::commit).transpose()?;
+            let written = drafts.all.commit()?;
+            store.write_clients(&limiter)?;
+            if written.is_full {
+                return Err(io::Error::other("the snapshot reached its maximum size, so some counters were omitted"));
+            }
+            Ok(written)
+        })
+        .await
     }
 
     /// How it went so far.
@@ -111,10 +137,48 @@ impl Keeper {
     }
 }
 
+/// The files of counts that are being written.
+struct Drafts {
+    all: Draft,
+    /// Begun by the first row of an ended window.
+    ended: Option<Draft>,
+    ended_place: Place,
+    now: UnixMillis,
+}
+
+impl Drafts {
+    fn new(store: &Store, head: &Head) -> io::Result<Self> {
+        store.check_writable()?;
+        Ok(Self {
+            all: store.place.draft(head)?,
+            ended: None,
+            ended_place: store.place.with_suffix(PREVIOUS),
+            now: head.written_at,
+        })
+    }
+
+    fn add(&mut self, rows: Vec<DeltaRow>) -> io::Result<()> {
+        // A row without a subject passes to the next process, so an old copy of it could be counted twice.
+        let is_ended = |row: &&DeltaRow| row.key.window.end <= self.now && row.subject.is_some();
+        let ended: Vec<_> = rows.iter().filter(is_ended).cloned().collect();
+        if !ended.is_empty() {
+            let head = Head {
+                written_at: self.now,
+                limits: String::new(),
+            };
+            match &mut self.ended {
+                Some(draft) => draft.add(ended)?,
+                none => none.insert(self.ended_place.draft(&head)?).add(ended)?,
+            }
+        }
+        self.all.add(rows)
+    }
+}
+
 /// Disks may be slow, and the thread that waits answers probes.
 async fn off_thread<T: Send + 'static>(
-    write: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+    write: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, SnapshotError> {
     let written = spawn_blocking(write).await;
-    Ok(written.map_err(std::io::Error::other)??)
+    Ok(written.map_err(io::Error::other)??)
 }

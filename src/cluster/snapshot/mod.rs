@@ -1,13 +1,19 @@
 //! Counts of long windows on disk, for the day on which all nodes stop at once.
 //!
-//! Owns the format of the file (`format`) and how it is written and found again (`file`), and when (`keeper`). Promises that whatever a
-//! file holds, a node starts: one that is damaged, of another cluster or another version is named in the log and left
-//! alone. What may be done with the rows in it is for [`weir_core::replication`] to know.
+//! `format` defines the main file, `file` replaces files atomically, `keeper` writes them, and `store` loads them. A node starts
+//! whatever a file holds, and never destroys one that it cannot load.
+//!
+//! | File | Content |
+//! |---|---|
+//! | `PATH` | Counts, and runtime changes of rules |
+//! | `PATH.previous` | A copy of the counts of ended windows, which outlasts a rollback to a version that drops them |
+//! | `PATH.clients` | The records of single clients |
 
 mod clients;
 mod file;
 mod format;
 mod keeper;
+mod store;
 
 use std::fs::File;
 use std::io::{self, BufReader};
@@ -17,7 +23,11 @@ use thiserror::Error;
 pub use file::{Draft, Place, Written};
 pub use format::{Head, Reader};
 pub use keeper::Keeper;
+pub(crate) use store::Store;
 pub use weir_core::readings::SnapshotReading;
+
+/// The suffix of the copy of ended windows.
+pub(super) const PREVIOUS: &str = ".previous";
 
 /// A snapshot that was found whole.
 pub(super) type Found = Reader<BufReader<File>>;

@@ -98,6 +98,12 @@ pub enum Problem {
     /// Levels of token buckets recently found no room.
     BucketsDropped,
 
+    // Snapshots.
+    /// The last write failed, or has not finished.
+    SnapshotWriteFailed { why: String },
+    /// A file could not be loaded at startup, and is kept as `file`.
+    SnapshotUnreadable { file: String, why: String },
+
     // Configuration.
     /// The last reload failed.
     ReloadRefused { why: String },
@@ -406,6 +412,20 @@ impl Problem {
                 ),
                 "set WEIR_PEER_SERVICE=NAME:PORT to the Service of the gRPC port, or WEIR_DNS to a headless Service; for a single \
                  replica, set WEIR_PEER_SERVICE=off",
+            ),
+
+            Self::SnapshotWriteFailed { why } => Finding::new(
+                Soon,
+                "snapshot-write-failed",
+                format!("{nodes} cannot write snapshots, so a stop of all nodes would lose quotas, usage and bans: {why}"),
+                "check the free space and the permissions of the directory of `limits.snapshot.path`",
+            ),
+            Self::SnapshotUnreadable { file, why } => Finding::new(
+                Soon,
+                "snapshot-unreadable",
+                format!("{nodes} started without the quotas, usage or bans in {file}: {why}"),
+                "if `cluster.id` or the identity secret is wrong, correct it and restart, which loads the file; otherwise \
+                 remove the `*.unreadable-*` files",
             ),
 
             Self::PolicyNotEnforced { name, why } => Finding::new(

@@ -203,6 +203,7 @@ impl Monitor {
             });
         }
         problems.extend(self.client_problems(now));
+        problems.extend(self.cluster.snapshot_problems(now));
         problems.extend(self.is_split(now).then_some(Problem::GossipRejected));
         problems.extend(self.sources.detect.iter().flat_map(|detect| detect()));
         problems

@@ -1,0 +1,201 @@
+//! Loads the files of a node's snapshot, keeps those that it cannot load, and reports failures.
+//!
+//! A file that cannot be loaded is renamed before anything is written in its place. If a later start can load such a file, and
+//! has no other, it takes that file back.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use weir_core::limit::UnixMillis;
+use weir_io::clock::since_epoch;
+use weir_io::log::{info, warn};
+use weir_io::problem::Problem;
+
+use super::SnapshotError;
+use super::file::Place;
+
+/// Follows the name of a file that was set aside, and precedes the time.
+const UNREADABLE: &str = ".unreadable-";
+/// A write that takes longer is reported as failing. The largest file takes half of this.
+const WRITE_MAX: Duration = Duration::from_secs(60);
+
+/// The files of one node.
+pub(crate) struct Store {
+    pub(super) place: Place,
+    state: Mutex<State>,
+}
+
+#[derive(Clone, Default)]
+struct State {
+    unreadable: Vec<Unreadable>,
+    writing_since: Option<UnixMillis>,
+    write_error: Option<String>,
+}
+
+#[derive(Clone)]
+struct Unreadable {
+    path: PathBuf,
+    error: String,
+    /// It could not be renamed, so a write would destroy it.
+    is_in_place: bool,
+}
+
+impl Store {
+    pub(crate) fn new(place: Place) -> Self {
+        Self {
+            place,
+            state: Mutex::default(),
+        }
+    }
+
+    /// Passes the file with `suffix` to `read`, once its checksum is verified. Blocks.
+    pub(crate) fn load<T>(
+        &self,
+        suffix: &str,
+        read: impl Fn(File) -> Result<T, SnapshotError>,
+    ) -> Option<T> {
+        let place = self.place.with_suffix(suffix);
+        let load = |place: &Place| place.open_verified()?.map(&read).transpose();
+        match load(&place) {
+            Ok(Some(loaded)) => return Some(loaded),
+            Ok(None) => {}
+            Err(error) => self.set_aside(suffix, &error).ok()?,
+        }
+        let earlier = place.with_suffix(UNREADABLE).extensions();
+        earlier.iter().rev().find_map(|earlier| {
+            let loaded = load(earlier).ok()??;
+            fs::rename(earlier.path(), place.path()).ok()?;
+            info!(path = %earlier.path().display(), "recovered a snapshot file that an earlier start could not load");
+            Some(loaded)
+        })
+    }
+
+    /// Renames the file with `suffix`, which failed to load with `error`. Blocks.
+    pub(crate) fn set_aside(&self, suffix: &str, error: &SnapshotError) -> io::Result<()> {
+        let place = self.place.with_suffix(suffix);
+        let aside = place.with_suffix(&format!("{UNREADABLE}{}", since_epoch().as_micros()));
+        let renamed = fs::rename(place.path(), aside.path());
+        let path = if renamed.is_ok() { aside.path() } else { place.path() };
+        warn!(path = %path.display(), %error, "failed to load the snapshot; keeping the file, and restoring from peers only");
+        self.state().unreadable.push(Unreadable {
+            path: path.to_owned(),
+            error: error.to_string(),
+            is_in_place: renamed.is_err(),
+        });
+        renamed
+    }
+
+    /// Fails if a write would destroy a file. Forgets the unreadable files that the operator has removed. Blocks.
+    pub(super) fn check_writable(&self) -> io::Result<()> {
+        let mut files = self.state().unreadable.clone();
+        files.retain(|file| !matches!(file.path.try_exists(), Ok(false)));
+        let in_place = files.iter().find(|file| file.is_in_place);
+        let error = in_place.map(|file| format!("{} can be neither loaded nor renamed", file.path.display()));
+        self.state().unreadable = files;
+        error.map_or(Ok(()), |error| Err(io::Error::other(error)))
+    }
+
+    /// Notes that a snapshot is being written since `now`.
+    pub(super) fn note_start(&self, now: UnixMillis) {
+        self.state().writing_since = Some(now);
+    }
+
+    /// Notes the outcome of a write.
+    pub(super) fn note_end(&self, error: Option<String>) {
+        let mut state = self.state();
+        (state.writing_since, state.write_error) = (None, error);
+    }
+
+    pub(crate) fn problems(&self, now: UnixMillis) -> Vec<Problem> {
+        let state = self.state().clone();
+        let hung = state.writing_since.filter(|since| now.since(*since) > WRITE_MAX);
+        let hung = hung.map(|since| format!("the write that began at {since} has not finished"));
+        let failed = hung.or(state.write_error).map(|why| Problem::SnapshotWriteFailed { why });
+        let unreadable = state.unreadable.into_iter().next();
+        let unreadable = unreadable.map(|file| Problem::SnapshotUnreadable {
+            file: file.path.display().to_string(),
+            why: file.error,
+        });
+        failed.into_iter().chain(unreadable).collect()
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read as _;
+    use std::path::Path;
+
+    use super::*;
+
+    fn store(path: &Path, secret: u8) -> Store {
+        Store::new(Place::new(path.to_owned(), "a".parse().unwrap(), &[secret; 16]))
+    }
+
+    fn write(store: &Store, byte: u8) -> io::Result<()> {
+        store.check_writable()?;
+        let mut file = store.place.create()?;
+        file.put(&[byte])?;
+        file.commit()
+    }
+
+    fn load(store: &Store) -> Option<u8> {
+        store.load("", |mut file| {
+            let mut byte = [0];
+            file.read_exact(&mut byte)?;
+            Ok(byte[0])
+        })
+    }
+
+    fn codes(store: &Store, now: u64) -> Vec<&'static str> {
+        store.problems(UnixMillis(now)).iter().map(Problem::code).collect()
+    }
+
+    #[test]
+    fn a_file_of_another_secret_is_kept_and_returns_with_that_secret() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("counts");
+        write(&store(&path, 1), 7).unwrap();
+        let wrong = store(&path, 2);
+        assert_eq!((load(&wrong), codes(&wrong, 0)), (None, vec!["snapshot-unreadable"]));
+        write(&wrong, 8).unwrap();
+        let right = store(&path, 1);
+        assert_eq!(load(&right), Some(7));
+        assert_eq!(load(&store(&path, 1)), Some(7));
+        let aside = right.place.with_suffix(UNREADABLE).extensions();
+        assert_eq!(aside.len(), 1, "the file of the wrong secret is kept too");
+        fs::remove_file(aside[0].path()).unwrap();
+        write(&right, 9).unwrap();
+        assert!(codes(&right, 0).is_empty());
+    }
+
+    #[test]
+    fn a_file_that_cannot_be_renamed_is_not_overwritten() {
+        let folder = tempfile::tempdir().unwrap();
+        // There is room for the suffix of a draft, but not for a longer one.
+        let path = folder.path().join("x".repeat(245));
+        fs::write(&path, "damaged").unwrap();
+        let store = store(&path, 1);
+        assert_eq!(load(&store), None);
+        write(&store, 1).unwrap_err();
+        assert_eq!(fs::read(&path).unwrap(), b"damaged");
+        fs::remove_file(&path).unwrap();
+        write(&store, 1).unwrap();
+    }
+
+    #[test]
+    fn a_write_that_hangs_is_reported_after_a_minute() {
+        let store = store(Path::new("unused"), 1);
+        store.note_start(UnixMillis(0));
+        assert!(codes(&store, 60_000).is_empty());
+        assert_eq!(codes(&store, 60_001), ["snapshot-write-failed"]);
+        store.note_end(None);
+        assert!(codes(&store, 60_001).is_empty());
+    }
+}
