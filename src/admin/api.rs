@@ -350,9 +350,10 @@ impl Api {
         };
         let mut reset = self.node.reset(&rule, who.clone()).await;
         if let Ok(view) = &mut reset {
-            view.is_counted |= overrides::lift_ban(&*self.node, &rule, &who, caller)
-                .await
-                .is_some();
+            match overrides::lift_ban(&*self.node, &rule, &who, caller).await {
+                Ok(lifted) => view.is_counted |= lifted.is_some(),
+                Err(refused) => return refusal(refused),
+            }
         }
         outcome(reset)
     }
@@ -366,12 +367,13 @@ impl Api {
         let lifted = overrides::lift_ban(&*self.node, &rule, &who, caller).await;
         let automatic = self.node.unban(&rule, who).await;
         outcome(match lifted {
-            Some(key) => Ok(UnbanView {
+            Ok(Some(key)) => Ok(UnbanView {
                 rule,
                 key,
                 was_banned: true,
             }),
-            None => automatic,
+            Ok(None) => automatic,
+            Err(refused) => Err(refused),
         })
     }
 

@@ -31,6 +31,11 @@ pub trait ClientAdmin: Send + Sync {
     fn route_costs(&self, rule: &Rule) -> Vec<(String, u64)>;
     /// Returns the reasons for which this node's counts may be incomplete.
     fn gaps(&self) -> Vec<String>;
+    /// Writes the limits and bans of single clients to disk, if the node has snapshots.
+    ///
+    /// # Errors
+    /// [`Refused::Unavailable`].
+    async fn save_changes(&self) -> Result<(), Refused>;
     /// Returns this node's decisions.
     async fn traffic(&self) -> NodeTraffic;
     /// Puts `question` to all live peers. A peer that gave no answer has `None`.

@@ -48,7 +48,7 @@ pub(super) fn admin_of(node: &dyn Node) -> Result<&dyn ClientAdmin, Refused> {
     node.client_admin().ok_or_else(unsupported)
 }
 
-/// Applies `change` to a client of `rule` and its tiers, and waits for the peers to confirm it.
+/// Applies `change` to a client of `rule` and its tiers, and waits until it is saved and the peers have confirmed it.
 pub(super) async fn apply(
     node: &dyn Node,
     rule: &str,
@@ -109,8 +109,9 @@ pub(super) async fn apply(
         change: Some((kind, written.clone())),
         ..Question::default()
     };
-    let replies = admin.ask_peers(question).await.into_iter();
-    let unaware = replies.filter(|(_, answer)| answer.as_ref().is_none_or(|it| it.is_change_refused));
+    let (replies, saved) = tokio::join!(admin.ask_peers(question), admin.save_changes());
+    saved?;
+    let unaware = replies.into_iter().filter(|(_, answer)| answer.as_ref().is_none_or(|it| it.is_change_refused));
     Ok(OverrideChange {
         current: view(limiter, rule, &written),
         previous: previous.map(|it| view(limiter, rule, &it)),
@@ -125,14 +126,16 @@ pub(super) async fn lift_ban(
     rule: &str,
     who: &ResetRequest,
     caller: Option<SocketAddr>,
-) -> Option<String> {
+) -> Result<Option<String>, Refused> {
     let request = OverrideRequest {
         client: who.client.clone(),
         key: who.key.clone(),
         ..OverrideRequest::default()
     };
-    let lifted = apply(node, rule, (Change::Unban, request), caller).await;
-    lifted.ok().map(|it| it.current.key)
+    match apply(node, rule, (Change::Unban, request), caller).await {
+        Err(unsaved @ Refused::Unavailable(_)) if node.client_admin().is_some() => Err(unsaved),
+        lifted => Ok(lifted.ok().map(|it| it.current.key)),
+    }
 }
 
 fn check_client(

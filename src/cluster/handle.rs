@@ -1,6 +1,7 @@
 //! The rest of the node's grip on the gossip thread.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -307,6 +308,23 @@ impl ClusterHandle {
         let (view, older) = (self.view.borrow(), self.older.load());
         let peers = view.peers.iter().map(|(replica, _)| replica);
         peers.filter(|replica| older.contains(replica)).cloned().collect()
+    }
+
+    /// Writes the unsaved limits and bans of single clients to disk, if this node has snapshots.
+    ///
+    /// # Errors
+    /// The write failed.
+    #[doc(hidden)]
+    pub async fn save_client_changes(&self) -> io::Result<()> {
+        let Some(store) = self.store.clone() else {
+            return Ok(());
+        };
+        let limiter = Arc::clone(&self.limiter.0);
+        let save = move || {
+            let saved = store.save_changes(&limiter);
+            saved.inspect_err(|error| store.note_end(Some(error.to_string())))
+        };
+        tokio::task::spawn_blocking(save).await?
     }
 
     /// Returns the failures to load and to write snapshots.

@@ -16,6 +16,7 @@ use weir_ratelimit::{Clients, NoClient};
 
 use super::client_names;
 use super::observe::Observed;
+use super::snapshots::unsaved;
 
 /// The longest wait until the gossip thread has sent a reset. It normally takes a millisecond.
 const SEND_TIMEOUT: Duration = Duration::from_secs(1);
@@ -108,6 +109,10 @@ impl ClientAdmin for Observed {
                 .map(|it| it.problem),
         )
         .collect()
+    }
+
+    async fn save_changes(&self) -> Result<(), Refused> {
+        self.cluster.save_client_changes().await.map_err(unsaved)
     }
 
     async fn traffic(&self) -> NodeTraffic {
@@ -296,6 +301,7 @@ impl Observed {
 
     /// Peers get a change in any case. Waiting for it to be sent lets the caller use any node right away.
     async fn send_now(&self) {
+        self.keeper.iter().for_each(|keeper| keeper.write_soon());
         let _ = tokio::time::timeout(SEND_TIMEOUT, self.cluster.flusher().request()).await;
     }
 

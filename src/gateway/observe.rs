@@ -229,7 +229,8 @@ impl Node for Observed {
     }
 
     async fn set_limits(&self, rule: &str, change: LimitsChange) -> Result<RuleView, Refused> {
-        self.change_limits(rule, change, None).await
+        let view = self.change_limits(rule, change, None).await?;
+        self.save_snapshot().await.map(|()| view)
     }
 
     async fn set_limits_until(
@@ -238,7 +239,8 @@ impl Node for Observed {
         change: LimitsChange,
         until: UnixMillis,
     ) -> Result<RuleView, Refused> {
-        self.change_limits(rule, change, Some(until)).await
+        let view = self.change_limits(rule, change, Some(until)).await?;
+        self.save_snapshot().await.map(|()| view)
     }
 
     fn windows_after(&self, rule: &str, change: LimitsChange) -> Result<Vec<WindowLimit>, Refused> {

@@ -1,14 +1,18 @@
 //! Snapshots of long windows while a node runs, and a last one when it stops.
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
+use weir_admin::Refused;
 use weir_cluster::ClusterHandle;
 use weir_cluster::snapshot::{Keeper, Place};
 use weir_io::clock::wall_clock;
 use weir_settings::config::Config;
+
+use super::observe::Observed;
 
 /// Longest wait for the last one: a million counts take a second, and whoever stops a node gives it some ten.
 const LAST_MAX: Duration = Duration::from_secs(5);
@@ -47,4 +51,24 @@ impl Drop for Snapshots {
     fn drop(&mut self) {
         self.task.abort();
     }
+}
+
+impl Observed {
+    /// Writes a snapshot, if this node has any, so that a change of a rule is on disk before it is confirmed.
+    pub(super) async fn save_snapshot(&self) -> Result<(), Refused> {
+        let Some(keeper) = self.keeper.clone() else {
+            return Ok(());
+        };
+        // The write must finish even if the caller disconnects.
+        let saved = tokio::spawn(async move { keeper.save(wall_clock(), false).await });
+        saved.await.map_err(unsaved)?.map_err(unsaved)
+    }
+}
+
+/// Returns the response to a change that could not be written to disk.
+pub(super) fn unsaved(error: impl Display) -> Refused {
+    Refused::Unavailable(format!(
+        "the change is active, but a stop of all nodes could lose it, because saving it failed: {error}; check the directory of \
+         `limits.snapshot.path`"
+    ))
 }

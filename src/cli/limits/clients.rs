@@ -132,7 +132,7 @@ async fn send(
 fn require_confirmation(change: &OverrideChange) -> anyhow::Result<()> {
     anyhow::ensure!(
         change.unaware.is_empty(),
-        "the change is stored, but these nodes have not confirmed it: {}. They apply it once they are reachable and upgraded",
+        "the change is stored, but these nodes have not confirmed it: {}. They apply it once they are reachable and upgraded; `weir status` shows if one cannot save it",
         change.unaware.join(", ")
     );
     Ok(())

@@ -1,4 +1,7 @@
-//! The file next to a snapshot that holds the records of single clients. Versions that do not know it ignore it.
+//! The files next to a snapshot that hold the records of single clients. Versions that do not know them ignore them.
+//!
+//! `.clients` has all records as of the last snapshot. `.changes` has the limits and bans that changed since, so that confirming
+//! a change does not rewrite the names of all clients. Both have this format:
 //!
 //! ```text
 //! "weir clients 1\n"
@@ -8,6 +11,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read as _};
+use std::sync::PoisonError;
 
 use weir_core::limit::{Limiter, UnixMillis};
 
@@ -15,16 +19,58 @@ use super::file::SignedFile;
 use super::{SnapshotError, Store, format};
 
 const CLIENTS: &str = ".clients";
+const CHANGES: &str = ".changes";
 const MAGIC: &[u8; 15] = b"weir clients 1\n";
 /// Twice the size of the batches that are written.
 const BATCH_BYTES_MAX: usize = 32 << 10;
+/// Further changes go to `.clients`, which bounds the cost of each: this many take about 100 kB.
+const CHANGES_MAX: u64 = 1_000;
+
+/// The [`override_versions`](weir_core::limit::clients::Clients::override_versions) that are on disk.
+#[derive(Default)]
+pub(super) struct SavedVersions {
+    in_clients: [u64; 2],
+    in_changes: [u64; 2],
+}
 
 impl Store {
-    /// Replaces the file with the records of `limiter`. Without any, there is no file. Blocks.
+    /// Writes all records of `limiter`. Blocks.
     pub(super) fn write_clients(&self, limiter: &Limiter) -> io::Result<()> {
-        let place = self.place.with_suffix(CLIENTS);
+        let mut saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
+        let versions = limiter.clients().override_versions();
+        self.write_records(CLIENTS, limiter, &[0; 3])?;
+        (saved.in_clients, saved.in_changes) = (versions, versions);
+        self.write_records(CHANGES, limiter, &versions)
+    }
+
+    /// Writes the limits and bans that are not on disk yet. Blocks.
+    pub(crate) fn save_changes(&self, limiter: &Limiter) -> io::Result<()> {
+        self.check_writable()?;
+        let mut saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
+        let versions = limiter.clients().override_versions();
+        if versions.iter().sum::<u64>() > saved.in_clients.iter().sum::<u64>() + CHANGES_MAX {
+            drop(saved);
+            return self.write_clients(limiter);
+        }
+        if versions != saved.in_changes {
+            self.write_records(CHANGES, limiter, &saved.in_clients)?;
+            saved.in_changes = versions;
+        }
+        Ok(())
+    }
+
+    /// Merges the records in the files. Blocks.
+    pub(crate) fn restore_clients(&self, limiter: &Limiter, now: UnixMillis) {
+        for suffix in [CLIENTS, CHANGES] {
+            self.load(suffix, |file| read(file, limiter, now));
+        }
+    }
+
+    /// Replaces the file with `suffix` by the records that follow the versions in `after`. Without any, there is no file.
+    fn write_records(&self, suffix: &str, limiter: &Limiter, after: &[u64]) -> io::Result<()> {
+        let place = self.place.with_suffix(suffix);
         let mut draft: Option<SignedFile> = None;
-        limiter.clients().export(|stream, records| {
+        limiter.clients().export_after(after, |stream, records| {
             let draft = match &mut draft {
                 Some(draft) => draft,
                 none => {
@@ -49,11 +95,6 @@ impl Store {
             },
         }
     }
-
-    /// Merges the records in the file, if there is a valid one. Blocks.
-    pub(crate) fn restore_clients(&self, limiter: &Limiter, now: UnixMillis) {
-        self.load(CLIENTS, |file| read(file, limiter, now));
-    }
 }
 
 fn read(file: File, limiter: &Limiter, now: UnixMillis) -> Result<(), SnapshotError> {
@@ -68,4 +109,55 @@ fn read(file: File, limiter: &Limiter, now: UnixMillis) -> Result<(), SnapshotEr
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use rand::rngs::StdRng;
+    use rand::{Rng as _, SeedableRng as _};
+    use weir_core::limit::clients::{ClientId, Override, OverrideKind};
+    use weir_core::limit::{KeyHash, RuleId, Significance, SyncMode};
+
+    use super::*;
+    use crate::snapshot::Place;
+
+    #[test]
+    fn every_saved_change_survives_a_crash() {
+        const NOW: UnixMillis = UnixMillis(1_767_571_200_000);
+        let folder = tempfile::tempdir().unwrap();
+        let start = || {
+            let store = Store::new(Place::new(folder.path().join("counts"), "a".parse().unwrap(), &[1; 16]));
+            let limiter = Limiter::new(Vec::new(), SyncMode::Gossip, Significance::default(), 1024);
+            store.restore_clients(&limiter, NOW);
+            (store, limiter)
+        };
+        let (mut random, mut banned) = (StdRng::seed_from_u64(1), BTreeSet::new());
+        let (mut store, mut limiter) = start();
+        for step in 0..40 {
+            for _ in 0..[1, 5, CHANGES_MAX / 2][random.random_range(0..3)] {
+                let (key, is_ban) = (random.random_range(0..1_500), random.random_bool(0.7));
+                let client = (ClientId::new(RuleId(1), KeyHash(key)), String::new());
+                let until = if is_ban { Override::FOREVER } else { UnixMillis(0) };
+                limiter.clients().write(OverrideKind::Ban, client, Vec::new(), until, NOW).unwrap();
+                match is_ban {
+                    true => banned.insert(key),
+                    false => banned.remove(&key),
+                };
+            }
+            match random.random_bool(0.2) {
+                true => store.write_clients(&limiter).unwrap(),
+                false => store.save_changes(&limiter).unwrap(),
+            }
+            let (restarted, mut restored) = (start(), BTreeSet::new());
+            restarted.1.clients().for_each(OverrideKind::Ban, NOW, |ban| {
+                restored.insert(ban.client.key().0);
+            });
+            assert_eq!(restored, banned, "step {step}");
+            if random.random_bool(0.2) {
+                (store, limiter) = restarted;
+            }
+        }
+    }
 }

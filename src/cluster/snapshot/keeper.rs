@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Notify};
 use tokio::task::spawn_blocking;
 
 use super::file::{Draft, Place, Written};
@@ -16,12 +16,16 @@ use weir_core::limit::UnixMillis;
 use weir_core::readings::SnapshotReading;
 use weir_core::replication::codec::DeltaRow;
 
+/// The delay of a requested snapshot, so that a series of requests does not keep the disk busy.
+const SOON: Duration = Duration::from_secs(1);
+
 /// Writes the counts of one node to its place, one snapshot at a time.
 pub struct Keeper {
     store: Arc<Store>,
     cluster: Arc<ClusterHandle>,
     /// Held during a write. True once the last one has begun.
     is_finished: Mutex<bool>,
+    requested: Notify,
     counts: SnapshotCounts,
 }
 
@@ -42,6 +46,7 @@ impl Keeper {
             store: loaded.unwrap_or_else(|| Arc::new(Store::new(place))),
             cluster,
             is_finished: Mutex::new(false),
+            requested: Notify::new(),
             counts: SnapshotCounts::default(),
         }
     }
@@ -49,9 +54,16 @@ impl Keeper {
     /// Writes a snapshot every `interval`, for ever.
     pub async fn run(&self, interval: Duration, clock: impl Fn() -> UnixMillis) {
         loop {
-            tokio::time::sleep(interval).await;
+            if tokio::time::timeout(interval, self.requested.notified()).await.is_ok() {
+                tokio::time::sleep(SOON).await;
+            }
             self.write(clock()).await;
         }
+    }
+
+    /// Makes [`Keeper::run`] write the next snapshot early.
+    pub fn write_soon(&self) {
+        self.requested.notify_one();
     }
 
     /// Writes one now. A failure is logged, counted and reported as a problem.

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `PATH` | Counts, and runtime changes of rules |
 //! | `PATH.previous` | A copy of the counts of ended windows, which outlasts a rollback to a version that drops them |
-//! | `PATH.clients` | The records of single clients |
+//! | `PATH.clients`, `PATH.changes` | The records of single clients |
 
 mod clients;
 mod file;

@@ -15,6 +15,7 @@ use weir_io::log::{info, warn};
 use weir_io::problem::Problem;
 
 use super::SnapshotError;
+use super::clients::SavedVersions;
 use super::file::Place;
 
 /// Follows the name of a file that was set aside, and precedes the time.
@@ -25,6 +26,8 @@ const WRITE_MAX: Duration = Duration::from_secs(60);
 /// The files of one node.
 pub(crate) struct Store {
     pub(super) place: Place,
+    /// Held while the records of clients are written.
+    pub(super) saved: Mutex<SavedVersions>,
     state: Mutex<State>,
 }
 
@@ -47,6 +50,7 @@ impl Store {
     pub(crate) fn new(place: Place) -> Self {
         Self {
             place,
+            saved: Mutex::default(),
             state: Mutex::default(),
         }
     }
@@ -104,7 +108,7 @@ impl Store {
     }
 
     /// Notes the outcome of a write.
-    pub(super) fn note_end(&self, error: Option<String>) {
+    pub(crate) fn note_end(&self, error: Option<String>) {
         let mut state = self.state();
         (state.writing_since, state.write_error) = (None, error);
     }

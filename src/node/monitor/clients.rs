@@ -32,7 +32,10 @@ impl Monitor {
             return;
         };
         while let Some(inquiry) = inquiries.recv().await {
-            let answer = self.answer(inquiry.question.clone()).await;
+            let mut answer = self.answer(inquiry.question.clone()).await;
+            if inquiry.question.change.is_some() {
+                answer.is_change_refused |= self.cluster.save_client_changes().await.is_err();
+            }
             if self.cluster.answer(inquiry, answer).await.is_err() {
                 return;
             }

@@ -458,15 +458,33 @@ impl<'l> Clients<'l> {
     ///
     /// # Errors
     /// The first error of `write`.
-    pub fn export<E>(self, mut write: impl FnMut(u8, &[u8]) -> Result<(), E>) -> Result<(), E> {
+    pub fn export<E>(self, write: impl FnMut(u8, &[u8]) -> Result<(), E>) -> Result<(), E> {
+        self.export_after(&[0; ClientStore::STREAMS], write)
+    }
+
+    /// Returns the versions of the newest runtime limit and the newest ban.
+    #[must_use]
+    pub fn override_versions(self) -> [u64; 2] {
+        let [limits, bans, _] = self.store().streams();
+        [limits.head(), bans.head()]
+    }
+
+    /// Like [`Clients::export`], for the changes after `versions`. Omits the streams for which it has no version.
+    ///
+    /// # Errors
+    /// The first error of `write`.
+    pub fn export_after<E>(
+        self,
+        versions: &[u64],
+        mut write: impl FnMut(u8, &[u8]) -> Result<(), E>,
+    ) -> Result<(), E> {
         let options = ReadOptions {
             bytes_max: SNAPSHOT_BATCH_BYTES,
             except_from: None,
             has_names: true,
         };
-        for (index, stream) in (0..).zip(self.store().streams()) {
+        for ((index, stream), mut after) in (0..).zip(self.store().streams()).zip(versions.iter().copied()) {
             // A record that changes meanwhile moves to the end of the log, so a second pass reads that end.
-            let mut after = 0;
             for _ in 0..2 {
                 let head = stream.head();
                 while after < head {

@@ -39,7 +39,7 @@ pub struct Answer {
     pub admitted: u64,
     /// Denied requests since its start.
     pub denied: u64,
-    /// The override of the question found no room.
+    /// The override of the question found no room, or could not be saved.
     pub is_change_refused: bool,
     /// The names of the keys in the question.
     pub names: Vec<(u128, String)>,
