@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use weir_core::limit::clients::{Answer, Question, family_name, tier_id};
-use weir_core::limit::{KeyHash, Limiter, Rule, Rules, UnixMillis, Window};
+use weir_core::limit::{KeyHash, Limiter, Period, Rule, Rules, UnixMillis, Window};
 use weir_core::replica::ReplicaId;
 
 use super::views::{NodeTraffic, ResetRequest, TrafficView};
@@ -29,8 +29,10 @@ pub trait ClientAdmin: Send + Sync {
     fn select(&self, rule: &Rule, name: &str) -> Selection;
     /// Returns the `hits.by_route` of `rule`.
     fn route_costs(&self, rule: &Rule) -> Vec<(String, u64)>;
-    /// Returns the reasons for which this node's counts may be incomplete.
+    /// Returns the reasons for which this node may lack the names of clients.
     fn gaps(&self) -> Vec<String>;
+    /// Waits for the counts of the peers, and returns the gaps in those of `rule` in `windows`.
+    async fn completeness(&self, rule: &Rule, windows: &[(Period, Window)]) -> Completeness;
     /// Writes the limits and bans of single clients to disk, if the node has snapshots.
     ///
     /// # Errors
@@ -40,6 +42,15 @@ pub trait ClientAdmin: Send + Sync {
     async fn traffic(&self) -> NodeTraffic;
     /// Puts `question` to all live peers. A peer that gave no answer has `None`.
     async fn ask_peers(&self, question: Question) -> Vec<(ReplicaId, Option<Answer>)>;
+}
+
+/// The result of [`ClientAdmin::completeness`].
+#[derive(Clone, Debug, Default)]
+pub struct Completeness {
+    /// The reasons for which the window of a period may lack hits.
+    pub gaps: Vec<(Period, String)>,
+    /// Warnings that do not make a report incomplete.
+    pub notes: Vec<String>,
 }
 
 /// The result of [`ClientAdmin::select`].

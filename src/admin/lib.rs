@@ -53,7 +53,7 @@ use weir_core::replica::NodeId;
 use weir_core::replication::AuditReading;
 use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
 
-pub use self::cluster::{ClientAdmin, Selection};
+pub use self::cluster::{ClientAdmin, Completeness, Selection};
 use self::metrics::{Metrics, Scrape};
 use self::views::{
     ForgetView, ModeView, PeersView, ResetRequest, ResetView, RosterView, RuleView, StatusView, UnbanView,

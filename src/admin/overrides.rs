@@ -111,7 +111,9 @@ pub(super) async fn apply(
     };
     let (replies, saved) = tokio::join!(admin.ask_peers(question), admin.save_changes());
     saved?;
-    let unaware = replies.into_iter().filter(|(_, answer)| answer.as_ref().is_none_or(|it| it.is_change_refused));
+    let unaware = replies
+        .into_iter()
+        .filter(|(_, answer)| answer.as_ref().is_none_or(|it| it.is_change_refused));
     Ok(OverrideChange {
         current: view(limiter, rule, &written),
         previous: previous.map(|it| view(limiter, rule, &it)),

@@ -3,14 +3,14 @@
 //! The first page scans the counter table, and later pages read the result of that scan. A cursor holds the time of the report and
 //! the last key, so any node can continue a report with a new scan.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use weir_core::limit::clients::family_name;
 use weir_core::limit::{CountBy, KeyHash, Limiter, Period, RowRef, Rule, Rules, UnixMillis, Window};
 
-use super::cluster::{Family, configured_names};
+use super::cluster::{Completeness, Family, Survey};
 use super::counters::{Owners, Sweeps, admitted, used};
 use super::overrides::admin_of;
 use super::views::{UsagePage, UsageRow, rfc3339};
@@ -33,6 +33,8 @@ struct Scope {
     rule: String,
     is_previous: bool,
     period: Option<Period>,
+    /// The only client, by a name or as the report shows it.
+    client: Option<String>,
     /// The windows that contain this time are the current ones.
     at: UnixMillis,
 }
@@ -60,6 +62,7 @@ impl Query {
             rule: String::new(),
             is_previous: false,
             period: None,
+            client: None,
             at: now,
         };
         let mut it = Self {
@@ -75,6 +78,8 @@ impl Query {
                 ("period", period) => {
                     it.scope.period = Some(period.parse().map_err(|error| format!("{error}"))?);
                 }
+                ("client", "") => return Err("`client` must not be empty".to_owned()),
+                ("client", client) => it.scope.client = Some(client.to_owned()),
                 ("limit", rows) => {
                     let rows = rows.parse().ok().filter(|rows| (1..=PAGE_MAX).contains(rows));
                     it.rows = rows.ok_or_else(|| format!("`limit` must be between 1 and {PAGE_MAX}"))?;
@@ -89,7 +94,7 @@ impl Query {
                 }
                 _ => {
                     return Err(format!(
-                        "unknown parameter `{name}`: expected `rule`, `window`, `period`, `limit` or `cursor`"
+                        "unknown parameter `{name}`: expected `rule`, `window`, `period`, `client`, `limit` or `cursor`"
                     ));
                 }
             }
@@ -115,6 +120,7 @@ struct Scan {
     scope: Scope,
     rules: Rules,
     entries: Vec<Entry>,
+    completeness: Completeness,
 }
 
 /// The reports that are being read.
@@ -141,11 +147,9 @@ impl Reports {
         if later.is_empty() {
             lock(&self.0).retain(|kept| !Arc::ptr_eq(kept, &scan));
         }
-        let mut warnings = admin_of(&**node)?.gaps();
-        let mut ends = entries.iter().map(|entry| scan.scope.window(entry.period).end);
-        if scan.scope.is_previous && ends.any(|end| end.plus(SETTLING) > scan.scope.at) {
-            warnings.push("the window has only just ended, so counts may still be in transit".to_owned());
-        }
+        let Completeness { gaps, notes } = &scan.completeness;
+        let warnings: BTreeSet<_> = gaps.iter().map(|(_, gap)| gap).chain(notes).cloned().collect();
+        let complete = gaps.is_empty();
         let next = last
             .filter(|_| !later.is_empty())
             .map(|key| format!("{}.{key}", scan.scope.at.0));
@@ -154,7 +158,8 @@ impl Reports {
         Ok(UsagePage {
             usage,
             next,
-            warnings,
+            complete,
+            warnings: warnings.into_iter().collect(),
         })
     }
 
@@ -220,6 +225,8 @@ fn check(limiter: &Limiter, rules: &Rules, scope: &Scope, now: UnixMillis) -> Re
 async fn scan(node: &Arc<dyn Node>, sweeps: &Sweeps, scope: Scope) -> Result<Scan, Refused> {
     let rules = node.limiter().rules();
     check(node.limiter(), &rules, &scope, node.now())?;
+    let completeness = completeness(&**node, &rules, &scope).await?;
+    let only = only_client(&**node, &rules, &scope)?;
     let scanned = sweeps.run(node, move |limiter, _| {
         let (entries, bounded) = read_rows(limiter, &rules, &scope);
         (
@@ -227,6 +234,7 @@ async fn scan(node: &Arc<dyn Node>, sweeps: &Sweeps, scope: Scope) -> Result<Sca
                 scope,
                 rules,
                 entries,
+                completeness,
             },
             bounded,
         )
@@ -241,8 +249,9 @@ async fn scan(node: &Arc<dyn Node>, sweeps: &Sweeps, scope: Scope) -> Result<Sca
             }
         }
     }
-    let sorted = sweeps.run(node, move |_, _| {
-        scan.entries.retain(|entry| entry.used > 0);
+    let sorted = sweeps.run(node, move |limiter, _| {
+        scan.entries
+            .retain(|entry| entry.used > 0 && only(limiter, entry.key));
         scan.entries
             .sort_unstable_by_key(|entry| (entry.key, entry.place, entry.period));
         // A client that was reset has several rows.
@@ -254,6 +263,69 @@ async fn scan(node: &Arc<dyn Node>, sweeps: &Sweeps, scope: Scope) -> Result<Sca
         scan
     });
     Ok(sorted.await)
+}
+
+/// Waits for the counts that the peers have now, and returns the gaps of the report.
+async fn completeness(node: &dyn Node, rules: &Rules, scope: &Scope) -> Result<Completeness, Refused> {
+    let (admin, family) = (admin_of(node)?, Family::find(rules, &scope.rule)?);
+    let periods_of = |rule: &Rule| {
+        let periods = rule.counted_windows().map(|it| it.period);
+        BTreeSet::from_iter(periods.filter(|period| scope.period.is_none_or(|wanted| wanted == *period)))
+    };
+    let periods: BTreeSet<_> = family
+        .members
+        .iter()
+        .flat_map(|(_, rule)| periods_of(rule))
+        .collect();
+    let windows: Vec<_> = periods
+        .iter()
+        .map(|period| (*period, scope.window(*period)))
+        .collect();
+    let mut found = admin.completeness(family.rule, &windows).await;
+    found.notes.extend(admin.gaps());
+    for (period, window) in windows {
+        if scope.is_previous && window.end.plus(SETTLING) > scope.at {
+            let gap = "the window has only just ended, so counts may still be in transit";
+            found.gaps.push((period, gap.to_owned()));
+        }
+        for (_, rule) in family
+            .members
+            .iter()
+            .filter(|(_, rule)| periods_of(rule).is_empty())
+        {
+            let gap = format!(
+                "the clients of `{}` are left out, because it has no `{period}` window",
+                rule.name
+            );
+            found.gaps.push((period, gap));
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the filter for the `client` of `scope`.
+fn only_client(
+    node: &dyn Node,
+    rules: &Rules,
+    scope: &Scope,
+) -> Result<impl Fn(&Limiter, KeyHash) -> bool + use<>, Refused> {
+    let (admin, rule) = (admin_of(node)?, Family::find(rules, &scope.rule)?.rule);
+    let only = scope.client.clone().map(|name| {
+        let shown = name.trim_end_matches(')').rsplit_once("key:");
+        let shown = shown.and_then(|(_, key)| u128::from_str_radix(key, 16).ok());
+        let mut keys = admin.keys_under(rule, &name);
+        keys.extend(shown.map(KeyHash));
+        (name, keys)
+    });
+    Ok(move |limiter: &Limiter, key| {
+        // A client has another key after a change of the identity secret.
+        let is_named = |name: &str| {
+            let shared = limiter.clients().shared_name(key);
+            shared.is_some_and(|it| it == name || it.strip_prefix("consumer ") == Some(name))
+        };
+        only.as_ref()
+            .is_none_or(|(name, keys)| keys.contains(&key) || is_named(name))
+    })
 }
 
 /// Returns the rows in `scope`, and the positions of the bounded ones, whose totals include tokens that were never spent.
@@ -305,23 +377,22 @@ fn client_column(node: &dyn Node, rule: &Rule, key: KeyHash, name: Option<&str>)
 }
 
 async fn rows_of(node: &Arc<dyn Node>, scan: Arc<Scan>, entries: Vec<Entry>) -> Vec<UsageRow> {
-    let clients = node.limiter().clients();
-    let unnamed = entries
-        .iter()
-        .map(|entry| entry.key)
-        .filter(|key| clients.shared_name(*key).is_none());
-    let unnamed: HashSet<_> = unnamed.collect();
-    let configured = match unnamed.is_empty() {
-        true => HashMap::new(),
-        false => configured_names(node, unnamed).await,
+    let (clients, mut survey) = (node.limiter().clients(), Survey::default());
+    let has_name = |it: &&Entry| {
+        scan.rules
+            .get(it.place)
+            .is_some_and(|rule| !clients.counts_credentials(rule))
     };
+    let keys = entries.iter().filter(has_name).map(|it| (it.place, it.key));
+    survey.find_names(node, keys.collect()).await;
     let node = Arc::clone(node);
     let rows = tokio::task::spawn_blocking(move || {
         let clients = node.limiter().clients();
         let row = |entry: &Entry| {
             let (rule, window) = (scan.rules.get(entry.place)?, scan.scope.window(entry.period));
-            let name = clients.shared_name(entry.key).or_else(|| clients.name(entry.key));
-            let name = name.or_else(|| configured.get(&entry.key).cloned());
+            let name = clients
+                .shared_name(entry.key)
+                .or_else(|| survey.name(node.limiter(), entry.key));
             let name = name.filter(|_| !clients.counts_credentials(rule));
             let tier = rule
                 .name
@@ -339,6 +410,11 @@ async fn rows_of(node: &Arc<dyn Node>, scan: Arc<Scan>, entries: Vec<Entry>) -> 
                 limit: clients
                     .limit_at(entry.place, entry.period, entry.key, time)
                     .unwrap_or(0),
+                complete: scan
+                    .completeness
+                    .gaps
+                    .iter()
+                    .all(|(period, _)| *period != entry.period),
             })
         };
         entries.iter().filter_map(row).collect()

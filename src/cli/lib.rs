@@ -2,7 +2,7 @@
 //!
 //! Start at [`main`]. [`args`] declares the command line, and each command has a module with a `run` function. Commands return an
 //! exit code: 0 for success, 1 for a failure that was printed to standard error, 2 for invalid arguments, 3 if `weir status`
-//! found a problem, and 130 if a second signal interrupted the shutdown.
+//! found a problem or `weir usage --require-complete` a gap, and 130 if a second signal interrupted the shutdown.
 
 pub mod args;
 pub mod check;
@@ -73,7 +73,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Status(args) => block_on(status::run(&args)),
         Command::Mode(args) => block_on(mode::run(&args)).map(|()| ExitCode::SUCCESS),
         Command::Limits(args) => block_on(limits::run(&args)).map(|()| ExitCode::SUCCESS),
-        Command::Usage(args) => block_on(usage::run(&args)).map(|()| ExitCode::SUCCESS),
+        Command::Usage(args) => block_on(usage::run(&args)),
         Command::Roster(args) => block_on(roster::run(&args)).map(|()| ExitCode::SUCCESS),
         #[cfg(feature = "experiments")]
         Command::Sim(args) => sim::run(&args).map(|()| ExitCode::SUCCESS),

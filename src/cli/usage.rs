@@ -1,7 +1,8 @@
-//! `weir usage`: prints a usage report page by page.
+//! `weir usage`: prints a usage report, sorted by client.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::process::ExitCode;
 
 use weir_admin::views::{UsagePage, UsageRow};
 use weir_client::output::{complain, print, print_json};
@@ -11,55 +12,79 @@ use crate::args::{UsageArgs, UsageFormat};
 
 const HEADER: &str = "rule,client,tier,period,window_start,window_end,used,limit\n";
 /// About a megabyte.
-const PAGE_ROWS: &str = "5000";
+const PAGE_ROWS: usize = 5_000;
+/// The exit code for a report that may lack hits.
+const INCOMPLETE: u8 = 3;
 
-/// Prints the report, and its warnings on standard error.
+/// Prints the report, and its warnings on standard error. It reads all pages first, so a slow reader cannot make the report expire.
 ///
 /// # Errors
-/// The node refuses or does not answer. The output is then incomplete.
-pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<()> {
-    let mut node = args.node.client()?;
-    let (mut cursor, mut warnings, mut rows, mut unnamed) = (None::<String>, BTreeSet::new(), 0, 0);
-    loop {
-        let page: Option<UsagePage> = node.ask_if_known(&path(args, cursor.as_deref())).await?;
-        let page = page.ok_or_else(|| {
-            anyhow::anyhow!("this node's version does not support usage reports: upgrade it, or select a newer node with --admin")
-        })?;
-        let (is_first, is_last) = (cursor.is_none(), page.next.is_none());
+/// The node refuses or does not answer. Nothing is printed then.
+pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
+    let UsagePage {
+        mut usage,
+        complete,
+        mut warnings,
+        ..
+    } = fetch(args).await?;
+    usage.sort_by(|a, b| (&a.client, &a.tier).cmp(&(&b.client, &b.tier)));
+    let pages = usage.len().div_ceil(PAGE_ROWS).max(1);
+    for (at, rows) in usage.chunks(PAGE_ROWS).chain([&[][..]]).take(pages).enumerate() {
         match args.format {
             UsageFormat::Csv => {
-                let header = if is_first { HEADER } else { "" };
-                print(header.to_owned() + &page.usage.iter().map(csv_line).collect::<String>())?;
+                let header = if at == 0 { HEADER } else { "" };
+                print(header.to_owned() + &rows.iter().map(csv_line).collect::<String>())?;
             }
-            UsageFormat::Json => print_json(json_lines(&page.usage, is_first, is_last)?)?,
-        }
-        rows += page.usage.len();
-        unnamed += page
-            .usage
-            .iter()
-            .filter(|row| row.client.strip_prefix("key:").is_some_and(is_key))
-            .count();
-        warnings.extend(page.warnings);
-        cursor = page.next;
-        if is_last {
-            break;
+            UsageFormat::Json => print_json(json_lines(rows, at == 0, at + 1 == pages)?)?,
         }
     }
-    if unnamed > 0 {
-        warnings.insert(format!(
+    let unnamed = usage
+        .iter()
+        .filter(|row| row.client.strip_prefix("key:").is_some_and(is_key));
+    if let unnamed @ 1.. = unnamed.count() {
+        let rows = usage.len();
+        warnings.push(format!(
             "{unnamed} of {rows} rows show a key, because the name is a credential or unknown"
         ));
     }
-    if rows == 0 {
+    if usage.is_empty() {
+        let whose = if args.client.is_some() {
+            " of this client"
+        } else {
+            ""
+        };
         complain(format_args!(
-            "no usage is recorded for the {} window",
+            "no usage{whose} is recorded for the {} window",
             args.window
         ));
     }
-    warnings
-        .iter()
-        .for_each(|warning| complain(format_args!("warning: {warning}")));
-    Ok(())
+    for warning in BTreeSet::from_iter(warnings) {
+        complain(format_args!("warning: {warning}"));
+    }
+    if args.require_complete && !complete {
+        complain("error: the report is not known to be complete");
+        return Ok(ExitCode::from(INCOMPLETE));
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns all pages as one.
+async fn fetch(args: &UsageArgs) -> anyhow::Result<UsagePage> {
+    let mut node = args.node.client()?;
+    let mut ask = async |cursor: Option<String>| {
+        let page: Option<UsagePage> = node.ask_if_known(&path(args, cursor.as_deref())).await?;
+        page.ok_or_else(|| {
+            anyhow::anyhow!("this node's version does not support usage reports: upgrade it, or select a newer node with --admin")
+        })
+    };
+    let mut all = ask(None).await?;
+    while all.next.is_some() {
+        let page = ask(all.next.take()).await?;
+        all.usage.extend(page.usage);
+        all.warnings.extend(page.warnings);
+        (all.next, all.complete) = (page.next, all.complete && page.complete);
+    }
+    Ok(all)
 }
 
 /// Returns whether `text` has the form of a key hash.
@@ -72,9 +97,10 @@ fn path(args: &UsageArgs, cursor: Option<&str>) -> String {
     query.extend_pairs([
         ("rule", &*args.rule),
         ("window", &args.window),
-        ("limit", PAGE_ROWS),
+        ("limit", &PAGE_ROWS.to_string()),
     ]);
     query.extend_pairs(args.period.as_deref().map(|period| ("period", period)));
+    query.extend_pairs(args.client.as_deref().map(|client| ("client", client)));
     query.extend_pairs(cursor.map(|cursor| ("cursor", cursor)));
     format!("/v1/usage?{}", query.finish())
 }
@@ -82,11 +108,9 @@ fn path(args: &UsageArgs, cursor: Option<&str>) -> String {
 /// Returns a part of a JSON array, with one element on each line.
 fn json_lines(rows: &[UsageRow], is_first: bool, is_last: bool) -> serde_json::Result<String> {
     let lines: Vec<_> = rows.iter().map(serde_json::to_string).collect::<Result<_, _>>()?;
-    let start = if is_first { "[" } else { "" };
-    // Only the last page can be empty, if a new scan finds no further rows.
-    let separator = if is_first || lines.is_empty() { "" } else { "," };
+    let start = if is_first { "[" } else { "," };
     Ok(format!(
-        "{start}{separator}{}{}",
+        "{start}{}{}",
         lines.join(",\n"),
         if is_last { "]" } else { "" }
     ))
@@ -146,7 +170,7 @@ mod tests {
             "window_start": "", "window_end": "", "used": 1, "limit": 2,
         }))
         .unwrap();
-        for sizes in [&[0][..], &[2], &[2, 1], &[1, 2, 0]] {
+        for sizes in [&[0][..], &[2], &[2, 1]] {
             let page = |(at, size): (usize, &usize)| {
                 json_lines(&vec![row.clone(); *size], at == 0, at + 1 == sizes.len()).unwrap()
             };

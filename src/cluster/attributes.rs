@@ -33,9 +33,12 @@ pub(super) const CLIENTS: &str = "clients";
 /// Key of the digest of a gateway's consumers and credentials. Absent or empty on other nodes.
 pub(super) const CREDENTIALS: &str = "credentials";
 
+/// Key of a gateway's [`History`](crate::history::History). Empty until it has its rules and counts, and absent up to 0.4.0.
+pub(super) const HISTORY: &str = "history";
+
 pub(super) const VERSION: &str = "version";
 pub(super) const CONFIG_DIGEST: &str = "config";
-const ADMIN: &str = "admin";
+pub(super) const ADMIN: &str = "admin";
 pub(super) const LISTEN: &str = "listen";
 const FRAME_VERSION: &str = "frames";
 
@@ -53,6 +56,7 @@ pub(super) fn to_key_values(attributes: &Attributes) -> Vec<(String, String)> {
     let values = [
         (NUMBERED, Some("yes".to_owned())),
         (CLIENTS, Some("1".to_owned())),
+        (HISTORY, Some(String::new())),
         (VERSION, Some(attributes.version.clone())),
         (CONFIG_DIGEST, Some(attributes.config_digest.clone())),
         (MODE, attributes.mode.map(|mode| mode.to_string())),

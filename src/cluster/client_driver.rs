@@ -1,4 +1,6 @@
 //! Runs [`ClientSync`] on the gossip thread, and matches the answers of a survey to their question.
+//!
+//! An empty question is a barrier. A peer answers it with its log versions, and the answer counts once this node holds them.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
@@ -9,9 +11,10 @@ use arc_swap::ArcSwap;
 use tokio::sync::{mpsc, oneshot};
 use weir_core::limit::clients::{Answer, Question};
 use weir_core::limit::{Limiter, Now};
-use weir_core::membership::View;
+use weir_core::membership::{Member, View};
 use weir_core::replica::ReplicaId;
-use weir_core::replication::{ClientSync, Endpoint, SurveyMessage, SyncContext};
+use weir_core::replication::codec::{self, Body, Digest, DigestEntry, Frame};
+use weir_core::replication::{ClientSync, Endpoint, Replication, SurveyMessage, SyncContext};
 
 use super::transport::Sender;
 
@@ -51,6 +54,8 @@ pub struct Inquiry {
 struct Survey {
     question: Vec<u8>,
     waiting: Vec<(ReplicaId, Endpoint)>,
+    /// The answers to a barrier whose versions this node does not hold yet.
+    lacking: Vec<(ReplicaId, Digest)>,
     replies: Replies,
     repeat_at: Duration,
     deadline: Duration,
@@ -93,7 +98,13 @@ impl ClientDriver {
         self.view = view;
     }
 
-    pub(super) fn handle_message(&mut self, from: SocketAddr, bytes: &[u8], now: Now) {
+    pub(super) fn handle_message(
+        &mut self,
+        from: SocketAddr,
+        bytes: &[u8],
+        replication: &mut Replication,
+        now: Now,
+    ) {
         let Some(SurveyMessage {
             peer,
             id,
@@ -103,23 +114,54 @@ impl ClientDriver {
         else {
             return;
         };
-        if !is_answer {
+        if !is_answer && bytes.is_empty() {
+            if let Some(versions) = replication.push_all(now) {
+                let frame = Frame {
+                    sender: replication.me().clone(),
+                    sent_at: now.wall,
+                    body: Body::Digest(versions),
+                };
+                let question = Question::default();
+                self.answer(&Inquiry { question, peer, id }, codec::encode(&frame));
+            }
+        } else if !is_answer {
             if let Some(question) = Question::decode(&bytes) {
                 let _ = self.inquiries.try_send(Inquiry { question, peer, id });
             }
         } else if let Some(survey) = self.surveys.get_mut(&id)
             && let Some(at) = survey.waiting.iter().position(|(replica, _)| peer.is(replica))
-            && let Some(answer) = Answer::decode(&bytes)
         {
-            let (replica, _) = survey.waiting.swap_remove(at);
-            survey.replies.push((replica, Reply::Answered(answer)));
+            if survey.question.is_empty() {
+                if let Ok(Body::Digest(versions)) = codec::decode(&bytes).map(|frame| frame.body) {
+                    survey.lacking.push((survey.waiting.swap_remove(at).0, versions));
+                }
+            } else if let Some(answer) = Answer::decode(&bytes) {
+                survey
+                    .replies
+                    .push((survey.waiting.swap_remove(at).0, Reply::Answered(answer)));
+            }
+        }
+    }
+
+    /// Accepts the answers to barriers whose versions `replication` now holds.
+    pub(super) fn check_barriers(&mut self, replication: &Replication) {
+        let is_held = |it: &DigestEntry| replication.held(&it.log) >= it.confirmed;
+        for survey in self.surveys.values_mut() {
+            let held = survey
+                .lacking
+                .extract_if(.., |(_, versions)| versions.entries.iter().all(is_held));
+            survey
+                .replies
+                .extend(held.map(|(replica, _)| (replica, Reply::Answered(Answer::default()))));
         }
     }
 
     /// Starts a survey of all live peers.
     pub(super) fn ask(&mut self, question: Vec<u8>, done: oneshot::Sender<Replies>, now: Now) {
         let (mut waiting, mut replies) = (Vec::new(), Vec::new());
-        for member in self.view.members.iter().filter(|member| member.is_staying_peer()) {
+        // A peer that is leaving can still have unsent counts.
+        let is_asked = |it: &&Member| it.is_staying_peer() || question.is_empty() && it.live && !it.is_self;
+        for member in self.view.members.iter().filter(is_asked) {
             let replica = member.replica.clone();
             if self.older.load().contains(&replica) {
                 replies.push((replica, Reply::Unsupported));
@@ -130,6 +172,7 @@ impl ClientDriver {
         let survey = Survey {
             question,
             waiting,
+            lacking: Vec::new(),
             replies,
             repeat_at: now.monotonic,
             deadline: now.monotonic + SURVEY_TIMEOUT,
@@ -161,13 +204,14 @@ impl ClientDriver {
     }
 
     fn continue_surveys(&mut self, now: Duration) {
-        let is_over = |_: &u64, survey: &mut Survey| survey.waiting.is_empty() || now >= survey.deadline;
+        let is_over =
+            |_: &u64, it: &mut Survey| it.waiting.is_empty() && it.lacking.is_empty() || now >= it.deadline;
         for (_, mut survey) in self.surveys.extract_if(is_over) {
-            let silent = survey
-                .waiting
-                .into_iter()
-                .map(|(replica, _)| (replica, Reply::Silent));
-            survey.replies.extend(silent);
+            let silent = survey.waiting.into_iter().map(|(replica, _)| replica);
+            let silent = silent.chain(survey.lacking.into_iter().map(|(replica, _)| replica));
+            survey
+                .replies
+                .extend(silent.map(|replica| (replica, Reply::Silent)));
             let _ = survey.done.send(survey.replies);
         }
         for (id, survey) in self

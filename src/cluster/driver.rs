@@ -57,8 +57,8 @@ pub(super) enum DriverCommand {
     /// Flush everything and pass on all rights; answered once every live peer has acknowledged it, and the heir
     /// that it owns them.
     Leave(oneshot::Sender<()>),
-    /// Put a question to all live peers.
-    Survey(Box<Question>, oneshot::Sender<Replies>),
+    /// Put a question to all live peers, or without one, wait for their counts.
+    Survey(Option<Box<Question>>, oneshot::Sender<Replies>),
     /// Answer the question of a peer.
     Answer(Box<(Inquiry, Answer)>),
     /// The roster, for the operator.
@@ -189,6 +189,7 @@ impl Driver {
             is_ready: self.readiness.is_ready(),
             is_leaving: self.leaving.is_some(),
         };
+        self.clients.check_barriers(&self.replication);
         let more_records = self.clients.turn(&mut self.sender, context, now).await;
         self.settle();
         more_received || more_to_send || more_records
@@ -214,7 +215,8 @@ impl Driver {
                     }
                 }
                 Some(Received::Message(from, message)) if ClientSync::accepts(&message) => {
-                    self.clients.handle_message(from, &message, now);
+                    self.clients
+                        .handle_message(from, &message, &mut self.replication, now);
                 }
                 Some(Received::Message(from, message)) => {
                     if self.inbox.try_send((from, message)).is_err() {
@@ -323,7 +325,7 @@ impl Driver {
                 self.leaving = Some(acknowledged);
             }
             DriverCommand::Survey(question, reply) => {
-                let question = question.encode(self.transport.is_encrypted());
+                let question = question.map_or_else(Vec::new, |it| it.encode(self.transport.is_encrypted()));
                 self.clients.ask(question, reply, self.clock.now());
             }
             DriverCommand::Answer(both) => {

@@ -23,6 +23,7 @@ use super::attributes;
 use super::client_driver::{Inquiry, OlderReplicas, Replies};
 use super::clock::Clock;
 use super::driver::{DriverCommand, KeptRows};
+use super::history::History;
 use super::keyring::Keyring;
 use super::membership::MembershipCommand;
 use super::seal::Envelope;
@@ -45,6 +46,7 @@ pub struct ClusterHandle {
     /// Only read, for snapshots. The released handle is unwind-safe.
     pub(super) limiter: AssertUnwindSafe<Arc<Limiter>>,
     pub(super) store: Option<Arc<Store>>,
+    pub(super) history: Mutex<History>,
     pub(super) older: OlderReplicas,
     pub(super) inquiries: Mutex<Option<mpsc::Receiver<Inquiry>>>,
     pub(super) address: SocketAddr,
@@ -277,7 +279,7 @@ impl ClusterHandle {
     #[doc(hidden)]
     pub async fn survey(&self, question: Question) -> Result<Replies, ClusterError> {
         let (reply, answer) = oneshot::channel();
-        self.ask_driver(DriverCommand::Survey(Box::new(question), reply))
+        self.ask_driver(DriverCommand::Survey(Some(Box::new(question)), reply))
             .await?;
         answer.await.map_err(|_| self.stopped())
     }
@@ -384,6 +386,14 @@ impl ClusterHandle {
             Ok(Err(_)) => return Err(self.stopped()),
             Err(_) => LeaveOutcome::TimedOut,
         };
+        let is_handed_over = self
+            .status()
+            .peers
+            .iter()
+            .any(|peer| peer.live && peer.unacknowledged == 0);
+        if outcome == LeaveOutcome::TimedOut && !is_handed_over {
+            self.publish_unflushed().await?;
+        }
         let (departed, has_departed) = oneshot::channel();
         let left = deadline.saturating_sub(clock.monotonic());
         self.ask_membership(MembershipCommand::Depart(left, departed))
@@ -414,15 +424,15 @@ impl ClusterHandle {
         }
     }
 
-    async fn ask_membership(&self, command: MembershipCommand) -> Result<(), ClusterError> {
+    pub(super) async fn ask_membership(&self, command: MembershipCommand) -> Result<(), ClusterError> {
         self.membership.send(command).await.map_err(|_| self.stopped())
     }
 
-    async fn ask_driver(&self, command: DriverCommand) -> Result<(), ClusterError> {
+    pub(super) async fn ask_driver(&self, command: DriverCommand) -> Result<(), ClusterError> {
         self.driver.send(command).await.map_err(|_| self.stopped())
     }
 
-    fn stopped(&self) -> ClusterError {
+    pub(super) fn stopped(&self) -> ClusterError {
         ClusterError::Stopped(match &*self.outcome.borrow() {
             Some(Err(reason)) => Arc::clone(reason),
             Some(Ok(())) => "this node has left the cluster".into(),

@@ -6,6 +6,7 @@
 //! - `transport` and `gossip_socket` send and receive datagrams. [`seal`] encrypts them with a [`keyring`], `replay` rejects
 //!   repeated ones, and [`fragment`] splits large messages.
 //! - `escrow_driver` runs bounded mode, `client_driver` replicates the records of single clients, and [`snapshot`] stores counters on disk.
+//! - `history` records the times from which hits may be missing, for usage reports.
 //!
 //! Other threads use a [`ClusterHandle`]: request threads set a wake-up flag, and all others send commands through a bounded channel
 //! or read published state. No request thread blocks on the gossip thread.
@@ -21,6 +22,7 @@ pub mod fragment;
 mod gossip_socket;
 mod handle;
 mod handshakes;
+mod history;
 pub mod keyring;
 mod keys;
 mod member_bound;

@@ -65,6 +65,8 @@ pub(super) enum MembershipCommand {
     Call(SocketAddr),
     /// Publish a value under a key of [`attributes`], and tell peers at once.
     Publish(&'static str, String),
+    /// Return the history of each known gateway that has published one, or `None` if its version has none.
+    Histories(oneshot::Sender<Vec<(ReplicaId, Option<String>)>>),
     /// Tell the cluster that this node is about to leave.
     MarkLeaving(oneshot::Sender<()>),
     /// Announce the departure, wait up to this long for a peer to receive it, and stop. Answered when done.
@@ -240,6 +242,9 @@ impl Membership {
             MembershipCommand::Publish(key, value) => {
                 self.publish(key, value).await;
                 self.gossip_now();
+            }
+            MembershipCommand::Histories(reply) => {
+                let _ = reply.send(self.chitchat.with_chitchat(|it| histories(it)).await);
             }
             MembershipCommand::MarkLeaving(reply) => {
                 self.publish(
@@ -488,13 +493,27 @@ fn sightings(chitchat: &Chitchat, records: &mut PeerRecords) -> Vec<Sighting> {
 fn told<T>(chitchat: &Chitchat, key: &str, read: impl Fn(&str) -> Option<T>) -> BTreeMap<ReplicaId, T> {
     let told = chitchat.live_nodes().filter_map(|id| {
         let told = chitchat.node_state(id)?.get(key)?;
-        let replica = ReplicaId {
-            node: id.node_id.parse().ok()?,
-            generation: Generation(id.generation_id),
-        };
-        Some((replica, read(told)?))
+        Some((replica_of(id)?, read(told)?))
     });
     told.collect()
+}
+
+/// See [`MembershipCommand::Histories`].
+fn histories(chitchat: &Chitchat) -> Vec<(ReplicaId, Option<String>)> {
+    let histories = chitchat.node_states().iter().filter_map(|(id, state)| {
+        let history = state.get(attributes::HISTORY);
+        // Only gateways have an admin address, which follows the history.
+        let is_listed = history.map_or(state.get(attributes::ADMIN).is_some(), |text| !text.is_empty());
+        is_listed.then_some((replica_of(id)?, history.map(str::to_owned)))
+    });
+    histories.collect()
+}
+
+fn replica_of(id: &ChitchatId) -> Option<ReplicaId> {
+    Some(ReplicaId {
+        node: id.node_id.parse().ok()?,
+        generation: Generation(id.generation_id),
+    })
 }
 
 fn sighting(id: &ChitchatId, state: &NodeState, live: bool, records: &mut PeerRecords) -> Option<Sighting> {

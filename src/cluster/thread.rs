@@ -10,6 +10,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use rand::{RngCore, SeedableRng};
 use tokio::sync::{mpsc, watch};
+use weir_io::clock::wall_clock;
 use weir_io::log::{error, info};
 
 use weir_core::bounded::{self, RosterConfig};
@@ -28,6 +29,7 @@ use super::fragment;
 use super::gossip_socket::{GossipTransport, INBOX_MESSAGES_MAX};
 use super::handle::{ClusterHandle, GossipEnd};
 use super::handshakes::{Calls, Handshakes};
+use super::history::History;
 use super::keyring::Keyring;
 use super::keys;
 use super::membership::{Membership, MembershipCommand, MembershipConfig, MembershipPorts};
@@ -59,6 +61,7 @@ pub(super) struct GossipThread {
     follow: Option<(PathBuf, Keyring)>,
     mode: ModeVersion,
     store: Option<Arc<Store>>,
+    history: History,
     /// The files of counts to restore, with their suffixes.
     found: Vec<(&'static str, Found)>,
     limits: LimitChanges,
@@ -119,6 +122,7 @@ impl GossipThread {
             follow,
             mode,
             store: None,
+            history: History::new(wall_clock()),
             found: Vec::new(),
             limits: LimitChanges::default(),
         }
@@ -131,12 +135,21 @@ impl GossipThread {
 
     /// Starts with the content of the files in `store`. Blocks.
     pub(super) fn restore(&mut self, store: Store, limiter: &Limiter) {
-        let load = |suffix| Some((suffix, store.load(suffix, |file| Reader::new(BufReader::new(file)))?));
-        let (snapshot, now) = (load(""), weir_io::clock::wall_clock());
+        let load = |suffix| {
+            Some((
+                suffix,
+                store.load(suffix, |file| Reader::new(BufReader::new(file)))?,
+            ))
+        };
+        let (snapshot, now) = (load(""), wall_clock());
         match &snapshot {
-            Some((_, found)) => self.limits = LimitChanges::from_text(&found.head().limits).unwrap_or_default(),
+            Some((_, found)) => {
+                self.limits = LimitChanges::from_text(&found.head().limits).unwrap_or_default()
+            }
             None => info!("starting without a snapshot"),
         }
+        let written_at = snapshot.as_ref().map(|(_, found)| found.head().written_at);
+        self.history = store.resume_history(&self.membership.me, written_at.unwrap_or_default(), now);
         self.found.extend(snapshot.into_iter().chain(load(PREVIOUS)));
         store.restore_clients(limiter, now);
         self.store = Some(Arc::new(store));
@@ -166,6 +179,7 @@ impl GossipThread {
         let handle = ClusterHandle {
             limiter: AssertUnwindSafe(Arc::clone(&limiter)),
             store: self.store.clone(),
+            history: Mutex::new(self.history.clone()),
             older: Arc::default(),
             inquiries: Mutex::new(Some(inquiries)),
             address: self.membership.advertise,

@@ -4,12 +4,12 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use weir_admin::views::{NodeTraffic, ResetRequest, ResetView, ResetWindowView, UnbanView, Urgency, rfc3339};
-use weir_admin::{ClientAdmin, Node as _, Refused, Selection};
+use weir_admin::views::{NodeTraffic, ResetRequest, ResetView, ResetWindowView, UnbanView, rfc3339};
+use weir_admin::{ClientAdmin, Completeness, Node as _, Refused, Selection};
 use weir_cluster::Reply;
 use weir_core::limit::clients::{Answer, ClientId, OverrideKind, Question, family_id, family_name, tier_id};
 use weir_core::limit::{
-    CapacityLoss, Charge, CountBy, IdentityHasher, KeyHash, LimitKind, ResetError, Rule, WindowState,
+    Charge, CountBy, IdentityHasher, KeyHash, LimitKind, Period, ResetError, Rule, Window, WindowState,
 };
 use weir_core::replica::ReplicaId;
 use weir_ratelimit::{Clients, NoClient};
@@ -70,45 +70,14 @@ impl ClientAdmin for Observed {
     }
 
     fn gaps(&self) -> Vec<String> {
-        let losses = self.limiter.counters().losses();
-        let has_lost = [CapacityLoss::CounterEvicted, CapacityLoss::CounterRefused]
-            .into_iter()
-            .any(|it| losses.total(it) > 0);
         let status = self.cluster.status();
-        let has_peers = status.peers.iter().any(|peer| peer.live);
-        let gaps = [
-            (
-                !self.cluster.ready(),
-                "this node is still receiving the counts of its peers",
-            ),
-            (
-                has_lost,
-                "the counter table of this node has been full, so counts may be missing: raise `limits.max_keys`",
-            ),
-            (
-                !self.cluster.peers_without_client_records().is_empty(),
-                "some nodes run a version without usage reports, and hold back small counts: finish the upgrade",
-            ),
-            (
-                has_peers && status.sealing_key.is_none(),
-                "gossip is not encrypted, so the names and tiers of other nodes' clients may be missing: set a gossip key",
-            ),
-        ];
-        let gaps = gaps
-            .into_iter()
-            .filter(|(is_present, _)| *is_present)
-            .map(|(_, text)| text.to_owned());
-        let problems = self
-            .monitor
-            .cluster_problems()
-            .into_iter()
-            .map(|it| it.finding("this node"));
-        gaps.chain(
-            problems
-                .filter(|it| it.urgency == Urgency::Now)
-                .map(|it| it.problem),
-        )
-        .collect()
+        let hides_names = status.sealing_key.is_none() && status.peers.iter().any(|peer| peer.live);
+        let note = "gossip is not encrypted, so the names and tiers of other nodes' clients may be missing: set a gossip key";
+        hides_names.then(|| note.to_owned()).into_iter().collect()
+    }
+
+    async fn completeness(&self, rule: &Rule, windows: &[(Period, Window)]) -> Completeness {
+        self.find_gaps(rule, windows).await
     }
 
     async fn save_changes(&self) -> Result<(), Refused> {

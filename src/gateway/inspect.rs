@@ -94,18 +94,28 @@ fn snapshot(config: &Config) -> Vec<FileFinding> {
     let path = place.path().display();
     let unwritable = |error| format!("cannot write snapshots to {path}: {error}");
     if let Err(error) = place.check_folder() {
-        return vec![fault(KEY, unwritable(error), "use a path in an existing directory")];
+        return vec![fault(
+            KEY,
+            unwritable(error),
+            "use a path in an existing directory",
+        )];
     }
     let warning = |problem, remedy| FileFinding {
         is_fault: false,
         ..fault(KEY, problem, remedy)
     };
     let write = place.probe().err().map(|error| {
-        warning(unwritable(error), "give the user that runs Weir write access to the directory, and check its free space")
+        warning(
+            unwritable(error),
+            "give the user that runs Weir write access to the directory, and check its free space",
+        )
     });
     let load = place.open().err().map(|error| {
         let problem = format!("a node would start without the snapshot {path}: {error}");
-        warning(problem, "use the `cluster.id` and the identity secret that wrote it")
+        warning(
+            problem,
+            "use the `cluster.id` and the identity secret that wrote it",
+        )
     });
     write.into_iter().chain(load).collect()
 }

@@ -25,6 +25,7 @@ mod observe;
 mod occupancy;
 mod problems;
 mod reload;
+mod reports;
 mod roster;
 mod signing_keys;
 mod snapshots;
@@ -45,9 +46,9 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use weir_admin::{Admin, AdminListener};
-use weir_cluster::snapshot::Place;
+use weir_cluster::snapshot::{Keeper, Place};
 use weir_cluster::{ClusterHandle, DynamicSeeds, LeaveOutcome};
-use weir_core::limit::IdentityHasher;
+use weir_core::limit::{IdentityHasher, UnixMillis, Window};
 use weir_io::clock::since_epoch;
 use weir_io::heavy::Heavy;
 use weir_io::sockets::raise_descriptor_limit;
@@ -235,6 +236,11 @@ impl Gateway {
             let folder = place.check_folder();
             folder.with_context(|| format!("cannot write snapshots to {path} (`limits.snapshot.path`)"))?;
         }
+        if config.kubernetes.enabled {
+            // A policy that has not arrived yet may report the previous window. `maintain_history` ends this.
+            let (start, end) = (UnixMillis(0), UnixMillis(u64::MAX));
+            limiter.counters().keep_ended(Some(Window { start, end }));
+        }
         let admin = AdminListener::bind(config.admin.listen).await;
         let admin =
             admin.with_context(|| format!("cannot listen on {} for the admin API", config.admin.listen))?;
@@ -295,9 +301,9 @@ impl Gateway {
         let config = Arc::new(ArcSwap::from_pointee(Shown::from(config)));
         reloads.note_read();
         let closed = Arc::new(AtomicBool::new(false));
-        let snapshots = Snapshots::start(&config.load(), &cluster);
+        let keeper = Place::of(&config.load()).map(|place| Keeper::new(place, Arc::clone(&cluster)));
         let observed = Observed {
-            keeper: snapshots.as_ref().map(Snapshots::keeper),
+            keeper: keeper.map(Arc::new),
             ratelimit_metrics,
             config: Arc::clone(&config),
             reloads: Arc::clone(&reloads),
@@ -319,7 +325,10 @@ impl Gateway {
             ratelimit: config.load().ratelimit.listen,
         };
         let observed = Arc::new(observed);
+        observed.note_meters();
+        let snapshots = Snapshots::start(&observed);
         let mut telling = JoinSet::new();
+        telling.spawn(Arc::clone(&observed).maintain_history());
         telling.spawn(observe::publish_readiness(Arc::clone(&observed)));
         telling.spawn(Arc::clone(&observed.occupancy).sample(Arc::clone(&observed.limiter)));
         let admin = admin.serve(Arc::clone(&observed) as _, config.load().admin.token.as_deref());
@@ -386,7 +395,7 @@ impl Gateway {
                 "drain timed out; aborted in-flight requests"
             );
         }
-        if let Some(snapshots) = self.snapshots {
+        if let Some(snapshots) = self.snapshots.filter(|_| self.observed.has_rules()) {
             snapshots.stop().await;
         }
         if let Some(objects) = self.objects {

@@ -270,10 +270,7 @@ impl Observed {
     fn missing_to_serve(&self) -> [Option<&'static str>; 4] {
         let joining = !self.cluster.ready();
         let superseded = self.cluster.superseded();
-        let unheard = self
-            .objects
-            .as_ref()
-            .is_some_and(|objects| !objects.are_in_force());
+        let unheard = !self.has_rules();
         let lacks_keys = !joining
             && !unheard
             && self

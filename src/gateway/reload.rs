@@ -183,6 +183,7 @@ impl Gateway {
             Ok(()) => {
                 weir_io::log::info!("configuration reloaded");
                 self.reloads.note_read();
+                self.observed.note_meters();
                 self.warn_of_changes();
                 &self.reloads.applied
             }

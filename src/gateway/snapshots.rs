@@ -7,10 +7,8 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 
 use weir_admin::Refused;
-use weir_cluster::ClusterHandle;
-use weir_cluster::snapshot::{Keeper, Place};
+use weir_cluster::snapshot::Keeper;
 use weir_io::clock::wall_clock;
-use weir_settings::config::Config;
 
 use super::observe::Observed;
 
@@ -24,17 +22,16 @@ pub(super) struct Snapshots {
 }
 
 impl Snapshots {
-    /// Begins, if `config` wants any.
-    pub(super) fn start(config: &Config, cluster: &Arc<ClusterHandle>) -> Option<Self> {
-        let interval = config.limits.snapshot.as_ref()?.interval;
-        let keeper = Arc::new(Keeper::new(Place::of(config)?, Arc::clone(cluster)));
-        let writing = Arc::clone(&keeper);
-        let task = tokio::spawn(async move { writing.run(interval, wall_clock).await });
+    /// Begins, if `node` has snapshots. The rules decide which counts are saved, so it waits for them.
+    pub(super) fn start(node: &Arc<Observed>) -> Option<Self> {
+        let interval = node.config.load().limits.snapshot.as_ref()?.interval;
+        let keeper = node.keeper.clone()?;
+        let (node, writing) = (Arc::clone(node), Arc::clone(&keeper));
+        let task = tokio::spawn(async move {
+            node.wait_for_rules().await;
+            writing.run(interval, wall_clock).await;
+        });
         Some(Self { keeper, task })
-    }
-
-    pub(super) fn keeper(&self) -> Arc<Keeper> {
-        Arc::clone(&self.keeper)
     }
 
     /// Writes the last one. Nothing is counted any more, and the gossip thread still runs.

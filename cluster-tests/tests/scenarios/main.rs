@@ -34,5 +34,7 @@ mod signing_keys;
 mod snapshot;
 mod status;
 mod time;
+mod usage;
+mod usage_generated;
 mod versions;
 mod wire;

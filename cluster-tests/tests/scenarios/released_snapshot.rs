@@ -1,7 +1,7 @@
 //! Snapshots that released versions wrote open whole. The files in `cluster-tests/snapshots` never change.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cluster_tests::connection::Connection;
 use cluster_tests::{Cluster, Node, binary, clock};
@@ -22,22 +22,70 @@ async fn remaining(node: &Node, route: &str, client: &str) -> u32 {
     panic!("{route} does not limit {client}");
 }
 
+fn released(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots").join(name)
+}
+
+/// Starts a node from a copy in `folder` of the files in `released`, a minute after they were `written_at`.
+async fn restore(released: &Path, folder: &Path, written_at: u64) -> Cluster {
+    for file in ["snapshot", "snapshot.clients"] {
+        fs::copy(released.join(file), folder.join(file)).expect("the file can be copied");
+    }
+    let mut environment = clock::ahead_by((written_at as f64 - clock::now() as f64) / 1000.0 + 60.0);
+    environment.push((
+        "WEIR_SNAPSHOT".to_owned(),
+        folder.join("snapshot").display().to_string(),
+    ));
+    let config = fs::read_to_string(released.join("weir.yaml")).expect("the file exists");
+    let builder = Cluster::with_limit(1).unlimited().nodes(1).config(&config);
+    builder.environment(0, environment).start().await
+}
+
+/// The CSV files are the exports of 0.4.0, on two nodes: tiers with separate and shared counters, a change of tier, costs, refunds,
+/// a reset and a client's limit.
+#[tokio::test]
+async fn the_current_and_the_previous_report_of_0_4_0_open_whole() {
+    cluster_tests::require!(FakeTime);
+    let (released, folder) = (released("v0.4.0-reports"), tempfile::tempdir().unwrap());
+    let mut cluster = restore(&released, folder.path(), 1_796_086_811_003).await;
+    let node = &mut cluster.nodes[0];
+    let sorted = |csv: &str| {
+        let mut lines: Vec<_> = csv.lines().map(str::to_owned).collect();
+        lines.sort();
+        lines
+    };
+    for writer in ["0.4.0", "this version"] {
+        for window in ["current", "previous"] {
+            let args = [
+                "usage",
+                "--rule",
+                "plan",
+                "--window",
+                window,
+                "--require-complete",
+            ];
+            let output = binary::run_against(node.admin(), &args).await;
+            let expected = fs::read_to_string(released.join(format!("{window}.csv"))).unwrap();
+            let exported = String::from_utf8(output.stdout).unwrap();
+            assert_eq!(
+                sorted(&exported),
+                sorted(&expected),
+                "{window}, written by {writer}"
+            );
+            assert_eq!(output.status.code(), Some(3), "0.4.0 did not record its gaps");
+        }
+        node.terminate();
+        node.exited().await;
+        node.start();
+        node.ready().await;
+    }
+}
+
 #[tokio::test]
 async fn a_snapshot_of_0_4_0_restores_counts_buckets_bans_runtime_limits_and_usage() {
     cluster_tests::require!(FakeTime);
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots/v0.4.0");
     let folder = tempfile::tempdir().unwrap();
-    for file in ["snapshot", "snapshot.clients"] {
-        fs::copy(released.join(file), folder.path().join(file)).unwrap();
-    }
-    let mut environment = clock::ahead_by((WRITTEN_AT as f64 - clock::now() as f64) / 1000.0 + 60.0);
-    environment.push((
-        "WEIR_SNAPSHOT".to_owned(),
-        folder.path().join("snapshot").display().to_string(),
-    ));
-    let config = fs::read_to_string(released.join("weir.yaml")).unwrap();
-    let builder = Cluster::with_limit(1).unlimited().nodes(1).config(&config);
-    let cluster = builder.environment(0, environment).start().await;
+    let cluster = restore(&released("v0.4.0"), folder.path(), WRITTEN_AT).await;
     let node = &cluster.nodes[0];
 
     let usage = binary::run_against(node.admin(), &["usage", "--rule", "plan", "--format", "csv"]).await;

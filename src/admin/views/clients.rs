@@ -116,7 +116,10 @@ pub struct UsagePage {
     pub usage: Vec<UsageRow>,
     /// The `cursor` of the next page; `null` on the last one.
     pub next: Option<String>,
-    /// The reasons for which the report may be incomplete.
+    /// No hits are missing from the report. Absent up to 0.4.0.
+    #[serde(default)]
+    pub complete: bool,
+    /// The reasons for which the report may be incomplete, and other warnings.
     pub warnings: Vec<String>,
 }
 
@@ -139,6 +142,9 @@ pub struct UsageRow {
     pub used: u64,
     /// The client's limit.
     pub limit: u64,
+    /// No hits are missing from this window. Absent up to 0.4.0.
+    #[serde(default)]
+    pub complete: bool,
 }
 
 /// `GET /v1/traffic`: the decisions of each node since its start.

@@ -44,6 +44,12 @@ pub struct UsageArgs {
     /// Report only the windows of this period, such as `month` [default: all].
     #[arg(long, value_name = "PERIOD")]
     pub period: Option<String>,
+    /// Report only this client, by its name or as `key:HASH`.
+    #[arg(long, value_name = "CLIENT")]
+    pub client: Option<String>,
+    /// Exit with 3 if hits may be missing from the report.
+    #[arg(long)]
+    pub require_complete: bool,
     /// The output format.
     #[arg(long, value_enum, default_value_t = UsageFormat::Csv)]
     pub format: UsageFormat,

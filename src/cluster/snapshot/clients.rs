@@ -128,7 +128,11 @@ mod tests {
         const NOW: UnixMillis = UnixMillis(1_767_571_200_000);
         let folder = tempfile::tempdir().unwrap();
         let start = || {
-            let store = Store::new(Place::new(folder.path().join("counts"), "a".parse().unwrap(), &[1; 16]));
+            let store = Store::new(Place::new(
+                folder.path().join("counts"),
+                "a".parse().unwrap(),
+                &[1; 16],
+            ));
             let limiter = Limiter::new(Vec::new(), SyncMode::Gossip, Significance::default(), 1024);
             store.restore_clients(&limiter, NOW);
             (store, limiter)
@@ -140,7 +144,10 @@ mod tests {
                 let (key, is_ban) = (random.random_range(0..1_500), random.random_bool(0.7));
                 let client = (ClientId::new(RuleId(1), KeyHash(key)), String::new());
                 let until = if is_ban { Override::FOREVER } else { UnixMillis(0) };
-                limiter.clients().write(OverrideKind::Ban, client, Vec::new(), until, NOW).unwrap();
+                limiter
+                    .clients()
+                    .write(OverrideKind::Ban, client, Vec::new(), until, NOW)
+                    .unwrap();
                 match is_ban {
                     true => banned.insert(key),
                     false => banned.remove(&key),

@@ -54,7 +54,10 @@ impl Keeper {
     /// Writes a snapshot every `interval`, for ever.
     pub async fn run(&self, interval: Duration, clock: impl Fn() -> UnixMillis) {
         loop {
-            if tokio::time::timeout(interval, self.requested.notified()).await.is_ok() {
+            if tokio::time::timeout(interval, self.requested.notified())
+                .await
+                .is_ok()
+            {
                 tokio::time::sleep(SOON).await;
             }
             self.write(clock()).await;
@@ -84,8 +87,9 @@ impl Keeper {
         }
         *is_finished = is_last;
         self.store.note_start(now);
-        let outcome = self.try_write(now).await;
-        self.store.note_end(outcome.as_ref().err().map(ToString::to_string));
+        let outcome = self.try_write(now, is_last).await;
+        self.store
+            .note_end(outcome.as_ref().err().map(ToString::to_string));
         let path = self.store.place.path().display();
         match &outcome {
             Ok(written) => {
@@ -105,7 +109,9 @@ impl Keeper {
         outcome.map(drop)
     }
 
-    async fn try_write(&self, now: UnixMillis) -> Result<Written, SnapshotError> {
+    async fn try_write(&self, now: UnixMillis, is_last: bool) -> Result<Written, SnapshotError> {
+        // It is read first, so that it claims no count that the rows lack.
+        let history = self.cluster.history_for_disk(is_last, now);
         let head = Head {
             written_at: now,
             limits: self.cluster.limit_changes().to_text(),
@@ -130,9 +136,11 @@ impl Keeper {
             let written = drafts.all.commit()?;
             store.write_clients(&limiter)?;
             if written.is_full {
-                return Err(io::Error::other("the snapshot reached its maximum size, so some counters were omitted"));
+                return Err(io::Error::other(
+                    "the snapshot reached its maximum size, so some counters were omitted",
+                ));
             }
-            Ok(written)
+            store.write_history(&history, now).map(|()| written)
         })
         .await
     }

@@ -8,10 +8,12 @@
 //! | `PATH` | Counts, and runtime changes of rules |
 //! | `PATH.previous` | A copy of the counts of ended windows, which outlasts a rollback to a version that drops them |
 //! | `PATH.clients`, `PATH.changes` | The records of single clients |
+//! | `PATH.history` | The times from which hits may be missing |
 
 mod clients;
 mod file;
 mod format;
+mod history;
 mod keeper;
 mod store;
 

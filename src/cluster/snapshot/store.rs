@@ -36,6 +36,8 @@ struct State {
     unreadable: Vec<Unreadable>,
     writing_since: Option<UnixMillis>,
     write_error: Option<String>,
+    /// An earlier process ran without one of the files.
+    has_recovered: bool,
 }
 
 #[derive(Clone)]
@@ -56,11 +58,7 @@ impl Store {
     }
 
     /// Passes the file with `suffix` to `read`, once its checksum is verified. Blocks.
-    pub(crate) fn load<T>(
-        &self,
-        suffix: &str,
-        read: impl Fn(File) -> Result<T, SnapshotError>,
-    ) -> Option<T> {
+    pub(crate) fn load<T>(&self, suffix: &str, read: impl Fn(File) -> Result<T, SnapshotError>) -> Option<T> {
         let place = self.place.with_suffix(suffix);
         let load = |place: &Place| place.open_verified()?.map(&read).transpose();
         match load(&place) {
@@ -73,8 +71,15 @@ impl Store {
             let loaded = load(earlier).ok()??;
             fs::rename(earlier.path(), place.path()).ok()?;
             info!(path = %earlier.path().display(), "recovered a snapshot file that an earlier start could not load");
+            self.state().has_recovered = true;
             Some(loaded)
         })
+    }
+
+    /// Returns whether the files loaded so far are those that the previous process wrote.
+    pub(super) fn is_intact(&self) -> bool {
+        let state = self.state();
+        state.unreadable.is_empty() && !state.has_recovered
     }
 
     /// Renames the file with `suffix`, which failed to load with `error`. Blocks.
@@ -82,7 +87,11 @@ impl Store {
         let place = self.place.with_suffix(suffix);
         let aside = place.with_suffix(&format!("{UNREADABLE}{}", since_epoch().as_micros()));
         let renamed = fs::rename(place.path(), aside.path());
-        let path = if renamed.is_ok() { aside.path() } else { place.path() };
+        let path = if renamed.is_ok() {
+            aside.path()
+        } else {
+            place.path()
+        };
         warn!(path = %path.display(), %error, "failed to load the snapshot; keeping the file, and restoring from peers only");
         self.state().unreadable.push(Unreadable {
             path: path.to_owned(),
@@ -117,7 +126,9 @@ impl Store {
         let state = self.state().clone();
         let hung = state.writing_since.filter(|since| now.since(*since) > WRITE_MAX);
         let hung = hung.map(|since| format!("the write that began at {since} has not finished"));
-        let failed = hung.or(state.write_error).map(|why| Problem::SnapshotWriteFailed { why });
+        let failed = hung
+            .or(state.write_error)
+            .map(|why| Problem::SnapshotWriteFailed { why });
         let unreadable = state.unreadable.into_iter().next();
         let unreadable = unreadable.map(|file| Problem::SnapshotUnreadable {
             file: file.path.display().to_string(),
@@ -158,7 +169,11 @@ mod tests {
     }
 
     fn codes(store: &Store, now: u64) -> Vec<&'static str> {
-        store.problems(UnixMillis(now)).iter().map(Problem::code).collect()
+        store
+            .problems(UnixMillis(now))
+            .iter()
+            .map(Problem::code)
+            .collect()
     }
 
     #[test]
@@ -167,7 +182,10 @@ mod tests {
         let path = folder.path().join("counts");
         write(&store(&path, 1), 7).unwrap();
         let wrong = store(&path, 2);
-        assert_eq!((load(&wrong), codes(&wrong, 0)), (None, vec!["snapshot-unreadable"]));
+        assert_eq!(
+            (load(&wrong), codes(&wrong, 0)),
+            (None, vec!["snapshot-unreadable"])
+        );
         write(&wrong, 8).unwrap();
         let right = store(&path, 1);
         assert_eq!(load(&right), Some(7));

@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use crate::limit::{RowRef, UnixMillis};
+use crate::limit::{RowRef, RuleId, UnixMillis};
 use crate::replica::ReplicaId;
 
 use super::codec::DeltaRow;
@@ -31,7 +31,10 @@ pub(super) fn kept_rows(
     let mut kept = Vec::new();
     let next = parts.counters.for_live_in(from, slots, |row, view| {
         let window = view.key.window;
-        if view.until <= now || Duration::from_millis(window.end.0 - window.start.0) < length {
+        let is_short = Duration::from_millis(window.end.0 - window.start.0) < length;
+        // The rows of a client that was reset are found through its resets.
+        let is_reported = || parts.counters.is_reported(view.key.rule) || view.key.rule == RuleId::RESETS;
+        if view.until <= now || is_short && !(view.until > window.end && is_reported()) {
             return;
         }
         let is_untold = !view.replicated && view.published == 0;

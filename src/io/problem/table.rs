@@ -417,7 +417,9 @@ impl Problem {
             Self::SnapshotWriteFailed { why } => Finding::new(
                 Soon,
                 "snapshot-write-failed",
-                format!("{nodes} cannot write snapshots, so a stop of all nodes would lose quotas, usage and bans: {why}"),
+                format!(
+                    "{nodes} cannot write snapshots, so a stop of all nodes would lose quotas, usage and bans: {why}"
+                ),
                 "check the free space and the permissions of the directory of `limits.snapshot.path`",
             ),
             Self::SnapshotUnreadable { file, why } => Finding::new(

@@ -1,12 +1,14 @@
 //! Appends changed rows to the log of this replica and pushes them to peers.
 
+use std::cmp::Reverse;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::limit::{Now, RowKey, RowRef, RowView};
 
-use crate::replication::codec::Interval;
+use crate::replication::codec::{Digest, DigestEntry, Interval};
 use crate::replication::compose::{Composed, Composer};
+use crate::replication::digest::list_page;
 use crate::replication::held_log::Waiting;
 use crate::replication::log::OriginIndex;
 use crate::replication::origin::{OWN, Origin};
@@ -15,7 +17,32 @@ use crate::replication::transfer::Known;
 
 use super::Replication;
 
+/// The most logs that [`Replication::push_all`] lists: 36 kB with the longest node IDs.
+const LISTED_MAX: usize = 400;
+
 impl Replication {
+    /// Pushes all counts that are not held back, and lists the newest logs that have rows. A peer that holds these versions has
+    /// the reported counts that this node has now. Returns `None` while some counts are in no log yet.
+    #[doc(hidden)]
+    pub fn push_all(&mut self, now: Now) -> Option<Digest> {
+        self.take_changes(now);
+        self.flush_dirty(now);
+        let logs = self.origins.sorted();
+        let logs = logs.filter(|(index, origin)| {
+            *index == OWN || origin.is_live() || self.logs.of(*index).carries_rows()
+        });
+        let entries = logs.map(|(index, origin)| DigestEntry {
+            log: origin.id().clone(),
+            confirmed: self.logs.of(index).held_whole(),
+            received: Vec::new(),
+        });
+        let mut entries: Vec<_> = entries.collect();
+        entries.sort_by_key(|entry| (entry.log != *self.me(), Reverse(entry.log.generation)));
+        entries.truncate(LISTED_MAX);
+        entries.sort_by(|a, b| a.log.cmp(&b.log));
+        (!self.changes_left && !self.has_untold()).then(|| list_page(entries))
+    }
+
     /// Pushes what is due, as soon as the pacer lets it.
     pub(super) fn flush_due(&mut self, now: Now) {
         if let Some(due) = self.unsent.take_due(now.monotonic) {

@@ -12,7 +12,7 @@ use crate::replication::row::Merge;
 use super::Replication;
 
 impl Replication {
-    /// What is known of the rows in `slots` slots from `from` on, of windows of at least `length` that still matter
+    /// What is known of the rows in `slots` slots from `from` on, of reported windows and those of at least `length` that still matter
     /// (one that slides does until the next one ends): one element for each replica that counted. A row without a
     /// subject was counted here and never told to anybody. Returns where to go on, too, or `None` at the end of the table.
     #[must_use]
@@ -35,7 +35,8 @@ impl Replication {
     fn restore_row(&mut self, row: &DeltaRow, now: Now) -> bool {
         let window = row.key.window;
         let until = self.counters.until(row.key.rule, window);
-        if until <= now.wall || window.start > now.wall.plus(self.config.max_clock_skew) {
+        let is_over = until <= now.wall && !self.counters.keeps_ended(until);
+        if is_over || window.start > now.wall.plus(self.config.max_clock_skew) {
             return false;
         }
         let Some(found) = self.find_or_make(&row.key, now) else {

@@ -1,0 +1,273 @@
+//! The times from which the counts of a node may lack hits (docs/internals/adr/0069). Pure; `exchange` keeps it up to date.
+//!
+//! A history is a CRDT that accompanies the counts, in gossip and on disk. Evidence of a loss is merged from any node. Evidence of
+//! completeness is merged only together with the counts that it describes.
+
+mod exchange;
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use weir_core::limit::{UnixMillis, Window};
+use weir_core::replica::ReplicaId;
+
+/// The longest text that is read. The bounds below keep a history shorter.
+pub(crate) const BYTES_MAX: usize = 56 << 10;
+/// The most reported windows over all rules. The reports of further ones are marked incomplete.
+const METERS_MAX: usize = 400;
+/// The most intervals and runs that are kept. Dropping one can only mark more reports.
+const INTERVALS_MAX: usize = 32;
+const LOST_RUNS_MAX: usize = 64;
+const SETTLED_RUNS_MAX: usize = 128;
+/// An older snapshot may be a backup, or other nodes may have run since, so it does not vouch for the time after it.
+const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(3_600);
+/// The hits of this time before a node was last heard may not have been sent: the longest `sync.tick`, and repair.
+const UNSENT: Duration = Duration::from_secs(15);
+const FOREVER: UnixMillis = UnixMillis(u64::MAX);
+
+/// See the module.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct History {
+    /// The intervals whose counts have reached this node, sorted and disjoint. In memory, the last one has no end.
+    covered: Vec<(UnixMillis, UnixMillis)>,
+    /// The reported windows of this node, each with the last time at which a gateway did not report it.
+    meters: BTreeMap<String, UnixMillis>,
+    /// The processes that have disappeared, by replica ID.
+    runs: BTreeMap<String, Run>,
+    /// The last time at which a counter table was full.
+    evicted_at: UnixMillis,
+    /// The last time at which a process that is not in `runs` stopped with unsent counts.
+    unflushed_at: UnixMillis,
+    /// The end of the restored history, until the meters are first set.
+    #[serde(skip)]
+    restored_until: Option<UnixMillis>,
+    /// The capacity losses of this process that `evicted_at` includes.
+    #[serde(skip)]
+    losses: u64,
+}
+
+/// One process. Hits between the two times may be missing, and both merge by their maximum.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Run {
+    /// Its counts have arrived up to this time.
+    held: UnixMillis,
+    /// It may have counted up to this time.
+    end: UnixMillis,
+}
+
+impl Run {
+    fn is_lost(self) -> bool {
+        self.held < self.end
+    }
+}
+
+impl History {
+    /// Returns the history of a node that starts without any counts.
+    pub(crate) fn new(now: UnixMillis) -> Self {
+        Self::default().resume(None, false, now)
+    }
+
+    /// Continues a history from disk, of which the restored counts may reach only up to `valid_until`. If the files are not
+    /// intact, other processes may have run since.
+    pub(crate) fn resume(
+        mut self,
+        valid_until: Option<UnixMillis>,
+        is_intact: bool,
+        now: UnixMillis,
+    ) -> Self {
+        let saved_at = self.covered.last().map(|last| last.1).unwrap_or_default();
+        let is_recent = (saved_at..=saved_at.plus(SNAPSHOT_AGE_MAX)).contains(&now);
+        if is_intact && is_recent && valid_until.is_none() {
+            // No hits are missing if the final counts of all processes that were live turn up.
+            self.covered.push((saved_at, FOREVER));
+            for run in self.runs.values_mut().filter(|run| run.end == FOREVER) {
+                run.end = now.max(run.held.plus(Duration::from_millis(1)));
+            }
+        } else {
+            let end = valid_until.unwrap_or(saved_at).min(now).minus(UNSENT);
+            self.covered.iter_mut().for_each(|it| it.1 = it.1.min(end));
+            self.covered.push((now, FOREVER));
+            self.runs.retain(|_, run| run.is_lost() && run.end != FOREVER);
+        }
+        self.restored_until = Some(saved_at);
+        self.compact(now);
+        self
+    }
+
+    /// Returns the history for a snapshot of `now`. Each `live` process comes with the time at which it was last heard.
+    pub(crate) fn for_disk<'a>(
+        &self,
+        live: impl IntoIterator<Item = (&'a ReplicaId, UnixMillis)>,
+        now: UnixMillis,
+    ) -> Self {
+        let mut saved = self.clone();
+        saved.covered.iter_mut().for_each(|it| it.1 = it.1.min(now));
+        for (replica, held) in live {
+            saved.merge_run(replica.to_string(), Run { held, end: FOREVER });
+        }
+        saved
+    }
+
+    pub(crate) fn to_text(&self) -> String {
+        serde_json::to_string(self).expect("all keys are strings")
+    }
+
+    /// Text that cannot be read gives a history that vouches for nothing.
+    fn from_text(text: &str) -> Self {
+        let history = (text.len() <= BYTES_MAX).then(|| serde_json::from_str(text).ok());
+        history.flatten().unwrap_or_default()
+    }
+
+    /// Sets the windows that this node reports from `now` on.
+    fn set_meters(&mut self, meters: Vec<String>, now: UnixMillis) {
+        let unreported_at = self.restored_until.take().unwrap_or(now);
+        let known = std::mem::take(&mut self.meters);
+        for meter in meters.into_iter().take(METERS_MAX) {
+            let at = known.get(&meter).copied().unwrap_or(unreported_at);
+            self.meters.insert(meter, at);
+        }
+    }
+
+    /// Notes the total of this node's capacity losses.
+    fn note_losses(&mut self, total: u64, now: UnixMillis) {
+        if std::mem::replace(&mut self.losses, total) < total {
+            // Rounded up, because each change is gossiped.
+            self.evicted_at = self.evicted_at.max(UnixMillis(now.0.next_multiple_of(10_000)));
+        }
+    }
+
+    /// Notes that `replica`, last heard at `held`, is unreachable.
+    fn note_silent(&mut self, replica: &ReplicaId, held: UnixMillis, now: UnixMillis) {
+        let known = self.runs.get(&replica.to_string()).copied().unwrap_or_default();
+        if !known.is_lost() && known.held != FOREVER {
+            let end = now.max(held.max(known.held).plus(Duration::from_millis(1)));
+            self.merge_run(replica.to_string(), Run { held, end });
+        }
+    }
+
+    /// Notes that the final counts of `replica` have arrived.
+    fn note_finished(&mut self, replica: &ReplicaId, now: UnixMillis) {
+        let run = self.runs.entry(replica.to_string()).or_default();
+        if run.held != FOREVER {
+            *run = Run {
+                held: FOREVER,
+                end: now,
+            };
+        }
+    }
+
+    /// Notes that `replica` was alive at `time`, and that its counts have arrived.
+    fn note_held(&mut self, replica: &ReplicaId, time: UnixMillis) {
+        if let Some(run) = self
+            .runs
+            .get_mut(&replica.to_string())
+            .filter(|run| run.is_lost())
+        {
+            run.held = run.held.max(time);
+        }
+    }
+
+    /// Merges the evidence of losses in the history of a peer.
+    fn merge_losses(&mut self, other: &Self, now: UnixMillis) {
+        for (meter, at) in &mut self.meters {
+            *at = other.meters.get(meter).copied().unwrap_or(now).max(*at);
+        }
+        for (replica, run) in other.runs.iter().filter(|(_, run)| run.is_lost()) {
+            self.merge_run(replica.clone(), *run);
+        }
+        self.evicted_at = self.evicted_at.max(other.evicted_at);
+        self.unflushed_at = self.unflushed_at.max(other.unflushed_at);
+    }
+
+    /// Merges the rest of the history of a peer whose counts this node holds.
+    fn merge_held(&mut self, other: &Self) {
+        self.covered.extend(&other.covered);
+        for (replica, run) in &other.runs {
+            self.merge_run(replica.clone(), *run);
+        }
+    }
+
+    fn merge_run(&mut self, replica: String, other: Run) {
+        let run = self.runs.entry(replica).or_default();
+        (run.held, run.end) = (run.held.max(other.held), run.end.max(other.end));
+    }
+
+    /// Joins overlapping intervals, and applies the bounds.
+    fn compact(&mut self, now: UnixMillis) {
+        self.covered.retain(|(start, end)| start < end);
+        self.covered.sort_unstable();
+        self.covered.dedup_by(|next, kept| {
+            let overlaps = next.0 <= kept.1;
+            if overlaps {
+                kept.1 = kept.1.max(next.1);
+            }
+            overlaps
+        });
+        self.covered
+            .drain(..self.covered.len().saturating_sub(INTERVALS_MAX));
+        let mut runs = Vec::from_iter(std::mem::take(&mut self.runs));
+        runs.sort_by_key(|(_, run)| Reverse(run.end));
+        let (mut lost, mut settled): (Vec<_>, Vec<_>) = runs.into_iter().partition(|(_, run)| run.is_lost());
+        if let Some((_, run)) = lost.get(LOST_RUNS_MAX) {
+            self.unflushed_at = self.unflushed_at.max(run.end);
+        }
+        lost.truncate(LOST_RUNS_MAX);
+        // These only answer the snapshots that list them as live.
+        settled.retain(|(_, run)| now.since(run.end) < 2 * SNAPSHOT_AGE_MAX);
+        settled.truncate(SETTLED_RUNS_MAX);
+        self.runs.extend(lost.into_iter().chain(settled));
+    }
+
+    /// Returns the reasons for which the report of `meter` may lack hits of `window`.
+    fn gaps(&self, meter: &str, window: Window) -> Vec<String> {
+        let (mut gaps, mut known_until) = (Vec::new(), UnixMillis(0));
+        for &(start, end) in &self.covered {
+            if known_until < window.end && start > window.start {
+                gaps.push(match known_until {
+                    UnixMillis(0) => format!(
+                        "hits before {start} may be missing: the cluster was first started or upgraded then, or all nodes \
+                         restarted without a usable snapshot"
+                    ),
+                    from => format!(
+                        "hits from {from} to {start} may be missing: all nodes stopped, and the snapshot was old, unreadable \
+                         or written by another version"
+                    ),
+                });
+            }
+            known_until = end;
+        }
+        match self.meters.get(meter) {
+            Some(at) if *at <= window.start => {}
+            Some(at) => gaps.push(format!(
+                "hits before {at} may be missing: until then, a node had an older version or did not report this rule and \
+                 period, for example before the rule was renamed"
+            )),
+            None => gaps.push(format!("gaps are tracked for only {METERS_MAX} reported windows")),
+        }
+        for (replica, run) in self.runs.iter().filter(|(_, run)| run.is_lost()) {
+            let (from, end) = (run.held.minus(UNSENT), run.end);
+            if from < window.end && end > window.start {
+                let node = replica.rsplit_once('/').map_or(&**replica, |(node, _)| node);
+                gaps.push(format!(
+                    "hits of node {node} from {from} to {end} may be missing: it crashed, is unreachable, or stopped \
+                     together with the others and its last snapshot has not been loaded"
+                ));
+            }
+        }
+        let losses = [
+            (
+                self.evicted_at,
+                "a counter table was full; raise `limits.max_keys`",
+            ),
+            (self.unflushed_at, "a node stopped before a peer had its counts"),
+        ];
+        let losses = losses.into_iter().filter(|(at, _)| *at > window.start);
+        gaps.extend(losses.map(|(at, cause)| format!("hits before {at} may be missing: {cause}")));
+        gaps
+    }
+}

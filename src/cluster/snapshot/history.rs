@@ -1,0 +1,67 @@
+//! The file next to a snapshot that holds its [`History`]. Versions that do not know it ignore it.
+//!
+//! ```text
+//! "weir history 1\n"   written_at of the snapshot: u64 ms   u32 length, JSON   HMAC-SHA256 of all before
+//! ```
+
+use std::fs::{self, File};
+use std::io::{self, Read as _};
+
+use weir_core::limit::UnixMillis;
+use weir_core::replica::ReplicaId;
+
+use super::{SnapshotError, Store, format};
+use crate::history::{BYTES_MAX, History};
+
+const HISTORY: &str = ".history";
+const MAGIC: &[u8; 15] = b"weir history 1\n";
+
+impl Store {
+    /// Returns the history with which `me` continues the snapshot of `snapshot_at`, which is zero if there is none. Records
+    /// this start before any request is counted, so that the next start can detect a crash. Blocks.
+    pub(crate) fn resume_history(&self, me: &ReplicaId, snapshot_at: UnixMillis, now: UnixMillis) -> History {
+        let (saved_with, saved) = self.load(HISTORY, read).unwrap_or_default();
+        // If they differ, another version has run, or one of the files is from a backup.
+        let is_matching = saved_with == snapshot_at;
+        let valid_until = (!is_matching).then(|| saved_with.min(snapshot_at));
+        let mut history = saved.clone().resume(valid_until, self.is_intact(), now);
+        let started = history.for_disk([(me, now)], now);
+        if let Err(error) = self.write_history(&started, snapshot_at) {
+            self.note_end(Some(error.to_string()));
+            // The previous start may have failed in the same way. A full disk still allows the removal.
+            history = saved.resume(valid_until, false, now);
+            if self.check_writable().is_ok() {
+                let _ = fs::remove_file(self.place.with_suffix(HISTORY).path());
+            }
+        }
+        history
+    }
+
+    /// Writes the `history` of the snapshot of `snapshot_at`. Blocks.
+    pub(super) fn write_history(&self, history: &History, snapshot_at: UnixMillis) -> io::Result<()> {
+        self.check_writable()?;
+        let (mut file, text) = (self.place.with_suffix(HISTORY).create()?, history.to_text());
+        let length = u32::try_from(text.len()).map_err(io::Error::other)?;
+        [
+            &MAGIC[..],
+            &snapshot_at.0.to_le_bytes(),
+            &length.to_le_bytes(),
+            text.as_bytes(),
+        ]
+        .into_iter()
+        .try_for_each(|bytes| file.put(bytes))?;
+        file.commit()
+    }
+}
+
+fn read(mut file: File) -> Result<(UnixMillis, History), SnapshotError> {
+    let (mut magic, mut snapshot_at) = ([0; MAGIC.len()], [0; 8]);
+    file.read_exact(&mut magic)?;
+    file.read_exact(&mut snapshot_at)?;
+    // It also lists the live nodes.
+    let history = serde_json::from_slice(&format::sized(&mut file, 8 * BYTES_MAX)?).ok();
+    let history = history
+        .filter(|_| magic == *MAGIC)
+        .ok_or(SnapshotError::Strange)?;
+    Ok((UnixMillis(u64::from_le_bytes(snapshot_at)), history))
+}

@@ -1,0 +1,103 @@
+//! Keeps the history of this node up to date, and finds the gaps of a usage report in it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use weir_admin::Completeness;
+use weir_core::limit::clients::family_id;
+use weir_core::limit::{Period, Rule, Window};
+use weir_core::replica::ReplicaId;
+use weir_io::clock::wall_clock;
+use weir_io::problem::{Problem, listed};
+
+use super::objects::SeenObjects;
+use super::observe::Observed;
+
+/// Peers learn of a gap within this time. Membership remembers a dead node for much longer.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The interval until the node has its rules, because its predecessor may be about to leave.
+const STARTUP_INTERVAL: Duration = Duration::from_millis(50);
+
+impl Observed {
+    /// Returns whether the rules from Kubernetes have arrived, if any are expected.
+    pub(super) fn has_rules(&self) -> bool {
+        self.objects.as_ref().is_none_or(SeenObjects::are_in_force)
+    }
+
+    /// Waits until [`Observed::has_rules`].
+    pub(super) async fn wait_for_rules(&self) {
+        while !self.has_rules() {
+            tokio::time::sleep(STARTUP_INTERVAL).await;
+        }
+    }
+
+    /// Updates the history for as long as it is polled.
+    pub(super) async fn maintain_history(self: Arc<Self>) {
+        self.wait_for_rules().await;
+        self.limiter.counters().keep_ended(None);
+        let _ = self.cluster.wait_ready().await;
+        while self.update_history(false).await.is_some() {
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+
+    /// Records the windows that the current rules report.
+    pub(super) fn note_meters(&self) {
+        let (rules, clients) = (self.limiter.rules(), self.limiter.clients());
+        let reported = rules.iter().filter(|(_, rule)| clients.traits(rule).reports);
+        let meters =
+            reported.flat_map(|(_, rule)| rule.counted_windows().map(move |it| meter(rule, it.period)));
+        if self.has_rules() {
+            self.cluster.set_meters(meters.collect());
+        }
+    }
+
+    /// Waits for the counts of the peers, and returns the reasons for which those of `rule` in `windows` may be incomplete.
+    pub(super) async fn find_gaps(&self, rule: &Rule, windows: &[(Period, Window)]) -> Completeness {
+        let mut gaps = Vec::new();
+        match self.update_history(true).await {
+            None => gaps.push("this node is starting or stopping, and may lack the counts of its peers".to_owned()),
+            Some(peers) if peers.is_empty() => {}
+            Some(peers) => gaps.push(format!(
+                "the latest counts of {} have not arrived: such a node is starting, unreachable or not upgraded; export again",
+                listed(peers.iter().map(|peer| peer.node.to_string()))
+            )),
+        }
+        let is_split = |problem: &Problem| {
+            use Problem::{Alone, DuplicateNodeId, GossipRejected, NodeSilent};
+            matches!(
+                problem,
+                NodeSilent { .. } | Alone | GossipRejected | DuplicateNodeId
+            )
+        };
+        let describe = |problem: Problem| problem.finding("this node").problem;
+        gaps.extend(self.monitor.problems().into_iter().filter(is_split).map(describe));
+        let by_window = windows.iter().flat_map(|&(period, window)| {
+            let recorded = self.cluster.gaps(&meter(rule, period), window);
+            gaps.iter().cloned().chain(recorded).map(move |gap| (period, gap))
+        });
+        Completeness {
+            gaps: by_window.collect(),
+            notes: self
+                .cluster
+                .snapshot_problems(wall_clock())
+                .into_iter()
+                .map(describe)
+                .collect(),
+        }
+    }
+
+    /// Returns the peers whose counts have not arrived, or `None` if this node is not a full member.
+    async fn update_history(&self, for_report: bool) -> Option<Vec<ReplicaId>> {
+        if !self.cluster.ready() || !self.has_rules() {
+            return None;
+        }
+        self.note_meters();
+        self.cluster.exchange_history(for_report).await.ok()
+    }
+}
+
+/// Returns the ID of the window of `period` under `rule` and its tiers.
+fn meter(rule: &Rule, period: Period) -> String {
+    format!("{:x}/{period}", family_id(rule).0)
+}
