@@ -46,6 +46,7 @@ mod terms;
 mod tls;
 mod tls_clients;
 mod tokens;
+mod unix_sockets;
 mod waiting;
 mod ways;
 

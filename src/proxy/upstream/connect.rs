@@ -2,9 +2,10 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::client::TlsStream;
 
 use super::super::socket::Socket;
@@ -19,6 +20,8 @@ use super::state::UpstreamState;
 use super::target::Speaks;
 use super::wire::Wire;
 use crate::http1::Limits;
+use weir_io::sockets::is_of_this_machine;
+use weir_settings::config::Target;
 
 /// Largest response head: four times what browsers accept of cookies per site.
 pub(super) const RESPONSE_HEAD_BYTES_MAX: u32 = 64 * 1024;
@@ -71,8 +74,17 @@ impl Ticket {
     }
 }
 
-/// Opens a TCP connection to `address`.
-pub(super) async fn connect(address: SocketAddr) -> Result<TcpStream, UpstreamError> {
+/// Opens a connection to the Unix socket of `target`, or else to `address`.
+pub(super) async fn connect(target: &Target, address: SocketAddr) -> Result<TcpStream, UpstreamError> {
+    if let Some(path) = target.unix_path() {
+        // Reads, writes and shutdowns are the same calls on all stream sockets. One type for both saves a branch in each.
+        let convert = |stream: UnixStream| TcpStream::from_std(OwnedFd::from(stream.into_std()?).into());
+        let connected = UnixStream::connect(path).await.and_then(convert);
+        return connected.map_err(|error| match is_of_this_machine(&error) {
+            true => UpstreamError::Exhausted(error),
+            false => UpstreamError::Connect(io::Error::new(error.kind(), format!("{target}: {error}"))),
+        });
+    }
     let connected = TcpStream::connect(address).await.and_then(|stream| {
         // A small request must not wait for the acknowledgement of the one before it.
         stream.set_nodelay(true)?;
@@ -92,9 +104,12 @@ pub(super) async fn dial(
     address: SocketAddr,
     wanted: Option<Speaks>,
 ) -> Result<(UpstreamStream, Speaks), UpstreamError> {
-    let stream = Wire::new(Socket(connect(address).await?));
     let speaks = state.targets[target].speaks;
     let config = &state.config.targets[target];
+    let stream = Wire::new(
+        Socket(connect(config, address).await?),
+        config.unix_path().is_none(),
+    );
     if !config.tls {
         return Ok((Stream::Plain(stream), speaks.unwrap_or(Speaks::Http1)));
     }

@@ -28,6 +28,7 @@ impl Endpoint {
     pub(super) fn new(target: usize, config: &Target, resolved: Address) -> Self {
         let address = resolved.socket;
         let name = match &config.service {
+            Some(socket) if config.unix_path().is_some() => socket.clone(),
             Some(service) => format!("{service} ({address})"),
             None if config.host.parse::<IpAddr>().is_ok() => address.to_string(),
             // Names must differ, because they are the keys of metrics and of the hash ring.

@@ -51,7 +51,9 @@ impl Endpoints {
             ring: None,
         };
         for (index, target) in config.targets.iter().enumerate() {
-            if let Ok(ip) = target.host.parse::<IpAddr>() {
+            // The address of a Unix socket is never used.
+            let placeholder = target.unix_path().map(|_| IpAddr::from([0; 4]));
+            if let Some(ip) = placeholder.or_else(|| target.host.parse().ok()) {
                 endpoints.looked_up[index] = true;
                 let address = SocketAddr::new(ip, target.port);
                 endpoints

@@ -217,8 +217,11 @@ impl Upstream {
             let Some(pool) = pool.filter(|pool| !tried.contains(pool)) else {
                 break;
             };
-            let address = pool.endpoint.address;
-            let connecting = tokio::time::timeout(self.state.config.connect_timeout, connect(address));
+            let connecting = connect(
+                &self.state.config.targets[pool.endpoint.target],
+                pool.endpoint.address,
+            );
+            let connecting = tokio::time::timeout(self.state.config.connect_timeout, connecting);
             error = match connecting.await {
                 Ok(Ok(stream)) => {
                     pool.endpoint.succeeded();

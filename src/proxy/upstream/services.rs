@@ -23,6 +23,7 @@ pub type ServiceAddresses = BTreeMap<String, Vec<SocketAddr>>;
 /// The targets of an upstream that are services, with their index.
 pub(super) fn services(config: &UpstreamConfig) -> impl Iterator<Item = (usize, &str)> {
     let targets = config.targets.iter().enumerate();
+    let targets = targets.filter(|(_, target)| target.unix_path().is_none());
     targets.filter_map(|(index, target)| Some((index, target.service.as_deref()?)))
 }
 

@@ -19,14 +19,17 @@ pub(super) struct Wire {
     request_bytes: u64,
     /// Whether a write has reported an end without a FIN. Reads then return zero bytes, as they do after a FIN.
     is_aborted: bool,
+    /// A Unix socket has no acknowledgments. A write to a closed one fails at once instead.
+    is_tcp: bool,
 }
 
 impl Wire {
-    pub(super) fn new(socket: Socket) -> Self {
+    pub(super) fn new(socket: Socket, is_tcp: bool) -> Self {
         Self {
             socket,
             request_bytes: 0,
             is_aborted: false,
+            is_tcp,
         }
     }
 
@@ -37,11 +40,12 @@ impl Wire {
     /// Whether the server has acknowledged no byte of the last request. That is conclusive only after a FIN or a response:
     /// acknowledgments are delayed, and the kernel ignores the one in a reset.
     pub(super) fn is_undelivered(&self) -> bool {
-        !self.is_aborted
-            && self
-                .socket
-                .untaken()
-                .is_some_and(|untaken| untaken >= self.request_bytes)
+        let untaken = if self.is_tcp {
+            self.socket.untaken()
+        } else {
+            Some(0)
+        };
+        !self.is_aborted && untaken.is_some_and(|untaken| untaken >= self.request_bytes)
     }
 
     fn wrote(&mut self, polled: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
@@ -103,7 +107,10 @@ mod tests {
     async fn connected() -> (Wire, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        (Wire::new(Socket(client)), listener.accept().await.unwrap().0)
+        (
+            Wire::new(Socket(client), true),
+            listener.accept().await.unwrap().0,
+        )
     }
 
     /// Whether a second request counts as undelivered if the server ends the connection before or after reading its start.

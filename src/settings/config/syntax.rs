@@ -105,10 +105,14 @@ pub(super) fn target(text: &str) -> Result<Target, Wrong> {
 /// How a target that is a service begins.
 const SERVICE: &str = "service:";
 
-/// Reads a server as [`target`] does, or a service: `service:NAMESPACE/NAME:PORT`. Only where somebody `has_services` can it be
-/// reached.
+/// The longest path of a Unix socket (`sun_path` in unix(7)).
+const SOCKET_PATH_BYTES_MAX: usize = 107;
+
+/// Reads a server as [`target`] does. Kubernetes resources, which set `has_services`, can also have `service:NAMESPACE/NAME:PORT`.
+/// Only other sources can have `unix:PATH`, because a tenant must not reach the sockets of the node.
 pub(super) fn target_or_service(has_services: bool) -> impl Fn(&str) -> Result<Target, Wrong> {
     move |text| match text.strip_prefix(SERVICE) {
+        None if text.starts_with(Target::UNIX) && !has_services => unix_target(text),
         None => target(text),
         Some(_) if !has_services => wrong(
             format!("target `{}` is only allowed in Kubernetes resources", shown(text)),
@@ -116,6 +120,21 @@ pub(super) fn target_or_service(has_services: bool) -> impl Fn(&str) -> Result<T
         ),
         Some(place) => service_target(text, place),
     }
+}
+
+fn unix_target(text: &str) -> Result<Target, Wrong> {
+    let target = Target {
+        service: Some(text.to_owned()),
+        ..target("http://localhost")?
+    };
+    let path = target.unix_path().unwrap_or_default();
+    if path.starts_with('/') && path.len() <= SOCKET_PATH_BYTES_MAX && !path.contains(char::is_control) {
+        return Ok(target);
+    }
+    wrong(
+        format!("invalid Unix socket `{}`", shown(text)),
+        format!("use an absolute path of up to {SOCKET_PATH_BYTES_MAX} bytes, such as `unix:/run/app.sock`"),
+    )
 }
 
 fn service_target(text: &str, place: &str) -> Result<Target, Wrong> {

@@ -96,10 +96,14 @@ pub(super) static NETWORK: Form = Form {
 };
 
 pub(super) static SERVER: Form = Form {
-    says: "`http://HOST[:PORT][/PATH]` or `https://…`",
-    pattern: r"^https?://[^\s?#]+$",
-    fits: &["http://127.0.0.1:9000", "https://app.example.com/api"],
-    misfits: &["127.0.0.1:9000", "ftp://app"],
+    says: "`http://HOST[:PORT][/PATH]`, `https://…` or `unix:/PATH`",
+    pattern: r"^(https?://[^\s?#]+|unix:/.*)$",
+    fits: &[
+        "http://127.0.0.1:9000",
+        "https://app.example.com/api",
+        "unix:/run/app.sock",
+    ],
+    misfits: &["127.0.0.1:9000", "ftp://app", "unix:app.sock"],
     hides: Hides::Nothing,
 };
 

@@ -216,3 +216,31 @@ fn a_service_is_a_target_only_where_somebody_says_its_addresses() {
         );
     }
 }
+
+#[test]
+fn a_unix_target_needs_a_short_absolute_path_and_never_comes_from_kubernetes() {
+    let read = |path: &str, services| {
+        let text = format!("node_id: a\nupstreams: [{{name: u, targets: ['unix:{path}']}}]");
+        let surroundings = Surroundings {
+            services,
+            ..Surroundings::default()
+        };
+        Config::resolve(Layer::from_yaml("w.yaml", &text).unwrap(), &surroundings)
+    };
+    let longest = format!("/{}", "a".repeat(106));
+    let config = read(&longest, false).unwrap();
+    assert_eq!(config.upstreams[0].targets[0].unix_path(), Some(&*longest));
+    assert_eq!(
+        config.to_json()["upstreams"][0]["targets"][0],
+        format!("unix:{longest}")
+    );
+    for (path, services) in [
+        (&*format!("{longest}a"), false),
+        ("a.sock", false),
+        ("", false),
+        ("/a", true),
+        ("///a", true),
+    ] {
+        assert!(read(path, services).is_err(), "{path}");
+    }
+}

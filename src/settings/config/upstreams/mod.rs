@@ -71,8 +71,20 @@ pub struct Target {
     pub base_path: String,
     /// Its share of the requests beside the other targets' weights, 1 to 100.
     pub weight: u32,
-    /// The text under which others say its addresses, in place of DNS: `service:NAMESPACE/NAME:PORT`.
+    /// The text under which others say its addresses, in place of DNS: `service:NAMESPACE/NAME:PORT`. Or the
+    /// socket that replaces the address: `unix:PATH`.
     pub service: Option<String>,
+}
+
+impl Target {
+    pub(super) const UNIX: &str = "unix:";
+
+    /// Returns the path of a `unix:` target.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unix_path(&self) -> Option<&str> {
+        self.service.as_deref()?.strip_prefix(Self::UNIX)
+    }
 }
 
 impl fmt::Display for Target {

@@ -39,7 +39,7 @@ pub(in crate::config) fn upstream(
     let speaks_tls = section.has("tls");
     let targets: Vec<_> = targets
         .map(|target| Target {
-            tls: target.tls || speaks_tls && target.service.is_some(),
+            tls: target.tls || speaks_tls && target.service.is_some() && target.unix_path().is_none(),
             ..target
         })
         .collect();
