@@ -68,6 +68,7 @@ released_struct! {
         tenancy: current::TenancyConfig::default(),
         counter_names: current::CounterNames::default(),
         extensions: current::Extensions::default(),
+        downstream: current::DownstreamConfig::default(),
         secret_files: Vec::new(),
         table_size_origin: current::TableSizeOrigin::default(),
     }

@@ -281,13 +281,13 @@ impl Gateway {
             None => ratelimit.as_ref().map(RatelimitService::metrics),
         };
         let reloads = Arc::<ReloadCounts>::default();
-        reloads.set_evasion(config.evasion());
+        reloads.problems.store(problems::of_config(&config));
         let parts = problems::Parts {
             reloads: Arc::clone(&reloads),
             proxy: Arc::clone(&proxy_metrics),
             objects: objects.as_ref().map(Followed::seen),
         };
-        let sources = parts.into_sources(ratelimit_metrics.as_deref(), standalone.as_deref());
+        let sources = parts.into_sources(ratelimit_metrics.clone(), standalone.as_deref());
         let node = startup.join(&mut config, seeds, sources).await;
         let node = node.context("failed to start gossip")?;
         let cluster = Arc::clone(node.cluster());

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use arc_swap::ArcSwapOption;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use weir_core::limit::UnixMillis;
 use weir_io::clock::wall_clock;
+use weir_io::problem::Problem;
 use weir_settings::config::{Config, ConfigErrors};
 
 /// Reads the configuration again. May block.
@@ -20,19 +21,11 @@ pub(super) struct ReloadCounts {
     pub(super) refusal: ArcSwapOption<String>,
     /// The time at which the active configuration was read, in Unix milliseconds.
     since: AtomicU64,
-    /// The first way in which clients can evade a rule of the active configuration.
-    evasion: ArcSwapOption<String>,
+    /// The problems of the active configuration.
+    pub(super) problems: ArcSwap<Vec<Problem>>,
 }
 
 impl ReloadCounts {
-    pub(super) fn set_evasion(&self, evasion: Option<String>) {
-        self.evasion.store(evasion.map(Arc::new));
-    }
-
-    pub(super) fn evasion(&self) -> Option<String> {
-        self.evasion.load().as_deref().cloned()
-    }
-
     /// Records that the active configuration was read now.
     pub(super) fn note_read(&self) {
         self.since.store(wall_clock().0, Relaxed);

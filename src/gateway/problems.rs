@@ -5,11 +5,21 @@ use std::sync::Arc;
 use weir_io::problem::{Problem, listed};
 use weir_node::Sources;
 use weir_proxy::ProxyMetrics;
+use weir_ratelimit::RatelimitMetrics;
 use weir_ratelimit::standalone::Standalone;
-use weir_ratelimit::{LEASE_WAIT_MAX, RatelimitMetrics};
+use weir_settings::config::Config;
 
 use super::loading::ReloadCounts;
 use super::objects::SeenObjects;
+
+/// Returns the problems that follow from `config` alone.
+pub(super) fn of_config(config: &Config) -> Arc<Vec<Problem>> {
+    let evasion = config.evasion().map(|why| Problem::RuleEvadable { why });
+    let gap = config
+        .forward_auth_gap()
+        .map(|why| Problem::ForwardAuthIncomplete { why });
+    Arc::new(evasion.into_iter().chain(gap).collect())
+}
 
 /// The parts that are polled for problems.
 pub(super) struct Parts {
@@ -22,19 +32,22 @@ impl Parts {
     /// Returns the inputs of the monitor, for a node that may also have the rate limit `service`.
     pub(super) fn into_sources(
         self,
-        service: Option<&RatelimitMetrics>,
+        service: Option<Arc<RatelimitMetrics>>,
         standalone: Option<&Standalone>,
     ) -> Sources {
         let mut sources = Sources::default();
         sources.decisions.push(Arc::clone(self.proxy.decisions()));
         sources
             .decisions
-            .extend(service.map(|service| Arc::clone(service.decisions())));
+            .extend(service.iter().map(|service| Arc::clone(service.decisions())));
         sources.raised.push(Arc::clone(self.proxy.problems()));
         sources
             .raised
             .extend(standalone.map(|standalone| standalone.problems.shared()));
-        sources.service_lease_wait = service.map(|_| LEASE_WAIT_MAX);
+        if let Some(service) = service {
+            sources.raised.push(Arc::clone(service.problems()));
+            sources.service_lease_wait = Some(Box::new(move || service.envoy_lease_wait()));
+        }
         sources.detect = Some(Box::new(move || self.detect()));
         sources
     }
@@ -47,8 +60,7 @@ impl Parts {
         if let Some(address) = proxy.untrusted_proxy().map(|address| address.to_string()) {
             proxy.problems().notice(Problem::ProxyNotTrusted { address });
         }
-        let mut problems = Vec::new();
-        problems.extend(self.reloads.evasion().map(|why| Problem::RuleEvadable { why }));
+        let mut problems = Vec::clone(&self.reloads.problems.load());
         problems.extend(self.reloads.refusal().map(|why| Problem::ReloadRefused { why }));
         problems.extend(
             proxy

@@ -224,7 +224,7 @@ impl Gateway {
             shown,
             digest,
             credentials,
-            evasion,
+            problems,
         } = prepared?;
         let listen = successor.addresses();
         let filter = successor.config().log.filter.clone();
@@ -243,7 +243,7 @@ impl Gateway {
         };
         let former = tokio::task::spawn_blocking(publish).await?;
         self.proxy.renew_addresses();
-        self.reloads.set_evasion(evasion);
+        self.reloads.problems.store(problems);
         let mut told = self.cluster.set_credentials_digest(credentials).await;
         if digest != former {
             told = told.and(self.cluster.set_config_digest(digest).await);
@@ -272,7 +272,7 @@ struct Prepared {
     shown: Shown,
     digest: String,
     credentials: Option<String>,
-    evasion: Option<String>,
+    problems: Arc<Vec<weir_io::problem::Problem>>,
 }
 
 impl Read {
@@ -288,7 +288,7 @@ impl Read {
             Prepared {
                 digest: successor.config().digest(),
                 credentials: successor.config().credentials_digest(),
-                evasion: successor.config().evasion(),
+                problems: super::problems::of_config(successor.config()),
                 shown: addresses.shown_in(successor.config()),
                 successor,
             }

@@ -39,16 +39,18 @@ impl Terms {
             .filter(|route| route.terms.tls_passthrough)
             .collect();
         let with_tls = config.listen.iter().zip(certificates.terminators());
-        let terms = with_tls.map(|(listener, terminator)| Self {
+        let is_auth = |index| config.downstream.forward_auth.contains(&index);
+        let terms = with_tls.enumerate().map(|(index, (listener, terminator))| Self {
             tls: terminator.cloned(),
             proxy_protocol: listener.proxy_protocol,
-            has_passthrough: passthrough.iter().any(|route| {
-                route.listeners.is_empty()
-                    || listener
-                        .name
-                        .as_ref()
-                        .is_some_and(|name| route.listeners.contains(name))
-            }),
+            has_passthrough: !is_auth(index)
+                && passthrough.iter().any(|route| {
+                    route.listeners.is_empty()
+                        || listener
+                            .name
+                            .as_ref()
+                            .is_some_and(|name| route.listeners.contains(name))
+                }),
         });
         terms.collect()
     }

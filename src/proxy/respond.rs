@@ -211,7 +211,7 @@ fn upstream_message(error: &UpstreamError) -> &'static str {
 pub(super) struct Audience {
     format: Format,
     head: bool,
-    is_grpc: bool,
+    pub(super) is_grpc: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -68,7 +68,8 @@ pub(crate) fn uses_client_address(config: &Config) -> bool {
             .any(|who| matches!(who, Who::Network(_) | Who::Private))
     };
     let limits = &config.limits;
-    has_address(&limits.exempt)
+    !config.downstream.forward_auth.is_empty()
+        || has_address(&limits.exempt)
         || has_address(&limits.deny)
         || config
             .routes

@@ -44,6 +44,13 @@ pub fn client_ip(peer: IpAddr, headers: &HeaderMap, trusted: &[IpNet], header: C
     nearest
 }
 
+/// Returns the address in the header `name`, if that has exactly one.
+#[must_use]
+pub fn single_address(headers: &HeaderMap, name: &HeaderName) -> Option<IpAddr> {
+    let mut lines = headers.get_all(name).iter();
+    bare_node(lines.next().filter(|_| lines.next().is_none())?.as_bytes())
+}
+
 /// The addresses that `header` lists, the nearest hop first; `None` for an entry that is none. Several lines are one
 /// list (RFC 9110 §5.3).
 #[inline]

@@ -105,7 +105,7 @@ impl Degradation {
             Self::ServiceWaitTooShort => (
                 Urgency::Soon,
                 format!(
-                    "the rate limit service on {nodes} waits 10 ms, less than 2.5 round trips to {peers}"
+                    "Envoy's calls to the rate limit service on {nodes} wait 10 ms, less than 2.5 round trips to {peers}"
                 ),
                 "run one cluster per region, or use bounded mode for strict limits",
             ),

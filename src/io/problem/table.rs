@@ -67,6 +67,12 @@ pub enum Problem {
     PeersHaveOldLeases { peers: String },
     /// An embedded node or the rate limit service uses rules with a concurrency limit.
     ConcurrencyNotEnforced { rules: String },
+    /// A route of a forward auth listener has a limit that needs the request's body, response or connection.
+    ForwardAuthIncomplete { why: String },
+    /// Calls of `/v1/check` recently lacked a fact that their rule depends on.
+    CheckIncomplete { why: String },
+    /// Calls of `/v1/check` for `rule` recently had neither a key nor an address.
+    CheckWithoutKey { rule: String },
     /// Successful responses recently had no readable usage or cost header.
     CostUnreadable { rules: String },
     /// Runtime limits of single clients have no effect under these rules.
@@ -284,9 +290,29 @@ impl Problem {
                 Now,
                 "concurrency-not-enforced",
                 format!(
-                    "requests on {nodes} do not count toward the concurrency limit of rule {rules}: the rate limit service and `check` of embedded nodes hold no slots"
+                    "requests on {nodes} do not count toward the concurrency limit of rule {rules}: forward auth, the rate limit service and `check` of embedded nodes hold no slots"
                 ),
                 "remove the concurrency limit with `weir limits set` or `weir limits unset`, or give the application or calling proxy its own rule",
+            ),
+            Self::ForwardAuthIncomplete { why } => Finding::new(
+                Soon,
+                "forward-auth-incomplete",
+                format!("a limit on {nodes} is not enforced as written: {why}"),
+                "run `weir check` for all such limits and their remedies",
+            ),
+            Self::CheckIncomplete { why } => Finding::new(
+                Soon,
+                "check-incomplete",
+                format!("`/v1/check` on {nodes} cannot apply {why}"),
+                "send `ip`, `consumer` or `hits` with the check, or use a `forward_auth` listener, which sees the whole request; this finding clears 5 minutes after the last such check",
+            ),
+            Self::CheckWithoutKey { rule } => Finding::new(
+                Now,
+                "check-without-key",
+                format!(
+                    "checks of rule {rule} on {nodes} have no key and no `ip`, so their clients share one counter"
+                ),
+                "send `X-Weir-Key` and `ip`, set the rule's `missing` to `skip` or `deny`, or use a `forward_auth` listener; this finding clears 5 minutes after the last such check",
             ),
             Self::CostUnreadable { rules } => Finding::new(
                 Soon,

@@ -194,8 +194,13 @@ impl Decider {
             Attempt::Decided(decision) => decision,
             Attempt::Pending(pending) => Box::pin(self.finish(charges, pending, budget)).await.0,
         };
-        self.counts.omit_concurrency(&self.limiter, &mut decision);
+        self.omit_concurrency(&mut decision);
         decision
+    }
+
+    /// Removes the concurrency limits from an admitted `decision`, and reports them as not enforced.
+    pub fn omit_concurrency(&self, decision: &mut Decision) {
+        self.counts.omit_concurrency(&self.limiter, decision);
     }
 
     /// Runs the pause check alone, for a caller that reads or adjusts the counters of `charges` before it decides.

@@ -41,8 +41,8 @@ pub struct Sources {
     pub raised: Vec<Arc<Problems>>,
     /// Detects further problems. Called every second, and for each status request and scrape.
     pub detect: Option<Box<dyn Fn() -> Vec<Problem> + Send + Sync>>,
-    /// The longest wait of the rate limit service for a lease, if the node has that service.
-    pub service_lease_wait: Option<Duration>,
+    /// Returns the longest wait of Envoy's calls for a lease, if the node has limits for such calls.
+    pub service_lease_wait: Option<Box<dyn Fn() -> Option<Duration> + Send + Sync>>,
 }
 
 /// The problem detection of one node.
@@ -139,7 +139,8 @@ impl Monitor {
     /// Returns the state of burst protection.
     #[must_use]
     pub fn leases(&self) -> LeaseReading {
-        let waits = (self.lease_wait, self.sources.service_lease_wait);
+        let service_wait = self.sources.service_lease_wait.as_ref().and_then(|wait| wait());
+        let waits = (self.lease_wait, service_wait);
         let older = self.cluster.peers_without_client_records();
         LeaseReading::new(
             self.cluster.lease_health(),

@@ -2,6 +2,8 @@
 
 use std::ops::ControlFlow;
 
+use http::HeaderMap;
+
 use super::answer::OwnReply;
 use super::bill::{Bill, wait};
 use super::events;
@@ -11,7 +13,7 @@ use super::target::Target;
 use crate::charge::{Charges, Subject};
 use crate::deferred::{Deferred, done, later};
 use crate::respond::Refusal;
-use crate::route::{Destination, OwnAnswer, Step, host_name};
+use crate::route::{Destination, OwnAnswer, Step, authentication, host_name};
 use weir_io::clock::wall_clock;
 use weir_node::{Attempt, Pending};
 
@@ -122,6 +124,12 @@ fn subject<'a>(
 
 /// Returns the target of an admitted request, or the response of its route.
 fn target<'c>(identified: &Identified<'_, 'c>, step: Step<'c>) -> Result<Target<'c>, OwnReply> {
+    if identified.routed.received.is_forward_auth && matches!(step, Step::Forward(..)) {
+        // The proxy can copy these to its request.
+        let mut headers = HeaderMap::new();
+        authentication::announce(identified.caller.as_ref(), &mut headers);
+        return Err(OwnReply::Route(Box::new(OwnAnswer::fields(headers))));
+    }
     match step {
         Step::Forward(forwarding, path) => Ok(Target {
             route: identified.routed.route,

@@ -3,6 +3,7 @@
 //! | Step | Result |
 //! |---|---|
 //! | [`receive`] | Its connection, configuration, ID and host |
+//! | [`forward_auth`] | The original request, if this one is the subrequest of another proxy |
 //! | [`route`](mod@route) | Its route, whose conditions it meets |
 //! | [`login`] | A reservation under the limits on failed logins, if the route has any |
 //! | [`identify`](mod@identify) | Its consumer, if the route authenticates |
@@ -40,6 +41,7 @@ mod decide;
 mod events;
 mod external_auth;
 mod forward;
+mod forward_auth;
 mod identify;
 mod log;
 mod login;
@@ -127,6 +129,11 @@ fn conclude<'r>(
     in_flight.slots = std::mem::take(&mut report.bill.slots);
     let mut answered = Answered::new(reply, received, in_flight);
     report.bill.settle(received, &answered);
+    if received.is_forward_auth
+        && let Some(decision) = &mut report.bill.decision
+    {
+        received.shared().decider().omit_concurrency(decision);
+    }
     let Some(announcement) = report.bill.take_announcement() else {
         answered.finish(received, report, is_last);
         report.log(&mut answered);

@@ -5,7 +5,7 @@
     reason = "a shell: requests are timed by a real clock"
 )]
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Instant;
@@ -14,16 +14,16 @@ use http::header::FORWARDED;
 use http::{HeaderMap, HeaderValue, Method, Request, Version};
 use hyper::body::Body as _;
 
-use super::validate;
+use super::{forward_auth, validate};
 use crate::ProxyShared;
 use crate::body::Inbound;
-use crate::client_ip::{X_FORWARDED_FOR, client_ip};
+use crate::client_ip::{X_FORWARDED_FOR, client_ip, single_address};
 use crate::connection::Connection;
 use crate::headers;
 use crate::http1::Violation;
 use crate::in_force::Plan;
 use crate::respond::{Audience, Refusal};
-use crate::untrusted::drop_untrusted;
+use crate::untrusted::{drop_untrusted, drop_with_twins};
 
 /// A request whose headers have been received.
 pub(super) struct Received<'c> {
@@ -39,6 +39,10 @@ pub(super) struct Received<'c> {
     /// Whether it has a body that must be consumed before the connection can read the next request.
     pub(super) has_body: bool,
     pub(super) audience: Audience,
+    /// Whether it is the subrequest of another proxy, which does the forwarding.
+    pub(super) is_forward_auth: bool,
+    /// The reason why such a subrequest is invalid, until [`Self::check`] returns it.
+    invalid: Cell<Option<Box<Refusal>>>,
     /// The client address, if the socket alone does not determine it. Computed on first use.
     client: OnceCell<IpAddr>,
     /// Set by [`Self::check`].
@@ -59,9 +63,30 @@ impl<'c> Received<'c> {
             note_forwarding(connection, &plan.shared, request.headers());
         }
         drop_untrusted(request.headers_mut());
+        let (config, peer) = (plan.shared.config(), connection.peer());
+        if let Some(name) = config
+            .downstream
+            .address_header
+            .as_ref()
+            .filter(|_| !peer.trusted)
+        {
+            drop_with_twins(request.headers_mut(), name.as_str());
+        }
         let is_head = request.method() == Method::HEAD;
+        let listener = connection.entrance().place();
+        let is_forward_auth = config.downstream.forward_auth.contains(&listener);
+        let (mut audience, mut invalid) = (Audience::new(request.headers(), is_head), None);
+        if is_forward_auth {
+            // A gRPC error has the status 200, which the proxy would take for an admission.
+            audience.is_grpc = false;
+            invalid = forward_auth::restore(request, peer, config.client_ip_header())
+                .err()
+                .map(Box::new);
+        }
         Self {
-            listener: connection.entrance().place(),
+            listener,
+            is_forward_auth,
+            invalid: Cell::new(invalid),
             connection,
             plan,
             request_id,
@@ -69,7 +94,7 @@ impl<'c> Received<'c> {
             version: request.version(),
             is_head,
             has_body: request.version() < Version::HTTP_2 && !request.body().is_end_stream(),
-            audience: Audience::new(request.headers(), is_head),
+            audience,
             client: OnceCell::new(),
             host: OnceCell::new(),
         }
@@ -87,6 +112,9 @@ impl<'c> Received<'c> {
         // Set by the HTTP/1 connection for a request that it could not parse.
         if let Some(violation) = request.extensions().get::<Violation>() {
             return Err(Refusal::Strict(*violation));
+        }
+        if let Some(refusal) = self.invalid.take() {
+            return Err(*refusal);
         }
         if let Some(host) = validate::check(request, &self.shared().config().proxy)? {
             self.host.get_or_init(|| host);
@@ -122,10 +150,18 @@ impl<'c> Received<'c> {
         if !peer.trusted {
             return peer.address;
         }
-        let proxies = &self.shared().config().proxy.trusted_proxies;
+        let config = self.shared().config();
         *self
             .client
-            .get_or_init(|| client_ip(peer.address, headers, proxies, peer.names_clients))
+            .get_or_init(|| match &config.downstream.address_header {
+                Some(name) => single_address(headers, name).unwrap_or(peer.address),
+                None => client_ip(
+                    peer.address,
+                    headers,
+                    &config.proxy.trusted_proxies,
+                    peer.names_clients,
+                ),
+            })
     }
 }
 
@@ -133,7 +169,9 @@ impl<'c> Received<'c> {
 #[cold]
 fn note_forwarding(connection: &Connection, shared: &ProxyShared, headers: &HeaderMap) {
     let (peer, shard) = (connection.peer(), connection.worker().shard());
-    if peer.trusted || !(headers::has(headers, &X_FORWARDED_FOR) || headers::has(headers, &FORWARDED)) {
+    let has = |name: &_| headers::has(headers, name);
+    let single = shared.config().downstream.address_header.as_ref();
+    if peer.trusted || !(has(&X_FORWARDED_FOR) || has(&FORWARDED) || single.is_some_and(has)) {
         connection.may_be_untrusted_proxy.set(false);
         return shard.direct_connections.add(1);
     }

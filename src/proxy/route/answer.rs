@@ -46,7 +46,7 @@ pub(crate) struct OwnAnswer {
 
 impl OwnAnswer {
     /// An answer that says all in its head.
-    pub(super) fn fields(fields: HeaderMap) -> Self {
+    pub(crate) fn fields(fields: HeaderMap) -> Self {
         Self {
             status: StatusCode::OK,
             content_type: None,

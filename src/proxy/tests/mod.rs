@@ -8,6 +8,7 @@ mod external_auth;
 mod failed_logins;
 mod failing;
 mod failover;
+mod forward_auth;
 mod forwarded;
 mod grpc;
 mod heads;

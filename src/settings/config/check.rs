@@ -2,7 +2,6 @@
 
 use std::net::IpAddr;
 
-use super::Config;
 use super::error::{ConfigErrors, Report};
 use super::layer::Layer;
 use super::read::Section;
@@ -12,6 +11,7 @@ use super::settings::{
 };
 use super::syntax::path;
 use super::traffic::{self, Names};
+use super::{Config, DownstreamConfig};
 
 /// What a node knows of where it runs, read by the shell; defaults follow from it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,7 +34,8 @@ pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Confi
     let mut root = Section::open(&layer.root, super::KeyPath::default(), &report);
     let node_id = node::read(&mut root, surroundings, &report);
     let mut names = Names::default();
-    let listen = listeners::read(&mut root, &mut names.listeners, &report);
+    let (listen, forward_auth) = listeners::read(&mut root, &mut names.listeners, &report);
+    names.is_forward_auth_only = !listen.is_empty() && forward_auth.len() == listen.len();
     let admin = admin::read(&mut root, &listen, &report);
     let cluster = cluster::read(&mut root, surroundings, &report);
     let sync = sync::read(&mut root);
@@ -68,10 +69,10 @@ pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Confi
     let snapshot_at = root.at_of("limits").child("snapshot");
     snapshot::check(&snapshot_at, &limits, &sync, &report);
     let consumers_file = root.value("consumers_file", path).map(|found| found.value);
-    let proxy = proxy::read(&mut root, surroundings);
+    let (proxy, address_header) = proxy::read(&mut root, surroundings);
     let access_log = access_log::read(&mut root);
     let tracing = tracing::read(&mut root);
-    listeners::check_trust(&listen, &proxy, &report);
+    listeners::check_trust(&listen, &forward_auth, &proxy, &report);
     let log = log::read(&mut root);
     let reload = reload::read(&mut root);
     root.finish();
@@ -96,6 +97,10 @@ pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Confi
         routing: traffic.routing,
         routes: traffic.routes,
         proxy,
+        downstream: DownstreamConfig {
+            address_header,
+            forward_auth,
+        },
         access_log,
         tracing,
         log,

@@ -1,7 +1,8 @@
 //! Who a client is: which header names it.
 
-use super::error::did_you_mean;
-use super::scalars::{Wrong, shown, wrong};
+use http::HeaderName;
+
+use super::Config;
 
 /// The header by which trusted proxies say whom they speak for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -14,6 +15,8 @@ pub enum ClientIpHeader {
 }
 
 impl ClientIpHeader {
+    pub(super) const ALL: [Self; 2] = [Self::XForwardedFor, Self::Forwarded];
+
     /// The name of the header.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -24,20 +27,20 @@ impl ClientIpHeader {
     }
 }
 
-/// Reads the name of the header that names clients.
-pub(super) fn client_ip_header(text: &str) -> Result<ClientIpHeader, Wrong> {
-    let all = [ClientIpHeader::XForwardedFor, ClientIpHeader::Forwarded];
-    match all
-        .into_iter()
-        .find(|header| header.name().eq_ignore_ascii_case(text))
-    {
-        Some(header) => Ok(header),
-        None => {
-            let mut remedy = did_you_mean(text, all.map(ClientIpHeader::name));
-            if remedy.is_empty() {
-                remedy = "use `x-forwarded-for` or `forwarded`".to_owned();
-            }
-            wrong(format!("unsupported client IP header `{}`", shown(text)), remedy)
-        }
+/// The settings for proxies in front of Weir that the released `ProxyConfig` and `ListenerConfig` have no field for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DownstreamConfig {
+    /// `proxy.client_ip_header`, if it names a header with a single address.
+    pub address_header: Option<HeaderName>,
+    /// The indices of the listeners with `forward_auth`.
+    pub forward_auth: Vec<usize>,
+}
+
+impl Config {
+    /// Returns the name of the header in which trusted proxies send the client's address.
+    #[must_use]
+    pub fn client_ip_header(&self) -> &str {
+        let single = self.downstream.address_header.as_ref();
+        single.map_or(self.proxy.client_ip_header.name(), HeaderName::as_str)
     }
 }

@@ -57,7 +57,7 @@ use weir_rules::NodeId;
 pub use arguments::{Argument, ArgumentValues, arguments};
 pub use bounded::LONG_WINDOW;
 pub use check::Surroundings;
-pub use clients::ClientIpHeader;
+pub use clients::{ClientIpHeader, DownstreamConfig};
 pub use consumers::CONSUMERS_FILE_BYTES_MAX;
 #[doc(hidden)]
 pub use counter_names::CounterNames;
@@ -148,6 +148,8 @@ pub struct Config {
     pub routes: Vec<RouteConfig>,
     /// Bounds and timeouts of the request path.
     pub proxy: ProxyConfig,
+    /// How trusted proxies describe their requests.
+    pub downstream: DownstreamConfig,
     /// What is written of each request.
     pub access_log: AccessLogConfig,
     /// Where traces go.

@@ -2,9 +2,11 @@
 
 use std::collections::{HashMap, HashSet};
 
+use http::{HeaderValue, StatusCode};
+
 use super::error::{At, Origin, Report, did_you_mean};
 use super::read::{Found, Section};
-use super::routes::{AllRoutes, RouteConfig, RoutingConfig};
+use super::routes::{AllRoutes, FixedResponse, RouteAction, RouteConfig, RoutingConfig};
 use super::scalars::plain_name;
 use super::settings::routes::{IDLE_TIMEOUT, QUOTA};
 use super::settings::{dns, listeners};
@@ -60,7 +62,17 @@ pub(super) fn read(
         .filter_map(|section| route(section, &mut names, (routing, &all_routes), report))
         .collect();
     let at = root.at_of("routes");
-    if routes_written == 0 && !(upstreams_written == 0 && may_forward_nothing) {
+    if routes_written + upstreams_written == 0 && names.is_forward_auth_only {
+        routes.push(RouteConfig {
+            action: RouteAction::Respond(FixedResponse {
+                status: StatusCode::OK,
+                body: String::new(),
+                content_type: HeaderValue::from_static("text/plain; charset=utf-8"),
+            }),
+            ..RouteConfig::catch_all("", &all_routes)
+        });
+        names.routes.insert("default".to_owned(), at.clone());
+    } else if routes_written == 0 && !(upstreams_written == 0 && may_forward_nothing) {
         root.require_elements(
             "upstreams",
             "add an upstream to the file, or pass --upstream http://HOST:PORT",
@@ -111,6 +123,8 @@ pub(super) fn read(
 pub(super) struct Names {
     pub(super) extensions: rules::Extensions,
     pub(super) listeners: HashMap<String, At>,
+    /// All listeners have `forward_auth`, so no upstream is needed.
+    pub(super) is_forward_auth_only: bool,
     pub(super) rules: HashMap<String, At>,
     upstreams: HashMap<String, At>,
     upstream_timeouts: HashMap<String, UpstreamTimeouts>,

@@ -6,6 +6,7 @@ mod authentication;
 mod connections;
 mod deployment;
 mod empty;
+mod forward_auth;
 mod headers;
 mod paths;
 mod precedence;
@@ -32,6 +33,7 @@ impl Config {
         routes::check(self, &mut warnings);
         connections::check(self, &mut warnings);
         rules::check(self, &mut warnings);
+        forward_auth::check(self, &mut warnings);
         authentication::check(self, &mut warnings);
         if let Some(size) = self
             .proxy
@@ -79,13 +81,21 @@ impl Config {
     #[doc(hidden)]
     #[must_use]
     pub fn evasion(&self) -> Option<String> {
+        self.first_warning(&[headers::check_rules, precedence::check, deployment::check_trust])
+    }
+
+    /// Describes the first limit that a forward auth listener cannot enforce.
+    #[must_use]
+    pub fn forward_auth_gap(&self) -> Option<String> {
+        self.first_warning(&[forward_auth::check])
+    }
+
+    fn first_warning(&self, checks: &[fn(&Self, &mut Warnings<'_>)]) -> Option<String> {
         let mut warnings = Warnings {
             layer: &Layer::default(),
             found: Vec::new(),
         };
-        headers::check_rules(self, &mut warnings);
-        precedence::check(self, &mut warnings);
-        deployment::check_trust(self, &mut warnings);
+        checks.iter().for_each(|check| check(self, &mut warnings));
         let first = warnings.found.first()?;
         Some(format!("{}: {}", first.key, first.problem))
     }

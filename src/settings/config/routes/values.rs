@@ -189,7 +189,7 @@ pub fn refused_header(name: &str, value: &str) -> Option<String> {
 }
 
 /// Reads the name of any header field.
-pub(super) fn header_name(text: &str) -> Result<HeaderName, Wrong> {
+pub(in crate::config) fn header_name(text: &str) -> Result<HeaderName, Wrong> {
     let name = HeaderName::from_bytes(text.as_bytes()).ok();
     match name.filter(|_| text.len() <= VALUE_BYTES_MAX) {
         Some(name) => Ok(name),

@@ -118,20 +118,35 @@ impl From<SocketAddr> for ListenerConfig {
     }
 }
 
-pub(super) static LISTEN: Setting<SocketAddr> =
-    key("listen", List(&Either(&[Text(&ADDRESS), Keys(&LISTENER)])))
-        .means("Proxy listeners. Port 0 picks a free port. Use a section for TLS or PROXY protocol.")
-        // Loopback until told otherwise: a gateway that was only tried out must not be reachable.
-        .or("127.0.0.1:8000")
-        .flag("--listen", "ADDR:PORT")
-        .help("Address to accept client connections on; repeatable")
-        .value(|config| config.listen.iter().map(ListenerConfig::to_json).collect())
-        .read_by(socket_addr);
+pub(super) static LISTEN: Setting<SocketAddr> = key(
+    "listen",
+    List(&Either(&[Text(&ADDRESS), Keys(&LISTENER)])),
+)
+.means("Proxy listeners. Port 0 picks a free port. Use a section for TLS, PROXY protocol or forward auth.")
+// Loopback until told otherwise: a gateway that was only tried out must not be reachable.
+.or("127.0.0.1:8000")
+.flag("--listen", "ADDR:PORT")
+.help("Address to accept client connections on; repeatable")
+.value(|config| {
+    let is_auth = |index| config.downstream.forward_auth.contains(&index);
+    let listeners = config.listen.iter().enumerate();
+    listeners
+        .map(|(index, one)| one.to_json(is_auth(index)))
+        .collect()
+})
+.read_by(socket_addr);
 
 static PROXY_PROTOCOL: Setting<bool> = key("proxy_protocol", Boolean)
     .means(
         "Require a [PROXY protocol](client-ip.md#proxy-protocol) header from a trusted proxy; close other \
          connections.",
+    )
+    .or("false")
+    .typed();
+
+static FORWARD_AUTH: Setting<bool> = key("forward_auth", Boolean)
+    .means(
+        "[Decide the requests of a trusted proxy](keep-your-proxy.md), and respond with 200 instead of forwarding.",
     )
     .or("false")
     .typed();
@@ -143,6 +158,7 @@ static LISTENER: Settings = section(
         key("name", Text(&LISTENER_NAME)).means("Unique name for `routes[].listeners`."),
         key("tls", Keys(&SECURE)).means("[TLS termination](tls.md)."),
         PROXY_PROTOCOL.key,
+        FORWARD_AUTH.key,
     ],
 );
 
@@ -182,32 +198,39 @@ static CERTIFICATE: Settings = section(
 );
 
 /// Reads `listen`: addresses, and sections that say more than an address. Notes the names of listeners among `names`. There may
-/// be none where nobody wrote the list, but a program: one whose [`Origin`] is `Nowhere`.
+/// be none where nobody wrote the list, but a program: one whose [`Origin`] is `Nowhere`. Also returns the indices of
+/// those with `forward_auth`.
 pub(in crate::config) fn read(
     root: &mut Section<'_>,
     names: &mut HashMap<String, At>,
     report: &Report,
-) -> Vec<Found<ListenerConfig>> {
+) -> (Vec<Found<ListenerConfig>>, Vec<usize>) {
     let Some(elements) = root.values_or_sections(LISTEN.key.name, |text| LISTEN.parse(text)) else {
         let at = At {
             origin: Origin::Nowhere,
             key: "listen".into(),
         };
         let value = LISTEN.default().into();
-        return vec![Found { value, at }];
+        return (vec![Found { value, at }], Vec::new());
     };
     // Whoever writes that there is none has forgotten something. A program may have to wait until there is one.
     if root.at_of("listen").origin != Origin::Nowhere {
         root.require_elements("listen", "add an address, such as `127.0.0.1:8000`");
     }
     let mut listeners: Vec<Found<ListenerConfig>> = Vec::new();
+    let mut forward_auth = Vec::new();
     for element in elements {
         let found = match element {
             Element::Value(Found { value, at }) => Some(Found {
                 value: value.into(),
                 at,
             }),
-            Element::Section(section) => listener(section, names, report),
+            Element::Section(mut section) => {
+                let is_auth = section.read(&FORWARD_AUTH);
+                let found = listener(section, names, report);
+                forward_auth.extend((is_auth && found.is_some()).then_some(listeners.len()));
+                found
+            }
         };
         let Some(found) = found else { continue };
         let address = found.value.address;
@@ -220,7 +243,7 @@ pub(in crate::config) fn read(
         }
         listeners.push(found);
     }
-    listeners
+    (listeners, forward_auth)
 }
 
 /// Whether two listeners cannot both have their address.
@@ -231,21 +254,32 @@ pub fn clash(a: SocketAddr, b: SocketAddr) -> bool {
     a.port() != 0 && a.port() == b.port() && same_host
 }
 
-/// A listener that takes PROXY headers from trusted proxies only is of no use without any.
+/// The PROXY protocol and forward auth are for trusted proxies only, so they are of no use without any.
 pub(in crate::config) fn check_trust(
     listeners: &[Found<ListenerConfig>],
+    forward_auth: &[usize],
     proxy: &ProxyConfig,
     report: &Report,
 ) {
-    if !proxy.trusted_proxies.is_empty() {
-        return;
-    }
-    for found in listeners.iter().filter(|found| found.value.proxy_protocol) {
-        report.wrong(
-            &found.at,
-            "PROXY protocol requires trusted proxies, but none are configured",
-            "set `proxy.trusted_proxies` to the addresses of the load balancers in front of this listener",
-        );
+    for (index, found) in listeners.iter().enumerate() {
+        let feature = match (found.value.proxy_protocol, forward_auth.contains(&index)) {
+            (false, false) => continue,
+            (true, false) => "PROXY protocol",
+            (false, true) => "`forward_auth`",
+            (true, true) => {
+                let problem =
+                    "`forward_auth` takes the client address from a header, not from the PROXY protocol";
+                report.wrong(&found.at, problem, "remove `proxy_protocol`");
+                continue;
+            }
+        };
+        if proxy.trusted_proxies.is_empty() {
+            report.wrong(
+                &found.at,
+                format!("{feature} requires trusted proxies, but none are configured"),
+                "set `proxy.trusted_proxies` to the addresses of the load balancers in front of this listener",
+            );
+        }
     }
 }
 
@@ -389,8 +423,8 @@ fn client_auth(text: &str) -> Result<ClientAuth, Wrong> {
 
 impl ListenerConfig {
     /// As the file writes it.
-    pub(in crate::config) fn to_json(&self) -> Value {
-        if self.name.is_none() && self.tls.is_none() && !self.proxy_protocol {
+    fn to_json(&self, forward_auth: bool) -> Value {
+        if self.name.is_none() && self.tls.is_none() && !self.proxy_protocol && !forward_auth {
             return json!(self.address);
         }
         json!({
@@ -398,6 +432,7 @@ impl ListenerConfig {
             "address": self.address,
             "tls": self.tls.as_ref().map(TlsConfig::to_json),
             "proxy_protocol": self.proxy_protocol,
+            "forward_auth": forward_auth.then_some(true),
         })
     }
 }

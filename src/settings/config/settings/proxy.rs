@@ -2,17 +2,19 @@
 
 use std::time::Duration;
 
+use http::HeaderName;
 use ipnet::IpNet;
 use serde_json::json;
 
-use super::forms::NETWORK;
+use super::forms::{HEADER_NAME, NETWORK};
 use super::setting::{Setting, Settings, key, section};
 use super::values::Values::{Boolean, Bytes, Duration as Between, Either, Integer, List, Text, Words};
 use crate::config::check::Surroundings;
-use crate::config::clients::{ClientIpHeader, client_ip_header};
+use crate::config::clients::ClientIpHeader;
 use crate::config::error::did_you_mean;
 use crate::config::json::text;
 use crate::config::read::Section;
+use crate::config::routes::values::header_name;
 use crate::config::scalars::{Wrong, shown, wrong};
 use crate::config::syntax::network;
 
@@ -115,12 +117,14 @@ static TRUSTED_PROXIES: Setting<IpNet> = key("trusted_proxies", List(&Text(&NETW
     .value(|config| json!(config.proxy.trusted_proxies))
     .read_by(network);
 
-static CLIENT_IP_HEADER: Setting<ClientIpHeader> =
-    key("client_ip_header", Words(&["x-forwarded-for", "forwarded"]))
-        .means("Client IP header; `forwarded` is RFC 7239.")
-        .or("x-forwarded-for")
-        .value(|config| config.proxy.client_ip_header.name().into())
-        .read_by(client_ip_header);
+static CLIENT_IP_HEADER: Setting<HeaderName> = key("client_ip_header", Text(&HEADER_NAME))
+    .means(
+        "Client IP header: `x-forwarded-for`, `forwarded` (RFC 7239), or any header with one address, such as \
+         `cf-connecting-ip`.",
+    )
+    .or("x-forwarded-for")
+    .value(|config| config.client_ip_header().into())
+    .read_by(header_name);
 
 static CONNECTIONS_MAX: Setting<usize> = key("connections_max", Integer(1, 1_000_000))
     .means("Maximum client connections; more wait in the listen backlog.")
@@ -308,11 +312,16 @@ pub(super) static PROXY: Settings = section(
     ],
 );
 
-/// Reads the section.
-pub(in crate::config) fn read(root: &mut Section<'_>, surroundings: &Surroundings) -> ProxyConfig {
+/// Reads the section. Also returns the `client_ip_header` if it holds a single address.
+pub(in crate::config) fn read(
+    root: &mut Section<'_>,
+    surroundings: &Surroundings,
+) -> (ProxyConfig, Option<HeaderName>) {
     let mut section = root.section("proxy");
     let processors = surroundings.processors.unwrap_or(1).clamp(1, 256);
     let trusted_proxies = section.list(&TRUSTED_PROXIES);
+    let header = section.read(&CLIENT_IP_HEADER);
+    let list = ClientIpHeader::ALL.into_iter().find(|list| header == list.name());
     let proxy = ProxyConfig {
         trusted_proxies,
         workers: section.find(&WORKERS).map_or(processors, |found| found.value),
@@ -331,7 +340,7 @@ pub(in crate::config) fn read(root: &mut Section<'_>, surroundings: &Surrounding
         connections_max: section.read(&CONNECTIONS_MAX),
         connections_per_client_max: section.read(&CONNECTIONS_PER_CLIENT_MAX),
         memory_bytes_max: section.find(&MEMORY_BYTES_MAX).map(|found| found.value),
-        client_ip_header: section.read(&CLIENT_IP_HEADER),
+        client_ip_header: list.unwrap_or_default(),
         drain_delay: section.read(&DRAIN_DELAY),
         drain_timeout: section.read(&DRAIN_TIMEOUT),
         header_case: section.read(&HEADER_CASE),
@@ -339,5 +348,5 @@ pub(in crate::config) fn read(root: &mut Section<'_>, surroundings: &Surrounding
         debug_headers: section.read(&DEBUG_HEADERS),
     };
     section.finish();
-    proxy
+    (proxy, list.is_none().then_some(header))
 }

@@ -145,9 +145,8 @@ fn each_wrong_listener_is_reported() {
              this listener",
         ),
         (
-            "proxy: {client_ip_header: forwarder}".to_owned(),
-            "w.yaml:3:27: proxy.client_ip_header: unsupported client IP header `forwarder`; did you mean \
-             `forwarded`?",
+            "proxy: {client_ip_header: real ip}".to_owned(),
+            "w.yaml:3:27: proxy.client_ip_header: invalid header name `real ip`",
         ),
         (
             "limits: {ipv6_prefix: 129}".to_owned(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Warnings;
 use super::rules::positioned;
-use crate::config::{Config, Selector, shown};
+use crate::config::{ClientIpHeader, Config, Selector, did_you_mean, shown};
 use weir_rules::KeyPart;
 
 /// The shortest calendar month.
@@ -15,6 +15,13 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     check_gossip(config, warnings);
     check_trust(config, warnings);
     check_clients(config, warnings);
+    if let Some(header) = &config.downstream.address_header {
+        let remedy = did_you_mean(header.as_str(), ClientIpHeader::ALL.map(ClientIpHeader::name));
+        if !remedy.is_empty() {
+            let problem = format!("all clients of a proxy that does not send `{header}` count as one");
+            warnings.add("proxy.client_ip_header", problem, &remedy);
+        }
+    }
     let mut rules = positioned(config).filter(|_| config.limits.snapshot.is_none());
     let monthly = rules.find(|(_, rule)| {
         rule.counted_windows()
