@@ -3,6 +3,8 @@
 //! What a client can write stands in `X-Weir-Key` or in the body, never beside the parameters of the query: a value with
 //! `&hits=0` in it must not become a parameter, and a header that a client sends must not change what is asked.
 
+use std::str::FromStr;
+
 use http::{HeaderMap, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -32,6 +34,13 @@ enum About {
     Rule {
         name: String,
         client: Client,
+        queue: Option<bool>,
+    },
+    /// The limit comes with the check.
+    Limit {
+        name: String,
+        limit: String,
+        client: Client,
     },
     Descriptors {
         domain: String,
@@ -44,14 +53,15 @@ enum About {
 pub enum Malformed {
     /// A parameter that does not exist.
     #[error(
-        "unknown parameter `{0}`: supported parameters are rule, key, ip, hits, domain, entry and denied_status"
+        "unknown parameter `{0}`: supported parameters are rule, name, limit, key, ip, consumer, hits, \
+         queue (true or false), domain, entry and denied_status"
     )]
     Unknown(String),
     /// A parameter that is given twice.
     #[error("duplicate parameter `{0}`")]
     Twice(&'static str),
     /// Neither a rule nor a domain, or both.
-    #[error("specify either `rule` or `domain`")]
+    #[error("specify either `rule` or `domain`, or both `name` and `limit`")]
     Which,
     /// A domain without entries.
     #[error(
@@ -69,7 +79,8 @@ pub enum Malformed {
     DeniedStatus,
     /// A body that cannot be read.
     #[error(
-        "invalid request body: {0}; expected {{\"rule\":NAME,\"key\":KEY}} or \
+        "invalid request body: {0}; expected {{\"rule\":NAME,\"key\":KEY}}, \
+         {{\"name\":NAME,\"key\":KEY,\"limit\":LIMIT}} or \
          {{\"domain\":NAME,\"descriptors\":[{{\"entries\":[{{\"key\":KEY,\"value\":VALUE}}]}}]}}"
     )]
     Json(String),
@@ -81,20 +92,20 @@ impl CheckRequest {
     /// # Errors
     /// [`Malformed`].
     pub fn from_query(query: &str, headers: &HeaderMap) -> Result<Self, Malformed> {
-        let mut rule = None;
-        let mut key = None;
-        let mut ip = None;
-        let mut hits = None;
-        let mut domain = None;
-        let mut denied_status = None;
+        let mut question = CheckQuestion::default();
+        let (mut hits, mut queue, mut denied_status) = (None, None, None);
         let mut entries = Vec::new();
         for (name, value) in form_urlencoded::parse(query.as_bytes()) {
             let (slot, name): (&mut Option<String>, &'static str) = match name.as_ref() {
-                "rule" => (&mut rule, "rule"),
-                "key" => (&mut key, "key"),
-                "ip" => (&mut ip, "ip"),
+                "rule" => (&mut question.rule, "rule"),
+                "name" => (&mut question.name, "name"),
+                "limit" => (&mut question.limit, "limit"),
+                "key" => (&mut question.key, "key"),
+                "ip" => (&mut question.ip, "ip"),
+                "consumer" => (&mut question.consumer, "consumer"),
                 "hits" => (&mut hits, "hits"),
-                "domain" => (&mut domain, "domain"),
+                "queue" => (&mut queue, "queue"),
+                "domain" => (&mut question.domain, "domain"),
                 "denied_status" => (&mut denied_status, "denied_status"),
                 "entry" => {
                     entries.push(value.into_owned());
@@ -106,39 +117,25 @@ impl CheckRequest {
                 return Err(Malformed::Twice(name));
             }
         }
-        let hits = hits
-            .map(|text| text.parse().map_err(|_| Malformed::Hits))
-            .transpose()?;
-        let denied_status =
-            denied_status.map(|text| text.parse::<u16>().map_err(|_| Malformed::DeniedStatus));
-        let about = match (rule, domain) {
-            (Some(name), None) if entries.is_empty() => {
-                let header = || sole(headers).map(<[u8]>::to_vec);
-                let key = key.map(String::into_bytes).or_else(header);
-                let client = Client {
-                    is_ambiguous: key.is_none() && headers.contains_key(X_WEIR_KEY),
-                    key,
-                    ip,
-                };
-                About::Rule { name, client }
-            }
-            (None, Some(domain)) if key.is_none() && ip.is_none() => {
-                let entries = entries.into_iter().map(|text| entry(text, headers));
-                let entries = entries.collect::<Result<Vec<_>, _>>()?;
-                if entries.is_empty() {
-                    return Err(Malformed::NoEntries);
-                }
-                let hits = hits.unwrap_or(1);
-                let asked = vec![AskedDescriptor { entries, hits }];
-                About::Descriptors { domain, asked }
-            }
-            _ => return Err(Malformed::Which),
-        };
-        Ok(Self {
-            about,
-            hits,
-            denied_status: status(denied_status.transpose()?)?,
-        })
+        question.hits = parsed(hits, |_| Malformed::Hits)?;
+        question.queue = parsed(queue, |text| Malformed::Unknown(format!("queue={text:.64}")))?;
+        question.denied_status = parsed(denied_status, |_| Malformed::DeniedStatus)?;
+        match (
+            question.domain.is_some() && question.rule.is_none(),
+            entries.is_empty(),
+        ) {
+            (true, true) => return Err(Malformed::NoEntries),
+            (true, false) => question.descriptors.push(Descriptor {
+                entries: entries
+                    .into_iter()
+                    .map(|text| entry(text, headers))
+                    .collect::<Result<_, _>>()?,
+                hits: None,
+            }),
+            (false, true) => {}
+            (false, false) => return Err(Malformed::Which),
+        }
+        Self::new(question, headers)
     }
 
     /// Reads a question from the body of a POST.
@@ -146,19 +143,27 @@ impl CheckRequest {
     /// # Errors
     /// [`Malformed`].
     pub fn from_json(body: &[u8]) -> Result<Self, Malformed> {
-        let question: CheckQuestion =
-            serde_json::from_slice(body).map_err(|error| Malformed::Json(error.to_string()))?;
-        let hits = question.hits;
-        let about = match (question.rule, question.domain) {
-            (Some(name), None) if question.descriptors.is_empty() => About::Rule {
-                name,
-                client: Client {
-                    key: question.key.map(String::into_bytes),
-                    is_ambiguous: false,
-                    ip: question.ip,
-                },
-            },
-            (None, Some(domain)) if question.key.is_none() && question.ip.is_none() => {
+        let question = serde_json::from_slice(body).map_err(|error| Malformed::Json(error.to_string()))?;
+        Self::new(question, &HeaderMap::new())
+    }
+
+    /// Without a `key`, that of `headers` applies.
+    fn new(question: CheckQuestion, headers: &HeaderMap) -> Result<Self, Malformed> {
+        let (hits, queue) = (question.hits, question.queue);
+        let has_client = question.key.is_some() || question.ip.is_some() || question.consumer.is_some();
+        let key = question.key.map(String::into_bytes);
+        let key = key.or_else(|| sole(headers).map(<[u8]>::to_vec));
+        let client = Client {
+            is_ambiguous: key.is_none() && headers.contains_key(X_WEIR_KEY),
+            key,
+            ip: question.ip,
+            consumer: question.consumer,
+        };
+        let is_single = question.descriptors.is_empty();
+        let about = match (question.rule, question.name, question.limit, question.domain) {
+            (Some(name), None, None, None) if is_single => About::Rule { name, client, queue },
+            (None, Some(name), Some(limit), None) if is_single => About::Limit { name, limit, client },
+            (None, None, None, Some(domain)) if !has_client => {
                 let asked = |one: Descriptor| AskedDescriptor {
                     hits: one.hits.or(hits).unwrap_or(1),
                     entries: one
@@ -182,14 +187,15 @@ impl CheckRequest {
     /// Decides it.
     pub(super) async fn answer(&self, judge: &Judge, log: &RequestLog) -> Response<Body> {
         let answer = match &self.about {
-            About::Rule { name, client } => judge.ask_rule(name, client, self.hits).await,
+            About::Rule { name, client, queue } => judge.ask_rule(name, client, self.hits, *queue).await,
+            About::Limit { name, limit, client } => judge.ask_limit((name, limit), client, self.hits).await,
             About::Descriptors { domain, asked } => judge.ask(domain, asked).await,
         };
         match answer {
             Ok(answer) => {
                 judge.metrics().asked(Api::Check, answer.outcome());
                 let (domain, asked) = match &self.about {
-                    About::Rule { .. } => (None, &[][..]),
+                    About::Rule { .. } | About::Limit { .. } => (None, &[][..]),
                     About::Descriptors { domain, asked } => (Some(domain.as_str()), &asked[..]),
                 };
                 log.decided(&answer, domain, asked.iter().map(|asked| &asked.entries[..]));
@@ -207,9 +213,10 @@ impl CheckRequest {
     }
 
     fn respond(&self, answer: &ServiceAnswer) -> Response<Body> {
+        let barred = [DenialReason::Unidentified, DenialReason::DenyList].map(DenialReason::label);
         let status = match answer.is_denied {
             // As in the proxy: a retry cannot succeed.
-            true if answer.reason == DenialReason::Unidentified.label() => StatusCode::FORBIDDEN,
+            true if barred.contains(&answer.reason) => StatusCode::FORBIDDEN,
             true => self.denied_status,
             false => StatusCode::OK,
         };
@@ -265,12 +272,16 @@ struct AnswerView<'a> {
     reason: Option<&'static str>,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CheckQuestion {
     rule: Option<String>,
+    name: Option<String>,
+    limit: Option<String>,
     key: Option<String>,
     ip: Option<String>,
+    consumer: Option<String>,
+    queue: Option<bool>,
     #[serde(alias = "hits_addend", alias = "hitsAddend")]
     hits: Option<u64>,
     domain: Option<String>,
@@ -305,15 +316,26 @@ fn sole(headers: &HeaderMap) -> Option<&[u8]> {
 }
 
 /// `KEY:VALUE`, or `KEY` whose value is in the header.
-fn entry(text: String, headers: &HeaderMap) -> Result<(String, String), Malformed> {
+fn entry(text: String, headers: &HeaderMap) -> Result<EntryBody, Malformed> {
     if let Some((key, value)) = text.split_once(':') {
-        return Ok((key.to_owned(), value.to_owned()));
+        return Ok(EntryBody {
+            key: key.to_owned(),
+            value: value.to_owned(),
+        });
     }
     let value = sole(headers).and_then(|value| std::str::from_utf8(value).ok());
     match value {
-        Some(value) => Ok((text, value.to_owned())),
+        Some(value) => Ok(EntryBody {
+            key: text,
+            value: value.to_owned(),
+        }),
         None => Err(Malformed::NoValue(text.chars().take(64).collect())),
     }
+}
+
+fn parsed<T: FromStr>(text: Option<String>, invalid: fn(&str) -> Malformed) -> Result<Option<T>, Malformed> {
+    text.map(|text| text.parse().map_err(|_| invalid(&text)))
+        .transpose()
 }
 
 fn status(number: Option<u16>) -> Result<StatusCode, Malformed> {

@@ -240,7 +240,7 @@ fn limits<'a>(
             _ => {
                 let domain = ("domain".to_owned(), call.domain.clone());
                 (
-                    KnownLimit::Rule(edition.request_rule(unit)?),
+                    KnownLimit::Rule(edition.request_rule(unit.period())?),
                     std::iter::once(domain).chain(asked.entries.clone()).collect(),
                 )
             }

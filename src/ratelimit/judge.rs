@@ -12,23 +12,24 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use http::HeaderMap;
 
-use super::LEASE_WAIT_MAX;
 use super::answer::{ServiceAnswer, Status};
 use super::descriptors::{Descriptors, KnownDescriptor, KnownLimit, drop_replaced};
+use super::limit_names::LimitNames;
 use super::metrics::RatelimitMetrics;
-use super::question::{AskedDescriptor, Client, Unanswerable, check_form, identity};
+use super::question::{AskedDescriptor, Unanswerable, check_form};
+use super::selection::Selection;
 use super::standalone::state::Standalone;
 use super::tree::Tree;
 use super::unit::Unit;
 use weir_core::limit::{
-    Charge, CountBy, Decision, DenialReason, HeaderNames, HeaderSettings, Hits, Identity, IdentityHasher,
-    IpPrefixes, KeyHash, Limiter, Missing, Outcome, Rule, Rules, SyncMode, WindowState, headers,
+    Charge, Decision, HeaderNames, HeaderSettings, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash,
+    Limiter, Outcome, Period, Rules, SyncMode, WindowState, headers,
 };
 use weir_io::clock::wall_clock;
 use weir_node::admission::OnDue;
 use weir_node::{Decider, RuleCounters, WaitBudget};
 use weir_settings::config::Config;
-use weir_settings::path::{EscapedSlashes, RequestPath};
+use weir_settings::path::EscapedSlashes;
 
 /// The shard of the decision counters. The threads of the service share one, like its other metrics.
 pub(super) const SHARD: usize = 0;
@@ -39,11 +40,12 @@ pub(super) struct Edition {
     descriptors: Option<Descriptors>,
     rules: Rules,
     pub(super) counters: RuleCounters,
-    request_rules: Vec<(Unit, usize)>,
+    pub(super) selection: Selection,
+    request_rules: Vec<(Period, usize)>,
     header_names: Arc<HeaderNames>,
     header_settings: HeaderSettings,
-    prefixes: IpPrefixes,
-    slashes: EscapedSlashes,
+    pub(super) prefixes: IpPrefixes,
+    pub(super) slashes: EscapedSlashes,
 }
 
 impl Edition {
@@ -58,10 +60,10 @@ impl Edition {
         let hidden = rules
             .iter()
             .filter(|(_, rule)| rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX));
-        let request_rules =
-            hidden.filter_map(|(place, rule)| Some((Unit::of(rule.windows.first()?.period)?, place)));
+        let request_rules = hidden.filter_map(|(place, rule)| Some((rule.windows.first()?.period, place)));
         Self {
             request_rules: request_rules.collect(),
+            selection: Selection::new(config, &rules),
             descriptors: tree.map(|tree| Descriptors::new(tree, &rules)),
             rules,
             counters: decider.rule_counters(),
@@ -88,9 +90,9 @@ impl Edition {
         })
     }
 
-    /// Returns the place of the hidden rule for other limits per `unit` that come with a request.
-    pub(super) fn request_rule(&self, unit: Unit) -> Option<usize> {
-        let found = self.request_rules.iter().find(|(known, _)| *known == unit);
+    /// Returns the place of the hidden rule for other limits per `period` that come with a request.
+    pub(super) fn request_rule(&self, period: Period) -> Option<usize> {
+        let found = self.request_rules.iter().find(|(known, _)| *known == period);
         found.map(|(_, place)| *place)
     }
 }
@@ -103,16 +105,17 @@ pub(super) struct Judge {
     metrics: Arc<RatelimitMetrics>,
     /// Of all of Envoy's calls.
     descriptors_counted: AtomicU64,
+    limit_names: LimitNames,
     /// Set in `weir ratelimit`.
     standalone: Option<Arc<Standalone>>,
 }
 
 /// One descriptor of a check, with its limit.
-struct JudgedDescriptor<'q> {
-    identity: Identity<'q>,
-    key: KeyHash,
-    hits: u64,
-    known: Option<KnownDescriptor>,
+pub(super) struct JudgedDescriptor<'q> {
+    pub(super) identity: Identity<'q>,
+    pub(super) key: KeyHash,
+    pub(super) hits: u64,
+    pub(super) known: Option<KnownDescriptor>,
 }
 
 impl Judge {
@@ -125,11 +128,13 @@ impl Judge {
         let metrics = standalone
             .as_ref()
             .map_or_else(Arc::default, |standalone| Arc::clone(&standalone.metrics));
+        metrics.set_serves_envoy(standalone.is_some() || !config.ratelimit.domains.is_empty());
         let decider = Decider::new(config, limiter, on_due, Arc::clone(metrics.decisions()));
         Self {
             edition: ArcSwap::from_pointee(Edition::new(config, &decider, standalone.as_deref())),
             metrics,
             descriptors_counted: AtomicU64::new(0),
+            limit_names: LimitNames::default(),
             hasher: IdentityHasher::new(config.identity_key()),
             decider,
             standalone,
@@ -138,6 +143,7 @@ impl Judge {
 
     /// Applies `config`. The limiter has its rules already.
     pub(super) fn follow(&self, config: &Config) {
+        (self.metrics).set_serves_envoy(self.standalone.is_some() || !config.ratelimit.domains.is_empty());
         self.edition
             .store(Arc::new(Edition::new(config, &self.decider, self.standalone())));
     }
@@ -160,6 +166,10 @@ impl Judge {
 
     pub(super) fn descriptors_counted(&self) -> &AtomicU64 {
         &self.descriptors_counted
+    }
+
+    pub(super) fn limit_names(&self) -> &LimitNames {
+        &self.limit_names
     }
 
     pub(super) fn decider(&self) -> &Decider {
@@ -208,73 +218,15 @@ impl Judge {
                     known: found.map(|found| found.known()),
                 }
             });
-        self.decide(&edition, &items.collect::<Vec<_>>()).await
+        self.decide(&edition, &items.collect::<Vec<_>>(), false).await
     }
 
-    /// Decides a check of one key under a configured rule. `hits` defaults to the rule's cost.
-    pub(super) async fn ask_rule(
-        &self,
-        name: &str,
-        client: &Client,
-        hits: Option<u64>,
-    ) -> Result<ServiceAnswer, Unanswerable> {
-        let edition = self.edition.load_full();
-        let found = edition.rules.iter().find(|(_, rule)| rule.name == name);
-        let (place, rule) = found.ok_or_else(|| Unanswerable::NoRule(name.to_owned()))?;
-        let path;
-        let key = client.key.as_deref();
-        let identity = match (client.missing(rule), &rule.count_by, key) {
-            (Some(Missing::Ip), ..) => client.address(rule, edition.prefixes)?,
-            (Some(Missing::Skip | Missing::Deny), ..) => return Ok(self.without_key(&edition, place, rule)),
-            (None, CountBy::Path, Some(key)) => {
-                let no_path = || Unanswerable::NoPath(name.to_owned());
-                let text = std::str::from_utf8(key).map_err(|_| no_path())?;
-                path = RequestPath::try_new(text, edition.slashes).map_err(|_| no_path())?;
-                Identity::Path(path.counted())
-            }
-            _ => identity(rule, key, edition.prefixes)?,
-        };
-        let known = KnownDescriptor {
-            limit: KnownLimit::Rule(place),
-            name: rule.name.clone(),
-            shadow: rule.options.shadow,
-        };
-        let item = JudgedDescriptor {
-            key: self.hasher.hash(&identity),
-            identity,
-            hits: hits.unwrap_or(u64::from(rule.hits.get())),
-            known: Some(known),
-        };
-        self.decide(&edition, &[item]).await
-    }
-
-    /// Answers a check without a key under a rule that skips or denies those.
-    fn without_key(&self, edition: &Edition, place: usize, rule: &Rule) -> ServiceAnswer {
-        let reason = DenialReason::Unidentified;
-        let is_denied = rule.missing == Missing::Deny && !rule.options.shadow;
-        if is_denied {
-            edition.counters.rejected(&rule.name, reason);
-        } else if rule.missing == Missing::Deny {
-            self.metrics.shadow_denied();
-            edition.counters.shadowed(place);
-        }
-        let status = Status {
-            is_over: is_denied,
-            rule: rule.name.clone(),
-            ..Status::default()
-        };
-        ServiceAnswer {
-            is_denied,
-            reason: reason.label(),
-            statuses: vec![status],
-            ..ServiceAnswer::default()
-        }
-    }
-
-    async fn decide(
+    /// Decides `items`. It waits for peers as long as the gateway does, and with `queue` in the queues of their rules.
+    pub(super) async fn decide(
         &self,
         edition: &Edition,
         items: &[JudgedDescriptor<'_>],
+        queue: bool,
     ) -> Result<ServiceAnswer, Unanswerable> {
         let enforcing = |item: &&JudgedDescriptor<'_>| item.known.as_ref().is_some_and(|known| !known.shadow);
         let counted = charges(items.iter().filter(enforcing).filter(|item| item.hits > 0))?;
@@ -283,9 +235,8 @@ impl Judge {
         for (at, item) in items.iter().enumerate().filter(|(_, item)| !enforcing(item)) {
             shadows.extend(charges([item])?.first().map(|charge| (at, *charge)));
         }
-        let unbounded = WaitBudget::brief(Duration::MAX, LEASE_WAIT_MAX);
         self.decider
-            .resync(counted.iter().chain(&looked).copied(), unbounded)
+            .resync(counted.iter().chain(&looked).copied(), WaitBudget::FULL)
             .await;
         let now = wall_clock();
         let glance = self.limiter().peek(&looked, now);
@@ -296,8 +247,11 @@ impl Judge {
         let decision = if is_barred || glance.outcome != Outcome::Admitted {
             self.limiter().peek(&counted, now)
         } else {
-            // The pause check has already run.
-            let budget = WaitBudget::brief(Duration::ZERO, LEASE_WAIT_MAX);
+            let budget = match queue {
+                true => WaitBudget::FULL,
+                // The pause check has already run.
+                false => WaitBudget::brief(Duration::ZERO, Duration::MAX),
+            };
             self.decider.decide_without_slots(&counted, now, budget).await
         };
         let announcement = self.decider.announce(decision.due);

@@ -16,12 +16,15 @@ mod envoy;
 mod events;
 mod grpc;
 mod judge;
+mod limit_names;
 pub mod messages;
 mod metrics;
 mod pattern;
 mod question;
 mod response;
 mod router;
+mod rule_check;
+mod selection;
 mod server;
 #[doc(hidden)]
 pub mod standalone;
@@ -52,7 +55,7 @@ pub use check::{CheckRequest, Malformed};
 pub use clients::{Clients, NoClient};
 pub use metrics::{Api, Outcome, RatelimitMetrics, RatelimitSnapshot};
 
-/// The longest that a call waits for a lease. Envoy admits the request if the call takes 20 ms.
+/// The longest that one of Envoy's calls waits for a lease. Envoy admits the request if the call takes 20 ms.
 pub const LEASE_WAIT_MAX: Duration = Duration::from_millis(10);
 
 /// Whether the node takes requests: what the health service says.

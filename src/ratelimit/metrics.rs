@@ -1,11 +1,13 @@
 //! The metrics of the rate limit service.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use weir_core::limit::{Rules, UnixMillis};
+use weir_io::clock::wall_clock;
 use weir_io::metrics::{Metric, counter, histogram};
+use weir_io::problem::{Problem, Problems};
 use weir_node::DecisionCounts;
 use weir_node::admission::{ConfirmationWaits, LATENCY_BUCKETS, WaitEnd, WaitLog};
 
@@ -77,6 +79,29 @@ pub struct RatelimitMetrics {
     shadow_denied: AtomicU64,
     connections: AtomicU64,
     decisions: Arc<DecisionCounts>,
+    serves_envoy: AtomicBool,
+    incomplete: Occurrences,
+    without_key: Occurrences,
+    problems: Arc<Problems>,
+}
+
+/// Counts the checks that have a problem.
+#[derive(Debug, Default)]
+struct Occurrences {
+    total: AtomicU64,
+    /// The Unix time in seconds at which the problem was last raised.
+    raised_at: AtomicU64,
+}
+
+impl Occurrences {
+    /// Raises `problem` once a second at most, because that takes a lock.
+    fn add(&self, problems: &Problems, problem: impl FnOnce() -> Problem) {
+        self.total.fetch_add(1, Relaxed);
+        let now = wall_clock().0 / 1000;
+        if self.raised_at.swap(now, Relaxed) != now {
+            problems.notice(problem());
+        }
+    }
 }
 
 /// One reading of [`RatelimitMetrics`]. Counts are totals since the start.
@@ -125,7 +150,33 @@ impl RatelimitMetrics {
             "Rate limit service admissions under a concurrency limit, which the service does not enforce",
             |it, to| to.one(it.decisions.totals().without_slot),
         ),
+        counter(
+            "ratelimit_checks_incomplete",
+            &[],
+            "Settings, such as a denylist or a plan, that `/v1/check` could not apply because a call lacked a fact",
+            |it, to| to.one(it.incomplete.total.load(Relaxed)),
+        ),
+        counter(
+            "ratelimit_checks_without_key",
+            &[],
+            "Calls of `/v1/check` that shared one counter because they had neither a key nor an address",
+            |it, to| to.one(it.without_key.total.load(Relaxed)),
+        ),
     ];
+
+    /// Returns the problems of recent checks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn problems(&self) -> &Arc<Problems> {
+        &self.problems
+    }
+
+    /// Returns the longest wait of Envoy's calls for a lease, if any limit applies to them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn envoy_lease_wait(&self) -> Option<Duration> {
+        self.serves_envoy.load(Relaxed).then_some(super::LEASE_WAIT_MAX)
+    }
 
     /// Returns the names of the `rules` with a concurrency limit that admitted a call in the 5 minutes before `now`.
     #[must_use]
@@ -162,6 +213,23 @@ impl RatelimitMetrics {
 
     pub(super) fn asked(&self, api: Api, outcome: Outcome) {
         self.requests[api as usize][outcome as usize].fetch_add(1, Relaxed);
+    }
+
+    pub(super) fn set_serves_envoy(&self, serves: bool) {
+        self.serves_envoy.store(serves, Relaxed);
+    }
+
+    /// Reports a `setting` that a check could not apply.
+    pub(super) fn incomplete(&self, setting: impl FnOnce() -> String) {
+        self.incomplete
+            .add(&self.problems, || Problem::CheckIncomplete { why: setting() });
+    }
+
+    /// Reports a check of `rule` that has no counter of its own.
+    pub(super) fn without_key(&self, rule: &str) {
+        self.without_key.add(&self.problems, || Problem::CheckWithoutKey {
+            rule: rule.to_owned(),
+        });
     }
 
     pub(super) fn shadow_denied(&self) {

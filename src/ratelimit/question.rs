@@ -1,15 +1,20 @@
 //! What is asked, and what keeps it from being answered. Pure.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 
 use thiserror::Error;
 
+use super::limit_names::NAMES_MAX;
+use super::selection::Facts;
 use weir_core::limit::{CountBy, Hits, Identity, IpPrefixes, Missing, Rule};
 
 /// Most descriptors of one question. Envoy Gateway sends one for each rule: up to 256 per policy.
 pub(super) const DESCRIPTORS_MAX: usize = 4096;
 /// Most entries of one descriptor. Envoy Gateway sends one for each condition of a rule: up to about 1,160.
 pub(super) const ENTRIES_MAX: usize = 4096;
+
+/// The longest name of a limit that comes with a check, as for a domain.
+pub(super) const NAME_BYTES_MAX: usize = 256;
 
 /// What is asked about: one descriptor.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,8 +31,10 @@ pub(super) struct Client {
     pub key: Option<Vec<u8>>,
     /// There is no `key` because the request has several.
     pub is_ambiguous: bool,
-    /// The address for `missing: ip`.
+    /// The address for selectors and `missing: ip`.
     pub ip: Option<String>,
+    /// The consumer for selectors; empty for an anonymous client.
+    pub consumer: Option<String>,
 }
 
 impl Client {
@@ -44,19 +51,14 @@ impl Client {
         })
     }
 
-    /// Returns the identity for `missing: ip`. Checks without an address share that of `0.0.0.0`.
-    pub(super) fn address(
-        &self,
-        rule: &Rule,
-        prefixes: IpPrefixes,
-    ) -> Result<Identity<'static>, Unanswerable> {
-        let address = self
-            .ip
-            .as_deref()
-            .map_or(Ok(Ipv4Addr::UNSPECIFIED.into()), str::parse);
-        Ok(rule
-            .prefixes(prefixes)
-            .identity(address.map_err(|_| Unanswerable::InvalidIp)?))
+    /// Returns the facts that the check has beside its key.
+    pub(super) fn facts(&self) -> Result<Facts<'_>, Unanswerable> {
+        let address = self.ip.as_deref().map(str::parse).transpose();
+        Ok(Facts {
+            address: address.map_err(|_| Unanswerable::InvalidIp)?,
+            consumer: self.consumer.as_deref(),
+            ..Facts::default()
+        })
     }
 }
 
@@ -83,6 +85,14 @@ pub(super) enum Unanswerable {
     KeyMissing { rule: String, by: String },
     #[error("rule `{0}` counts by ip, but the key is not a valid IP address")]
     NoAddress(String),
+    #[error("`limit` requires a `name` of 1 to {NAME_BYTES_MAX} bytes and one UTF-8 `key`")]
+    NameOrKey,
+    #[error(
+        "invalid `limit`: use HITS/PERIOD, such as `100/minute`, with 1 to 4294967294 hits and one of the periods {0}"
+    )]
+    Limit(String),
+    #[error("{NAMES_MAX} other limit names are in use: use a fixed `name`, and put the client in `key`")]
+    TooManyNames,
     #[error("`ip` is not a valid IP address")]
     InvalidIp,
     #[error("rule `{0}` counts by path, but the key is not a valid path")]

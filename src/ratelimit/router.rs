@@ -8,6 +8,7 @@ use http::{Method, Request, Response, StatusCode, Version};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Incoming;
 use sha2::{Digest as _, Sha256};
+use tokio::time::timeout;
 use tonic::Code as GrpcCode;
 use tonic::body::Body;
 
@@ -47,7 +48,7 @@ impl Router {
         }
     }
 
-    /// Answers one request, within [`REQUEST_TIMEOUT`].
+    /// Answers one request. The waits of a check have the gateway's bounds; all else ends within [`REQUEST_TIMEOUT`].
     pub(super) async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
         let log = match request.uri().path() {
             grpc::HEALTH_CHECK => RequestLog::default(),
@@ -86,26 +87,20 @@ impl Router {
              browser must send the key in `X-Weir-Key`";
             return check::refuse(StatusCode::FORBIDDEN, message);
         }
-        let answer = async {
-            match api {
-                Api::Envoy if is_health => {
-                    let is_ready = (self.is_ready)();
-                    grpc::health(is_ready, is_ready, request).await
-                }
-                Api::Envoy => grpc::should_rate_limit(&self.judge, request, log).await,
-                Api::Check => self.check(request, log).await,
-            }
-        };
-        match tokio::time::timeout(REQUEST_TIMEOUT, answer).await {
-            Ok(answer) => answer,
-            Err(_) => {
-                self.judge.metrics().asked(api, Outcome::Malformed);
-                match api {
-                    Api::Envoy => grpc::refuse(GrpcCode::DeadlineExceeded, "request timed out"),
-                    Api::Check => check::refuse(StatusCode::REQUEST_TIMEOUT, "request timed out"),
-                }
-            }
+        if api == Api::Check {
+            return self.check(request, log).await;
         }
+        let answer = async {
+            if is_health {
+                let is_ready = (self.is_ready)();
+                return grpc::health(is_ready, is_ready, request).await;
+            }
+            grpc::should_rate_limit(&self.judge, request, log).await
+        };
+        timeout(REQUEST_TIMEOUT, answer).await.unwrap_or_else(|_| {
+            self.judge.metrics().asked(api, Outcome::Malformed);
+            grpc::refuse(GrpcCode::DeadlineExceeded, "request timed out")
+        })
     }
 
     async fn check(&self, request: Request<Incoming>, log: &RequestLog) -> Response<Body> {
@@ -117,9 +112,15 @@ impl Router {
             Method::GET | Method::HEAD => {
                 CheckRequest::from_query(request.uri().query().unwrap_or_default(), request.headers())
             }
-            Method::POST => match Limited::new(request.into_body(), BODY_BYTES_MAX).collect().await {
-                Ok(body) => CheckRequest::from_json(&body.to_bytes()),
-                Err(_) => {
+            Method::POST => match timeout(
+                REQUEST_TIMEOUT,
+                Limited::new(request.into_body(), BODY_BYTES_MAX).collect(),
+            )
+            .await
+            {
+                Err(_) => return malformed(StatusCode::REQUEST_TIMEOUT, "request timed out"),
+                Ok(Ok(body)) => CheckRequest::from_json(&body.to_bytes()),
+                Ok(Err(_)) => {
                     let message = format!("request body is incomplete or exceeds {} bytes", BODY_BYTES_MAX);
                     return malformed(StatusCode::PAYLOAD_TOO_LARGE, &message);
                 }

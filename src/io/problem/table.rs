@@ -304,7 +304,7 @@ impl Problem {
                 Soon,
                 "check-incomplete",
                 format!("`/v1/check` on {nodes} cannot apply {why}"),
-                "send `ip`, `consumer` or `hits` with the check, or use a `forward_auth` listener, which sees the whole request; this finding clears 5 minutes after the last such check",
+                "send `ip`, `consumer`, `hits` or `queue` with the check, or use a `forward_auth` listener, which sees the whole request; this finding clears 5 minutes after the last such check",
             ),
             Self::CheckWithoutKey { rule } => Finding::new(
                 Now,

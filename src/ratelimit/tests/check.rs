@@ -255,3 +255,125 @@ async fn a_concurrency_limit_is_reported_and_the_other_limits_of_its_rule_apply(
     assert_eq!(reported(0), ["file", "set"]);
     assert!(reported(300).is_empty());
 }
+
+impl Service {
+    fn problems(&self) -> String {
+        let problems = self.service.metrics().problems().current();
+        problems.iter().map(|it| it.finding("a").problem).collect()
+    }
+}
+
+#[tokio::test]
+async fn a_setting_that_a_check_lacks_the_facts_for_is_reported_and_the_rule_still_counts() {
+    for (settings, lacking, complete, problem) in [
+        (
+            "deny: [10.0.0.1]",
+            "&key=a",
+            "&key=b&ip=10.0.0.2",
+            "`deny` to checks of `r` without `ip`",
+        ),
+        (
+            "for: [10.0.0.1]",
+            "&key=a",
+            "&key=b&ip=10.0.0.1",
+            "`for` to checks of `r` without `ip`",
+        ),
+        (
+            "exempt: ['consumer:ann']",
+            "&key=a",
+            "&key=b&consumer=",
+            "`exempt` to checks of `r` without `consumer`",
+        ),
+        (
+            "hits: {by_method: {POST: 1}}",
+            "&key=a",
+            "&key=b&hits=1",
+            "the `hits` of rule `r`",
+        ),
+        (
+            "missing: ip",
+            "",
+            "&ip=10.0.0.1",
+            "their clients share one counter",
+        ),
+    ] {
+        let consumers = format!("consumers: [{{name: ann, keys: ['sha256:{}']}}]", "1".repeat(64));
+        let rules = format!("rules: [{{name: r, by: 'header:k', windows: 1/year, {settings}}}]");
+        let service = Service::start(&format!("{DOMAIN}{consumers}\n{rules}"));
+        for query in [complete, lacking] {
+            assert_eq!(service.problems(), "", "{settings}");
+            for status in [200, 429] {
+                assert_eq!(
+                    service.get(&format!("/v1/check?rule=r{query}")).await.0,
+                    status,
+                    "{settings} {query}"
+                );
+            }
+        }
+        assert!(service.problems().contains(problem), "{}", service.problems());
+    }
+}
+
+#[tokio::test]
+async fn a_named_tier_applies_to_any_client_that_no_list_excludes() {
+    let rules = "rules: [{name: r, windows: 1/year, deny: [10.0.0.9], overrides: [{name: t, for: 10.0.0.1, windows: 5/year}]}]";
+    let service = Service::start(&format!("{DOMAIN}{rules}"));
+    for (query, status, limit) in [
+        ("r&key=10.0.0.1", 200, Some(5)),
+        ("r&key=10.0.0.2", 200, Some(1)),
+        ("r/t&key=10.0.0.3", 200, Some(5)),
+        ("r/t&key=::ffff:10.0.0.9", 403, None),
+    ] {
+        let (found, answer) = service.get(&format!("/v1/check?rule={query}")).await;
+        assert_eq!((found, answer["limit"].as_u64()), (status, limit), "{query}");
+    }
+    assert_eq!(service.problems(), "");
+}
+
+#[tokio::test]
+async fn a_limit_that_comes_with_the_check_counts_by_name_key_and_period() {
+    let service = Service::start(&format!(
+        "{DOMAIN}limits: {{deny: [10.0.0.9], exempt: [10.0.0.8]}}"
+    ));
+    let (head, body) = service
+        .http(
+            "POST /v1/check HTTP/1.1",
+            r#"{"name":"a","key":"k","limit":"2/year"}"#,
+        )
+        .await;
+    assert!(head.contains("ratelimit-remaining: 1"), "{head}");
+    assert!(
+        body.contains(r#""allowed":true,"rule":"a","limit":2,"remaining":1"#),
+        "{body}"
+    );
+    for (query, status, remaining) in [
+        ("name=a&key=k&limit=2/year&hits=0", 200, Some(1)),
+        ("name=a&key=k&limit=2/year&hits=2", 429, Some(0)),
+        ("name=a&key=k&limit=2/year", 200, Some(0)),
+        ("name=a&key=k&limit=2/year", 429, Some(0)),
+        ("name=a&key=k&limit=2/year&ip=10.0.0.8", 200, None),
+        ("name=a&key=j&limit=2/year&ip=10.0.0.9", 403, None),
+        // A changed limit keeps the count, without the denied hits.
+        ("name=a&key=k&limit=5/year", 200, Some(2)),
+        ("name=a&key=k&limit=1/year", 429, Some(0)),
+        ("name=a&key=j&limit=2/year", 200, Some(1)),
+        ("name=b&key=k&limit=2/year", 200, Some(1)),
+        ("name=a&key=k&limit=2/month", 200, Some(1)),
+        ("name=a&key=k&limit=4294967294/10s", 200, Some(4_294_967_293)),
+        ("name=a&key=k&limit=4294967295/10s", 400, None),
+        ("name=a&key=k&limit=2/7s", 400, None),
+        ("name=a&key=k&limit=2/second+burst+5", 400, None),
+        ("name=a&key=k&limit=many", 400, None),
+        ("name=&key=k&limit=2/year", 400, None),
+        ("name=a&limit=2/year", 400, None),
+        ("name=a&key=k", 400, None),
+        ("rule=a&key=k&limit=2/year", 400, None),
+    ] {
+        let (found, answer) = service.get(&format!("/v1/check?{query}")).await;
+        assert_eq!(
+            (found, answer["remaining"].as_u64()),
+            (status, remaining),
+            "{query}: {answer}"
+        );
+    }
+}

@@ -153,13 +153,19 @@ impl Config {
     #[doc(hidden)]
     pub const REQUEST_LIMIT_PREFIX: &str = "(request)/";
 
-    /// Returns the configured rules. A node with the rate limit service also gets one hidden rule for each of Envoy's
-    /// units, which counts descriptors whose limit comes with the request.
+    /// The periods of limits that come with a request: Envoy's units, and others that applications often use.
+    pub const REQUEST_LIMIT_PERIODS: [&str; 16] = [
+        "second", "10s", "30s", "minute", "5m", "10m", "15m", "30m", "hour", "12h", "day", "7d", "30d",
+        "month", "365d", "year",
+    ];
+
+    /// Returns the configured rules. A node with the rate limit service also gets one hidden rule for each of these
+    /// periods, which counts descriptors whose limit comes with the request.
     #[doc(hidden)]
     #[must_use]
     pub fn limiter_rules(&self) -> Vec<Rule> {
         let has_service = self.ratelimit.listen.is_some() || self.ratelimit.insecure;
-        let periods = ["second", "minute", "hour", "day", "7d", "30d", "365d"];
+        let periods = Self::REQUEST_LIMIT_PERIODS;
         let hidden = periods.into_iter().filter(|_| has_service).map(|period| {
             let window = format!("{}/{period}", u32::MAX)
                 .parse()

@@ -1,0 +1,242 @@
+//! Applies denylists, exemptions and tiers to a check, as far as it has the facts. Pure.
+//!
+//! The caller has chosen the rule, so an unknown fact leaves a check within the rule's `for`. It selects nothing else.
+
+use std::cell::Cell;
+use std::collections::{HashMap, HashSet};
+use std::net::IpAddr;
+use std::ops::Range;
+
+use http::HeaderName;
+use weir_core::limit::{CountBy, Networks, RequestHits, Rule, Rules, Who};
+use weir_settings::config::{
+    Barred, Candidate, Config, Lacking, RuleDefinition, RuleMatch, Selector, select,
+};
+
+/// The facts of a check. `None` is unknown, and an empty value is absent.
+#[derive(Default)]
+pub(super) struct Facts<'c> {
+    pub(super) address: Option<IpAddr>,
+    pub(super) consumer: Option<&'c str>,
+    pub(super) header: Option<(&'c HeaderName, &'c [u8])>,
+    pub(super) path: Option<&'c str>,
+    /// Receives a list that could not be evaluated, and the fact that it needs.
+    pub(super) unknown: Cell<Option<(&'static str, &'static str)>>,
+}
+
+/// The lists of all rules, compiled so that a check takes the same time however long they are.
+pub(super) struct Selection {
+    everywhere: Tier,
+    unconditional: Tier,
+    /// The tiers of each rule precede it.
+    tiers: Vec<Tier>,
+    by_name: HashMap<String, Range<usize>>,
+    groups: HashMap<String, Vec<String>>,
+}
+
+/// A rule or one of its tiers.
+pub(super) struct Tier {
+    pub(super) place: usize,
+    /// Whether its cost depends on the request or the response.
+    pub(super) has_variable_cost: bool,
+    is_shadow: bool,
+    /// The `for` of the rule, and that of the tier.
+    audience: List,
+    own: List,
+    exempt: List,
+    deny: List,
+}
+
+struct List {
+    key: &'static str,
+    networks: Option<Networks>,
+    values: Vec<(Fact, HashSet<Vec<u8>>)>,
+}
+
+#[derive(PartialEq, Eq, Hash)]
+enum Fact {
+    Consumer,
+    Group,
+    Header(HeaderName),
+    Path,
+    /// No check has it.
+    Other(&'static str),
+}
+
+impl Selection {
+    /// The limiter already has the `rules` of `config`.
+    pub(super) fn new(config: &Config, rules: &Rules) -> Self {
+        let places: HashMap<_, _> = rules.iter().map(|(place, rule)| (&rule.name, place)).collect();
+        let (mut tiers, mut by_name, mut first) = (Vec::new(), HashMap::new(), 0);
+        for rule in config
+            .limits
+            .rules
+            .iter()
+            .filter(|rule| rule.count_by != CountBy::Descriptor)
+        {
+            let Some(place) = places.get(&rule.name) else {
+                continue;
+            };
+            tiers.push(Tier::new(rule, *place, ["exempt", "deny"]));
+            let start = match rule.overrides {
+                Some(_) => tiers.len() - 1,
+                None => std::mem::replace(&mut first, tiers.len()),
+            };
+            by_name.insert(rule.name.clone(), start..tiers.len());
+        }
+        let everywhere = Rule {
+            exempt: config.limits.exempt.clone(),
+            deny: config.limits.deny.clone(),
+            ..Rule::new("", [])
+        };
+        let members = config.consumers.iter().filter(|it| !it.groups.is_empty());
+        Self {
+            everywhere: Tier::new(&everywhere.into(), 0, ["limits.exempt", "limits.deny"]),
+            unconditional: Tier::new(&Rule::new("", []).into(), 0, [""; 2]),
+            tiers,
+            by_name,
+            groups: members.map(|it| (it.name.clone(), it.groups.clone())).collect(),
+        }
+    }
+
+    /// Returns the rule called `name` after its tiers, or only the tier of that name.
+    pub(super) fn tiers(&self, name: &str) -> Option<&[Tier]> {
+        self.tiers.get(self.by_name.get(name)?.clone())
+    }
+
+    /// Returns one tier without lists of its own, for a limit that comes with a check.
+    pub(super) fn unconditional(&self) -> &[Tier] {
+        std::slice::from_ref(&self.unconditional)
+    }
+
+    /// Returns the one of `tiers` that applies, if any, with `key` unless it is a shadow rule that would reject the check.
+    ///
+    /// # Errors
+    /// As [`select`].
+    #[expect(clippy::type_complexity, reason = "the results of `select`")]
+    pub(super) fn select<'t, K: Copy>(
+        &self,
+        tiers: &'t [Tier],
+        facts: &Facts<'_>,
+        key: Result<K, Lacking>,
+    ) -> Result<Option<(&'t Tier, Option<K>)>, (Barred, Option<&'t Tier>)> {
+        let matches = |tier: &Tier| {
+            // A tier that the caller names needs no other evidence.
+            let own = (tiers.len() > 1).then_some((&tier.own, false));
+            let only = [(&tier.audience, true)].into_iter().chain(own);
+            let only = only.filter(|(list, _)| list.networks.is_some() || !list.values.is_empty());
+            RuleMatch::of(
+                only,
+                (&tier.exempt, false),
+                (&tier.deny, false),
+                |(list, if_unknown)| self.has(list, facts).or(Some(if_unknown)),
+            )
+        };
+        let mut selected = None;
+        select(
+            matches(&self.everywhere),
+            tiers,
+            matches,
+            |_| key,
+            |tier, key| selected = Some((tier, key)),
+        )?;
+        Ok(selected)
+    }
+
+    /// Returns whether `list` selects the check; `None` if that depends on an unknown fact.
+    fn has(&self, list: &List, facts: &Facts<'_>) -> Option<bool> {
+        let by_address = |networks: &Networks| {
+            facts
+                .address
+                .map(|it| networks.contains(it.to_canonical()))
+                .ok_or("`ip`")
+        };
+        let by_value = |(fact, values): &(Fact, HashSet<Vec<u8>>)| {
+            let has = |text: &str| values.contains(text.as_bytes());
+            match fact {
+                Fact::Consumer => facts.consumer.map(has).ok_or("`consumer`"),
+                Fact::Group => {
+                    let groups = self.groups.get(facts.consumer.ok_or("`consumer`")?);
+                    Ok(groups.into_iter().flatten().any(|group| has(group)))
+                }
+                Fact::Header(name) => {
+                    let header = facts.header.filter(|(known, _)| *known == name);
+                    header
+                        .map(|(_, value)| values.contains(value))
+                        .ok_or("a request header")
+                }
+                Fact::Path => facts.path.map(has).ok_or("the path"),
+                Fact::Other(name) => Err(*name),
+            }
+        };
+        let mut unknown = None;
+        for found in list
+            .networks
+            .iter()
+            .map(by_address)
+            .chain(list.values.iter().map(by_value))
+        {
+            if found == Ok(true) {
+                return Some(true);
+            }
+            unknown = unknown.max(found.err());
+        }
+        let Some(fact) = unknown else { return Some(false) };
+        facts.unknown.set(Some((list.key, fact)));
+        None
+    }
+}
+
+impl Tier {
+    fn new(rule: &RuleDefinition, place: usize, [exempt, deny]: [&'static str; 2]) -> Self {
+        let (audience, own) = match rule.overrides {
+            Some(_) => (&*rule.within, &*rule.only),
+            None => (&*rule.only, &[][..]),
+        };
+        Self {
+            place,
+            has_variable_cost: rule.options.hits != RequestHits::default() || !rule.hits_by_route.is_empty(),
+            is_shadow: rule.options.shadow,
+            audience: List::new("for", audience),
+            own: List::new("overrides", own),
+            exempt: List::new(exempt, &rule.exempt),
+            deny: List::new(deny, &rule.deny),
+        }
+    }
+}
+
+impl Candidate for Tier {
+    fn is_shadow(&self) -> bool {
+        self.is_shadow
+    }
+
+    fn excludes(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl List {
+    fn new(key: &'static str, selectors: &[Selector]) -> Self {
+        let (mut networks, mut values) = (Vec::new(), HashMap::<_, HashSet<_>>::new());
+        for selector in selectors {
+            let (fact, value) = match selector {
+                Selector::Who(who @ (Who::Network(_) | Who::Private)) => {
+                    networks.extend(who.networks());
+                    continue;
+                }
+                Selector::Who(Who::Consumer(name)) => (Fact::Consumer, name),
+                Selector::Who(Who::Group(name)) => (Fact::Group, name),
+                Selector::Who(Who::Header(name, value)) => (Fact::Header(name.clone()), value),
+                Selector::Who(Who::Path(path)) => (Fact::Path, path),
+                Selector::Claim { value, .. } => (Fact::Other("a claim"), value),
+                Selector::ClientCert(name) => (Fact::Other("a client certificate"), name),
+            };
+            values.entry(fact).or_default().insert(value.clone().into_bytes());
+        }
+        Self {
+            key,
+            networks: (!networks.is_empty()).then(|| networks.into_iter().collect()),
+            values: values.into_iter().collect(),
+        }
+    }
+}
