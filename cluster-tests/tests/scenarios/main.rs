@@ -12,6 +12,7 @@ mod consumers;
 mod customers;
 mod datagrams;
 mod dns;
+mod entry_points;
 mod kong;
 mod kubernetes;
 mod limit;
