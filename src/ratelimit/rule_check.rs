@@ -192,7 +192,7 @@ impl Judge {
 }
 
 fn has_queue(rule: &Rule) -> bool {
-    (rule.windows.iter()).any(|limit| matches!(limit.kind(), LimitKind::Queue { .. }))
+    (rule.windows.iter()).any(|limit| limit.kind() == LimitKind::Queue)
 }
 
 /// Returns the hits and the period of the limit in `text`, and the place of the hidden rule for that period.

@@ -7,7 +7,7 @@ import sys
 
 from . import report
 
-SUITES = ("http2", "websocket", "httpbin", "grpc", "slow", "attacks", "load", "services")
+SUITES = ("http2", "websocket", "httpbin", "grpc", "slow", "attacks", "load", "services", "proxies")
 
 
 def main() -> int:

@@ -216,10 +216,11 @@ def nginx(report: Report, three: Cluster, mode: str) -> None:
             for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
         )
         text = file.read_text().replace("http {\n", f"http {{\n    access_log off;\n{temporary}", 1)
-        file.write_text(main + text)
+        file.write_text(main + text.replace("auth_request /_limit;", "auth_request /_limit; deny 127.0.2.1;"))
         with echo, Process("nginx", ["/usr/sbin/nginx", "-c", file]) as proxy:
             proxy.await_listening(front)
             judge(report, "nginx", three, front, echo_address, mode)
+            report.equal("nginx: its own 403 stays 403", get(front, client="127.0.2.1")[0], 403)
             passes_without(report, "nginx", three, front)
 
 

@@ -1,0 +1,227 @@
+"""Traefik, Caddy, HAProxy, nginx and an application run the examples of docs/keep-your-proxy.md against three nodes."""
+
+from __future__ import annotations
+
+import itertools
+import os
+import threading
+from collections import Counter
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import partial
+from http.client import HTTPConnection, HTTPResponse
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any, TypeVar
+
+from processes import LOOPBACK, Address, wait_until
+from proxy_examples import HOP, NODES, TOKENS, Deployment, await_serving, examples, failing_closed
+
+from .report import Report
+
+T = TypeVar("T")
+LIMIT = 5
+BURST = 30
+# Each client has its own source address, and so its own limit.
+CLIENTS = (f"127.0.1.{number}" for number in itertools.count(1))
+RATE_LIMIT_HEADERS = ("RateLimit-Limit", "RateLimit-Remaining", "RateLimit-Reset")
+
+
+class App(ThreadingHTTPServer):
+    """Counts the requests that arrive by their body, and echoes that. Requests for `/hold` wait until `released` is set."""
+
+    request_queue_size = 128
+
+    def __init__(self) -> None:
+        super().__init__((LOOPBACK, 0), Handler)
+        self.arrived: list[str] = []
+        self.released = threading.Event()
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+    server: App
+
+    def do_GET(self) -> None:
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        self.server.arrived.append(body.decode())
+        if self.path == "/hold":
+            self.server.released.wait()
+        if self.path == "/crash":
+            self.close_connection = True
+            return
+        self.send_response(403 if self.path == "/forbidden" else 200)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    do_POST = do_GET
+
+    def log_message(self, format: str, *args: Any) -> None:
+        pass
+
+
+@contextmanager
+def deployment() -> Iterator[tuple[App, Deployment]]:
+    with App() as app, Deployment((LOOPBACK, app.server_port)) as deployed:
+        threading.Thread(target=app.serve_forever, daemon=True).start()
+        deployed.callback(app.shutdown)
+        try:
+            yield app, deployed
+        finally:
+            app.released.set()
+
+
+def post(address: Address, client: str, path: str = "/login", headers: dict[str, str] | None = None) -> HTTPResponse:
+    """Sends the client's address as the body, so that the application can count by it."""
+    connection = HTTPConnection(*address, timeout=40, source_address=(client, 0))
+    try:
+        connection.request("POST", path, client, headers or {})
+        response = connection.getresponse()
+        response.read()
+        return response
+    finally:
+        connection.close()
+
+
+def at_once(count: int, call: Callable[[int], T]) -> list[T]:
+    barrier = threading.Barrier(count)
+
+    def one(index: int) -> T:
+        barrier.wait()
+        return call(index)
+
+    with ThreadPoolExecutor(count) as pool:
+        return list(pool.map(one, range(count)))
+
+
+@dataclass
+class Front:
+    """One example, run by one proxy or by one per node."""
+
+    name: str
+    addresses: list[Address]
+    fails_open: bool
+
+    def burst(self, client: str) -> list[HTTPResponse]:
+        """Each request claims to be another one, of another client."""
+
+        def one(index: int) -> HTTPResponse:
+            forged = {"X-Forwarded-For": f"192.0.2.{index}", "X-Forwarded-Method": "GET", "X-Forwarded-Uri": "/"}
+            return post(self.addresses[index % len(self.addresses)], client, f"/login?n={index}", forged)
+
+        return at_once(BURST, one)
+
+
+def run(report: Report, *, quick: bool) -> None:
+    page = examples()
+    others = {"weir.yaml", "weir.lua", "limits.py", "fair-shares.yaml"}
+    with deployment() as (app, deployed):
+        # No test outlasts this window.
+        nodes = deployed.weir(page["weir.yaml"].replace("/minute", "/year"))
+        fronts, started = [], []
+        for name, text in page.items():
+            if name == "traefik-auth.yaml":
+                replicas = [deployed.proxy(name, text.replace("10.0.0.11", node)) for node in NODES]
+                fronts.append(Front(name, [address for _, address in replicas], fails_open=False))
+                started += replicas
+            elif name not in others:
+                # The proxy's own access rule, in addition to the example.
+                text = text.replace("auth_request /_weir;", "auth_request /_weir; deny 127.0.2.1;")
+                for mode, variant in (("open", text), ("closed", failing_closed(text))):
+                    started.append(deployed.proxy(name, variant))
+                    fronts.append(Front(f"{name}, {mode}", [started[-1][1]], fails_open=mode == "open"))
+        for proxy, address in started:
+            await_serving(proxy, address)
+        report.equal("each proxy has its examples", len(fronts), 9)
+
+        for front in fronts:
+            limits(report, front, app)
+        nginx = next(front for front in fronts if front.name.startswith("nginx"))
+        report.equal("nginx: its own 403 stays 403", post(nginx.addresses[0], "127.0.2.1").status, 403)
+        is_allowed = application(deployed, page["limits.py"])
+        allowed = at_once(BURST, lambda _: is_allowed("export", "ann", f"{LIMIT}/year"))
+        report.equal("limits.py: a burst gets the limit", sum(allowed), LIMIT)
+
+        nodes.pop().stop()
+        for front in fronts:
+            survives_one_node(report, front)
+        allowed = [is_allowed("export", "ann", f"{LIMIT}/year") for _ in range(10)]
+        report.equal("limits.py: the limit holds without one node", sum(allowed), 0)
+
+        for node in nodes:
+            node.stop()
+        for front in fronts:
+            fails(report, front, app)
+        is_allowed_closed = application(deployed, failing_closed(page["limits.py"]))
+        results = [check("export", "bob", "1/year") for check in (is_allowed, is_allowed_closed)]
+        report.equal("limits.py: fails open, or closed", results, [True, False])
+    fair_shares(report, page["fair-shares.yaml"])
+
+
+def limits(report: Report, front: Front, app: App) -> None:
+    client, address = next(CLIENTS), front.addresses[0]
+    responses = front.burst(client)
+    found = (Counter(response.status for response in responses), app.arrived.count(client))
+    report.equal(f"{front.name}: a burst gets the limit", found, ({200: LIMIT, 429: BURST - LIMIT}, LIMIT))
+    denied = [response.headers for response in responses if response.status == 429]
+    values = {(one["RateLimit-Limit"], one["RateLimit-Remaining"], int(one["Retry-After"] or 0) > 0) for one in denied}
+    report.equal(f"{front.name}: a denial has its headers", values, {(str(LIMIT), "0", True)})
+    admitted = post(address, next(CLIENTS)).headers
+    names = [name for name in (*RATE_LIMIT_HEADERS, "Retry-After") if name in admitted]
+    expected = [] if front.name == "traefik-auth.yaml" else list(RATE_LIMIT_HEADERS)
+    report.equal(f"{front.name}: headers of an admitted request", names, expected)
+    statuses = [post(address, client, path).status for path in ("/other", "/forbidden", "/a/../%6cogin")]
+    report.equal(f"{front.name}: routes apply, and the application's 403 stays 403", statuses, [200, 403, 429])
+    grpc = post(address, client, headers={"Content-Type": "application/grpc"})
+    report.check(f"{front.name}: a gRPC call is denied", grpc.status == 429 or "grpc-status" in grpc.headers)
+    client = next(CLIENTS)
+    found_once = (post(address, client, "/crash").status, app.arrived.count(client))
+    report.equal(f"{front.name}: a failure of the application is not repeated", found_once, (502, 1))
+
+
+def survives_one_node(report: Report, front: Front) -> None:
+    address = front.addresses[0]
+    if front.name.startswith("traefik-hop"):
+        # Until its next health check, Traefik returns 502.
+        client = next(CLIENTS)
+        wait_until("Traefik avoids the node", lambda: all(post(address, client).status != 502 for _ in NODES))
+    client = next(CLIENTS)
+    statuses = [post(address, client).status for _ in range(2 * LIMIT)]
+    report.equal(f"{front.name}: the limit holds without one node", statuses, [200] * LIMIT + [429] * LIMIT)
+
+
+def fails(report: Report, front: Front, app: App) -> None:
+    address = front.addresses[0]
+    if front.name.startswith("traefik-hop"):
+        wait_until("Traefik avoids all nodes", lambda: post(address, LOOPBACK).status != 502)
+    client = next(CLIENTS)
+    classes = {response.status // 100 for response in at_once(2 * LIMIT, lambda _: post(address, client))}
+    expected = ({2}, 2 * LIMIT) if front.fails_open else ({5}, 0)
+    report.equal(f"{front.name}: without any node", (classes, app.arrived.count(client)), expected)
+
+
+def application(deployed: Deployment, code: str) -> Callable[[str, str, str], bool]:
+    # The nodes are local, whatever proxy the environment names.
+    os.environ.update(TOKENS, no_proxy=",".join([LOOPBACK, *NODES]))
+    module: dict[str, Any] = {}
+    exec(deployed.localize(code), module)
+    is_allowed: Callable[[str, str, str], bool] = module["is_allowed"]
+    return is_allowed
+
+
+def fair_shares(report: Report, config: str) -> None:
+    with ThreadPoolExecutor(BURST) as pool, deployment() as (app, deployed):
+        deployed.weir(config)
+        nodes = [(node, deployed.ports[HOP]) for node in NODES]
+        busy, light = next(CLIENTS), next(CLIENTS)
+        hold = partial(post, client=busy, path="/hold", headers={"X-Team": "busy"})
+        held = [pool.submit(hold, nodes[index % len(nodes)]) for index in range(18)]
+        wait_until("the busy team has its slots", lambda: app.arrived.count(busy) >= 5)
+        statuses = [post(node, light, "/", {"X-Team": "light"}).status for node in nodes]
+        found = (statuses, app.arrived.count(busy))
+        report.equal("fair shares: a light team passes while a busy one waits", found, ([200] * len(nodes), 5))
+        app.released.set()
+        report.equal("fair shares: the busy team is served", {one.result().status for one in held}, {200})
