@@ -234,3 +234,52 @@ fn routes_name_listeners_that_there_are_and_compete_only_where_they_meet() {
         assert_eq!(errors(&text(&route)), [expected], "{route}");
     }
 }
+
+#[test]
+fn forward_auth_needs_trusted_proxies_and_warns_of_each_limit_that_it_cannot_enforce() {
+    let listen = "node_id: a\nlisten: [{address: '127.0.0.1:1', name: ask, forward_auth: true}, {address: '127.0.0.1:2', name: hop}]";
+    let file = |route: &str, rule: &str| {
+        format!(
+            "{listen}\nproxy: {{trusted_proxies: 10.0.0.1, client_ip_header: X-Real-IP}}\n\
+             consumers: [{{name: c, keys: ['sha256:{}']}}]\n\
+             routes: [{{name: a, respond: {{status: 200}}, {route}}}]\nrules: [{{name: r, windows: 9/minute, {rule}}}]",
+            "1".repeat(64)
+        )
+    };
+    let plain = Config::from_yaml("w.yaml", &file("", "")).unwrap();
+    assert_eq!(
+        Config::from_yaml("w.yaml", &plain.written().to_string())
+            .unwrap()
+            .downstream,
+        plain.downstream
+    );
+    for (old, new) in [
+        ("trusted_proxies: 10.0.0.1, ", ""),
+        ("name: ask", "proxy_protocol: true"),
+    ] {
+        let errors = Config::from_yaml("w.yaml", &file("", "").replace(old, new)).unwrap_err();
+        assert!(errors.to_string().contains("`forward_auth`"), "{errors}");
+    }
+    for (route, rule, setting) in [
+        ("", "queue: {wait: 1s}, hits: {by_method: {POST: 2}}", None),
+        ("", "concurrent: 2", Some("concurrent")),
+        ("listeners: [hop]", "concurrent: 2", None),
+        ("", "hits: {response_header: x-cost}", Some("hits")),
+        ("", "hits: {statuses: [401]}", Some("hits")),
+        ("auth: on", "hits: {statuses: [401]}", None),
+        ("auth: on", "hits: {statuses: [4xx]}", Some("hits")),
+        ("", "deny: ['client_cert:x']", Some("client_cert")),
+        ("body_bytes_max: 9", "", Some("body_bytes_max")),
+    ] {
+        let layer = Layer::from_yaml("w.yaml", &file(route, rule)).unwrap();
+        let config = Config::resolve(layer.clone(), &Surroundings::default()).unwrap();
+        let mut warnings = config.warnings(&layer).into_iter().map(|it| it.problem);
+        let warning = warnings.find(|it| it.starts_with("forward auth"));
+        assert_eq!(
+            warning.as_ref().and_then(|it| it.split('`').nth(1)),
+            setting,
+            "{route} {rule}"
+        );
+        assert_eq!(config.forward_auth_gap().is_some(), setting.is_some());
+    }
+}
