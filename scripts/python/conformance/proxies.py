@@ -8,7 +8,7 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from http.client import HTTPConnection, HTTPResponse
@@ -29,7 +29,7 @@ RATE_LIMIT_HEADERS = ("RateLimit-Limit", "RateLimit-Remaining", "RateLimit-Reset
 
 
 class App(ThreadingHTTPServer):
-    """Counts the requests that arrive by their body, and echoes that. Requests for `/hold` wait until `released` is set."""
+    """Records the body of each request, and echoes it. Requests for `/hold` wait until `released` is set."""
 
     request_queue_size = 128
 
@@ -177,6 +177,12 @@ def limits(report: Report, front: Front, app: App) -> None:
     report.equal(f"{front.name}: routes apply, and the application's 403 stays 403", statuses, [200, 403, 429])
     grpc = post(address, client, headers={"Content-Type": "application/grpc"})
     report.check(f"{front.name}: a gRPC call is denied", grpc.status == 429 or "grpc-status" in grpc.headers)
+    # These sizes surround the buffers of nginx and HAProxy, and Weir's limit.
+    sizes = [*range(7_900, 8_300, 100), *range(14_800, 16_400, 100), 70_000]
+    for size in sizes:
+        with suppress(ConnectionError):
+            post(address, client, headers={"Authorization": "x" * size})
+    report.equal(f"{front.name}: a large header does not fail open", app.arrived.count(client), LIMIT + 2)
     client = next(CLIENTS)
     found_once = (post(address, client, "/crash").status, app.arrived.count(client))
     report.equal(f"{front.name}: a failure of the application is not repeated", found_once, (502, 1))
