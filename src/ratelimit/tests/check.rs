@@ -315,6 +315,32 @@ async fn a_setting_that_a_check_lacks_the_facts_for_is_reported_and_the_rule_sti
 }
 
 #[tokio::test]
+async fn the_key_is_the_fact_that_its_rule_counts_by() {
+    let consumers = format!(
+        "consumers: [{{name: ann, groups: [paid], keys: ['sha256:{}']}}]",
+        "1".repeat(64)
+    );
+    for (by, selector, selected, other) in [
+        ("consumer", "group:paid", "ann", "bob"),
+        ("header:k", "header:k=gold", "gold", "golden"),
+        ("path", "path:/a", "/b/../a", "/b"),
+    ] {
+        let tier = format!("overrides: [{{name: t, for: '{selector}', windows: 5/year}}]");
+        let service = Service::start(&format!(
+            "{DOMAIN}{consumers}\nrules: [{{name: r, by: '{by}', windows: 1/year, {tier}}}]"
+        ));
+        for (key, rule) in [(selected, "r/t"), (other, "r")] {
+            assert_eq!(
+                service.get(&format!("/v1/check?rule=r&key={key}")).await.1["rule"],
+                rule,
+                "{key}"
+            );
+        }
+        assert_eq!(service.problems(), "");
+    }
+}
+
+#[tokio::test]
 async fn a_named_tier_applies_to_any_client_that_no_list_excludes() {
     let rules = "rules: [{name: r, windows: 1/year, deny: [10.0.0.9], overrides: [{name: t, for: 10.0.0.1, windows: 5/year}]}]";
     let service = Service::start(&format!("{DOMAIN}{rules}"));

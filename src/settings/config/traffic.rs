@@ -100,7 +100,13 @@ pub(super) fn read(
         .flat_map(|section| rules::read(section, &mut names, modes, report))
         .collect();
     names.want_all(everywhere.exempt.iter().chain(&everywhere.deny));
-    rules::check_reach(&written, &routes, &everywhere, report);
+    rules::check_reach(
+        &written,
+        &routes,
+        &everywhere,
+        root.is_section("ratelimit"),
+        report,
+    );
     routes::report_ambiguous(&routes, &at, |name| names.routes.get(name), report);
     names.report_unknown(report);
     let values = |named: Vec<Found<Who>>| named.into_iter().map(|found| found.value).collect();

@@ -14,6 +14,8 @@ use weir_rules::{CountBy, KeyPart, Missing, RuleScope, Who};
 struct Reach<'c> {
     routes: &'c [RouteConfig],
     everywhere: &'c Everywhere,
+    /// Callers of `/v1/check` can name a consumer.
+    has_checks: bool,
 }
 
 /// Reports every rule that no request can meet, and names that no request can prove.
@@ -21,9 +23,14 @@ pub(in crate::config) fn check_reach(
     written: &[Written],
     routes: &[RouteConfig],
     everywhere: &Everywhere,
+    has_checks: bool,
     report: &Report,
 ) {
-    let reach = Reach { routes, everywhere };
+    let reach = Reach {
+        routes,
+        everywhere,
+        has_checks,
+    };
     for found in everywhere.exempt.iter().chain(&everywhere.deny) {
         reach.check_provable(
             &found.at,
@@ -99,7 +106,7 @@ impl Reach<'_> {
     }
 
     fn has_callers(self, scope: &RuleScope) -> bool {
-        self.has_route(scope, |route| route.auth.is_some())
+        self.has_checks || self.has_route(scope, |route| route.auth.is_some())
     }
 
     fn has_tokens(self, scope: &RuleScope) -> bool {

@@ -37,7 +37,10 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
                     "name the upstream of a route",
                 );
             }
-            check_key(rule, &format!("rules[{index}].by"), routes, warnings);
+            // Without routes, only `/v1/check` uses the rule, and its key is the consumer.
+            if rule.count_by != CountBy::Consumer || !config.routes.is_empty() {
+                check_key(rule, &format!("rules[{index}].by"), routes, warnings);
+            }
         }
     }
 }
