@@ -1,5 +1,6 @@
 //! What all workers of a proxy share for one configuration: routes and rules, made ready for requests.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use http::HeaderValue;
@@ -27,6 +28,8 @@ pub struct ProxyShared {
     pub(crate) config: Arc<Config>,
     pub(crate) lasting: Lasting,
     pub(crate) rules: Rules,
+    /// The places of the rules with `hits.hold: false`.
+    pub(crate) unheld: Vec<usize>,
     pub(crate) counters: RuleCounters,
     pub(crate) metering: Arc<Metering>,
     router: Router,
@@ -129,7 +132,11 @@ impl ProxyShared {
             RouteState::new(route, &named, authentication, counted)
                 .with_idle_timeout(config.extensions.idle_timeout(route))
         };
+        let unheld = config.limits.rules.iter().filter(|rule| !rule.holds);
+        let unheld: HashSet<_> = unheld.map(|rule| &rule.name).collect();
+        let unheld = rules.iter().filter(|(_, rule)| unheld.contains(&rule.name));
         Self {
+            unheld: unheld.map(|(place, _)| place).collect(),
             counters: lasting.decider.rule_counters(),
             metering: Arc::new(Metering::new(
                 &rules,

@@ -11,6 +11,7 @@ use smallvec::SmallVec;
 
 use super::answer::{Answered, Said};
 use super::receive::Received;
+use super::unheld::Unheld;
 use crate::ProxyShared;
 use crate::access_log::{Counted, Denial, Verdict};
 use crate::body::Inbound;
@@ -39,6 +40,7 @@ pub(super) struct Bill<'c> {
     barred: Option<(&'c str, DenialReason)>,
     /// The reservations of rules that count by the response.
     held: Vec<Held>,
+    unheld: Option<Box<Unheld>>,
     /// The reservations of rules with `hits.usage`, until the response body takes them over.
     pub(super) meter: Option<Box<Meter>>,
     /// The cost under each other rule. Fixed costs are recorded only for a log.
@@ -170,11 +172,20 @@ impl<'c> Bill<'c> {
                 enforced.push(charge);
             }
         }
+        let unheld = Unheld::take_from(shared, [&mut enforced, &mut shadows]);
         let mut decision = check(received, &enforced, &mut self.slots, wall_clock()).await;
         if decision.outcome == Outcome::Admitted {
             self.hold(received, &enforced, &decision, true);
             for charge in &shadows {
                 decision.created |= self.shadow(received, charge);
+            }
+            if let Some(unheld) = unheld {
+                unheld.add_to(&mut decision);
+                self.costs.extend(unheld.charges.iter().map(|charge| Cost {
+                    charged: 0,
+                    ..Cost::of(charge)
+                }));
+                self.unheld = Some(unheld);
             }
         }
         decision
@@ -213,7 +224,7 @@ impl<'c> Bill<'c> {
 
     /// Returns whether a cost depends on the status or the headers of the response.
     pub(super) fn awaits_headers(&self) -> bool {
-        !self.held.is_empty()
+        !self.held.is_empty() || self.unheld.is_some()
     }
 
     /// Counts the charge of a shadow rule. Returns whether it created a row.
@@ -310,7 +321,7 @@ impl<'c> Bill<'c> {
     /// Counts the costs that depend on the status and headers of the response.
     #[inline]
     pub(super) fn settle(&mut self, received: &Received<'c>, answered: &Answered) {
-        if !self.held.is_empty() {
+        if self.awaits_headers() {
             self.settle_held(received, Some((answered.status(), answered.headers())));
         }
         if let Some(meter) = &mut self.meter {
@@ -357,6 +368,15 @@ impl<'c> Bill<'c> {
                 cost.map_or(hits.get().into(), |cost| cost.charged)
             });
             due = due.max(settled);
+        }
+        if let (Some(unheld), Some(decision)) = (self.unheld.take(), &mut self.decision) {
+            let cost = |charge: &Charge| {
+                self.costs
+                    .iter()
+                    .find(|cost| cost.rule == charge.rule)
+                    .map_or(0, |cost| cost.charged)
+            };
+            due = due.max(unheld.count(shared, &mut decision.windows, cost));
         }
         if let Some(announcement) = shared.decider().announce(due) {
             self.announcement = Some(announcement);

@@ -11,6 +11,7 @@ use http::{HeaderMap, StatusCode};
 use super::answer::OwnReply;
 use super::bill::{Bill, check};
 use super::route::Routed;
+use super::unheld::Unheld;
 use crate::ProxyShared;
 use crate::charge::{Charges, LOGIN_FAILURES, Subject};
 use crate::respond::Refusal;
@@ -30,6 +31,7 @@ pub(super) struct Attempt<'c> {
     reservation: Reservation,
     /// The reservation of each shadow rule, or the rule's index if it would have denied the request.
     shadows: Vec<Result<Reservation, usize>>,
+    unheld: Option<Box<Unheld>>,
 }
 
 /// Whether the request is authenticated on a route with a rule that counts failures.
@@ -70,7 +72,8 @@ impl<'c> Attempt<'c> {
                 .get(charge.rule)
                 .is_some_and(|rule| rule.options.shadow)
         };
-        let (shadows, charges): (Charges, Charges) = all.into_iter().partition(is_shadow);
+        let (mut shadows, mut charges): (Charges, Charges) = all.into_iter().partition(is_shadow);
+        let unheld = Unheld::take_from(shared, [&mut charges, &mut shadows]);
         // `admit` takes the concurrency slots once the caller is known.
         let decision = check(routed.received, &charges, &mut Slots::default(), wall_clock()).await;
         let mut reservation = limiter.reserve_counted(&charges, &decision, wall_clock());
@@ -90,6 +93,7 @@ impl<'c> Attempt<'c> {
             charges,
             decision,
             reservation,
+            unheld,
             shadows: shadows.iter().map(hold_shadow).collect(),
         })))
     }
@@ -108,18 +112,27 @@ impl<'c> Attempt<'c> {
         if !LOGIN_FAILURES.contains(&status) {
             return self.release(shared);
         }
-        let settle = |reservation, windows: &mut [WindowState]| -> Due {
-            shared.limiter().settle(reservation, windows, |rule, hits| {
-                let rule = shared.rules.get(rule);
-                rule.map_or(0, |rule| {
-                    rule.options.hits.by_response(hits, status, &HeaderMap::new())
-                })
+        let cost = |rule, hits| {
+            let rule = shared.rules.get(rule);
+            rule.map_or(0, |rule| {
+                rule.options.hits.by_response(hits, status, &HeaderMap::new())
             })
         };
+        let settle = |reservation, windows: &mut [WindowState]| -> Due {
+            shared.limiter().settle(reservation, windows, cost)
+        };
+        self.decision.due = settle(self.reservation, &mut self.decision.windows);
+        if let Some(unheld) = self.unheld {
+            unheld.add_to(&mut self.decision);
+            let due = unheld.count(shared, &mut self.decision.windows, |charge| {
+                cost(charge.rule, charge.hits)
+            });
+            self.decision.due = self.decision.due.max(due);
+            self.charges.extend(unheld.charges);
+        }
         for charge in &self.charges {
             bill.note_rejection_cost(shared, charge, status);
         }
-        self.decision.due = settle(self.reservation, &mut self.decision.windows);
         for shadow in self.shadows {
             match shadow {
                 Ok(reservation) => self.decision.due = self.decision.due.max(settle(reservation, &mut [])),

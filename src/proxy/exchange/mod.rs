@@ -50,6 +50,7 @@ mod quota;
 mod receive;
 mod route;
 mod target;
+mod unheld;
 mod validate;
 
 use std::ops::ControlFlow;

@@ -47,6 +47,7 @@ mod terms;
 mod tls;
 mod tls_clients;
 mod tokens;
+mod unheld;
 mod unix_sockets;
 mod waiting;
 mod ways;

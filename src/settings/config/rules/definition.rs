@@ -31,6 +31,8 @@ pub struct RuleDefinition {
     pub hits_by_route: BTreeMap<String, Hits>,
     /// `hits.usage` and `hits.prices`.
     pub usage: Option<Arc<TokenCost>>,
+    /// `hits.hold`.
+    pub holds: bool,
     /// `report`.
     pub reports: bool,
     /// `counters: shared`.
@@ -48,6 +50,7 @@ impl From<Rule> for RuleDefinition {
             deny: list(&rule.deny),
             hits_by_route: BTreeMap::new(),
             usage: None,
+            holds: true,
             reports: false,
             shares_counters: false,
             rule,

@@ -7,14 +7,14 @@ use http::{HeaderName, Method};
 use serde_json::{Value, json};
 
 use super::token_costs;
-use crate::config::error::Report;
+use crate::config::error::{At, Report};
 use crate::config::read::{Found, Section};
 use crate::config::routes::values::{matched_header, method};
 use crate::config::scalars::Wrong;
 use crate::config::settings::rules as keys;
 use crate::config::syntax::{hits, rule_text};
 use crate::config::traffic::Names;
-use weir_rules::{Hits, RequestHits, RuleScope, Statuses, TokenCost, WindowLimit};
+use weir_rules::{Hits, LimitKind, RequestHits, RuleScope, Statuses, TokenCost, WindowLimit};
 
 /// What a rule says of the hits of its requests.
 pub(super) struct WrittenHits {
@@ -22,6 +22,8 @@ pub(super) struct WrittenHits {
     pub(super) all: Hits,
     pub(super) sources: RequestHits,
     pub(super) usage: Option<Arc<TokenCost>>,
+    /// The place of `hold: false`.
+    pub(super) unheld: Option<At>,
     /// Every number, which has to fit the windows.
     numbers: Vec<Found<Hits>>,
     by_route: Vec<(String, Found<Hits>)>,
@@ -67,8 +69,23 @@ pub(super) fn read(section: &mut Section<'_>, report: &Report) -> WrittenHits {
     if usage.is_some() {
         sources.statuses = vec![Statuses::ALL];
     }
+    let unheld = section
+        .find(&keys::HOLD)
+        .filter(|found| !found.value)
+        .map(|found| found.at);
+    if let Some(at) = unheld
+        .as_ref()
+        .filter(|_| usage.is_some() || !sources.is_known_later())
+    {
+        report.wrong(
+            at,
+            "applies only to `statuses` and `response_header`",
+            "remove this key",
+        );
+    }
     section.finish();
     let mut written = WrittenHits::new(all, sources);
+    written.unheld = unheld;
     written.usage = usage;
     written
         .numbers
@@ -86,6 +103,7 @@ impl WrittenHits {
             all: all.as_ref().map_or(Hits::ONE, |found| found.value),
             sources,
             usage: None,
+            unheld: None,
             numbers: all.into_iter().collect(),
             by_route: Vec::new(),
         }
@@ -121,6 +139,19 @@ impl WrittenHits {
 
     /// What a request costs has to fit each of the windows.
     pub(super) fn check(&self, windows: &[Found<WindowLimit>], report: &Report) {
+        let is_pool = |found: &Found<WindowLimit>| {
+            matches!(
+                found.value.kind(),
+                LimitKind::Bucket { .. } | LimitKind::Concurrency
+            )
+        };
+        if let Some(at) = self.unheld.as_ref().filter(|_| windows.iter().any(is_pool)) {
+            report.wrong(
+                at,
+                "cannot be combined with `rate` or `concurrent`",
+                "use `windows`, or remove this key",
+            );
+        }
         let Some(limit) = windows.iter().filter_map(|found| found.value.cost_max()).min() else {
             return;
         };

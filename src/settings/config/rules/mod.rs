@@ -124,6 +124,7 @@ pub(super) fn read(
         exempt: whom.exempt,
         deny: whom.deny,
         hits_by_route,
+        holds: hits.unheld.is_none(),
         usage: hits.usage,
         reports,
         ..rule.into()

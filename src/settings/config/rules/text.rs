@@ -48,10 +48,13 @@ fn add_newer_settings(rule: &RuleDefinition, json: &mut Value) {
     if rule.reports {
         json["report"] = true.into();
     }
+    if json["hits"].is_number() && !(rule.holds && rule.hits_by_route.is_empty()) {
+        json["hits"] = json!({"all": json["hits"]});
+    }
+    if !rule.holds {
+        json["hits"]["hold"] = false.into();
+    }
     if !rule.hits_by_route.is_empty() {
-        if json["hits"].is_number() {
-            json["hits"] = json!({"all": json["hits"]});
-        }
         let costs = rule.hits_by_route.iter();
         json["hits"]["by_route"] = costs.map(|(route, hits)| (route.clone(), hits.get())).collect();
     }

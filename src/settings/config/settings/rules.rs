@@ -174,6 +174,11 @@ pub(in crate::config) static HIDE_RESPONSE_HEADER: Setting<bool> = key("hide_res
     .or("false")
     .typed();
 
+pub(in crate::config) static HOLD: Setting<bool> = key("hold", Boolean)
+    .means("Hold the cost until the response. With `false`, parallel requests can exceed the limit.")
+    .or("true")
+    .typed();
+
 static HITS: Settings = section(
     "hits",
     &[
@@ -187,6 +192,7 @@ static HITS: Settings = section(
         key("statuses", List(&Text(&COUNTED_STATUSES)))
             .means("Count only these response statuses.")
             .or_else("all"),
+        HOLD.key,
         key("usage", Words(&["tokens", "cost"]))
             .means("Charge the [LLM tokens](llm.md) of the response, or their price in millionths of the currency. Requires `all`, which is held until then."),
         key("prices", ByName(&Keys(&PRICES)))
