@@ -11,6 +11,8 @@ use weir_core::limit::{Period, Rules, UnixMillis, WindowState};
 pub(super) struct ServiceAnswer {
     /// Some enforcing limit has no room.
     pub(super) is_denied: bool,
+    /// A denylist or a missing key rejects it, regardless of its usage.
+    pub(super) is_barred: bool,
     /// A denial is counted nowhere.
     pub(super) is_atomic: bool,
     /// Why, if it is denied.

@@ -9,7 +9,6 @@ use http::{HeaderMap, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tonic::body::Body;
-use weir_core::limit::DenialReason;
 
 use super::answer::ServiceAnswer;
 use super::events::RequestLog;
@@ -213,10 +212,9 @@ impl CheckRequest {
     }
 
     fn respond(&self, answer: &ServiceAnswer) -> Response<Body> {
-        let barred = [DenialReason::Unidentified, DenialReason::DenyList].map(DenialReason::label);
         let status = match answer.is_denied {
             // As in the proxy: a retry cannot succeed.
-            true if barred.contains(&answer.reason) => StatusCode::FORBIDDEN,
+            true if answer.is_barred => StatusCode::FORBIDDEN,
             true => self.denied_status,
             false => StatusCode::OK,
         };

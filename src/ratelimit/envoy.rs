@@ -105,6 +105,7 @@ impl Judge {
         }
         let answer = ServiceAnswer {
             is_denied: is_over && !behavior.shadow_mode,
+            is_barred: false,
             is_atomic: false,
             reason: enforced.reason.label(),
             is_limited: statuses.iter().any(|status| status.window.is_some()),

@@ -309,6 +309,7 @@ impl Judge {
         let statuses = items.iter().enumerate().map(status).collect();
         Ok(ServiceAnswer {
             is_denied,
+            is_barred: false,
             is_atomic: true,
             reason: decision.reason.label(),
             is_limited: items.iter().any(JudgedDescriptor::is_limited),

@@ -179,7 +179,7 @@ impl Judge {
                 edition
                     .counters
                     .rejected(rule.map_or(RuleCounters::ALL_RULES, |rule| &rule.name), reason);
-                (answer.is_denied, answer.reason) = (true, reason.label());
+                (answer.is_denied, answer.is_barred, answer.reason) = (true, true, reason.label());
             }
         }
         answer.statuses.push(Status {
