@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import os
+import sys
 import threading
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -37,6 +38,11 @@ class App(ThreadingHTTPServer):
         super().__init__((LOOPBACK, 0), Handler)
         self.arrived: list[str] = []
         self.released = threading.Event()
+
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        # HAProxy closes idle connections with a reset.
+        if not isinstance(sys.exception(), ConnectionError):
+            super().handle_error(request, client_address)
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -193,7 +199,7 @@ def survives_one_node(report: Report, front: Front) -> None:
     if front.name.startswith("traefik-hop"):
         # Until its next health check, Traefik returns 502.
         client = next(CLIENTS)
-        wait_until("Traefik avoids the node", lambda: all(post(address, client).status != 502 for _ in NODES))
+        wait_until("Traefik avoids it", lambda: all(post(address, client).status != 502 for _ in range(BURST)))
     client = next(CLIENTS)
     statuses = [post(address, client).status for _ in range(2 * LIMIT)]
     report.equal(f"{front.name}: the limit holds without one node", statuses, [200] * LIMIT + [429] * LIMIT)
