@@ -34,6 +34,9 @@ pub(super) struct Selection {
     groups: HashMap<String, Vec<String>>,
 }
 
+/// The reason for a rejection, with the tier unless it is `limits.deny`.
+type Rejection<'t> = (Barred, Option<&'t Tier>);
+
 /// A rule or one of its tiers.
 pub(super) struct Tier {
     pub(super) place: usize,
@@ -113,13 +116,12 @@ impl Selection {
     ///
     /// # Errors
     /// As [`select`].
-    #[expect(clippy::type_complexity, reason = "the results of `select`")]
     pub(super) fn select<'t, K: Copy>(
         &self,
         tiers: &'t [Tier],
         facts: &Facts<'_>,
         key: Result<K, Lacking>,
-    ) -> Result<Option<(&'t Tier, Option<K>)>, (Barred, Option<&'t Tier>)> {
+    ) -> Result<Option<(&'t Tier, Option<K>)>, Rejection<'t>> {
         let matches = |tier: &Tier| {
             // A tier that the caller names needs no other evidence.
             let own = (tiers.len() > 1).then_some((&tier.own, false));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cluster_tests::connection::Connection;
 use cluster_tests::wire::Weather;
-use cluster_tests::{Cluster, DEADLINE, Node, wait_until};
+use cluster_tests::{Cluster, DEADLINE, Node, clock, wait_until};
 use futures_util::future::join_all;
 use serde_json::Value;
 
@@ -220,4 +220,31 @@ async fn a_limit_that_an_entry_point_cannot_enforce_is_a_finding() {
         node.metric("weir_ratelimit_checks_without_key_total", "").await,
         Ok(1.0)
     );
+}
+
+#[tokio::test]
+async fn a_limit_in_the_call_holds_for_checks_that_wait_into_the_next_window() {
+    let (cluster, nodes) = start("").await;
+    cluster.wire().set_weather(Weather {
+        distance: Duration::from_millis(60),
+        ..Weather::default()
+    });
+    let burst = async |_: &str| {
+        let target = format!("v1/check?name=n&limit=2/second&key={}", new_client("10.0"));
+        let check = async |node: &Listeners| {
+            let mut connection = Connection::open(node[2]).await.unwrap();
+            connection
+                .get(&target, "", "authorization: Bearer a-token-for-this-test\r\n")
+                .await
+                .unwrap()
+        };
+        // The burst starts less than a round trip before the window ends.
+        tokio::time::sleep(Duration::from_millis((1940 - clock::now() % 1000) % 1000)).await;
+        let first = clock::now() / 1000;
+        let statuses = join_all(nodes.iter().cycle().take(30).map(check)).await;
+        let admitted = statuses.iter().filter(|it| **it == 200).count() as u64;
+        let is_right = (1..=2 * (clock::now() / 1000 - first + 1)).contains(&admitted);
+        is_right.then_some(()).ok_or(format!("{statuses:?}"))
+    };
+    cluster.passes("rollover", 3, burst).await;
 }
