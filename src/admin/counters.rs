@@ -70,6 +70,15 @@ impl<'r> Owners<'r> {
         let windows = rules
             .iter()
             .flat_map(|(place, rule)| rule.counted_windows().map(move |it| (place, rule, it.period)));
+        Self::of_windows(limiter, rules, windows)
+    }
+
+    /// Like [`Owners::new`], for these periods of the rules at these places.
+    pub(super) fn of_windows(
+        limiter: &'r Limiter,
+        rules: &'r Rules,
+        windows: impl Iterator<Item = (usize, &'r Rule, Period)>,
+    ) -> Self {
         let by_id: HashMap<_, _> = windows.map(|owner| (owner.1.id(owner.2), owner)).collect();
         let mut resets = HashMap::new();
         if limiter.counters().live_resets() > 0 {

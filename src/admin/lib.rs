@@ -17,6 +17,7 @@ mod cluster;
 mod counters;
 mod limits;
 mod lookup;
+mod metered;
 pub mod metrics;
 mod overrides;
 mod page;

@@ -3,15 +3,15 @@
 //! The first page scans the counter table, and later pages read the result of that scan. A cursor holds the time of the report and
 //! the last key, so any node can continue a report with a new scan.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use weir_core::limit::clients::family_name;
-use weir_core::limit::{CountBy, KeyHash, Limiter, Period, RowRef, Rule, Rules, UnixMillis, Window};
+use weir_core::limit::{CountBy, KeyHash, Limiter, Period, Rule, Rules, UnixMillis, Window};
 
 use super::cluster::{Completeness, Family, Survey};
-use super::counters::{Owners, Sweeps, admitted, used};
+use super::counters::Sweeps;
+use super::metered::{self, Entry};
 use super::overrides::admin_of;
 use super::views::{UsagePage, UsageRow, rfc3339};
 use super::{Node, Refused};
@@ -24,8 +24,6 @@ const SCANS_MAX: usize = 2;
 const SCAN_LIFETIME: Duration = Duration::from_secs(300);
 /// The counts of a window arrive within this time after its end.
 const SETTLING: Duration = Duration::from_secs(2);
-/// The most rows whose counts by node one call returns.
-const COUNTS_MAX: usize = 1_000;
 
 /// The rows that a report covers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +38,10 @@ struct Scope {
 }
 
 impl Scope {
+    fn has(&self, period: Period) -> bool {
+        self.period.is_none_or(|wanted| wanted == period)
+    }
+
     fn window(&self, period: Period) -> Window {
         let current = period.window_at(self.at);
         match self.is_previous {
@@ -104,15 +106,6 @@ impl Query {
         }
         Ok(it)
     }
-}
-
-#[derive(Clone, Copy)]
-struct Entry {
-    key: KeyHash,
-    /// The place of the tier.
-    place: usize,
-    period: Period,
-    used: u64,
 }
 
 /// The usage of all clients, sorted by key.
@@ -185,7 +178,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn check(limiter: &Limiter, rules: &Rules, scope: &Scope, now: UnixMillis) -> Result<(), Refused> {
+/// Returns the periods in `scope` that the rule reports now.
+fn check(
+    limiter: &Limiter,
+    rules: &Rules,
+    scope: &Scope,
+    now: UnixMillis,
+) -> Result<BTreeSet<Period>, Refused> {
     let family = Family::find(rules, &scope.rule)?;
     let name = &family.rule.name;
     if *name != scope.rule {
@@ -201,16 +200,8 @@ fn check(limiter: &Limiter, rules: &Rules, scope: &Scope, now: UnixMillis) -> Re
     let periods = family
         .members
         .iter()
-        .flat_map(|(_, rule)| rule.counted_windows())
-        .map(|it| it.period);
-    let periods: Vec<_> = periods
-        .filter(|period| scope.period.is_none_or(|wanted| wanted == *period))
-        .collect();
-    if periods.is_empty() {
-        return Err(Refused::Invalid(format!(
-            "rule `{name}` has no window of this period"
-        )));
-    }
+        .flat_map(|(place, _)| limiter.clients().metered_periods(*place));
+    let periods: BTreeSet<_> = periods.filter(|period| scope.has(*period)).collect();
     match periods
         .iter()
         .find(|period| period.window_at(scope.window(**period).end).end <= now)
@@ -218,65 +209,51 @@ fn check(limiter: &Limiter, rules: &Rules, scope: &Scope, now: UnixMillis) -> Re
         Some(period) => Err(Refused::Conflict(format!(
             "the `{period}` window of this report has expired: start again, or select another `period`"
         ))),
-        None => Ok(()),
+        None => Ok(periods),
     }
 }
 
 async fn scan(node: &Arc<dyn Node>, sweeps: &Sweeps, scope: Scope) -> Result<Scan, Refused> {
     let rules = node.limiter().rules();
-    check(node.limiter(), &rules, &scope, node.now())?;
-    let completeness = completeness(&**node, &rules, &scope).await?;
+    let mut periods = check(node.limiter(), &rules, &scope, node.now())?;
+    let mut configured = node
+        .limiter()
+        .clients()
+        .reported_periods(Family::find(&rules, &scope.rule)?.rule);
+    configured.retain(|period| scope.has(*period));
+    let mut completeness = completeness(&**node, &rules, &scope, &configured).await?;
     let only = only_client(&**node, &rules, &scope)?;
-    let scanned = sweeps.run(node, move |limiter, _| {
-        let (entries, bounded) = read_rows(limiter, &rules, &scope);
-        (
-            Scan {
-                scope,
-                rules,
-                entries,
-                completeness,
-            },
-            bounded,
-        )
-    });
-    let (mut scan, bounded) = scanned.await;
-    for some in bounded.chunks(COUNTS_MAX) {
-        let counts = node.row_counts(some.iter().map(|(_, row)| *row).collect()).await;
-        for ((at, row), counts) in some.iter().zip(counts) {
-            if let Some(row) = node.limiter().counters().view(*row) {
-                let (own, peers) = admitted(&row, &counts);
-                scan.entries[*at].used = own.saturating_add(peers);
-            }
-        }
+    let (rule, asked) = ((rules.clone(), scope.rule.clone()), scope.clone());
+    let window = move |period| asked.has(period).then(|| asked.window(period));
+    let entries = metered::read(node, sweeps, rule, scope.at, window, only).await;
+    if periods.is_empty() && entries.is_empty() {
+        return Err(Refused::Invalid(format!(
+            "rule `{}` has no window of this period",
+            scope.rule
+        )));
     }
-    let sorted = sweeps.run(node, move |limiter, _| {
-        scan.entries
-            .retain(|entry| entry.used > 0 && only(limiter, entry.key));
-        scan.entries
-            .sort_unstable_by_key(|entry| (entry.key, entry.place, entry.period));
-        // A client that was reset has several rows.
-        scan.entries.dedup_by(|next, kept| {
-            let is_same = (next.key, next.place, next.period) == (kept.key, kept.place, kept.period);
-            kept.used += if is_same { next.used } else { 0 };
-            is_same
-        });
-        scan
-    });
-    Ok(sorted.await)
+    periods.extend(entries.iter().map(|it| it.period));
+    for period in periods.into_iter().filter(|it| !configured.contains(it)) {
+        let gap =
+            format!("`{period}` hits may be missing: the period was removed, or only a runtime limit has it");
+        completeness.gaps.push((period, gap));
+    }
+    Ok(Scan {
+        scope,
+        rules,
+        entries,
+        completeness,
+    })
 }
 
 /// Waits for the counts that the peers have now, and returns the gaps of the report.
-async fn completeness(node: &dyn Node, rules: &Rules, scope: &Scope) -> Result<Completeness, Refused> {
+async fn completeness(
+    node: &dyn Node,
+    rules: &Rules,
+    scope: &Scope,
+    periods: &[Period],
+) -> Result<Completeness, Refused> {
     let (admin, family) = (admin_of(node)?, Family::find(rules, &scope.rule)?);
-    let periods_of = |rule: &Rule| {
-        let periods = rule.counted_windows().map(|it| it.period);
-        BTreeSet::from_iter(periods.filter(|period| scope.period.is_none_or(|wanted| wanted == *period)))
-    };
-    let periods: BTreeSet<_> = family
-        .members
-        .iter()
-        .flat_map(|(_, rule)| periods_of(rule))
-        .collect();
     let windows: Vec<_> = periods
         .iter()
         .map(|period| (*period, scope.window(*period)))
@@ -287,17 +264,6 @@ async fn completeness(node: &dyn Node, rules: &Rules, scope: &Scope) -> Result<C
         if scope.is_previous && window.end.plus(SETTLING) > scope.at {
             let gap = "the window has only just ended, so counts may still be in transit";
             found.gaps.push((period, gap.to_owned()));
-        }
-        for (_, rule) in family
-            .members
-            .iter()
-            .filter(|(_, rule)| periods_of(rule).is_empty())
-        {
-            let gap = format!(
-                "the clients of `{}` are left out, because it has no `{period}` window",
-                rule.name
-            );
-            found.gaps.push((period, gap));
         }
     }
     Ok(found)
@@ -328,34 +294,6 @@ fn only_client(
     })
 }
 
-/// Returns the rows in `scope`, and the positions of the bounded ones, whose totals include tokens that were never spent.
-fn read_rows(limiter: &Limiter, rules: &Rules, scope: &Scope) -> (Vec<Entry>, Vec<(usize, RowRef)>) {
-    let members = rules.iter().filter(|(_, rule)| family_name(rule) == scope.rule);
-    let counters =
-        members.flat_map(|(_, rule)| rule.counted_windows().map(|it| (rule.id(it.period), it.period)));
-    let counters = counters.filter(|(_, period)| scope.period.is_none_or(|wanted| wanted == *period));
-    let windows: HashMap<_, _> = counters.map(|(id, period)| (id, scope.window(period))).collect();
-    let (owners, mut entries, mut bounded) = (Owners::new(limiter, rules), Vec::new(), Vec::new());
-    limiter.counters().for_each_live(|row, view| {
-        if windows.get(&view.key.rule) == Some(&view.key.window)
-            && let Some(owner) = owners.of(&view.key, last_moment(view.key.window))
-        {
-            bounded.extend(view.bounded.then_some((entries.len(), row)));
-            entries.push(Entry {
-                key: owner.key,
-                place: owner.place,
-                period: owner.period,
-                used: used(limiter.counters(), &view),
-            });
-        }
-    });
-    (entries, bounded)
-}
-
-fn last_moment(window: Window) -> UnixMillis {
-    window.end.minus(Duration::from_millis(1))
-}
-
 /// Returns the name of `key` in a report. Several clients can have the same truncated or escaped name, so that includes the key.
 fn client_column(node: &dyn Node, rule: &Rule, key: KeyHash, name: Option<&str>) -> String {
     let Some(name) = name else {
@@ -378,27 +316,25 @@ fn client_column(node: &dyn Node, rule: &Rule, key: KeyHash, name: Option<&str>)
 
 async fn rows_of(node: &Arc<dyn Node>, scan: Arc<Scan>, entries: Vec<Entry>) -> Vec<UsageRow> {
     let (clients, mut survey) = (node.limiter().clients(), Survey::default());
-    let has_name = |it: &&Entry| {
-        scan.rules
-            .get(it.place)
-            .is_some_and(|rule| !clients.counts_credentials(rule))
+    let Ok(Family { place, rule, .. }) = Family::find(&scan.rules, &scan.scope.rule) else {
+        return Vec::new();
     };
-    let keys = entries.iter().filter(has_name).map(|it| (it.place, it.key));
+    let has_names = !clients.counts_credentials(rule);
+    let keys = entries.iter().filter(|_| has_names).map(|it| (place, it.key));
     survey.find_names(node, keys.collect()).await;
     let node = Arc::clone(node);
     let rows = tokio::task::spawn_blocking(move || {
         let clients = node.limiter().clients();
         let row = |entry: &Entry| {
-            let (rule, window) = (scan.rules.get(entry.place)?, scan.scope.window(entry.period));
+            let (rule, window) = (scan.rules.get(place)?, scan.scope.window(entry.period));
             let name = clients
                 .shared_name(entry.key)
                 .or_else(|| survey.name(node.limiter(), entry.key));
-            let name = name.filter(|_| !clients.counts_credentials(rule));
-            let tier = rule
-                .name
+            let name = name.filter(|_| has_names);
+            let tier = entry
+                .tier
                 .strip_prefix(&scan.scope.rule)
                 .and_then(|rest| rest.strip_prefix('/'));
-            let time = last_moment(window).min(scan.scope.at);
             Some(UsageRow {
                 rule: scan.scope.rule.clone(),
                 client: client_column(&*node, rule, entry.key, name.as_deref()),
@@ -407,9 +343,7 @@ async fn rows_of(node: &Arc<dyn Node>, scan: Arc<Scan>, entries: Vec<Entry>) -> 
                 window_start: rfc3339(window.start),
                 window_end: rfc3339(window.end),
                 used: entry.used,
-                limit: clients
-                    .limit_at(entry.place, entry.period, entry.key, time)
-                    .unwrap_or(0),
+                limit: entry.limit,
                 complete: scan
                     .completeness
                     .gaps

@@ -209,10 +209,17 @@ impl Node {
         if decision.outcome == Outcome::Admitted {
             self.counters
                 .admitted(charges.iter().map(|charge| charge.rule), thread_index());
+            let is_held = |charge: &Charge| self.rule_at(charge.rule).options.hits.is_known_later();
             if self.has_holds {
-                let is_held = |charge: &Charge| self.rule_at(charge.rule).options.hits.is_known_later();
                 let held: SmallVec<[_; 2]> = charges.iter().copied().filter(is_held).collect();
                 hold = (!held.is_empty()).then(|| Hold::new(self, &held, decision, now));
+            }
+            let clients = self.limiter().clients();
+            if clients.are_tracked() {
+                for charge in charges {
+                    let held = hold.as_mut().filter(|_| is_held(charge));
+                    clients.meter(charge, decision, held.and_then(|it| it.reservation.as_mut()), now);
+                }
             }
         } else {
             self.counters.denied_one_of(decision, charges, thread_index());

@@ -44,9 +44,13 @@ impl Observed {
     /// Records the windows that the current rules report.
     pub(super) fn note_meters(&self) {
         let (rules, clients) = (self.limiter.rules(), self.limiter.clients());
-        let reported = rules.iter().filter(|(_, rule)| clients.traits(rule).reports);
-        let meters =
-            reported.flat_map(|(_, rule)| rule.counted_windows().map(move |it| meter(rule, it.period)));
+        let meters = rules
+            .iter()
+            .filter(|(_, rule)| rule.overrides.is_none())
+            .flat_map(|(_, rule)| {
+                let periods = clients.reported_periods(rule).into_iter();
+                periods.map(move |period| meter(rule, period))
+            });
         if self.has_rules() {
             self.cluster.set_meters(meters.collect());
         }

@@ -276,6 +276,9 @@ impl Judge {
             edition
                 .counters
                 .admitted(charges.map(|charge| charge.rule), SHARD);
+            for charge in &counted {
+                self.limiter().clients().meter(charge, &decision, None, now);
+            }
         }
         if is_new {
             let charged = items.iter().filter(|item| item.charged().is_some());
@@ -331,6 +334,9 @@ impl Judge {
             return limiter.peek(&[charge], now);
         }
         let decision = limiter.check(&[charge], now);
+        if item.hits > 0 {
+            limiter.clients().meter(&charge, &decision, None, now);
+        }
         drop(self.decider.announce(decision.due));
         if decision.created {
             limiter.names().record(charge.key, &item.identity);

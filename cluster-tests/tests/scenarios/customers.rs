@@ -405,6 +405,49 @@ async fn runtime_limits_bans_and_reports_outlive_a_rollout_and_the_loss_of_all_n
 }
 
 #[tokio::test]
+async fn an_export_has_the_served_hits_whatever_the_limits() {
+    let paid = "overrides: [{name: paid, for: 'group:paid', rate: 1/day, burst: 9}]";
+    let cost = "windows: 9/year, shadow: true, report: true, hits: {request_header: x-cost";
+    // The keys of each rule, and the tier, usage and limit after four requests.
+    let cases = [
+        (
+            "shadow",
+            "windows: 2/year, shadow: true, report: true".to_owned(),
+            ",4,2",
+        ),
+        ("denied", "windows: 3/year, report: true".to_owned(), ",3,3"),
+        (
+            "tier",
+            format!("windows: 1/year, report: true, {paid}"),
+            "paid,4,0",
+        ),
+        ("slots", "concurrent: 9, report: year".to_owned(), ",4,0"),
+        ("changed", "windows: 1/year, report: true".to_owned(), ",4,0"),
+        ("capped", format!("{cost}}}"), ",200,9"),
+        ("settled", format!("{cost}, statuses: 2xx}}"), ",200,9"),
+    ];
+    let rules = cases
+        .each_ref()
+        .map(|(name, keys, _)| (*name, format!("by: consumer, {keys}")));
+    let cluster = start(&rules.each_ref().map(|(name, keys)| (*name, &**keys)), None).await;
+    weir(&cluster.nodes[0], &["limits", "set", "changed", "99/day"])
+        .await
+        .unwrap();
+    for (name, _, expected) in cases {
+        for node in cluster.nodes.iter().cycle().take(4) {
+            request(node, name, "acme", "x-cost: 50\r\n").await;
+        }
+        wait_until(name, DEADLINE, async || {
+            let csv = weir(&cluster.nodes[1], &["usage", "--rule", name, "--period", "year"]).await?;
+            let fields = |line: &str| [2, 6, 7].map(|at| line.split(',').nth(at).unwrap()).join(",");
+            let rows: Vec<_> = csv.lines().skip(1).map(fields).collect();
+            (rows == [expected]).then_some(()).ok_or(csv)
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
 async fn an_export_tells_long_names_apart_and_an_exempt_client_cannot_be_banned() {
     let rules = [
         ("plan", "by: 'query:user', windows: 1000/year, report: true"),

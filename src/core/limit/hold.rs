@@ -35,6 +35,8 @@ struct Hold {
 }
 
 enum Place {
+    /// The row of a usage report, which gets the cost and has no hold.
+    Meter(RowKey),
     /// `row` has the hold, and `costs` gets the cost. `carried` is the weight of the previous window.
     Window {
         row: RowKey,
@@ -102,6 +104,19 @@ impl Reservation {
         });
     }
 
+    /// Adds the cost of `charge` to a meter `row` at settlement.
+    pub(super) fn add_meter(&mut self, charge: &Charge, row: RowKey) {
+        self.holds.push(Hold {
+            // It has no state in the decision.
+            at: usize::MAX,
+            rule: charge.rule,
+            hits: charge.hits,
+            limit: u64::MAX,
+            mode: SyncMode::Gossip,
+            place: Place::Meter(row),
+        });
+    }
+
     /// The request goes to its upstream.
     pub fn let_in(&mut self) {
         self.is_let_in = true;
@@ -146,6 +161,10 @@ impl Hold {
             wakes_replication: false,
         };
         match self.place {
+            Place::Meter(_) if cost == 0 => {}
+            Place::Meter(row) => {
+                counters.add(&row, cost, since);
+            }
             Place::Bucket(bucket, row) => {
                 let (bucket, tokens) = (
                     counters.pools().current(bucket),

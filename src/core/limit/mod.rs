@@ -69,9 +69,9 @@ pub use shares::{NoShares, Shares};
 pub(crate) use waiting::Demand;
 pub use waiting::{Waiting, WaitingRoom, WaitingStats, Woken};
 pub use weir_rules::{
-    Algorithm, Combination, CountBy, DeniedAnswer, FailPolicy, FormText, HeaderSettings, HeaderStyle, Hits,
-    Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Limit, LimitKind, Missing, Now, Overflow, Period,
-    Price, RequestHits, RowKey, Rule, RuleError, RuleId, RuleOptions, RuleScope, RuleSet, Significance,
-    Statuses, SyncMode, TokenCost, Tokens, UnixMillis, Who, Window, WindowLimit, Windows, WithoutShare,
-    without_parameter,
+    Algorithm, Combination, Companion, CountBy, DeniedAnswer, FailPolicy, FormText, HeaderSettings,
+    HeaderStyle, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Limit, LimitKind, Missing,
+    Now, Overflow, Period, Price, RequestHits, RowKey, Rule, RuleError, RuleId, RuleOptions, RuleScope,
+    RuleSet, Significance, Statuses, SyncMode, TokenCost, Tokens, UnixMillis, Who, Window, WindowLimit,
+    Windows, WithoutShare, without_parameter,
 };

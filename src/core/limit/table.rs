@@ -14,7 +14,7 @@ use weir_rules::{
 };
 
 use super::amend::Starts;
-use super::clients::{self, ClientId, ClientRules, RuleTraits};
+use super::clients::{self, ClientId, ClientRules, Meter, RuleTraits};
 use super::counters::{Claim, Counters, Group};
 use super::decision::{Charge, WindowState};
 use super::failing::Failing;
@@ -48,6 +48,8 @@ struct RuleEntry {
     /// It has one window, no gate and no operator bans.
     is_single: bool,
     client: Option<Box<ClientEntry>>,
+    /// A vacant place keeps that of its last rule, for the requests that were charged to it before the change.
+    meter: Option<Arc<Meter>>,
 }
 
 /// The settings of one rule or tier for its client records.
@@ -157,10 +159,16 @@ impl RuleTable {
         change: impl Fn(&Schedule, RuleId, Policy, Period) -> Schedule,
     ) -> Self {
         let former = self.schedules();
-        Self::build(rules, mode, failing, self.generation + 1, |id, policy, period| {
+        let mut next = Self::build(rules, mode, failing, self.generation + 1, |id, policy, period| {
             let former = former.get(&id);
             former.map_or_else(|| policy.into(), |former| change(former, id, policy, period))
-        })
+        });
+        for (entry, former) in next.entries.iter_mut().zip(&self.entries) {
+            if entry.client.is_none() {
+                entry.meter.clone_from(&former.meter);
+            }
+        }
+        next
     }
 
     fn build(
@@ -189,7 +197,8 @@ impl RuleTable {
                 Some(_) => policy.into(),
                 None => schedule(id, policy, window.period),
             };
-            schedule.reported = traits.reports.then_some(window.period);
+            schedule.reported = Some(window.period)
+                .filter(|period| traits.reports && traits.report_period.is_none_or(|it| it == *period));
             schedule.varies = varies;
             schedule.sliding = slides.then_some(window.period);
             let holds = rule.options.hits.is_known_later();
@@ -225,11 +234,18 @@ impl RuleTable {
             let windows = rule
                 .counted_windows()
                 .map(|window| entry(rule, window, client_limits));
-            let windows: SmallVec<_> = windows.collect();
+            let windows: SmallVec<[_; 4]> = windows.collect();
             let gate = Gate::of(rule, rule.mode_in(mode), client_limits).map(Box::new);
             RuleEntry {
                 is_single: windows.len() == 1 && gate.is_none() && !client.has_operator_bans,
                 client: Some(Box::new(client)),
+                meter: (traits.reports).then(|| {
+                    Arc::new(Meter::new(
+                        rule,
+                        &windows,
+                        client_rules.periods_of(rule).into_iter(),
+                    ))
+                }),
                 windows,
                 gate,
             }
@@ -273,6 +289,10 @@ impl RuleTable {
     /// Returns the limits of a rule besides its windows.
     pub(super) fn gate(&self, rule: usize) -> Option<&Gate> {
         self.entries.get(rule)?.gate.as_deref()
+    }
+
+    pub(super) fn meter(&self, rule: usize) -> Option<&Meter> {
+        self.entries.get(rule)?.meter.as_deref()
     }
 
     pub(super) fn client_entry(&self, rule: usize) -> Option<&ClientEntry> {

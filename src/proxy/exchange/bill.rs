@@ -157,15 +157,27 @@ impl<'c> Bill<'c> {
         request: &Request<Inbound>,
     ) -> Decision {
         let (mut enforced, mut shadows) = (Charges::new(), Charges::new());
+        // The charges for usage reports, which no limit caps.
+        let mut stated = Charges::new();
         let shared = received.shared();
         // Includes runtime overrides, because the current limit caps the cost.
         let rules = shared.limiter().rules();
         for charge in charges {
-            let Some(rule) = rules.get(charge.rule) else {
+            // A reload may have removed the rule since the request was routed.
+            let Some(rule) = rules.get(charge.rule).or_else(|| shared.rules.get(charge.rule)) else {
                 continue;
             };
             let hits = rule.hits_on_route(plan.route_cost(charge.rule), request.method(), request.headers());
             let charge = Charge { hits, ..*charge };
+            if plan.tracks_clients() && shared.limiter().clients().is_metered(charge.rule) {
+                let least = plan.route_cost(charge.rule).unwrap_or(rule.hits);
+                let cost = rule
+                    .options
+                    .hits
+                    .stated(least, request.method(), request.headers());
+                let hits = cost.unwrap_or(hits).max(hits);
+                stated.push(Charge { hits, ..charge });
+            }
             if rule.options.shadow {
                 shadows.push(charge);
             } else {
@@ -175,9 +187,9 @@ impl<'c> Bill<'c> {
         let unheld = Unheld::take_from(shared, [&mut enforced, &mut shadows]);
         let mut decision = check(received, &enforced, &mut self.slots, wall_clock()).await;
         if decision.outcome == Outcome::Admitted {
-            self.hold(received, &enforced, &decision, true);
+            self.hold(received, (&enforced, &stated), &decision, true);
             for charge in &shadows {
-                decision.created |= self.shadow(received, charge);
+                decision.created |= self.shadow(received, charge, &stated);
             }
             if let Some(unheld) = unheld {
                 unheld.add_to(&mut decision);
@@ -191,11 +203,29 @@ impl<'c> Bill<'c> {
         decision
     }
 
-    /// Records the `charges` that `decision` has admitted, and reserves those whose cost depends on the response.
-    fn hold(&mut self, received: &Received<'c>, charges: &[Charge], decision: &Decision, is_enforced: bool) {
+    /// Records the `charges` that `decision` has admitted, and reserves those whose cost depends on the response. Meters those that are
+    /// also in `stated`.
+    fn hold(
+        &mut self,
+        received: &Received<'c>,
+        (charges, stated): (&[Charge], &[Charge]),
+        decision: &Decision,
+        is_enforced: bool,
+    ) {
         let shared = received.shared();
+        let meter = |charge: &Charge, reservation: Option<&mut Reservation>| {
+            if let Some(charge) = stated.iter().find(|it| it.rule == charge.rule) {
+                shared
+                    .limiter()
+                    .clients()
+                    .meter(charge, decision, reservation, wall_clock());
+            }
+        };
         let reserve = |charges: &[Charge]| {
             let mut reservation = shared.limiter().reserve_counted(charges, decision, wall_clock());
+            for charge in charges {
+                meter(charge, Some(&mut reservation));
+            }
             reservation.let_in();
             reservation
         };
@@ -212,6 +242,8 @@ impl<'c> Bill<'c> {
             let rule = shared.rules.get(charge.rule);
             if rule.is_some_and(|rule| rule.options.hits.is_known_later()) {
                 by_headers.push(*charge);
+            } else {
+                meter(charge, None);
             }
         }
         if !by_headers.is_empty() {
@@ -228,13 +260,16 @@ impl<'c> Bill<'c> {
     }
 
     /// Counts the charge of a shadow rule. Returns whether it created a row.
-    fn shadow(&mut self, received: &Received<'c>, charge: &Charge) -> bool {
+    fn shadow(&mut self, received: &Received<'c>, charge: &Charge, stated: &[Charge]) -> bool {
         let shared = received.shared();
         let (decision, permit) = shared.limiter().acquire(&[*charge], wall_clock());
         self.slots.add(permit, shared.on_due());
-        match decision.outcome {
-            Outcome::Admitted => self.hold(received, &[*charge], &decision, false),
-            Outcome::Denied { .. } => self.note_shadowed(shared, charge.rule),
+        let is_admitted = decision.outcome == Outcome::Admitted;
+        if !is_admitted {
+            self.note_shadowed(shared, charge.rule);
+        }
+        if is_admitted || stated.iter().any(|it| it.rule == charge.rule) {
+            self.hold(received, (&[*charge], stated), &decision, false);
         }
         // A shadow rule never delays the response.
         drop(shared.decider().announce(decision.due));
@@ -286,6 +321,9 @@ impl<'c> Bill<'c> {
             let (clients, now) = (shared.limiter().clients(), wall_clock());
             plan.identities(charges, subject, |charge, identity| {
                 clients.track(charge.rule, charge.key, identity, now);
+                if plan.decides_plainly() && decision.outcome == Outcome::Admitted {
+                    clients.meter(charge, &decision, None, now);
+                }
             });
         }
         let worker = received.connection.worker().index();
@@ -364,8 +402,10 @@ impl<'c> Bill<'c> {
             let windows = self.decision.as_mut().filter(|_| held.is_enforced);
             let windows = windows.map_or(&mut [][..], |decision| decision.windows.as_mut_slice());
             let settled = shared.limiter().settle(held.reservation, windows, |rule, hits| {
-                let cost = self.costs.iter().find(|cost| cost.rule == rule);
-                cost.map_or(hits.get().into(), |cost| cost.charged)
+                let known = shared.rules.get(rule).zip(response);
+                known.map_or(hits.get().into(), |(rule, (status, headers))| {
+                    rule.options.hits.by_response(hits, status, headers)
+                })
             });
             due = due.max(settled);
         }

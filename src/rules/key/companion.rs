@@ -26,6 +26,8 @@ pub enum Companion {
     Ban = b'b',
     /// The end of the last ban that was lifted.
     Lift = b'u',
+    /// The hits that were served, for usage reports. No decision reads them.
+    Metered = b'm',
 }
 
 /// A companion's ID is `w:`, its kind, and the low 40 bits of the ID of its limit.
@@ -33,7 +35,7 @@ const PREFIX: u64 = u16::from_be_bytes(*b"w:") as u64;
 const KIND_SHIFT: u32 = 40;
 
 impl Companion {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 9] = [
         Self::Refunds,
         Self::Holds,
         Self::Generation,
@@ -42,6 +44,7 @@ impl Companion {
         Self::Denials,
         Self::Ban,
         Self::Lift,
+        Self::Metered,
     ];
 
     /// Returns whether the value of a row is the maximum of the replicas' counts instead of their sum.

@@ -72,6 +72,16 @@ impl RequestHits {
         said.max(least).min(most)
     }
 
+    /// Like [`RequestHits::by_request`] without a limit. Returns `None` if the header is not a number.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stated(&self, rule: Hits, method: &Method, headers: &HeaderMap) -> Option<Hits> {
+        let lines = self.request_header.iter().flat_map(|name| headers.get_all(name));
+        let mut parts = lines.flat_map(|line| line.as_bytes().split(|&byte| byte == b','));
+        let most = Hits::try_new(Hits::MAX).filter(|_| parts.all(|part| whole_number(part).is_some()))?;
+        Some(self.by_request(rule, most, method, headers))
+    }
+
     /// What a request has cost that was let in for `hits`, by its response.
     #[must_use]
     pub fn by_response(&self, hits: Hits, status: StatusCode, headers: &HeaderMap) -> u64 {

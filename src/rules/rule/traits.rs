@@ -3,12 +3,15 @@
 use std::collections::HashMap;
 
 use super::{CountBy, KeyPart, Rule};
+use crate::time::Period;
 
 /// The properties of a rule that the limiter needs, and that the released [`Rule`] has no field for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RuleTraits {
     /// Every count and name is replicated, and the previous window is kept.
     pub reports: bool,
+    /// The only reported period, in place of those of the windows.
+    pub report_period: Option<Period>,
     /// It is a tier that counts in the windows of its rule.
     pub shares_counters: bool,
     /// The tier of each client's last request is replicated.

@@ -20,6 +20,7 @@ mod consumers;
 mod counter_names;
 mod descriptors;
 mod error;
+mod extensions;
 mod file;
 mod identity;
 mod json;
@@ -63,6 +64,8 @@ pub use consumers::CONSUMERS_FILE_BYTES_MAX;
 pub use counter_names::CounterNames;
 pub use descriptors::{DescriptorConfig, DescriptorLimit, DescriptorOptions, DomainConfig};
 pub use error::{At, ConfigError, ConfigErrors, Origin, Report, did_you_mean, nearest};
+#[doc(hidden)]
+pub use extensions::Extensions;
 #[cfg(test)]
 pub(crate) use file::BOUNDS;
 pub use file::{Bounds, Document, FILE_BYTES_MAX, parse, parse_documents};
@@ -83,8 +86,8 @@ pub use routes::{
 pub use routes::{CredentialType, QuotaOmission, QuotaRule, literal_prefix, plain_beginning};
 #[doc(hidden)]
 pub use rules::{
-    Barred, Candidate, Extensions, Facts, Lacking, RuleDefinition, RuleMatch, Selected, Selector,
-    headers_of_clients, headers_of_rule, select,
+    Barred, Candidate, Facts, Lacking, RuleDefinition, RuleMatch, Selected, Selector, headers_of_clients,
+    headers_of_rule, select,
 };
 pub use scalars::shown;
 #[doc(hidden)]

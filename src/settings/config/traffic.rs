@@ -31,7 +31,7 @@ pub(super) struct Traffic {
     pub(super) upstreams: Vec<UpstreamConfig>,
     pub(super) routing: RoutingConfig,
     pub(super) routes: Vec<RouteConfig>,
-    pub(super) extensions: rules::Extensions,
+    pub(super) extensions: super::Extensions,
 }
 
 /// Reads all of them, then checks that each name referred to exists, and that no rule is in vain. Rules are decided by
@@ -127,7 +127,7 @@ pub(super) fn read(
 /// The names that exist, and those that are referred to.
 #[derive(Default)]
 pub(super) struct Names {
-    pub(super) extensions: rules::Extensions,
+    pub(super) extensions: super::Extensions,
     pub(super) listeners: HashMap<String, At>,
     /// All listeners have `forward_auth`, so no upstream is needed.
     pub(super) is_forward_auth_only: bool,

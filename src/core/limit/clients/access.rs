@@ -59,9 +59,10 @@ impl<'l> Clients<'l> {
         self.store()
             .has_tracked_rules
             .store(traits.values().any(is_tracked), Relaxed);
+        let client_rules = ClientRules::new(&rules, traits);
         self.limiter.change(|amended, table| {
             let (rules, starts) = amended.configure(rules, from);
-            table.with_rules(rules, &starts, self.client_rules(traits))
+            table.with_rules(rules, &starts, self.client_rules(client_rules))
         });
         self.activate();
     }
@@ -76,7 +77,7 @@ impl<'l> Clients<'l> {
         // A record that arrives while its rule is released finds the previous table current.
         while is_outdated() {
             self.limiter.change(|_, table| {
-                table.with_client_rules(self.client_rules(table.client_rules.traits.clone()))
+                table.with_client_rules(self.client_rules(ClientRules::clone(&table.client_rules)))
             });
         }
     }
@@ -107,13 +108,13 @@ impl<'l> Clients<'l> {
         end.unwrap_or(time.plus(RETENTION))
     }
 
-    fn client_rules(self, traits: TraitsByRule) -> Arc<ClientRules> {
+    fn client_rules(self, rules: ClientRules) -> Arc<ClientRules> {
         let with_limits = self.store().limits.families.in_use();
         let with_bans = self.store().bans.families.in_use();
         Arc::new(ClientRules {
-            traits,
             with_limits,
             with_bans,
+            ..rules
         })
     }
 
@@ -313,14 +314,9 @@ impl<'l> Clients<'l> {
             let window = it
                 .window_at(now)
                 .map_or_else(|| it.period.window_at(now), |(window, _)| window);
-            // Months and days vary in length.
-            let next = it.period.nominal() * 9 / 8;
-            if entry.traits.reports {
-                window.end.plus(next)
-            } else {
-                window.end
-            }
+            window.end
         });
+        let ends = ends.chain(table.meter(place).map(|meter| meter.shown_until(now)));
         let expires = ends.fold(now.plus(LASTING), UnixMillis::max);
         let bytes_max = self.limiter.names().bytes_max();
         let name = (!entry.counts_credentials && bytes_max > 0).then_some(|| identity.printable(bytes_max));

@@ -2,7 +2,7 @@
 //!
 //! `record` defines the records and how they merge, and `table` stores them with a change log, which
 //! [`crate::replication::ClientSync`] sends to peers. `access` connects them to the rules, and `survey` describes the state that
-//! is not replicated to a peer that asks for it.
+//! is not replicated to a peer that asks for it. `meter` counts the hits for usage reports.
 //!
 //! A decision reads these tables only for rules that have an active or recent record, which `families` tracks. It then locks one
 //! shard briefly.
@@ -11,21 +11,24 @@ mod access;
 #[cfg(test)]
 mod churn_tests;
 mod families;
+mod meter;
 mod record;
 mod survey;
 mod table;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::AtomicBool;
 
 pub use self::access::{Clients, TooManyOverrides};
+pub(super) use self::meter::Meter;
+pub use self::meter::Terms;
 pub use self::record::{ClientId, LimitList, Override, OverrideKind};
 pub use self::survey::{Answer, KeyDenials, KeyRequests, Question, search_term};
 pub(crate) use self::table::{ReadOptions, Stream};
 use super::table::RuleTable;
-use weir_rules::{CountBy, Rule, RuleId, RuleIds};
+use weir_rules::{CountBy, Period, Rule, RuleId, RuleIds};
 pub use weir_rules::{RuleTraits, TraitsByRule, counts_service, family_name};
 
 use self::record::Profile;
@@ -42,6 +45,8 @@ const CREDENTIAL_WORDS: [&str; 7] = ["auth", "cookie", "key", "password", "secre
 #[derive(Clone, Default)]
 pub(super) struct ClientRules {
     pub(super) traits: TraitsByRule,
+    /// The sorted periods that the configuration reports, by the name of the rule. Its tiers have the same.
+    reported_periods: HashMap<String, Vec<Period>>,
     /// The [`family_id`]s with a runtime limit that is active, or was in a window that is still needed.
     pub(super) with_limits: BTreeSet<RuleId>,
     /// Those with an active or recent operator ban.
@@ -49,6 +54,30 @@ pub(super) struct ClientRules {
 }
 
 impl ClientRules {
+    fn new(configured: &[Rule], traits: TraitsByRule) -> Self {
+        let mut new = Self {
+            traits,
+            ..Self::default()
+        };
+        for rule in configured {
+            let periods = new.periods_of(rule);
+            if !periods.is_empty() {
+                new.reported_periods.insert(family_name(rule).to_owned(), periods);
+            }
+        }
+        new
+    }
+
+    /// Returns the sorted periods that `rule` reports with the windows that it has.
+    pub(super) fn periods_of(&self, rule: &Rule) -> Vec<Period> {
+        let traits = self.traits_of(rule);
+        let own = rule.counted_windows().map(|it| it.period);
+        let own = own.filter(|_| traits.reports && traits.report_period.is_none());
+        let shared = self.reported_periods.get(family_name(rule)).into_iter().flatten();
+        let all: BTreeSet<_> = own.chain(traits.report_period).chain(shared.copied()).collect();
+        all.into_iter().collect()
+    }
+
     pub(super) fn traits_of(&self, rule: &Rule) -> RuleTraits {
         self.traits.get(&rule.name).copied().unwrap_or_default()
     }

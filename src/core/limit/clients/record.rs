@@ -171,6 +171,7 @@ bincode::impl_borrow_decode!(LimitList);
 /// The name of a client, and the tier of its last request.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(super) struct Profile {
+    /// Or a key that `meter` derives for its labels and terms.
     pub(super) client: ClientId,
     /// Empty if the name is unknown or a credential.
     pub(super) name: String,

@@ -24,6 +24,7 @@ pub(super) const ANN: KeyHash = KeyHash(1);
 const BOB: KeyHash = KeyHash(2);
 pub(super) const REPORTS: RuleTraits = RuleTraits {
     reports: true,
+    report_period: None,
     shares_counters: false,
     tracks_tier: false,
     counts_credentials: false,

@@ -190,7 +190,8 @@ impl Counters {
 
     /// Returns whether the usage of `rule` is reported.
     pub(crate) fn is_reported(&self, rule: RuleId) -> bool {
-        self.policies.is(rule, |schedule| schedule.reported.is_some())
+        rule.companion_kind() == Some(Companion::Metered)
+            || self.policies.is(rule, |schedule| schedule.reported.is_some())
     }
 
     /// Adds `hits` to a row regardless of its limit. Returns the row, unless the table has no room for it.

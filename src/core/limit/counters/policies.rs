@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use smallvec::SmallVec;
-use weir_rules::{Period, RuleId, UnixMillis, Window};
+use weir_rules::{Companion, Period, RuleId, UnixMillis, Window};
 
 use crate::limit::schedule::{Policy, Role, Schedule};
 
@@ -78,6 +78,10 @@ impl Policies {
 
     /// When the rows of a window cease to matter: with it, or under a rule whose windows slide or are reported, with the next one.
     pub(super) fn until(&self, rule: RuleId, window: Window) -> UnixMillis {
+        if rule.companion_kind() == Some(Companion::Metered) {
+            // Its rule may be gone. The next month or day is at most an eighth longer.
+            return window.end.plus(window.end.since(window.start) * 9 / 8);
+        }
         let schedules = self.present.load();
         let next = |period: Period| period.window_at(window.end).end;
         if rule == RuleId::RESETS {

@@ -178,7 +178,7 @@ impl Replication {
             Companion::Refunds => is_significant().unwrap_or(false),
             Companion::Holds | Companion::Generation => true,
             Companion::Denials | Companion::Ban | Companion::Lift => true,
-            Companion::Level | Companion::StatedLimit => false,
+            Companion::Level | Companion::StatedLimit | Companion::Metered => false,
         };
         if self.leaving || is_due && self.origins.has_peers() && view.mode != Some(SyncMode::Local) {
             Urgency::Due

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::Selector;
 use crate::config::Config;
 use crate::consumers::{Source, TokenPlace};
-use weir_rules::{CountBy, Hits, Rule, RuleTraits, TokenCost, TraitsByRule, Who, family_name};
+use weir_rules::{CountBy, Hits, Period, Rule, RuleTraits, TokenCost, TraitsByRule, Who, family_name};
 
 /// A rule or a tier. It dereferences to the released [`Rule`], which cannot gain fields, and which the limiter enforces.
 ///
@@ -35,6 +35,8 @@ pub struct RuleDefinition {
     pub holds: bool,
     /// `report`.
     pub reports: bool,
+    /// `report: PERIOD`.
+    pub report_period: Option<Period>,
     /// `counters: shared`.
     pub shares_counters: bool,
 }
@@ -52,6 +54,7 @@ impl From<Rule> for RuleDefinition {
             usage: None,
             holds: true,
             reports: false,
+            report_period: None,
             shares_counters: false,
             rule,
         }
@@ -117,6 +120,7 @@ impl Config {
         let traits = rules.iter().filter_map(|rule| {
             let traits = RuleTraits {
                 reports: rule.reports,
+                report_period: rule.report_period,
                 shares_counters: rule.shares_counters,
                 tracks_tier: tracked.contains(family_name(rule)),
                 counts_credentials: (rule.count_by.parts().iter()).any(|part| credentials.contains(part)),

@@ -6,7 +6,6 @@
 mod count_by;
 mod definition;
 mod denied;
-mod extensions;
 mod headers;
 mod hits;
 pub(super) mod kinds;
@@ -24,13 +23,12 @@ mod windows;
 use super::BoundedConfig;
 use super::error::{At, Report};
 use super::read::Section;
-use super::settings::rules as keys;
-use super::syntax::sync_mode;
+use super::scalars::{Wrong, boolean};
+use super::syntax::{rule_text, sync_mode};
 use super::traffic::{Names, unique_name};
-use weir_rules::{Rule, SyncMode};
+use weir_rules::{Period, Rule, SyncMode};
 
 pub use definition::RuleDefinition;
-pub use extensions::Extensions;
 pub use headers::{headers_of_clients, headers_of_rule};
 pub(super) use overrides::SHARED_IN_BOUNDED;
 pub(super) use reach::check_reach;
@@ -85,7 +83,7 @@ pub(super) fn read(
     let modes = (mode.unwrap_or(cluster_mode), bounded);
     let windows = windows::read(&mut section, modes, report);
     let hits = hits::read(&mut section, report);
-    let reports = section.read(&keys::REPORT);
+    let (reports, report_period) = section.value_or("report", reported, (false, None));
     hits.check(windows.as_deref().unwrap_or_default(), report);
     let options = options::read(&mut section, modes.0, hits.sources.clone(), report);
     options::check_limits(
@@ -127,10 +125,12 @@ pub(super) fn read(
         holds: hits.unheld.is_none(),
         usage: hits.usage,
         reports,
+        report_period,
         ..rule.into()
     };
     let mut all: Vec<_> = overrides.into_iter().map(|one| one.of(&rule, report)).collect();
     if reports
+        && report_period.is_none()
         && all
             .iter()
             .map(|one| &one.rule)
@@ -140,7 +140,7 @@ pub(super) fn read(
         report.wrong(
             &places.at_of("report"),
             "applies only to `windows`",
-            "add `windows`, or remove this key",
+            "add `windows`, or name a period in the file, such as `report: month`",
         );
     }
     if reports && modes.0 == SyncMode::Local {
@@ -152,4 +152,16 @@ pub(super) fn read(
     }
     all.push(Written { rule, places });
     all
+}
+
+/// Returns whether usage is reported, and the period if `text` names one.
+fn reported(text: &str) -> Result<(bool, Option<Period>), Wrong> {
+    if let Ok(reports) = boolean(text) {
+        return Ok((reports, None));
+    }
+    let period = rule_text(text).map_err(|wrong| Wrong {
+        remedy: "use `true`, `false` or a period, such as `month`".to_owned(),
+        ..wrong
+    });
+    Ok((true, Some(period?)))
 }

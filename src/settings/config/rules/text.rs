@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{RuleDefinition, Selector, kinds, options, token_costs};
+use crate::config::json::period_text;
 use weir_rules::{CountBy, Missing, Rule, RuleScope, Who};
 
 /// The rules of a file, as it would say them.
@@ -46,7 +47,9 @@ fn add_newer_settings(rule: &RuleDefinition, json: &mut Value) {
         json["counters"] = "shared".into();
     }
     if rule.reports {
-        json["report"] = true.into();
+        json["report"] = rule
+            .report_period
+            .map_or(true.into(), |period| period_text(period).into());
     }
     if json["hits"].is_number() && !(rule.holds && rule.hits_by_route.is_empty()) {
         json["hits"] = json!({"all": json["hits"]});

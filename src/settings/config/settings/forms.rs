@@ -344,6 +344,14 @@ pub(super) static WINDOW: Form = Form {
     hides: Hides::Nothing,
 };
 
+pub(super) static PERIOD: Form = Form {
+    says: "a period, such as `month`",
+    pattern: r"^(([Ss](ec(ond)?)?|[Mm]in(ute)?|[Hh](r|our)?)s?|([Dd](ay)?s?|[Ww](k|eek)?s?|[Mm]on(th)?s?(-from-(0?[1-9]|[12][0-9]|3[01]))?|[Yy](r|ear)?s?)(@[A-Za-z][A-Za-z0-9_/+-]*)?|[0-9][0-9 a-zµ]*[a-z])$",
+    fits: &["month", "month-from-15@Europe/Berlin", "10s"],
+    misfits: &["monthly", "5/month"],
+    hides: Hides::Nothing,
+};
+
 pub(super) static COUNT_BY: Form = Form {
     says: "`header:NAME`, `cookie:NAME`, `query:NAME`, `claim:NAME`; join up to four with `+`",
     pattern: r"^((ip|path|method|route|upstream|consumer|credential|group|client_cert|(header|cookie|query|claim):[^+]+)(\+|$)){1,4}$",

@@ -6,7 +6,8 @@ use weir_rules::Hits;
 
 use super::bounded::WITHOUT_SHARE_WORDS;
 use super::forms::{
-    COUNT_BY, COUNTED_STATUSES, HEADER_NAME, HEADER_VALUE, MEDIA_TYPE, NAME, REFERENCE, VALUE, WHO, WINDOW,
+    COUNT_BY, COUNTED_STATUSES, HEADER_NAME, HEADER_VALUE, MEDIA_TYPE, NAME, PERIOD, REFERENCE, VALUE, WHO,
+    WINDOW,
 };
 use super::setting::{Key, Setting, Settings, key, section};
 use super::sync::MODES;
@@ -26,11 +27,6 @@ pub(in crate::config) static IPV6_PREFIX: Setting<u8> = key("ipv6_prefix", Integ
 
 pub(in crate::config) static SHADOW: Setting<bool> = key("shadow", Boolean)
     .means("[Shadow mode](limits.md#shadow-mode) (dry run): count without denying.")
-    .or("false")
-    .typed();
-
-pub(in crate::config) static REPORT: Setting<bool> = key("report", Boolean)
-    .means("Replicate every count and client name, and keep the previous window, for [usage reports](customers.md#usage-reports).")
     .or("false")
     .typed();
 
@@ -132,7 +128,9 @@ pub(super) static RULE: Settings = section(
             .means("[Request cost](limits.md#request-cost), at most the smallest limit.")
             .or("1"),
         SHADOW.key,
-        REPORT.key,
+        key("report", Either(&[Boolean, Text(&PERIOD)]))
+            .means("Keep [usage reports](customers.md#usage-reports): for the periods of the rule's and its tiers' windows, or for this period.")
+            .or("false"),
         key("denied", Keys(&DENIED))
             .means("[Custom 429 response](limits.md#customize-the-429-response).")
             .sent_to_clients(),

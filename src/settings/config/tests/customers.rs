@@ -21,6 +21,9 @@ fn the_json_and_the_digest_have_every_setting() {
         "by: group",
         "by: client_cert+path",
         "report: true",
+        "report: month",
+        "report: month-from-15@Europe/Berlin",
+        "report: 90s",
         "hits: {by_route: {a: 10}}",
         "hits: {all: 2, by_route: {a: 10}}",
         "for: ['claim:org.plan=pro', private], exempt: 'client_cert:CN=ci', deny: 'claim:blocked=true'",
@@ -69,6 +72,7 @@ fn settings_without_effect_are_errors() {
     let tier = |keys: &str| format!("overrides: [{{name: pro, for: 'claim:plan=pro', {keys}}}]");
     for (rule, route, expected) in [
         ("report: true, mode: local", "", "requires shared counts"),
+        ("report: monthly", "", "or a period, such as `month`"),
         ("for: 'claim:plan'", "", "expected `claim:NAME=VALUE`"),
         (
             "route: b, for: 'claim:plan=pro'",

@@ -1,0 +1,281 @@
+//! Reads the rows of a usage report from the counter table (docs/internals/adr/0068).
+//!
+//! A hit is in the meter row of its client, and usually in the row of its limit too. Nodes up to 0.4.0 have only the latter. For
+//! each replica, the usage of a client is therefore that in the kind of rows that has more hits.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use weir_core::limit::clients::{Terms, family_id, tier_id};
+use weir_core::limit::{
+    Companion, KeyHash, Limiter, Period, RowKey, RowRef, RuleId, Rules, UnixMillis, Window,
+};
+use weir_core::readings::RowCounts;
+
+use super::Node;
+use super::cluster::Family;
+use super::counters::{Owners, Sweeps};
+
+/// The most rows whose counts by replica one call returns.
+const ROWS_MAX: usize = 1_000;
+
+/// The usage of one client under one tier in one window.
+#[derive(Clone)]
+pub(super) struct Entry {
+    pub(super) key: KeyHash,
+    /// The name of the tier or of the rule.
+    pub(super) tier: Arc<str>,
+    pub(super) period: Period,
+    pub(super) used: u64,
+    pub(super) limit: u64,
+}
+
+/// A meter row, or a row of the limit that it belongs to. A client that was reset has several of the latter.
+struct Part {
+    /// The meter row.
+    meter: RowKey,
+    period: Period,
+    row: RowRef,
+    is_meter: bool,
+    is_bounded: bool,
+    /// The hits in `row`, and later those of them that the report has.
+    hits: u64,
+    /// The place of the client's tier according to the configuration.
+    place: Option<usize>,
+}
+
+/// Returns the usage under `rule`, sorted by key. `window` selects the window of a period, and those that contain `at` are unfinished.
+pub(super) async fn read(
+    node: &Arc<dyn Node>,
+    sweeps: &Sweeps,
+    (rules, rule): (Rules, String),
+    at: UnixMillis,
+    window: impl Fn(Period) -> Option<Window> + Send + 'static,
+    is_wanted: impl Fn(&Limiter, KeyHash) -> bool + Send + 'static,
+) -> Vec<Entry> {
+    let scanned = sweeps.run(node, move |limiter, _| {
+        let mut parts =
+            Family::find(&rules, &rule).map_or_else(|_| Vec::new(), |it| parts(limiter, &rules, &it, window));
+        parts.retain(|part| is_wanted(limiter, part.meter.key));
+        parts.sort_unstable_by_key(|part| (part.meter.key, part.period, part.meter.rule, !part.is_meter));
+        (parts, rules, rule)
+    });
+    let (mut parts, rules, rule) = scanned.await;
+    let mut rest = &mut parts[..];
+    while let Some(last) = rest.get(ROWS_MAX / 2).or(rest.last()) {
+        let end = rest.partition_point(|part| part.meter.key <= last.meter.key);
+        let (some, later) = rest.split_at_mut(end);
+        let mut counts = Vec::new();
+        for parts in some.chunks(ROWS_MAX) {
+            let mut found = node.row_counts(parts.iter().map(|part| part.row).collect()).await;
+            found.resize(parts.len(), Vec::new());
+            counts.append(&mut found);
+        }
+        let mut counts = counts.into_iter();
+        for group in
+            some.chunk_by_mut(|one, next| (one.meter.key, one.period) == (next.meter.key, next.period))
+        {
+            count_once(group, &mut counts);
+        }
+        rest = later;
+    }
+    let described = sweeps.run(node, move |limiter, _| {
+        let groups = parts.chunk_by(|one, next| one.meter == next.meter);
+        let groups = groups
+            .map(|parts| (parts, parts.iter().map(|it| it.hits).sum()))
+            .filter(|(_, used)| *used > 0);
+        Family::find(&rules, &rule)
+            .map_or_else(|_| Vec::new(), |family| entries(limiter, &family, groups, at))
+    });
+    described.await
+}
+
+fn parts(
+    limiter: &Limiter,
+    rules: &Rules,
+    family: &Family<'_>,
+    window: impl Fn(Period) -> Option<Window>,
+) -> Vec<Part> {
+    let (clients, id) = (limiter.clients(), family_id(family.rule));
+    let configured = family.members.iter().flat_map(|&(place, rule)| {
+        let periods = clients.metered_periods(place).into_iter();
+        periods.map(move |period| (place, rule, period))
+    });
+    let configured: Vec<_> = configured.collect();
+    let meter_of = |row: RuleId| row.companion(Companion::Metered);
+    let with_window = |period| Some((period, window(period)?));
+    let meters = configured.iter();
+    let meters =
+        meters.map(|&(place, rule, period)| (meter_of(rule.id(period)), (Some(place), with_window(period))));
+    let mut meters: HashMap<_, _> = meters.collect();
+    let (owners, mut parts) = (
+        Owners::of_windows(limiter, rules, configured.into_iter()),
+        Vec::new(),
+    );
+    limiter.counters().for_each_live(|row, view| {
+        let (found, is_meter) = (
+            view.key,
+            view.key.rule.companion_kind() == Some(Companion::Metered),
+        );
+        let owner = owners.of(&found, last_moment(found.window));
+        if !is_meter && owner.is_none() {
+            return;
+        }
+        let meter = RowKey {
+            rule: meter_of(found.rule),
+            key: owner.map_or(found.key, |owner| owner.key),
+            ..found
+        };
+        // The meter of a tier or a period that was removed.
+        let recorded = || {
+            (
+                None,
+                clients
+                    .label(id, meter.rule)
+                    .and_then(|it| with_window(it.parse().ok()?)),
+            )
+        };
+        if let (place, Some((period, wanted))) = *meters.entry(meter.rule).or_insert_with(recorded)
+            && wanted == found.window
+        {
+            parts.push(Part {
+                meter,
+                period,
+                row,
+                is_meter,
+                is_bounded: view.bounded,
+                hits: view.total(),
+                place: owner.map(|owner| owner.place).or(place),
+            });
+        }
+    });
+    parts
+}
+
+/// Reduces the hits of the `parts` of one client and period, so that none is in two of them. Takes their counts from `counts`.
+fn count_once(parts: &mut [Part], counts: &mut impl Iterator<Item = RowCounts>) {
+    let mut by_replica = BTreeMap::<_, [Vec<(usize, u64)>; 2]>::new();
+    for (at, (part, counts)) in parts.iter_mut().zip(counts).enumerate() {
+        // The count at which a row was evicted has no replica. The total of a bounded row includes unspent tokens instead.
+        let total = std::mem::take(&mut part.hits);
+        let rest = total.saturating_sub(counts.iter().map(|count| count.admitted).sum());
+        let rest = (!part.is_bounded || counts.is_empty()).then_some((None, rest));
+        let counts = counts
+            .into_iter()
+            .map(|count| (Some(count.replica), count.admitted));
+        for (replica, hits) in counts.chain(rest) {
+            by_replica.entry(replica).or_default()[usize::from(part.is_meter)].push((at, hits));
+        }
+    }
+    let sum = |rows: &[(usize, u64)]| rows.iter().map(|(_, hits)| hits).sum::<u64>();
+    for [limits, meters] in by_replica.into_values() {
+        for (at, hits) in if sum(&limits) > sum(&meters) {
+            limits
+        } else {
+            meters
+        } {
+            parts[at].hits += hits;
+        }
+    }
+}
+
+/// Adds the tier and the limit to the hits of each of `groups`. A finished window has the recorded ones.
+fn entries<'p>(
+    limiter: &Limiter,
+    family: &Family<'_>,
+    groups: impl Iterator<Item = (&'p [Part], u64)>,
+    at: UnixMillis,
+) -> Vec<Entry> {
+    let (clients, id) = (limiter.clients(), family_id(family.rule));
+    let members = family.members.iter();
+    let tiers = members.map(|(place, rule)| (tier_id(rule), (Some(*place), Arc::<str>::from(&*rule.name))));
+    let mut tiers: HashMap<_, _> = tiers.collect();
+    let ids: HashMap<_, _> = tiers.iter().map(|(id, (place, _))| (*place, *id)).collect();
+    let entry = |(parts, used): (&[Part], u64)| {
+        let (part, place) = (parts.first()?, parts.last()?.place);
+        let (RowKey { key, window, .. }, period) = (part.meter, part.period);
+        let terms = clients.terms(id, &part.meter).filter(|_| part.is_meter);
+        let tier = terms.map(|it| it.tier).or_else(|| ids.get(&place).copied());
+        let tier = tier.unwrap_or(part.meter.rule);
+        let removed = || {
+            let name = clients.label(id, tier);
+            (
+                None,
+                name.unwrap_or_else(|| format!("{}/{tier}", family.rule.name))
+                    .into(),
+            )
+        };
+        let (place, tier) = tiers.entry(tier).or_insert_with(removed).clone();
+        let limit = match (terms, place) {
+            (Some(Terms { limit, .. }), _) if window.end <= at || place.is_none() => Some(limit),
+            _ => place.and_then(|place| clients.limit_at(place, period, key, last_moment(window).min(at))),
+        };
+        Some(Entry {
+            key,
+            tier,
+            period,
+            used,
+            limit: limit.unwrap_or(0),
+        })
+    };
+    let mut entries: Vec<_> = groups.filter_map(entry).collect();
+    entries.sort_by(|a, b| (a.key, &a.tier, a.period).cmp(&(b.key, &b.tier, b.period)));
+    // A tier has two meters if it has shared the counters of its rule for a part of the window.
+    entries.dedup_by(|next, kept| {
+        let is_same = (next.key, &next.tier, next.period) == (kept.key, &kept.tier, kept.period);
+        if is_same {
+            (kept.used, kept.limit) = (kept.used + next.used, kept.limit.max(next.limit));
+        }
+        is_same
+    });
+    entries
+}
+
+fn last_moment(window: Window) -> UnixMillis {
+    window.end.minus(Duration::from_millis(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use weir_core::limit::{Significance, SyncMode};
+    use weir_core::readings::RowCount;
+    use weir_core::replica::{Generation, ReplicaId};
+
+    use super::*;
+
+    #[test]
+    fn the_hits_of_a_replica_without_meters_count_once_beside_those_above_a_limit() {
+        let limiter = Limiter::new(Vec::new(), SyncMode::Gossip, Significance::default(), 64);
+        let (period, now) = (Period::Month, UnixMillis(1_700_000_000_000));
+        let meter = RowKey {
+            rule: RuleId(1),
+            window: period.window_at(now),
+            key: KeyHash(1),
+        };
+        let row = limiter.counters().find_or_insert(&meter, now).unwrap();
+        let mut parts = [true, false, false].map(|is_meter| Part {
+            meter,
+            period,
+            row,
+            is_meter,
+            is_bounded: false,
+            hits: 0,
+            place: None,
+        });
+        let count = |&(generation, admitted): &(u64, u64)| RowCount {
+            replica: ReplicaId {
+                node: "a".parse().unwrap(),
+                generation: Generation(generation),
+            },
+            is_own: false,
+            admitted,
+            granted: 0,
+        };
+        // The first generation has no meter. The second serves 100 hits, of which the limit counts 4 before a reset and 5 after it.
+        let rows: [&[_]; 3] = [&[(2, 100)], &[(1, 6), (2, 4)], &[(1, 1), (2, 5)]];
+        let mut counts = rows.into_iter().map(|row| row.iter().map(count).collect());
+        count_once(&mut parts, &mut counts);
+        assert_eq!(parts.map(|part| part.hits), [100, 6, 1]);
+    }
+}

@@ -1,0 +1,157 @@
+//! Usage reports against a count of the served requests.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{Rng as _, SeedableRng as _};
+use weir_core::limit::clients::{ClientId, OverrideKind, RuleTraits, family_id};
+use weir_core::limit::{Amendment, Outcome, Period, Windows};
+
+use super::*;
+use crate::counters::Sweeps;
+use crate::metered;
+
+const PLANS: [&str; 5] = [
+    "4/minute",
+    "30/minute",
+    "9/hour",
+    "2/second burst 9",
+    "3/second, 20/minute",
+];
+
+fn limits(text: &str) -> Windows {
+    text.split(", ").map(|it| it.parse().unwrap()).collect()
+}
+
+/// Replaces all plans. Only some of them have a window of the reported minute.
+fn edit(limiter: &Limiter, rng: &mut StdRng, is_settled: bool, now: UnixMillis) {
+    let report_period = rng.random_bool(0.5).then_some(Period::Minute);
+    let own = PLANS[rng.random_range(0..if report_period.is_some() { 5 } else { 2 })];
+    let (mut rules, mut traits) = (Vec::new(), Vec::new());
+    for name in ["plan/a", "plan/b", "plan/c", "plan"] {
+        let is_tier = name != "plan";
+        let mut rule = Rule::new(
+            name,
+            limits(if is_tier { PLANS.choose(rng).unwrap() } else { own }),
+        );
+        rule.overrides = is_tier.then(|| "plan".to_owned());
+        rule.options.hits.response_header = is_settled.then_some(HOST);
+        let of_rule = RuleTraits {
+            reports: true,
+            report_period,
+            shares_counters: is_tier && rng.random_bool(0.4),
+            ..RuleTraits::default()
+        };
+        if !is_tier || rng.random_bool(0.7) {
+            traits.push((rule.name.clone(), of_rule));
+            rules.push(rule);
+        }
+    }
+    limiter
+        .clients()
+        .set_rules(rules, traits.into_iter().collect(), now);
+}
+
+/// Returns the client, tier, usage and limit of each row of the minute that contains `time`.
+async fn export(node: &Arc<dyn Node>, time: UnixMillis, now: UnixMillis) -> Vec<(u128, Arc<str>, u64, u64)> {
+    let window = move |period: Period| (period == Period::Minute).then(|| period.window_at(time));
+    let rule = (node.limiter().rules(), "plan".to_owned());
+    let entries = metered::read(node, &Sweeps::new(), rule, now, window, |_, _| true).await;
+    entries
+        .into_iter()
+        .map(|it| (it.key.0, it.tier, it.used, it.limit))
+        .collect()
+}
+
+#[tokio::test]
+async fn a_report_has_every_served_hit_and_a_finished_window_never_changes() {
+    let (mut overage, mut finished) = (0, 0);
+    for seed in 0..24 {
+        let node: Arc<dyn Node> = Arc::new(FakeNode::new());
+        let (limiter, rng) = (node.limiter(), &mut StdRng::seed_from_u64(seed));
+        let (is_settled, is_shadow) = (seed & 1 != 0, seed & 2 != 0);
+        let (mut now, mut served, mut frozen) = (NOON, BTreeMap::new(), BTreeMap::new());
+        edit(limiter, rng, is_settled, now);
+        for _ in 0..300 {
+            now = now.plus(Duration::from_millis(rng.random_range(0..1_500)));
+            limiter.counters().note_time(now);
+            let rules = limiter.rules();
+            let (place, rule) = *rules.iter().collect::<Vec<_>>().choose(rng).unwrap();
+            let (key, minute) = (KeyHash(rng.random_range(1..4)), Period::Minute.window_at(now));
+            let plan = limits(PLANS.choose(rng).unwrap());
+            match rng.random_range(0..24) {
+                0 => edit(limiter, rng, is_settled, now),
+                1 => {
+                    let (windows, from) = (rng.random_bool(0.7).then_some(plan), now);
+                    let change = Amendment {
+                        windows,
+                        from,
+                        is_agreed: true,
+                    };
+                    limiter.amend([(rule.name.clone(), change)].into());
+                }
+                2 => {
+                    let client = (ClientId::new(family_id(rule), key), String::new());
+                    let until = now.plus(Duration::from_secs(rng.random_range(0..90)));
+                    let written =
+                        limiter
+                            .clients()
+                            .write(OverrideKind::Limits, client, plan.to_vec(), until, now);
+                    written.unwrap();
+                }
+                3 => drop(limiter.reset(place, key, now)),
+                step => {
+                    let hits = Hits::try_new(rng.random_range(1..3)).unwrap();
+                    let charge = Charge {
+                        rule: place,
+                        key,
+                        hits,
+                    };
+                    let decision = limiter.check(&[charge], now);
+                    let is_admitted = decision.outcome == Outcome::Admitted;
+                    let mut reservation =
+                        is_settled.then(|| limiter.reserve_counted(&[charge], &decision, now));
+                    if step == 4 {
+                        // The request is in flight meanwhile.
+                        edit(limiter, rng, is_settled, now);
+                    }
+                    if is_admitted || is_shadow {
+                        limiter
+                            .clients()
+                            .meter(&charge, &decision, reservation.as_mut(), now);
+                        let cost = if is_settled {
+                            rng.random_range(0..12)
+                        } else {
+                            hits.get().into()
+                        };
+                        let _ = reservation.map(|it| limiter.settle(it, &mut [], |_, _| cost));
+                        *served.entry((minute.start, key.0)).or_insert(0) += cost;
+                        overage += u32::from(!is_admitted);
+                    }
+                }
+            }
+            for time in [now, minute.start.minus(Duration::from_millis(1))] {
+                let (rows, start) = (
+                    export(&node, time, now).await,
+                    Period::Minute.window_at(time).start,
+                );
+                for client in 1..4 {
+                    let used: u64 = rows.iter().filter(|row| row.0 == client).map(|row| row.2).sum();
+                    let expected = served.get(&(start, client)).copied().unwrap_or(0);
+                    assert_eq!(used, expected, "seed {seed}: {rows:?}");
+                }
+                if time < minute.start {
+                    finished += rows.len();
+                    assert_eq!(
+                        *frozen.entry(start).or_insert_with(|| rows.clone()),
+                        rows,
+                        "seed {seed}"
+                    );
+                }
+            }
+        }
+    }
+    assert!(overage > 100 && finished > 100, "{overage} {finished}");
+}
