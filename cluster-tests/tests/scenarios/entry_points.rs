@@ -78,13 +78,18 @@ enum Entry {
 type Listeners = [SocketAddr; 3];
 
 async fn listeners(node: &Node) -> Listeners {
-    let config = node.json("/v1/config").await.unwrap();
+    let config = node.json("/v1/config").await.expect("the admin API answers");
     let addresses = [
         &config["listen"][0],
         &config["listen"][1]["address"],
         &config["ratelimit"]["listen"],
     ];
-    addresses.map(|address| address.as_str().unwrap().parse().unwrap())
+    addresses.map(|address| {
+        address
+            .as_str()
+            .and_then(|it| it.parse().ok())
+            .expect("an address")
+    })
 }
 
 async fn start(rules: &str) -> (Cluster, Vec<Listeners>) {
@@ -124,8 +129,11 @@ async fn ask(entry: Entry, node: &Listeners, rule: &str, client: &str) -> u16 {
         Entry::Check => (node[2], format!("v1/check?rule={rule}&queue=true&{facts}"), token),
         Entry::LimitInCall => (node[2], format!("v1/check?name=n&limit=10/year&{facts}"), token),
     };
-    let mut connection = Connection::open(address).await.unwrap();
-    connection.get(&target, client, &headers).await.unwrap()
+    let mut connection = Connection::open(address).await.expect("the node listens");
+    connection
+        .get(&target, client, &headers)
+        .await
+        .expect("a response")
 }
 
 /// Sends each row of the table, and a burst, through each entry point of `nodes`.

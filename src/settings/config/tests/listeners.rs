@@ -247,11 +247,12 @@ fn forward_auth_needs_trusted_proxies_and_warns_of_each_limit_that_it_cannot_enf
         )
     };
     let plain = Config::from_yaml("w.yaml", &file("", "")).unwrap();
+    let mut written = plain.written();
+    written["consumers"] = serde_json::json!([]);
+    let again = Config::from_yaml("w.yaml", &written.to_string()).unwrap();
     assert_eq!(
-        Config::from_yaml("w.yaml", &plain.written().to_string())
-            .unwrap()
-            .downstream,
-        plain.downstream
+        (&again.downstream, &plain.downstream.forward_auth),
+        (&plain.downstream, &vec![0])
     );
     for (old, new) in [
         ("trusted_proxies: 10.0.0.1, ", ""),
