@@ -7,6 +7,7 @@ import json
 import os
 import re
 import statistics
+import subprocess
 from dataclasses import dataclass
 
 from processes import NEVER_DENIES, Address, Process, free_address, url
@@ -45,12 +46,15 @@ def start(deployed: Deployment) -> dict[str, Stack]:
     redis.await_listening((host, port))
     limit = {"average": 1_000_000, "burst": 1_000_000, "redis": {"endpoints": [f"{host}:{port}"]}}
     nodes = deployed.weir(page["weir.yaml"].replace("100/minute", NEVER_DENIES), NODES)
-    return {
-        "Traefik without a limit": traefik(deployed, "traefik.yaml", with_middlewares({})),
-        REDIS: traefik(deployed, "traefik.yaml", with_middlewares({"limit": {"rateLimit": limit}}), redis),
-        "Traefik with Weir, forward auth": traefik(deployed, "traefik.yaml", page["traefik-auth.yaml"], *nodes),
-        "Traefik with Weir as a hop": traefik(deployed, "traefik.yaml", page["traefik-hop.yaml"], *nodes),
+    stacks = {
+        "Traefik without a limit": traefik(deployed, "routes.yaml", with_middlewares({})),
+        REDIS: traefik(deployed, "routes.yaml", with_middlewares({"limit": {"rateLimit": limit}}), redis),
+        "Traefik with Weir, forward auth": traefik(deployed, "routes.yaml", page["traefik-auth.yaml"], *nodes),
+        "Traefik with Weir as a hop": traefik(deployed, "routes.yaml", page["traefik-hop.yaml"], *nodes),
     }
+    commands = subprocess.check_output(["redis-cli", "-h", host, "-p", str(port), "info", "commandstats"])
+    assert b"cmdstat_eval" in commands, "Traefik does not use Redis"
+    return stacks
 
 
 def load(stack: Stack, connections: int, seconds: int, cpu: int) -> tuple[float, float, float]:
