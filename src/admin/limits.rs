@@ -7,11 +7,11 @@ use std::sync::Arc;
 use weir_core::limit::clients::{Question, family_name};
 use weir_core::limit::{Charge, CountBy, KeyHash, Limiter, RowRef, RowView, RuleId, UnixMillis};
 
-use super::Node;
 use super::cluster::{Denials, Family, Survey};
 use super::counters::{Owner, Owners, Sweeps, row_view, used};
 use super::usage::Usage;
 use super::views::{ClusterRanking, ClusterRow, LimitView, RankedView};
+use super::{Node, report};
 
 /// A full share, in millionths.
 const FULL: u64 = 1_000_000;
@@ -116,6 +116,7 @@ pub(super) async fn most_used(
         limits,
         rules: node.rules(),
         answered,
+        reports: report::available(limiter),
     }
 }
 

@@ -3,7 +3,8 @@
 //! The first page scans the counter table, and later pages read the result of that scan. A cursor holds the time of the report and
 //! the last key, so any node can continue a report with a new scan.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -178,6 +179,25 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Returns the rules that keep usage reports, each with its periods, longest first.
+pub(super) fn available(limiter: &Limiter) -> BTreeMap<String, Vec<String>> {
+    let rules = limiter.rules();
+    let mut families = Family::all(&rules);
+    families.retain(|_, family| limiter.clients().traits(family.rule).reports);
+    let entry = |family: &Family<'_>| {
+        let mut periods = Vec::from_iter(periods_of(limiter, family));
+        periods.sort_by_key(|period| Reverse(period.nominal()));
+        let texts = periods.iter().map(Period::to_string).collect();
+        (family.rule.name.clone(), texts)
+    };
+    families.values().map(entry).collect()
+}
+
+fn periods_of(limiter: &Limiter, family: &Family<'_>) -> BTreeSet<Period> {
+    let periods = |(place, _): &(usize, &Rule)| limiter.clients().metered_periods(*place);
+    family.members.iter().flat_map(periods).collect()
+}
+
 /// Returns the periods in `scope` that the rule reports now.
 fn check(
     limiter: &Limiter,
@@ -197,11 +217,8 @@ fn check(
             "rule `{name}` keeps no usage reports: set `report: true` on it"
         )));
     }
-    let periods = family
-        .members
-        .iter()
-        .flat_map(|(place, _)| limiter.clients().metered_periods(*place));
-    let periods: BTreeSet<_> = periods.filter(|period| scope.has(*period)).collect();
+    let mut periods = periods_of(limiter, &family);
+    periods.retain(|period| scope.has(*period));
     match periods
         .iter()
         .find(|period| period.window_at(scope.window(**period).end).end <= now)

@@ -11,11 +11,12 @@ import urllib.request
 from pathlib import Path
 from typing import Any
 
-from playwright.sync_api import Browser, Page, Route, sync_playwright
+from playwright.sync_api import Browser, FloatRect, Page, Route, sync_playwright
 
 from conformance.report import Report, summary
 from processes import free_address, root, url, wait_until, weir_binary
 
+from . import customers
 from .browser import WIDE, cells, is_for_everybody, opened
 from .cluster import HOSTILE, Node, ask, cluster, traffic
 
@@ -218,6 +219,10 @@ def pictures(browser: Browser, nodes: list[Node]) -> None:
     figures = root() / "docs" / "figures"
     page = opened(browser, nodes[0], [], viewport={"width": 1200, "height": 1000})
     page.get_by_text("No problems found.").wait_for()
+    page.locator("#limits").get_by_role("button", name="Raise the limit of globex").click()
+    page.get_by_role("button", name="Set limit").click()
+    page.locator("#overrides").get_by_text("globex").wait_for()
+    page.reload()
     page.get_by_label("IP address, consumer, claim or header value").fill("acme")
     page.keyboard.press("Enter")
     # Traffic for the chart: orders of anonymous clients, and a customer that keeps retrying.
@@ -228,8 +233,9 @@ def pictures(browser: Browser, nodes: list[Node]) -> None:
             ask(nodes[step % 3].listen, "/", x_customer="acme")
         page.wait_for_timeout(170)
     # Down to the end of the last table that has data.
-    bottom = page.evaluate("document.getElementById('limits').closest('section').getBoundingClientRect().bottom")
-    page.screenshot(path=figures / "page.png", clip={"x": 0, "y": 0, "width": 1200, "height": bottom + 12})
+    bottom = page.evaluate("document.getElementById('report-form').closest('section').getBoundingClientRect().bottom")
+    clip: FloatRect = {"x": 0, "y": 0, "width": 1200, "height": bottom + 12}
+    page.screenshot(path=figures / "page.png", clip=clip, full_page=True)
     page.close()
     nodes[2].process.signal(9)
     admin = "{}:{}".format(*nodes[0].admin)
@@ -273,6 +279,7 @@ def main() -> None:
         takes_a_token(report, browser)
         handles_a_large_configuration(report, browser)
         lifts_a_ban(report, browser)
+        customers.check(report, browser)
         browser.close()
     print(summary([report], "page"))
     sys.exit(1 if report.failed else 0)

@@ -27,6 +27,7 @@ from processes import (
 
 # What a client may call itself, to have a page run it.
 HOSTILE = "<img src=x onerror=document.title='caught'>"
+CUSTOMER = {"by": "header:x-customer", "missing": "skip"}
 
 
 @dataclass
@@ -55,7 +56,7 @@ def cluster(*flags: str, sections: dict[str, Any] | None = None) -> Iterator[lis
                     ],
                     # Long enough not to end while somebody looks.
                     "rules": [
-                        {"name": "per-customer", "by": "header:x-customer", "missing": "skip", "windows": ["20/day"]},
+                        {"name": "per-customer", **CUSTOMER, "windows": ["20/day"], "report": True},
                         {"name": "checkout", "route": "checkout", "by": "all", "windows": ["1000/day"]},
                     ],
                     **(sections or {}),

@@ -1,5 +1,7 @@
 //! The cluster-wide views of clients: lookups, runtime limits, usage reports and traffic.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::{ClientWindowView, RankedView, RuleView};
@@ -20,6 +22,9 @@ pub struct ClusterRanking {
     /// The peers whose denials are included.
     #[serde(default)]
     pub answered: Vec<String>,
+    /// The rules that keep usage reports, each with its periods, longest first.
+    #[serde(default)]
+    pub reports: BTreeMap<String, Vec<String>>,
 }
 
 /// One key under one limit.
