@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cluster_tests::connection::Connection;
 use cluster_tests::wire::Weather;
-use cluster_tests::{Cluster, DEADLINE, Node, clock, wait_until};
+use cluster_tests::{Cluster, DEADLINE, Node, binary, clock, wait_until};
 use futures_util::future::join_all;
 use serde_json::Value;
 
@@ -255,4 +255,29 @@ async fn a_limit_in_the_call_holds_for_checks_that_wait_into_the_next_window() {
         is_right.then_some(()).ok_or(format!("{statuses:?}"))
     };
     cluster.passes("rollover", 3, burst).await;
+}
+
+#[tokio::test]
+async fn usage_is_reported_without_a_hold_and_from_each_entry_point() {
+    let rule = "  - {name: billed, route: shadow, windows: 9/year, report: true, hits: {statuses: [2xx], hold: false}}\n";
+    let (cluster, nodes) = start(rule).await;
+    for (entry, node, rule) in [
+        (Entry::Gateway, 0, "shadow"),
+        (Entry::ForwardAuth, 1, "shadow"),
+        (Entry::Check, 2, "billed"),
+    ] {
+        assert_eq!(ask(entry, &nodes[node], rule, "10.0.0.1").await, 200);
+    }
+    wait_until("the report has all three", DEADLINE, async || {
+        let output = binary::run_against(
+            cluster.nodes[0].admin(),
+            &["usage", "--rule", "billed", "--format", "csv"],
+        )
+        .await;
+        let text = String::from_utf8_lossy(&output.stdout);
+        let mut rows = text.lines().map(|line| line.split(',').collect::<Vec<_>>());
+        let is_found = rows.any(|row| row.contains(&"3") && row.contains(&"9"));
+        is_found.then_some(()).ok_or(format!("{output:?}"))
+    })
+    .await;
 }
