@@ -144,8 +144,8 @@ impl Permit {
         self.settle(0)
     }
 
-    /// Replaces the cost of the request with its actual `cost`, which may be higher, up to the limit or burst. A window is corrected
-    /// only if it is the one that counted the request.
+    /// Replaces the cost of the request with its actual `cost`, which may be higher. A bucket carries the excess as debt. A
+    /// window counts at most its limit, and is corrected only if it is the one that counted the request.
     ///
     /// # Errors
     /// [`Error::UnsupportedRule`] if the rule has windows and is not [refundable](crate::Builder::refundable), or

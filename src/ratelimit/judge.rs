@@ -333,7 +333,8 @@ impl Judge {
         if is_denied {
             return limiter.peek(&[charge], now);
         }
-        let decision = limiter.check(&[charge], now);
+        let mut decision = limiter.check(&[charge], now);
+        limiter.settle_in_full(&[charge], &mut decision, now);
         if item.hits > 0 {
             limiter.clients().meter(&charge, &decision, None, now);
         }

@@ -132,6 +132,16 @@ impl WindowState {
         self.window.start.0 == StateKind::Concurrency as u64
     }
 
+    /// Returns whether the admitted `charge` has found this bucket full, or these slots free. Such a request names its key for operators.
+    pub(super) fn is_first_use(&self, charge: &Charge) -> bool {
+        let cost = if self.is_bucket() {
+            charge.hits.get().into()
+        } else {
+            1
+        };
+        self.rule == charge.rule && !self.is_window() && self.remaining + cost >= self.limit
+    }
+
     /// Returns whether it describes an active ban.
     #[must_use]
     pub fn is_ban(&self) -> bool {

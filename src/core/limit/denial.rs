@@ -15,9 +15,6 @@ use super::step::{Step, Stop, Terms, seconds_until};
 /// nodes hold the tokens.
 const TRANSIENT_RETRY: Duration = Duration::from_secs(1);
 
-/// A hold that is older probably belongs to a node that has crashed, and will not be refunded.
-const HOLD_MAX: Duration = Duration::from_secs(60);
-
 /// Whether a step stops the request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Verdict {
@@ -249,8 +246,6 @@ impl<'a> Look<'a> {
         if self.waits_for_earlier_holds(counters) {
             return DenialReason::InFlight;
         }
-        let last_hit = |row| Duration::from_millis(counters.last_hit_by(row, self.window));
-        let is_recent = |row| self.now < self.window.start.plus(last_hit(row) + HOLD_MAX);
         if !self.step.entry.holds {
             return DenialReason::Limit;
         }
@@ -258,14 +253,7 @@ impl<'a> Look<'a> {
             self.step.row_key(counters, self.window),
             u64::from(self.step.charge.hits.get()),
         );
-        // Holds that only the arbiter knows of, or that requests still wait for, are recent too.
-        let replicated = Counts {
-            lease: 0,
-            ..counters.counts_of(&key)
-        }
-        .total_in(self.terms.mode);
-        let is_abandoned = replicated + hits > self.terms.room && !self.row.is_some_and(is_recent);
-        if counters.refunded(&key) + hits <= self.terms.room && !is_abandoned {
+        if counters.refunded(&key) + hits <= self.terms.room {
             DenialReason::InFlight
         } else {
             DenialReason::Limit

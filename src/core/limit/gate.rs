@@ -4,9 +4,7 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use smallvec::SmallVec;
-use weir_rules::{
-    Companion, KeyHash, LimitKind, Period, Qualifier, RowKey, Rule, RuleId, RuleIds, SyncMode, UnixMillis,
-};
+use weir_rules::{Companion, KeyHash, LimitKind, Period, Rule, RuleId, RuleIds, SyncMode, UnixMillis};
 
 use super::bucket::{Bucket, bucket_id, bucket_shape, client_shape};
 use super::counters::Counters;
@@ -37,9 +35,6 @@ pub(super) struct Gate {
     client_limits: Option<RuleId>,
     /// Of the pool that orders the requests that are queued for a window.
     turn: RuleId,
-    ids: RuleIds,
-    /// Of the bucket's period.
-    qualifier: Qualifier,
     /// Never bounded: a ban on a bounded rule is replicated by gossip.
     mode: SyncMode,
 }
@@ -53,15 +48,9 @@ pub(super) struct PoolEntry {
     pub(super) shape: Shape,
     /// Many clients have the same key.
     pub(super) is_common: bool,
+    /// The cost of a request is known only with its response.
+    has_holds: bool,
     mode: SyncMode,
-}
-
-/// Requests that took tokens which their responses may return.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Holds {
-    /// Changes with each new hold.
-    pub(super) begun: u64,
-    pub(super) is_any_open: bool,
 }
 
 pub(super) struct BanEntry {
@@ -78,16 +67,14 @@ impl Gate {
         if rule.has_only_windows() && !counts_statuses {
             return None;
         }
-        let mode = mode.min(SyncMode::Gossip);
+        let (mode, ids) = (mode.min(SyncMode::Gossip), RuleIds::of_rule(rule));
         let mut gate = Self {
             pools: SmallVec::new(),
             queue: None,
             response_queue: None,
             ban: None,
             client_limits,
-            turn: RuleIds::of_rule(rule).of("queue"),
-            ids: RuleIds::of_rule(rule),
-            qualifier: Qualifier::NONE,
+            turn: ids.of("queue"),
             mode,
         };
         for limit in &rule.windows {
@@ -96,22 +83,16 @@ impl Gate {
                 let is_common = weir_rules::counts_service(rule);
                 gate.pools.push(PoolEntry {
                     id,
-                    stable_id: if shape.is_bucket() {
-                        RuleIds::of_rule(rule).of("rate")
-                    } else {
-                        id
-                    },
+                    stable_id: if shape.is_bucket() { ids.of("rate") } else { id },
                     shape,
                     is_common,
+                    has_holds: rule.options.hits.is_known_later(),
                     mode,
                 });
             };
             match limit.kind() {
-                LimitKind::Bucket { burst } => {
-                    add_pool(bucket_id(gate.ids, period), bucket_shape(*limit, burst));
-                    gate.qualifier = Qualifier::of(period);
-                }
-                LimitKind::Concurrency => add_pool(gate.ids.of("concurrent"), Shape::slots(hits)),
+                LimitKind::Bucket { burst } => add_pool(bucket_id(ids, period), bucket_shape(*limit, burst)),
+                LimitKind::Concurrency => add_pool(ids.of("concurrent"), Shape::slots(hits)),
                 LimitKind::Queue => {
                     gate.queue = Some(Queue {
                         wait: period.nominal(),
@@ -120,9 +101,7 @@ impl Gate {
                 }
                 LimitKind::Ban { duration } => {
                     // The bans of a dry run must not apply once the rule is enforced.
-                    let id = gate
-                        .ids
-                        .of(if rule.options.shadow { "shadow-ban" } else { "ban" });
+                    let id = ids.of(if rule.options.shadow { "shadow-ban" } else { "ban" });
                     let mut schedule = Schedule::from(Policy { limit: hits, mode });
                     schedule.role = Role::Companion(id);
                     let denials = WindowEntry::new(id.companion(Companion::Denials), period, schedule);
@@ -169,14 +148,10 @@ impl Gate {
 
     /// Returns its bucket for all clients.
     pub(super) fn definition(&self) -> Option<Bucket> {
-        let is_sole = self.pools.iter().filter(|pool| pool.shape.is_bucket()).count() == 1;
         self.bucket().map(|pool| Bucket {
             id: pool.id,
-            ids: is_sole.then_some(self.ids),
-            qualifier: self.qualifier,
             shape: pool.shape,
             mode: pool.mode,
-            has_holds: self.response_queue.is_some(),
             client_limits: self.client_limits,
         })
     }
@@ -184,16 +159,10 @@ impl Gate {
     /// Returns the schedules of its companion rows, which say whether those are replicated.
     pub(super) fn schedules(&self) -> impl Iterator<Item = (RuleId, Schedule)> {
         let levels = self.pools.iter().map(|pool| (pool.id, Companion::Level));
-        let held = self
-            .bucket()
-            .filter(|_| self.response_queue.is_some())
-            .into_iter();
-        let holds = held
-            .flat_map(|bucket| [Companion::Holds, Companion::Refunds].map(|kind| (bucket.stable_id, kind)));
         let bans = self.ban.iter();
         let bans = bans
             .flat_map(|ban| [Companion::Denials, Companion::Ban, Companion::Lift].map(|kind| (ban.id, kind)));
-        levels.chain(holds).chain(bans).map(|(id, kind)| {
+        levels.chain(bans).map(|(id, kind)| {
             let mode = self.mode;
             let mut schedule = Schedule::from(Policy { limit: 1, mode });
             schedule.role = Role::Companion(id);
@@ -207,6 +176,7 @@ impl Gate {
             key: PoolKey { rule: self.turn, key },
             shape: Shape::slots(1),
             mode: SyncMode::Local,
+            has_holds: false,
         }
     }
 
@@ -260,29 +230,8 @@ impl PoolEntry {
             key: PoolKey { rule: self.id, key },
             shape: self.shape,
             mode: self.mode,
+            has_holds: self.has_holds,
         }
-    }
-
-    /// Returns the row that counts the holds on the bucket of `key` that begin at `now`. Its refunds count their ends.
-    pub(super) fn holds_row(self, key: KeyHash, now: UnixMillis) -> RowKey {
-        let (rule, window) = (
-            self.stable_id.companion(Companion::Holds),
-            Period::Minute.window_at(now),
-        );
-        RowKey { rule, window, key }
-    }
-
-    /// Returns the recent holds of all nodes on the tokens of `key`.
-    pub(super) fn holds(self, counters: &Counters, key: KeyHash, now: UnixMillis) -> Holds {
-        let total = |row: RowKey| counters.counts_of(&row).total_in(self.mode);
-        let mut holds = Holds::default();
-        for at in [now, now.minus(RESPONSE_QUEUE.wait)] {
-            let row = self.holds_row(key, at);
-            let begun = total(row);
-            holds.begun = holds.begun.wrapping_add(begun);
-            holds.is_any_open |= begun > total(row.companion(Companion::Refunds));
-        }
-        holds
     }
 
     /// A request takes one slot, whatever its cost.

@@ -2,6 +2,7 @@
 //!
 //! Such a request is counted like any other, but in a companion row, so leases cover it and peers see it. Its response then
 //! counts the actual cost in the limit's own row, and refunds the hold. Nodes that know no holds see only the costs.
+//! The holds on a bucket are in its pool.
 
 use std::sync::Arc;
 
@@ -43,8 +44,7 @@ enum Place {
         costs: RowKey,
         carried: u64,
     },
-    /// With the row that counts the hold, if other requests wait for its end.
-    Bucket(PoolRef, Option<RowKey>),
+    Bucket(PoolRef),
 }
 
 /// The result of settling one hold.
@@ -92,15 +92,15 @@ impl Reservation {
         });
     }
 
-    pub(super) fn add_bucket(&mut self, at: usize, charge: &Charge, bucket: PoolRef, row: Option<RowKey>) {
-        let row = row.filter(|row| self.counters.add(row, 1, self.since).is_some());
+    pub(super) fn add_bucket(&mut self, at: usize, charge: &Charge, bucket: PoolRef) {
         self.holds.push(Hold {
             at,
             rule: charge.rule,
             hits: charge.hits,
-            limit: bucket.shape.capacity,
+            // A cost beyond the burst becomes debt.
+            limit: Hits::MAX.into(),
             mode: bucket.mode,
-            place: Place::Bucket(bucket, row),
+            place: Place::Bucket(bucket),
         });
     }
 
@@ -165,15 +165,11 @@ impl Hold {
             Place::Meter(row) => {
                 counters.add(&row, cost, since);
             }
-            Place::Bucket(bucket, row) => {
-                let (bucket, tokens) = (
-                    counters.pools().current(bucket),
-                    cost.cast_signed() - held.cast_signed(),
-                );
-                settled.wakes_replication = tokens != 0 && bucket.charge(counters, tokens, since);
-                if let Some(row) = row {
-                    counters.add(&row.companion(Companion::Refunds), 1, since);
-                }
+            Place::Bucket(bucket) => {
+                let now = Some(counters.last_told())
+                    .filter(|told| told.0 > 0)
+                    .unwrap_or(since);
+                settled.wakes_replication = bucket.settle(counters, held, cost, now);
             }
             Place::Window { row, costs, carried } => {
                 // Under a rule that does not count responses, the hold is already in the limit's own row.

@@ -208,11 +208,88 @@ fn what_a_response_costs_counts_beyond_the_limit_once_and_not_beyond_a_window() 
 }
 
 #[test]
-fn hits_that_nobody_settles_stop_counting_as_in_flight() {
+fn a_hold_is_in_flight_however_long_its_request_runs() {
     let limiter = limiter(vec![failures(&["1/hour"])], SyncMode::Gossip);
-    assert!(is_admitted(&limiter.check(&[charge(0)], at(0))));
-    let reasons = [1, 62].map(|seconds| limiter.check(&[charge(0)], at(seconds)).reason);
-    assert_eq!(reasons, [DenialReason::InFlight, DenialReason::Limit]);
+    let (_, running) = limiter.hold(&[charge(0)], at(0));
+    let reasons = [1, 600].map(|seconds| limiter.check(&[charge(0)], at(seconds)).reason);
+    assert_eq!(reasons, [DenialReason::InFlight; 2]);
+    drop(running);
+    let mut decision = limiter.check(&[charge(0)], at(600));
+    limiter.settle_in_full(&[charge(0)], &mut decision, at(600));
+    assert_eq!(limiter.check(&[charge(0)], at(600)).reason, DenialReason::Limit);
+}
+
+#[test]
+fn a_bucket_admits_its_rate_however_slow_and_costly_the_responses_are() {
+    for (lasts, cost) in [(0, 1), (5, 1), (5, 2), (1, 45), (30, 45)] {
+        let mut rule = rule("a", &["10/second burst 20"]);
+        rule.options.hits.response_header = Some(http::HeaderName::from_static("x-cost"));
+        let limiter = limiter(vec![rule], SyncMode::Gossip);
+        let (mut running, mut spent, mut most_running) = (std::collections::VecDeque::new(), 0, 0);
+        for now in (0..24_000).map(|step| UnixMillis(NOW.0 + 50 * step)) {
+            limiter.counters().note_time(now);
+            let (decision, reservation) = limiter.hold(&[charge(0)], now);
+            if is_admitted(&decision) {
+                running.push_back((UnixMillis(now.0 + 1_000 * lasts), reservation));
+                (spent, most_running) = (spent + cost, most_running.max(running.len() as u64));
+            }
+            while let Some((_, reservation)) = running.pop_front_if(|(end, _)| *end <= now) {
+                let _ = limiter.settle(reservation, &mut [], |_, _| cost);
+            }
+        }
+        // The requests that run at once can exceed their holds.
+        let most = 12_020 + most_running * (cost - 1);
+        assert!((11_000..=most).contains(&spent), "{lasts} s, {cost}: {spent}");
+    }
+}
+
+#[test]
+fn the_first_request_of_a_key_names_it_whatever_it_costs() {
+    let limiter = limiter(
+        vec![
+            rule("a", &["100/day burst 100"]),
+            rule("b", &["100/day burst 100"]),
+        ],
+        SyncMode::Gossip,
+    );
+    let costly = |rule| Charge {
+        hits: Hits::try_new(5).unwrap(),
+        ..charge(rule)
+    };
+    for is_first in [true, false] {
+        assert_eq!(limiter.check(&[costly(0)], NOW).created, is_first);
+        assert_eq!(limiter.take_tokens(&costly(1), NOW).unwrap().created, is_first);
+    }
+}
+
+#[test]
+fn a_declared_cost_is_capped_by_the_limit_of_its_client() {
+    for (usual, own) in [
+        ("100/year", "1000/year"),
+        ("100/day burst 100", "100/day burst 1000"),
+    ] {
+        let mut rule = rule("a", &[usual]);
+        let name = http::HeaderName::from_static("x-cost");
+        rule.options.hits.request_header = Some(name.clone());
+        let headers = http::HeaderMap::from_iter([(name, http::HeaderValue::from(500))]);
+        let limiter = limiter(vec![rule.clone()], SyncMode::Gossip);
+        let hits = || {
+            limiter
+                .hits_of((&rule, &charge(0)), None, (&http::Method::GET, &headers), NOW)
+                .get()
+        };
+        assert_eq!(hits(), 100);
+        let client = (
+            clients::ClientId::new(clients::family_id(&rule), ALICE),
+            String::new(),
+        );
+        let (limits, until) = (vec![own.parse().unwrap()], at(600));
+        limiter
+            .clients()
+            .write(clients::OverrideKind::Limits, client, limits, until, NOW)
+            .unwrap();
+        assert_eq!(hits(), 500);
+    }
 }
 
 #[test]

@@ -9,7 +9,8 @@ use http::HeaderName;
 use http::request::Parts;
 use ipnet::IpNet;
 use smallvec::SmallVec;
-use weir_core::limit::{Charge, Hits, KeyHash, Missing, Networks, Rule};
+use weir_core::limit::{Charge, Hits, KeyHash, Limiter, Missing, Networks, Rule};
+use weir_io::clock::wall_clock;
 use weir_settings::client_ip::{client_ip, hops, is_trusted};
 use weir_settings::config::ClientIpHeader;
 
@@ -56,7 +57,7 @@ pub(super) enum NoKey {
 
 impl Charger {
     /// Returns one charge for each rule that applies to `request`.
-    pub(super) fn charges(&self, request: &Parts) -> Result<Charges, NoKey> {
+    pub(super) fn charges(&self, limiter: &Limiter, request: &Parts) -> Result<Charges, NoKey> {
         let mut charges = Charges::new();
         let address = LazyCell::new(|| self.client_address(request));
         let is_allowed = |list: &Networks| {
@@ -81,11 +82,13 @@ impl Charger {
             };
             let tier = tier.as_ref().and_then(|name| rule.keyed.tiers.get(name));
             let tier = tier.unwrap_or(&rule.keyed.base);
-            charges.push(Charge {
+            let charge = Charge {
                 rule: tier.place,
                 key,
-                hits: cost.unwrap_or_else(|| configured_cost(&tier.rule, request)),
-            });
+                hits: tier.rule.hits,
+            };
+            let hits = cost.unwrap_or_else(|| configured_cost(limiter, (&tier.rule, &charge), request));
+            charges.push(Charge { hits, ..charge });
         }
         Ok(charges)
     }
@@ -159,11 +162,16 @@ impl LayerRule {
     }
 }
 
-fn configured_cost(rule: &Rule, request: &Parts) -> Hits {
+fn configured_cost(limiter: &Limiter, (rule, charge): (&Rule, &Charge), request: &Parts) -> Hits {
     let sources = &rule.options.hits;
     if sources.by_method.is_empty() && sources.request_header.is_none() {
         rule.hits
     } else {
-        rule.hits_of(&request.method, &request.headers)
+        limiter.hits_of(
+            (rule, charge),
+            None,
+            (&request.method, &request.headers),
+            wall_clock(),
+        )
     }
 }

@@ -191,7 +191,7 @@ impl<S> RateLimit<S> {
         };
         let undecided =
             |status, message| rejected(Rejection::undecided(&parts, status, message).respond(handler));
-        let charges = match self.policy.charger.charges(&parts) {
+        let charges = match self.policy.charger.charges(self.policy.node.limiter(), &parts) {
             Ok(charges) => charges,
             Err(NoKey::Value) => {
                 return undecided(

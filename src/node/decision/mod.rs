@@ -195,6 +195,7 @@ impl Decider {
             Attempt::Pending(pending) => Box::pin(self.finish(charges, pending, budget)).await.0,
         };
         self.omit_concurrency(&mut decision);
+        self.limiter.settle_in_full(charges, &mut decision, now);
         decision
     }
 

@@ -167,7 +167,13 @@ impl<'c> Bill<'c> {
             let Some(rule) = rules.get(charge.rule).or_else(|| shared.rules.get(charge.rule)) else {
                 continue;
             };
-            let hits = rule.hits_on_route(plan.route_cost(charge.rule), request.method(), request.headers());
+            let (route, head) = (
+                plan.route_cost(charge.rule),
+                (request.method(), request.headers()),
+            );
+            let hits = shared
+                .limiter()
+                .hits_of((rule, charge), route, head, wall_clock());
             let charge = Charge { hits, ..*charge };
             if plan.tracks_clients() && shared.limiter().clients().is_metered(charge.rule) {
                 let least = plan.route_cost(charge.rule).unwrap_or(rule.hits);

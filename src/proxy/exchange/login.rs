@@ -158,7 +158,10 @@ fn charges<'c>(routed: &Routed<'_, 'c>) -> Option<(&'c Destination, Charges)> {
                 .any(|known| (known.rule, known.key) == (charge.rule, charge.key));
             if is_new && let Some(rule) = rules.get(charge.rule) {
                 first.get_or_insert(destination);
-                let hits = rule.hits_of(request.method(), request.headers());
+                let head = (request.method(), request.headers());
+                let hits = shared
+                    .limiter()
+                    .hits_of((rule, &charge), None, head, wall_clock());
                 all.push(Charge { hits, ..charge });
             }
         }

@@ -127,6 +127,19 @@ impl Rule {
     #[must_use]
     pub fn hits_on_route(&self, route: Option<Hits>, method: &Method, headers: &HeaderMap) -> Hits {
         let smallest = self.windows.iter().filter_map(|window| window.cost_max()).min();
+        self.hits_within(smallest, route, method, headers)
+    }
+
+    /// Like [`Rule::hits_on_route`], for a client with this `smallest` limit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hits_within(
+        &self,
+        smallest: Option<u64>,
+        route: Option<Hits>,
+        method: &Method,
+        headers: &HeaderMap,
+    ) -> Hits {
         let most = smallest
             .and_then(|hits| u32::try_from(hits).ok())
             .and_then(Hits::try_new);

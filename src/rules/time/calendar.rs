@@ -39,44 +39,6 @@ pub(super) struct Calendar {
     zone: Zone,
 }
 
-/// The time zone and the start day of a period, as nodes exchange them: 27 bits of the zone's hash, and 5 for the day. Zero
-/// stands for a period with neither.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Qualifier(pub u32);
-
-impl Qualifier {
-    /// A period in UTC without a start day.
-    pub const NONE: Self = Self(0);
-    const DAY_BITS: u32 = 5;
-
-    /// Returns the qualifier of `period`.
-    #[must_use]
-    pub fn of(period: Period) -> Self {
-        let calendar = Calendar::unpack(period).filter(|calendar| calendar.unqualified() != period);
-        calendar.map_or(Self::NONE, |calendar| {
-            Self::new(calendar.zone, calendar.first_day)
-        })
-    }
-
-    fn new(zone: Zone, first_day: i8) -> Self {
-        Self((zone.name_hash() as u32) << Self::DAY_BITS | u32::from(first_day.unsigned_abs()))
-    }
-
-    /// Returns the calendar period with this qualifier and a nominal `length`, if there is one. Searches all zones.
-    #[must_use]
-    pub fn period(self, length: Duration) -> Option<Period> {
-        let mut units = [Unit::Day, Unit::Week, Unit::Month, Unit::Year]
-            .into_iter()
-            .map(Calendar::utc);
-        let mut calendar = units.find(|calendar| calendar.nominal() == length)?;
-        if self != Self::NONE {
-            calendar.first_day = i8::try_from(self.0 % (1 << Self::DAY_BITS)).ok()?.max(1);
-            calendar.zone = Zone::all().find(|zone| Self::new(*zone, calendar.first_day) == self)?;
-        }
-        Some(calendar.pack())
-    }
-}
-
 impl Calendar {
     pub(super) const WEEK: Self = Self::utc(Unit::Week);
     pub(super) const MONTH: Self = Self::utc(Unit::Month);

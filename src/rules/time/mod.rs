@@ -5,7 +5,6 @@ mod instant;
 mod window;
 mod zone;
 
-pub use calendar::Qualifier;
 pub use instant::{Now, UnixMillis};
 pub(crate) use window::DurationText;
 pub use window::{Period, Window};

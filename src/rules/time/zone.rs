@@ -68,11 +68,6 @@ impl Zone {
         ZONES[usize::from(self.0)].name
     }
 
-    /// Returns a hash of its name, which unlike the index is the same in all versions.
-    pub(super) fn name_hash(self) -> u64 {
-        SipHasher13::new().hash(self.name().as_bytes())
-    }
-
     pub(super) fn rules(self) -> &'static TimeZone {
         let entry = &ZONES[usize::from(self.0)];
         entry.rules.get_or_init(|| {

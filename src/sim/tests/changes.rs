@@ -85,6 +85,7 @@ fn no_sequence_of_changes_adds_or_removes_tokens() {
             // The arbiter may or may not still have a ledger.
             cluster.run(*[300 * MS, 3 * SECOND].choose(rng).unwrap());
             let client = rng.random_bool(0.3).then(|| rng.random_range(0..CLIENTS));
+            let former = period;
             if client.is_none() && rng.random_bool(0.4) {
                 period = *PERIODS.choose(rng).unwrap();
             }
@@ -108,7 +109,8 @@ fn no_sequence_of_changes_adds_or_removes_tokens() {
                 cluster.world.announce(node, &[]).unwrap();
                 cluster.run(rng.random_range(0..150) * MS);
                 let client = rng.random_range(0..CLIENTS);
-                if spent[client] < 15 && rng.random_bool(0.5) {
+                // Nodes with different units have separate buckets.
+                if period == former && spent[client] < 15 && rng.random_bool(0.5) {
                     spent[client] += 1;
                     history.push(format!("{client} at {:?}", cluster.world.now()));
                     assert_eq!(send(&mut cluster, rng, client, 1), 1, "seed {seed}: {history:?}");
@@ -179,79 +181,32 @@ fn a_changed_bucket_keeps_its_level_and_its_queue() {
 }
 
 #[test]
-fn a_bucket_keeps_every_token_while_nodes_change_its_units_at_random_times() {
-    // These rates add no whole token during a run.
-    let rates = [
-        "6/hour",
-        "1/10m",
-        "144/day",
-        "1008/week",
-        "4320/month",
-        "4320/30d",
-        "144/day@Asia/Tokyo",
-        "144/day@Europe/Berlin",
-        "1008/week@America/New_York",
-        "4320/month-from-15@Europe/Berlin",
-    ];
-    for seed in 0..seed_count(150) {
-        let size = [(2, 1), (3, 1), (3, 40), (5, 4), (20, 1)][seed as usize % 5];
-        let mut cluster = Cluster::with(size, rule(&["6/hour burst 60"]), 0.0, seed);
-        let mut rng = SmallRng::seed_from_u64(seed);
-        let mut spent = 0;
-        for _ in 0..4 {
-            let limit = format!("{} burst 60", rates.choose(&mut rng).unwrap());
-            let mut nodes = cluster.world.alive();
-            nodes.shuffle(&mut rng);
-            for group in nodes.chunks(size.0.div_ceil(3)) {
-                cluster.set_limits_on(group, &[&limit]);
-                for _ in 0..rng.random_range(0..=2) {
-                    // Arbiters forget a key within the longest pause.
-                    cluster.run(*[0, 2, 150, 1_100, 3_000].choose(&mut rng).unwrap() * MS);
-                    let (node, requests) = (rng.random_range(0..size.0), rng.random_range(1..=2));
-                    (0..requests).for_each(|_| cluster.send(node, 1, Duration::ZERO));
-                    spent += requests;
-                }
-            }
-        }
-        cluster.run(rng.random_range(300..3_000) * MS);
-        assert_eq!(cluster.admitted(), spent, "seed {seed}");
-        assert_eq!(cluster.burst(80, 1, Duration::ZERO), 60 - spent, "seed {seed}");
-    }
-}
-
-#[test]
-fn nodes_with_different_units_share_one_bucket() {
+fn nodes_that_change_the_units_at_different_times_each_keep_the_spent_tokens() {
     for seed in 0..seed_count(120) {
         let size = [(2, 1), (3, 1), (3, 40), (5, 4), (20, 1)][seed as usize % 5];
         let mut cluster = Cluster::with(size, rule(&["6/hour burst 60"]), 0.0, seed);
+        assert_eq!(cluster.burst(25, 1, Duration::ZERO), 25);
+        cluster.run(SECOND);
         let mut nodes = cluster.world.alive();
         nodes.shuffle(&mut cluster.rng);
         let (early, late) = nodes.split_at(cluster.rng.random_range(1..size.0));
-        let limit = ["1/10m burst 60", "144/day@Asia/Tokyo burst 60"][seed as usize / 60];
+        let limit = ["1/10m burst 60", "144/day@Asia/Tokyo burst 60"][seed as usize % 2];
         cluster.set_limits_on(early, &[limit]);
+        (0..10).for_each(|_| cluster.send(early[0], 1, Duration::ZERO));
         cluster.run(2 * SECOND);
-        match seed % 3 {
-            0 => drop(cluster.load(50.0, 3 * SECOND, 0.0, Duration::ZERO)),
-            1 => (0..90).for_each(|_| cluster.send(late[0], 1, Duration::ZERO)),
-            _ => _ = cluster.burst(120, 1, Duration::ZERO),
-        }
-        cluster.run(3 * SECOND);
-        cluster.burst(60, 1, Duration::ZERO);
-        assert_eq!(cluster.admitted(), 60, "seed {seed}");
-        cluster.set_limits_on(early, &["6/hour burst 60"]);
-        cluster.run(3 * SECOND);
+        cluster.set_limits_on(late, &[limit]);
+        cluster.run(SECOND);
+        assert_eq!(cluster.burst(60, 1, Duration::ZERO), 25, "seed {seed}");
+        cluster.run(SECOND);
+        cluster.set_limits(&["6/hour burst 60"]);
+        cluster.run(SECOND);
         assert_eq!(cluster.burst(60, 1, Duration::ZERO), 0, "rollback, seed {seed}");
     }
 }
 
 #[test]
 fn nodes_with_different_bursts_admit_at_most_the_larger() {
-    let changes = [
-        "6/hour burst 1",
-        "6/hour burst 20",
-        "1/10m burst 1",
-        "1/10m burst 20",
-    ];
+    let changes = ["6/hour burst 1", "6/hour burst 20"];
     for (after, changed) in changes.into_iter().flat_map(|after| [(after, 0), (after, 2)]) {
         let mut cluster = Cluster::new((3, 1), &["6/hour burst 60"]);
         cluster.set_limits_on(&[changed], &[after]);
@@ -268,23 +223,6 @@ fn nodes_with_different_bursts_admit_at_most_the_larger() {
         assert!(
             (smaller..=60).contains(&admitted),
             "{after} on {changed}: {admitted}"
-        );
-    }
-}
-
-#[test]
-fn the_queues_of_nodes_with_different_units_take_turns() {
-    for (changed, round_trip) in [(0, 1), (2, 1), (0, 40), (2, 40)] {
-        let mut cluster = Cluster::new((3, round_trip), &["10/second burst 1", "queue 200 for 1m"]);
-        cluster.set_limits_on(&[changed], &["600/minute burst 1", "queue 200 for 1m"]);
-        cluster.run(2 * SECOND);
-        (0..300).for_each(|request| cluster.send(request % 3, 1, Duration::ZERO));
-        cluster.run(10 * SECOND);
-        let on = |node| cluster.admissions().filter(|(_, at)| *at == node).count();
-        let admitted = [0, 1, 2].map(on);
-        assert!(
-            (99..=101).contains(&cluster.admitted()) && admitted.iter().all(|requests| *requests >= 24),
-            "changed {changed}, {round_trip} ms: {admitted:?}"
         );
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use weir_core::limit::Rule;
 
 use super::pools::{Cluster, MS, SECOND, charge, rule};
+use crate::fault::Fault;
 use crate::waits::{Exchange, Request};
 
 /// Returns a rule that counts failed logins.
@@ -43,17 +44,76 @@ fn queued_failed_logins_wait_for_refunds_together() {
 }
 
 #[test]
-fn valid_logins_wait_for_the_holds_of_nodes_with_other_units() {
-    for (changed, after) in [(0, "1/10m burst 5"), (2, "1/10m burst 5"), (2, "1/10m burst 10")] {
-        let mut cluster = Cluster::with((3, 1), login("6/hour burst 5"), 0.0, 1);
-        let limiter = &cluster.world.nodes[changed].limiter;
-        limiter.set_rules(vec![login(after)], cluster.wall());
-        for (requests, fails) in [(4, true), (20, false)] {
-            cluster.run(2 * SECOND);
-            (0..requests).for_each(|request| cluster.log_in(request % 3, 400 * MS, fails));
+fn valid_logins_wait_for_the_holds_of_other_nodes() {
+    for size in [(1, 0), (3, 1), (3, 40), (10, 4)] {
+        let mut cluster = Cluster::with(size, login("6/hour burst 5"), 0.0, 1);
+        for (requests, fails) in [(4, true), (20, false), (9, true)] {
+            (0..requests).for_each(|request| cluster.log_in(request % size.0, 200 * MS, fails));
             cluster.drain();
+            cluster.run(2 * SECOND);
         }
-        assert_eq!(cluster.admitted(), 24, "{after} on {changed}");
+        assert_eq!(cluster.admitted(), 25, "{size:?}");
+    }
+}
+
+#[test]
+fn valid_logins_on_one_side_of_a_partition_return_no_failures_of_the_other() {
+    for (isolated, other) in [(0, 1), (2, 0), (2, 1)] {
+        let mut cluster = Cluster::with((3, 1), login("6/hour burst 5"), 0.0, 1);
+        cluster.world.inject(&Fault::Partition {
+            side: vec![isolated],
+            one_way: false,
+            lasts: 12 * SECOND,
+        });
+        cluster.run(5 * SECOND);
+        for _ in 0..8 {
+            cluster.log_in(other, MS, true);
+            cluster.log_in(isolated, MS, false);
+            cluster.run(300 * MS);
+        }
+        assert_eq!(cluster.admitted(), 5 + 8);
+        cluster.run(15 * SECOND);
+        (0..9).for_each(|request| cluster.log_in(request % 3, MS, true));
+        cluster.drain();
+        assert_eq!(cluster.admitted(), 5 + 8, "{isolated} isolated");
+    }
+}
+
+#[test]
+fn the_holds_of_a_stalled_arbiter_stay_taken() {
+    let mut cluster = Cluster::with((3, 1), login("6/hour burst 20"), 0.0, 1);
+    (0..20).for_each(|_| cluster.log_in(0, 2 * SECOND, true));
+    cluster.run(SECOND);
+    let (node, lasts) = (0, 2 * SECOND);
+    cluster.world.inject(&Fault::Pause { node, lasts });
+    cluster.run(500 * MS);
+    (0..20).for_each(|request| cluster.log_in(1 + request % 2, MS, true));
+    cluster.drain();
+    assert!((20..=25).contains(&cluster.admitted()), "{}", cluster.admitted());
+}
+
+#[test]
+fn only_the_holds_of_a_crashed_node_are_refunded() {
+    for limit in ["10/year", "1/day burst 10"] {
+        for (crashed, restores) in [(0, false), (2, false), (2, true)] {
+            let mut cluster = Cluster::with((3, 1), login(limit), 0.0, 1);
+            cluster.log_in(crashed, MS, true);
+            (0..3).for_each(|_| cluster.log_in(1, 600 * SECOND, true));
+            (0..4).for_each(|_| cluster.log_in(crashed, 600 * SECOND, true));
+            cluster.run(SECOND);
+            cluster.world.inject(&Fault::Crash { node: crashed });
+            cluster.run(4 * SECOND);
+            let node = crashed;
+            cluster.world.inject(&if restores {
+                Fault::Restore { node }
+            } else {
+                Fault::Restart { node }
+            });
+            cluster.run(90 * SECOND);
+            (0..12).for_each(|request| cluster.log_in(request % 3, MS, true));
+            cluster.run(11 * SECOND);
+            assert_eq!(cluster.admitted(), 8 + 6, "{limit}, node {crashed}");
+        }
     }
 }
 

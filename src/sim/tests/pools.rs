@@ -18,7 +18,7 @@ use crate::world::{World, WorldConfig};
 
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);
-const KEY: KeyHash = KeyHash(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
+pub(super) const KEY: KeyHash = KeyHash(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
 /// Nodes, and the round-trip time in milliseconds.
 const CLUSTERS: [(usize, u32); 6] = [(1, 0), (3, 1), (3, 40), (10, 1), (10, 40), (40, 4)];
 
@@ -118,7 +118,7 @@ impl Cluster {
         arrivals
     }
 
-    fn ask(&mut self, node: usize) -> Decision {
+    pub(super) fn ask(&mut self, node: usize) -> Decision {
         self.send(node, 1, Duration::ZERO);
         self.drain();
         self.log().last().unwrap().2.clone()
@@ -144,7 +144,7 @@ impl Cluster {
         self.world.nodes[0].now(self.world.now()).wall
     }
 
-    fn inject(&mut self, fault: &Fault) {
+    pub(super) fn inject(&mut self, fault: &Fault) {
         self.world.inject(fault);
     }
 
@@ -223,16 +223,6 @@ fn a_bucket_admits_what_a_central_one_does() {
                 "{limit} at {load}, {skew} on {size:?}: {ratio}"
             );
         }
-    }
-}
-
-#[test]
-fn a_burst_gets_no_tokens_that_arrive_while_it_waits_for_a_recall() {
-    for size in [(3, 40), (10, 40)] {
-        let mut cluster = Cluster::new(size, &["50/second burst 50"]);
-        let admitted = cluster.burst(150, 1, Duration::ZERO);
-        // One token arrives while the requests travel to the arbiter.
-        assert!((50..=51).contains(&admitted), "{size:?}: {admitted}");
     }
 }
 

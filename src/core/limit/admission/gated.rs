@@ -17,13 +17,11 @@ use crate::limit::decision::{Charge, Decision, DenialReason, Outcome, WindowStat
 use crate::limit::gate::{Gate, PoolEntry};
 use crate::limit::lead::Lead;
 use crate::limit::limiter::Limiter;
-use crate::limit::pool::{Claim, ESTIMATE_LASTS, Permit, Progress, Queue, Wait};
+use crate::limit::pool::{Claim, Permit, Progress, Queue, Wait};
 use crate::limit::table::RuleTable;
 
 /// A queued request retries at least this often while a window's room depends on other requests or nodes.
 const TRANSIENT_RETRY: Duration = Duration::from_millis(20);
-/// A request counts its hold within this time after it has taken its tokens, even if its thread is throttled meanwhile.
-const HOLD_COUNTED_WITHIN: Duration = Duration::from_millis(100);
 /// It retries at least this often, to notice a reset or a raised limit.
 const SLEEP_MAX: Duration = Duration::from_millis(250);
 /// Queued requests retry at a random time within this many round trips. Otherwise the arbiter's own would always win.
@@ -46,8 +44,6 @@ pub(super) struct Gated {
     turn: Option<(usize, Claim)>,
     /// Failed attempts as the first in that queue.
     attempts: u32,
-    /// When it last found tokens of a bucket held by other requests, or else `started`.
-    saw_holds_at: Duration,
     /// Held from before the first pool that needs it until the windows are decided.
     lease_place: Option<LeasePlace>,
     pub(super) deadline: Option<Duration>,
@@ -106,7 +102,6 @@ impl Gated {
             permit: Permit::default(),
             turn: None,
             attempts: 0,
-            saw_holds_at: now.monotonic,
             lease_place: None,
             deadline: None,
             has_queued: false,
@@ -405,12 +400,9 @@ impl Gated {
             } else if let Some(later) = admission.extend_wait(request.limiter, now) {
                 until = later;
             } else {
-                if admission.waits_in_full(request.limiter) {
-                    claim.decide_by_overdraft(now.wall);
-                } else {
-                    claim.decide_unleased(now.wall);
-                    admission.ignores_leases = true;
-                }
+                let is_overdue = admission.waits_in_full(request.limiter);
+                claim.decide_unleased(is_overdue, now.wall);
+                admission.ignores_leases |= !is_overdue;
                 admission.is_unleased = true;
                 request.limiter.counters().note_lease_timeout(now.wall);
             }
@@ -429,11 +421,14 @@ impl Gated {
                 self.ask_next(admission, request)
             }
             Progress::Denied => {
-                if admission.is_unleased {
-                    // The holds and refunds of other nodes are overdue as well.
-                    self.saw_holds_at = now.monotonic;
-                }
-                let reason = self.reason_of_denial(request, &charge, pool);
+                // Under a rule that refunds most holds, the request waits for those that have taken its tokens.
+                let gate = request.table.gate(charge.rule);
+                let awaits_refunds = gate.is_some_and(|gate| gate.response_queue.is_some());
+                let reason = if awaits_refunds && claim.reading().fits_without_holds {
+                    DenialReason::InFlight
+                } else {
+                    pool.reason()
+                };
                 self.deny_by_pool(admission, request, state, reason)
             }
             Progress::Waiting(retry) => {
@@ -449,39 +444,6 @@ impl Gated {
                     },
                 )
             }
-        }
-    }
-
-    /// Returns why `pool` has denied the request. The tokens of a bucket may be held by requests in flight.
-    fn reason_of_denial(&mut self, request: Request<'_>, charge: &Charge, pool: PoolEntry) -> DenialReason {
-        let (counters, now) = (request.limiter.counters(), request.now);
-        let gate = request.table.gate(charge.rule);
-        if !pool.shape.is_bucket() || gate.is_none_or(|gate| gate.response_queue.is_none()) {
-            return pool.reason();
-        }
-        let (bucket, holds) = (pool.of(charge.key), pool.holds(counters, charge.key, now.wall));
-        // A hold can have begun and ended between two attempts, while the level that this node knows still lacks its refund.
-        let changed_at = bucket.observe_holds(counters, holds, now.monotonic);
-        self.saw_holds_at = self.saw_holds_at.max(changed_at);
-        if holds.is_any_open {
-            return DenialReason::InFlight;
-        }
-        let quiet_for = now.monotonic.saturating_sub(self.saw_holds_at);
-        let is_unsure = if self.response_queue_of(request, charge.rule).is_none() {
-            false
-        } else if bucket.is_shared(counters) {
-            // This node learns of the holds and refunds of others late.
-            quiet_for < ESTIMATE_LASTS + 3 * counters.round_trip() + TRANSIENT_RETRY
-        } else {
-            // Another thread can have ended a hold since the denial, or have taken a token and not yet counted its hold.
-            let reading = bucket.read(counters, 0, now.wall);
-            reading.available >= pool.cost(charge)
-                || quiet_for.max(now.wall.since(reading.spent_at)) < HOLD_COUNTED_WITHIN
-        };
-        if is_unsure {
-            DenialReason::InFlight
-        } else {
-            pool.reason()
         }
     }
 
@@ -579,8 +541,7 @@ impl Gated {
         self.permit.commit();
         decision.windows.extend(self.states.drain(..));
         decision.order_by(request.charges);
-        // The first request of a key in a full bucket or an empty pool names it for operators.
-        let is_first = |state: &WindowState| !state.is_window() && state.remaining + 1 >= state.limit;
+        let is_first = |state: &WindowState| request.charges.iter().any(|charge| state.is_first_use(charge));
         decision.created |= decision.windows.iter().any(is_first);
         Stage::Done(if admission.is_unleased {
             AdmissionEnd::TimedOut

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use weir_rules::{Companion, RowKey, RuleId, SyncMode, UnixMillis};
 
 use super::{Claim, Counters, Counts, OWN_MAX, RowRef};
-use crate::limit::register::BanClasses;
+use crate::limit::register::Classes;
 use crate::limit::schedule::{Policy, Role};
 
 /// The companions that may exist. A node without any skips the lookups.
@@ -17,7 +17,8 @@ pub(super) struct CompanionUse {
     pub(super) generations_until: AtomicU64,
     /// The latest end of a window with a stated limit.
     stated_limits_until: AtomicU64,
-    pub(super) ban_classes: BanClasses,
+    pub(super) ban_classes: Classes,
+    pub(super) level_classes: Classes,
 }
 
 impl Counts {
@@ -236,8 +237,12 @@ impl Counters {
             .map_or(0, |group| group.len())
     }
 
-    pub(in crate::limit) fn ban_classes(&self) -> &BanClasses {
+    pub(in crate::limit) fn ban_classes(&self) -> &Classes {
         &self.companions.ban_classes
+    }
+
+    pub(in crate::limit) fn level_classes(&self) -> &Classes {
+        &self.companions.level_classes
     }
 
     /// Returns the row of `key`, creating it if necessary. `now` may be the start of a long request.

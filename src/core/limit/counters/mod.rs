@@ -240,6 +240,7 @@ impl Counters {
         self.note_time(now);
         match rule.companion_kind() {
             Some(Companion::Ban) => self.ban_classes().note(window),
+            Some(Companion::Level) => self.level_classes().note(window),
             Some(Companion::Generation) => {
                 self.companions.generations_until.fetch_max(window.end.0, Relaxed);
             }
@@ -566,11 +567,6 @@ impl Counters {
         self.rows
             .slot_of(row)
             .map_or(0, |slot| slot.last_hit() * last_hit_unit(window))
-    }
-
-    /// [`Counters::last_hit`], rounded up.
-    pub(super) fn last_hit_by(&self, row: RowRef, window: Window) -> u64 {
-        self.last_hit(row, window) + last_hit_unit(window)
     }
 
     // Rights of bounded rows, as the roster and peers give them and requests want them.

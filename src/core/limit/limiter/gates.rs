@@ -112,7 +112,8 @@ impl Limiter {
             Some(
                 bucket
                     .of(charge.key)
-                    .fits_at(&self.counters, bucket.cost(charge), now),
+                    .read(&self.counters, bucket.cost(charge), now)
+                    .fits_at,
             )
         });
         let bans = charges.iter().filter_map(|charge| {
@@ -177,9 +178,7 @@ impl Limiter {
     /// Fills the buckets of `key`, and lifts its ban.
     pub(super) fn reset_gate(&self, gate: &Gate, key: KeyHash, now: UnixMillis) {
         if let Some(pool) = gate.bucket_of(&self.counters, key, now) {
-            // A bucket can be in debt by its whole size.
-            pool.of(key)
-                .charge(&self.counters, -2 * pool.shape.capacity.cast_signed(), now);
+            pool.of(key).reset(&self.counters, now);
         }
         self.lift_ban_of(gate, key, now);
     }

@@ -26,7 +26,7 @@ impl Limiter {
         let state = bucket.state(charge.rule, reading, false, now);
         let mut decision = Decision {
             due: if wakes { Due::Wake } else { Due::No },
-            created: state.remaining + 1 >= state.limit,
+            created: state.is_first_use(charge),
             ..Decision::default()
         };
         decision.windows.push(state);

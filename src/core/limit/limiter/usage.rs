@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use http::{HeaderMap, Method};
 use smallvec::SmallVec;
-use weir_rules::{Companion, Hits, KeyHash, RowKey, SyncMode, UnixMillis};
+use weir_rules::{Companion, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
 
 use super::Limiter;
 use crate::limit::counters::Counts;
@@ -187,15 +188,59 @@ impl Limiter {
                 && let Some(gate) = table.gate(charge.rule)
                 && let Some(bucket) = gate.bucket_of(&self.counters, charge.key, now)
             {
-                let row = gate.response_queue.map(|_| bucket.holds_row(charge.key, now));
-                reservation.add_bucket(at, charge, bucket.of(charge.key), row);
+                reservation.add_bucket(at, charge, bucket.of(charge.key));
             }
         }
         reservation
     }
 
-    /// Replaces the held hits by the cost of the request, as `cost` returns it for the place of a rule and those hits, and at
-    /// most the limit. Updates the `windows` of its decision, and returns what replication has to do.
+    /// Makes the hits that `decision` holds final, for a caller that sees no response.
+    #[doc(hidden)]
+    pub fn settle_in_full(&self, charges: &[Charge], decision: &mut Decision, now: UnixMillis) {
+        let table = self.table.load();
+        let is_held = |charge: &Charge| {
+            table
+                .rules
+                .get(charge.rule)
+                .is_some_and(|rule| rule.options.hits.is_known_later())
+        };
+        let held: SmallVec<[Charge; 2]> = charges.iter().copied().filter(is_held).collect();
+        if !held.is_empty() {
+            let reservation = self.reserve_counted(&held, decision, now);
+            decision.due = decision
+                .due
+                .max(self.settle(reservation, &mut [], |_, hits| hits.get().into()));
+        }
+    }
+
+    /// Returns the hits of a request as [`Rule::hits_on_route`] does, but capped by the limits of its client if it has its own.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hits_of(
+        &self,
+        (rule, charge): (&Rule, &Charge),
+        route: Option<Hits>,
+        (method, headers): (&Method, &HeaderMap),
+        now: UnixMillis,
+    ) -> Hits {
+        if rule.options.hits.request_header.is_none() && rule.options.hits.by_method.is_empty() {
+            return rule.hits_on_route(route, method, headers);
+        }
+        let (table, counters, lead) = (self.table.load(), &*self.counters, Lead::FREE);
+        let windows = table.windows(charge.rule).iter().map(|entry| {
+            Step { entry, charge, lead }
+                .terms(counters, entry.period.window_at(now), None, now)
+                .limit
+        });
+        let bucket = table
+            .gate(charge.rule)
+            .and_then(|gate| gate.bucket_of(counters, charge.key, now));
+        let smallest = windows.chain(bucket.map(|bucket| bucket.shape.capacity)).min();
+        rule.hits_within(smallest, route, method, headers)
+    }
+
+    /// Replaces the held hits by the cost of the request, as `cost` returns it for the place of a rule and those hits, and in
+    /// a window at most the limit. Updates the `windows` of its decision, and returns what replication has to do.
     #[must_use]
     pub fn settle(
         &self,

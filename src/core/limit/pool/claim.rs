@@ -8,11 +8,10 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use weir_rules::{SyncMode, UnixMillis};
 
-use super::level::{Level, Shape};
+use super::balance::Shape;
 use super::state::{Pool, Progress, Queue, Sharing};
 use super::{Entry, PoolKey};
 use crate::limit::counters::Counters;
-use crate::limit::gate::Holds;
 use crate::limit::register::Registers;
 
 /// The level of a bucket is replicated once it takes longer to refill than this, the shortest `Retry-After`. Arbiters remember a
@@ -25,6 +24,8 @@ pub(in crate::limit) struct PoolRef {
     pub(in crate::limit) key: PoolKey,
     pub(in crate::limit) shape: Shape,
     pub(in crate::limit) mode: SyncMode,
+    /// The tokens of an admitted request stay held until [`PoolRef::settle`].
+    pub(in crate::limit) has_holds: bool,
 }
 
 /// The state of a pool as far as this node knows it.
@@ -35,8 +36,8 @@ pub(in crate::limit) struct Reading {
     pub(in crate::limit) full_at: UnixMillis,
     pub(in crate::limit) fits_at: UnixMillis,
     pub(in crate::limit) held: u64,
-    /// When this node last took a token or a slot.
-    pub(in crate::limit) spent_at: UnixMillis,
+    /// A bucket has tokens for that cost if its holds are refunded.
+    pub(in crate::limit) fits_without_holds: bool,
 }
 
 /// How a request proceeds if this node has no slot or token for it.
@@ -54,48 +55,21 @@ impl PoolRef {
         let pools = counters.pools();
         let sharing = pools.sharing(self.mode == SyncMode::Gossip);
         let mut shard = pools.shard(self.key);
-        match shard.pools.get_mut(&self.key) {
-            Some(entry)
-                if entry.pool.shape() == self.shape && !entry.pool.is_idle(now) || entry.claims > 0 =>
-            {
-                entry.pool.update(entry.pool.shape(), now);
-                reading(&entry.pool, cost, sharing, now)
+        let mut copy;
+        let (pool, shape) = match shard.pools.get_mut(&self.key) {
+            Some(entry) if entry.pool.shape() == self.shape || entry.claims > 0 => {
+                let shape = entry.pool.shape();
+                (&mut entry.pool, shape)
             }
-            // The client's limit has changed since its last request.
-            Some(entry) if self.shape.is_bucket() && !entry.pool.is_idle(now) => {
-                entry.pool.refill_until(now);
-                reading(&Pool::new(self.shape, entry.pool.level()), cost, sharing, now)
+            // The client's limit can have changed since its last request.
+            entry => {
+                copy = entry.map_or_else(|| Pool::new(self.shape), |entry| entry.pool.clone());
+                (&mut copy, self.shape)
             }
-            _ => reading(&self.new_pool(counters, now), cost, sharing, now),
-        }
-    }
-
-    /// Returns whether other nodes use it too.
-    pub(in crate::limit) fn is_shared(self, counters: &Counters) -> bool {
-        counters.pools().is_shared(self.mode == SyncMode::Gossip)
-    }
-
-    /// Returns when a bucket has `cost` tokens, by the lower of this node's level and the replicated one.
-    pub(in crate::limit) fn fits_at(self, counters: &Counters, cost: u64, now: UnixMillis) -> UnixMillis {
-        let replicated = self.saved_level(counters, now).wait_for(self.shape, cost);
-        self.read(counters, cost, now).fits_at.max(now.plus(replicated))
-    }
-
-    /// Records the `holds` on a bucket. Returns when a request on this node last found them open or changed.
-    pub(in crate::limit) fn observe_holds(
-        self,
-        counters: &Counters,
-        holds: Holds,
-        now: Duration,
-    ) -> Duration {
-        let mut shard = counters.pools().shard(self.key);
-        let Some(entry) = shard.pools.get_mut(&self.key) else {
-            return now;
         };
-        if holds.is_any_open || entry.holds_seen.0 != holds.begun {
-            entry.holds_seen = (holds.begun, now);
-        }
-        entry.holds_seen.1
+        pool.update(shape, now);
+        pool.load(self.registers(counters), sharing, now);
+        reading(pool, cost, sharing, now)
     }
 
     /// Spends `cost` tokens of a bucket if that needs no wait. Returns its state afterward, and whether replication must be woken.
@@ -108,20 +82,43 @@ impl PoolRef {
         let (reading, wakes) = self.update(counters, now, |entry, sharing| {
             let is_taken = entry.pool.try_take(cost, sharing, now);
             is_taken.then(|| {
-                entry.pool.commit(cost);
+                if !self.has_holds {
+                    entry.pool.settle(cost, cost, sharing);
+                }
                 reading(&entry.pool, cost, sharing, now)
             })
         })?;
         Some((reading?, wakes))
     }
 
-    /// Takes `tokens` from a bucket regardless of its level, or returns them if negative. Returns whether replication
-    /// must be woken.
-    pub(in crate::limit) fn charge(self, counters: &Counters, tokens: i64, now: UnixMillis) -> bool {
-        let charged = self.update(counters, now, |entry, sharing| {
-            entry.pool.charge(tokens, sharing);
+    /// Returns all final costs to a bucket, so that its owner begins an epoch.
+    pub(in crate::limit) fn reset(self, counters: &Counters, now: UnixMillis) {
+        // More than any debt, and far from wrapping around.
+        self.update(counters, now, |entry, sharing| {
+            entry.pool.charge(-(1 << 56), sharing)
         });
-        charged.is_some_and(|((), wakes)| wakes)
+    }
+
+    /// Replaces the `held` tokens of an admitted request by its `cost`. The bucket keeps its shape, and is refilled at least until `now`.
+    /// Returns whether replication must be woken.
+    pub(in crate::limit) fn settle(self, counters: &Counters, held: u64, cost: u64, now: UnixMillis) -> bool {
+        if cost == held && !self.has_holds {
+            return false;
+        }
+        let pools = counters.pools();
+        let mut shard = pools.shard(self.key);
+        let Some(entry) = pools.entry(&mut shard, self.key, self.shape, now) else {
+            return false;
+        };
+        entry.pool.refill_until(now);
+        entry.pool.note_cost(now);
+        let ((), wakes) = self.apply(counters, entry, now, |entry, sharing| match self.has_holds {
+            true => entry.pool.settle(held, cost, sharing),
+            false => entry
+                .pool
+                .charge(cost.cast_signed() - held.cast_signed(), sharing),
+        });
+        wakes
     }
 
     /// Calls `work` on the pool at `now`. Returns its result, and whether replication must be woken; `None` if the table is full.
@@ -133,69 +130,44 @@ impl PoolRef {
     ) -> Option<(T, bool)> {
         let pools = counters.pools();
         let mut shard = pools.shard(self.key);
-        let entry = pools.entry(&mut shard, self.key, now, || self.new_pool(counters, now))?;
+        let entry = pools.entry(&mut shard, self.key, self.shape, now)?;
         let is_gossip = self.mode == SyncMode::Gossip;
-        let mut sharing = pools.sharing(is_gossip);
-        if sharing.is_shared() {
-            sharing.round_trip = counters.round_trip();
-        }
         if std::mem::replace(&mut entry.is_gossip, is_gossip) != is_gossip {
-            entry.pool.handle_membership(sharing);
+            entry.pool.handle_membership(pools.sharing(is_gossip));
         }
+        entry.pool.has_holds = self.has_holds;
         entry.pool.update(self.shape, now);
-        if self.shape.is_bucket()
-            && sharing.is_shared()
-            && !entry.pool.has_account()
-            && !entry.pool.knows_level(sharing, now)
-        {
-            // Other nodes may have drained the bucket since this node last heard of it.
-            entry.pool.lower_to_saved(self.saved_level(counters, now));
-        }
-        let before = entry.pool.level();
+        Some(self.apply(counters, entry, now, work))
+    }
+
+    /// Calls `work` between reading and writing the register of a bucket.
+    fn apply<T>(
+        self,
+        counters: &Counters,
+        entry: &mut Entry,
+        now: UnixMillis,
+        work: impl FnOnce(&mut Entry, Sharing) -> T,
+    ) -> (T, bool) {
+        let mut sharing = counters.pools().sharing(entry.is_gossip);
+        sharing.round_trip = counters.round_trip() * u32::from(sharing.is_shared());
+        entry.pool.load(self.registers(counters), sharing, now);
         let result = work(entry, sharing);
-        if self.shape.is_bucket() && !sharing.is_shared() {
-            self.save(counters, before, entry.pool.level(), now);
-        }
-        Some((result, pools.list(self.key, entry)))
-    }
-
-    fn new_pool(self, counters: &Counters, now: UnixMillis) -> Pool {
-        Pool::from_saved(self.shape, self.saved_level(counters, now))
-    }
-
-    fn saved_level(self, counters: &Counters, now: UnixMillis) -> Level {
-        if !self.shape.is_bucket() {
-            return Level::default();
-        }
-        self.registers(counters).level(self.shape, now)
-    }
-
-    /// Records the level of a bucket that this node decides alone, for snapshots and for nodes that join.
-    fn save(self, counters: &Counters, before: Level, after: Level, now: UnixMillis) {
-        let full_at = after.full_at(self.shape);
-        if before != after && before.full_at(self.shape).max(full_at) > now.plus(SAVED_FROM) {
-            self.registers(counters)
-                .set_full_at(self.shape.fill_time(), full_at, now);
-        }
+        entry.pool.save(self.registers(counters), now);
+        (result, counters.pools().list(self.key, entry))
     }
 
     fn registers(self, counters: &Counters) -> Registers<'_> {
-        Registers {
-            counters,
-            rule: self.key.rule,
-            key: self.key.key,
-            mode: self.mode,
-        }
+        Registers::of_pool(counters, self.key, self.mode)
     }
 }
 
 fn reading(pool: &Pool, cost: u64, sharing: Sharing, now: UnixMillis) -> Reading {
     Reading {
         available: pool.available(sharing).min(pool.shape().capacity),
-        full_at: pool.level().full_at(pool.shape()),
+        full_at: pool.full_at(),
         fits_at: now.plus(pool.retry_after(cost)),
         held: pool.held(),
-        spent_at: pool.spent_at(),
+        fits_without_holds: pool.fits_without_holds(cost),
     }
 }
 
@@ -265,26 +237,12 @@ impl Claim {
         });
     }
 
-    /// Decides it without the arbiter, which has had the time to answer.
-    pub(in crate::limit) fn decide_by_overdraft(&mut self, now: UnixMillis) {
-        let (request, overdraft) = (
-            (self.ticket, self.cost),
-            self.counters.overdraft(self.pool.shape.capacity),
-        );
-        self.advance(now, |pool, sharing| {
-            if pool.take_overdraft(request, overdraft, sharing, now) {
-                Progress::Granted
-            } else {
-                Progress::Denied
-            }
-        });
-    }
-
-    /// Decides it by the arbiter's last answer.
-    pub(in crate::limit) fn decide_unleased(&mut self, now: UnixMillis) {
+    /// Decides it by the arbiter's last answer. If that `is_overdue`, all nodes may get here, so each admits one request until the next.
+    pub(in crate::limit) fn decide_unleased(&mut self, is_overdue: bool, now: UnixMillis) {
         let (ticket, cost) = (self.ticket, self.cost);
         self.advance(now, |pool, sharing| {
-            if pool.cancel(ticket, sharing) || pool.take_unleased(cost, sharing, now) {
+            let may_take = !is_overdue || pool.uncharged() == 0;
+            if pool.cancel(ticket, sharing) || may_take && pool.take_unleased(cost, sharing, now) {
                 Progress::Granted
             } else {
                 Progress::Denied
@@ -311,17 +269,12 @@ impl Claim {
         let pools = self.counters.pools();
         let mut shard = pools.shard(self.pool.key);
         let entry = shard.pools.get_mut(&self.pool.key)?;
-        let (shape, sharing) = (entry.pool.shape(), pools.sharing(entry.is_gossip));
         if now > self.at {
             self.at = now;
-            entry.pool.update(shape, now);
+            entry.pool.update(entry.pool.shape(), now);
         }
-        let before = entry.pool.level();
-        let result = work(entry, sharing);
-        if shape.is_bucket() && !sharing.is_shared() {
-            PoolRef { shape, ..self.pool }.save(&self.counters, before, entry.pool.level(), now);
-        }
-        self.wakes_replication |= pools.list(self.pool.key, entry);
+        let (result, wakes) = self.pool.apply(&self.counters, entry, now, work);
+        self.wakes_replication |= wakes;
         Some(result)
     }
 
@@ -334,21 +287,21 @@ impl Claim {
         std::mem::take(&mut self.wakes_replication)
     }
 
-    /// Leaves the pool. Granted tokens stay spent if the request `is_admitted`. Returns whether replication must be woken.
+    /// Leaves the pool. Granted tokens stay spent or held if the request `is_admitted`. Returns whether replication must be woken.
     fn end(&mut self, is_admitted: bool) -> bool {
         let (ticket, cost, progress) = (self.ticket, std::mem::take(&mut self.cost), self.progress);
         if cost > 0 {
-            let keeps = is_admitted && self.pool.shape.is_bucket();
+            let (keeps, has_holds) = (is_admitted && self.pool.shape.is_bucket(), self.pool.has_holds);
             self.resume(self.at, |entry, sharing| {
                 entry.claims -= 1;
                 let is_granted = match progress {
                     Progress::Waiting(_) => entry.pool.cancel(ticket, sharing),
                     decided => decided == Progress::Granted,
                 };
-                if is_granted && keeps {
-                    entry.pool.commit(cost);
-                } else if is_granted {
+                if is_granted && !keeps {
                     entry.pool.give_back(cost, sharing);
+                } else if is_granted && !has_holds {
+                    entry.pool.settle(cost, cost, sharing);
                 }
             });
         }

@@ -7,7 +7,7 @@ use bincode::enc::Encoder;
 use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 
-use super::level::Shape;
+use super::balance::Shape;
 
 /// The state of a pool on one node. The newest report replaces all earlier ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
@@ -20,9 +20,9 @@ pub(crate) struct PoolReport {
     pub(crate) term: u64,
     /// Of the last recall that the node received.
     pub(crate) round: u64,
-    /// Slots in use, or tokens spent so far.
+    /// Slots in use, or tokens that have been spent or are held.
     pub(crate) used: i64,
-    /// The tokens that an arbiter has already taken from the bucket for this node.
+    /// The last [`PoolGrant::charged`] that it has received.
     pub(crate) charged: i64,
     /// Slots or tokens that the node may use without asking.
     pub(crate) unused: u64,
@@ -31,7 +31,7 @@ pub(crate) struct PoolReport {
     /// The cost of all waiting requests, and of the next: the first in the rule's queue, or else the cheapest.
     pub(crate) wanted: u64,
     pub(crate) next_cost: u64,
-    /// Its estimate of the time until the bucket is full.
+    /// The level as it knows it, including its own final costs.
     pub(crate) nanos_to_full: u64,
     /// The time since it last spent a token.
     pub(crate) idle_millis: u64,
@@ -45,14 +45,21 @@ pub(crate) struct PoolReport {
     pub(crate) refunds: Refunds,
 }
 
-/// The tokens of requests that another limit can deny. A node reports zeros until its first refund.
+impl PoolReport {
+    /// Returns the final costs of the node.
+    pub(crate) fn spent(&self) -> i64 {
+        self.used.wrapping_sub(self.refunds.pending.cast_signed())
+    }
+}
+
+/// The holds on a bucket: the tokens of requests that another limit can deny, or whose cost is not known yet.
 ///
 /// They add no bytes to a report. A frame carries them in its padding, which version 0.3.0 ignores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Refunds {
-    /// The part of [`PoolReport::used`] whose requests are undecided.
+    /// The part of [`PoolReport::used`] that is held.
     pub(crate) pending: u64,
-    /// All tokens that such requests have returned.
+    /// All tokens that holds have returned.
     pub(crate) refunded: u64,
 }
 
@@ -78,10 +85,12 @@ pub(crate) struct PoolGrant {
     pub(crate) term: u64,
     /// All slots or tokens granted in this term.
     pub(crate) granted: u64,
-    /// The tokens taken from the bucket for this node.
+    /// The final costs of this node that the level includes.
     pub(crate) charged: i64,
+    /// The level: the time until the bucket is full, without its holds.
     pub(crate) nanos_to_full: u64,
-    /// The slots in use on other nodes.
+    /// The slots in use on other nodes. For a bucket, the nanoseconds of refill that go to holds, and to the queues of other nodes
+    /// before this one's is empty.
     pub(crate) others: u64,
     /// Requests older than this serial number are denied if they cost more than `available`.
     pub(crate) denied_before: u64,
@@ -90,6 +99,16 @@ pub(crate) struct PoolGrant {
     pub(crate) may_keep: bool,
     /// The node holds exactly an implicit lease.
     pub(crate) is_closed: bool,
+}
+
+/// How long a grant may have waited in this node's socket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Delivery {
+    Prompt,
+    /// The node lags. The bucket can have refilled since, so the tokens serve only the requests that were reported.
+    Late,
+    /// The node has stalled. The arbiter can have given the slots or tokens to others, so the requests ask again.
+    Void,
 }
 
 /// An arbiter's request to return all unused slots or tokens, and to report.

@@ -1,35 +1,35 @@
 //! Pools: the token buckets and concurrency limits of all keys on this node (docs/internals/adr/0043).
 //!
-//! In reading order: `level` (bucket arithmetic), `state` (one key), `claim` (one request), `message` (the lease protocol,
+//! In reading order: `balance` (bucket arithmetic), `state` (one key), `claim` (one request), `message` (the lease protocol,
 //! whose arbiter is in `replication/lease`). This file has the bounded table. Request threads and the gossip thread lock
 //! one of its shards for the update of a single key.
 
+mod balance;
 mod claim;
-mod level;
 mod message;
 mod state;
 mod waiters;
 
-use std::collections::{HashMap, HashSet, VecDeque};
-use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::ArcSwap;
 use crossbeam_queue::SegQueue;
-use weir_rules::{KeyHash, RuleId, UnixMillis};
+use weir_rules::{KeyHash, RuleId, SyncMode, UnixMillis};
 
+pub(crate) use self::balance::{Balance, Shape};
 pub use self::claim::Permit;
 pub(crate) use self::claim::SAVED_FROM;
 pub(super) use self::claim::{Claim, PoolRef, Reading, Wait};
-pub(crate) use self::level::{Gain, Level, Outstanding, Shape};
-pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport, Refunds};
+pub(crate) use self::message::{Delivery, PoolGrant, PoolRecall, PoolReport, Refunds};
+pub(super) use self::state::Progress;
 use self::state::Urgency;
-pub(super) use self::state::{ESTIMATE_LASTS, Progress};
-pub(crate) use self::state::{Pool, Queue, Sharing};
-use super::bucket::{Bucket, Buckets, Qualifiers, client_shape};
+pub(crate) use self::state::{ANSWER_LASTS, Pool, Queue, Sharing};
+use super::bucket::{Bucket, Buckets, client_shape};
 use super::counters::Counters;
+use super::register::Registers;
 
 const SHARDS: usize = 64;
 /// A pool takes about four times the memory of a counter row.
@@ -67,12 +67,7 @@ pub(crate) struct Pools {
     urgent: SegQueue<PoolKey>,
     lazy: SegQueue<PoolKey>,
     levels_dropped: AtomicU64,
-    /// A bucket has changed since the gossip thread last looked.
-    has_converted: AtomicBool,
-    /// The current ID and shape of the buckets that have changed, for the holds of earlier requests.
-    conversions: RwLock<HashMap<RuleId, (RuleId, Shape)>>,
     buckets: ArcSwap<Buckets>,
-    qualifiers: Qualifiers,
 }
 
 #[derive(Default)]
@@ -90,8 +85,6 @@ struct Entry {
     claims: u32,
     /// The most urgent list that it is in.
     listed: Urgency,
-    /// The holds on a bucket that a denied request last found to have begun, and when one last found them open or changed.
-    holds_seen: (u64, Duration),
 }
 
 impl Pools {
@@ -106,10 +99,7 @@ impl Pools {
             urgent: SegQueue::new(),
             lazy: SegQueue::new(),
             levels_dropped: AtomicU64::new(0),
-            has_converted: AtomicBool::new(false),
-            conversions: RwLock::default(),
             buckets: ArcSwap::default(),
-            qualifiers: Qualifiers::default(),
         }
     }
 
@@ -138,9 +128,13 @@ impl Pools {
         if self.nodes.swap(nodes, Relaxed) == nodes {
             return;
         }
+        self.update_all(|_, entry| entry.pool.handle_membership(self.sharing(entry.is_gossip)));
+    }
+
+    fn update_all(&self, mut update: impl FnMut(PoolKey, &mut Entry)) {
         for shard in &self.shards {
             for (key, entry) in &mut lock(shard).pools {
-                entry.pool.handle_membership(self.sharing(entry.is_gossip));
+                update(*key, entry);
                 self.list(*key, entry);
             }
         }
@@ -153,45 +147,37 @@ impl Pools {
         counters: &Counters,
         now: UnixMillis,
     ) {
-        let mut conversions = self.conversions.write().unwrap_or_else(PoisonError::into_inner);
-        conversions.retain(|_, (rule, _)| limit_of(*rule).is_some());
-        let converted: HashSet<_> = conversions.keys().copied().collect();
-        drop(conversions);
-        for shard in &self.shards {
-            for (key, entry) in &mut lock(shard).pools {
-                if let Some(limit) = limit_of(key.rule) {
-                    let shape = client_shape(limit.shape, limit.client_limits, counters, key.key, now);
-                    let is_gossip = limit.is_gossip;
-                    let sharing = self.sharing(is_gossip);
-                    if (entry.pool.shape(), entry.is_gossip) != (shape, is_gossip) {
-                        entry.is_gossip = is_gossip;
-                        entry.pool.refill_until(now);
-                        entry.pool.resize(shape);
-                        entry.pool.handle_membership(sharing);
-                    }
-                } else if converted.contains(&key.rule) {
-                    entry.pool.retire();
-                } else {
-                    entry.pool.admit_all(self.sharing(entry.is_gossip), now);
-                }
-                self.list(*key, entry);
+        self.update_all(|key, entry| {
+            let Some(limit) = limit_of(key.rule) else {
+                return entry.pool.admit_all(now);
+            };
+            let shape = client_shape(limit.shape, limit.client_limits, counters, key.key, now);
+            if (entry.pool.shape(), entry.is_gossip) != (shape, limit.is_gossip) {
+                entry.is_gossip = limit.is_gossip;
+                entry.pool.refill_until(now);
+                entry.pool.resize(shape);
+                entry.pool.handle_membership(self.sharing(limit.is_gossip));
             }
-        }
+            // The register has been converted to this shape. The next one can come from a client's limit, which converts only pools.
+            let mode = if limit.is_gossip {
+                SyncMode::Gossip
+            } else {
+                SyncMode::Local
+            };
+            if !self.is_shared(limit.is_gossip) {
+                entry
+                    .pool
+                    .load(Registers::of_pool(counters, key, mode), Sharing::default(), now);
+            }
+        });
     }
 
     /// Publishes the buckets of the current rules to the gossip thread.
     pub(super) fn set_buckets(&self, buckets: impl Iterator<Item = Bucket>) {
         let buckets: Buckets = buckets.map(|bucket| (bucket.id, bucket)).collect();
         if buckets != **self.buckets.load() {
-            for bucket in buckets.values() {
-                self.qualifiers.insert(bucket.id, bucket.qualifier);
-            }
             self.buckets.store(Arc::new(buckets));
         }
-    }
-
-    pub(super) fn qualifiers(&self) -> &Qualifiers {
-        &self.qualifiers
     }
 
     /// Returns the buckets of the current rules, unless those are `known`.
@@ -200,69 +186,21 @@ impl Pools {
         (!Arc::ptr_eq(&buckets, known)).then(|| Arc::clone(&buckets))
     }
 
-    /// Prepares for a change of a bucket `from` one ID and shape `to` another. Under a new ID, its levels are copied.
-    pub(super) fn convert(&self, from: (RuleId, Shape), to: (RuleId, Shape), now: UnixMillis) {
-        self.has_implicit.store(false, Relaxed);
-        self.has_converted.store(true, SeqCst);
-        let mut conversions = self.conversions.write().unwrap_or_else(PoisonError::into_inner);
-        conversions
-            .values_mut()
-            .filter(|current| current.0 == from.0)
-            .for_each(|current| *current = to);
-        conversions.insert(from.0, to);
-        drop(conversions);
-        for shard in self.shards.iter().filter(|_| from.0 != to.0) {
-            let shard = &mut *lock(shard);
-            let mut levels = Vec::new();
-            for key in shard
-                .order
-                .iter()
-                .filter(|key| [from.0, to.0].contains(&key.rule))
-            {
-                match shard.pools.get_mut(key) {
-                    Some(entry) if key.rule == from.0 => {
-                        entry.pool.refill_until(now);
-                        let level = entry.pool.own_level().unwrap_or_default();
-                        levels.push((key.key, level.converted(from.1, to.1)));
-                    }
-                    Some(entry) => entry.pool.clear_level(to.1),
-                    None => {}
-                }
+    /// Records all levels of `bucket` in its registers, however soon they refill.
+    pub(super) fn save_levels(&self, bucket: Bucket, counters: &Counters, now: UnixMillis) {
+        self.update_all(|key, entry| {
+            if key.rule == bucket.id {
+                entry.pool.resize(bucket.shape_of(counters, key.key, now));
+                entry
+                    .pool
+                    .hand_over(Registers::of_pool(counters, key, bucket.mode), now);
             }
-            levels.retain(|(_, level)| level.full_at(to.1) > now);
-            for (key, level) in levels {
-                let key = PoolKey { rule: to.0, key };
-                if let Some(entry) = self.entry(shard, key, now, || Pool::new(to.1, level)) {
-                    // `now` is the time of the last tick, which a level in use has passed.
-                    entry.pool.refill_until(now.max(level.refilled_at()));
-                    entry.pool.lower_level(level);
-                }
-            }
-        }
-    }
-
-    /// Returns whether buckets have been converted since the last call.
-    pub(crate) fn take_conversion(&self) -> bool {
-        self.has_converted.load(Relaxed) && self.has_converted.swap(false, SeqCst)
-    }
-
-    /// Returns `pool` after the changes of its bucket.
-    pub(super) fn current(&self, mut pool: PoolRef) -> PoolRef {
-        let conversions = self.conversions.read().unwrap_or_else(PoisonError::into_inner);
-        if let Some(current) = conversions.get(&pool.key.rule) {
-            (pool.key.rule, pool.shape) = *current;
-        }
-        pool
+        });
     }
 
     /// Gives up the unused slots and tokens of all accounts, and the grants in transit.
     pub(crate) fn restart_all(&self) {
-        for shard in &self.shards {
-            for (key, entry) in &mut lock(shard).pools {
-                entry.pool.restart();
-                self.list(*key, entry);
-            }
-        }
+        self.update_all(|_, entry| entry.pool.restart());
     }
 
     pub(crate) fn has_urgent(&self) -> bool {
@@ -287,7 +225,7 @@ impl Pools {
     ) -> Option<T> {
         let mut shard = self.shard(key);
         let entry = match new {
-            Some((shape, now)) => self.entry(&mut shard, key, now, || Pool::new(shape, Level::default()))?,
+            Some((shape, now)) => self.entry(&mut shard, key, shape, now)?,
             None => shard.pools.get_mut(&key)?,
         };
         let result = work(&mut entry.pool, self.sharing(entry.is_gossip));
@@ -336,8 +274,8 @@ impl Pools {
         &self,
         shard: &'s mut Shard,
         key: PoolKey,
+        shape: Shape,
         now: UnixMillis,
-        new: impl FnOnce() -> Pool,
     ) -> Option<&'s mut Entry> {
         if !shard.pools.contains_key(&key) {
             for _ in 0..SWEPT_PER_INSERT {
@@ -362,11 +300,10 @@ impl Pools {
         }
         let entry = shard.pools.entry(key).or_insert_with(|| {
             Box::new(Entry {
-                pool: new(),
+                pool: Pool::new(shape),
                 is_gossip: true,
                 claims: 0,
                 listed: Urgency::Never,
-                holds_seen: (0, Duration::ZERO),
             })
         });
         Some(entry)
@@ -379,9 +316,8 @@ impl Pools {
 
 impl Entry {
     fn has_unsaved_level(&self, now: UnixMillis) -> bool {
-        let shape = self.pool.shape();
-        let full_at = self.pool.level().full_at(shape);
-        shape.is_bucket() && now < full_at && full_at <= now.plus(SAVED_FROM)
+        let full_at = self.pool.full_at();
+        now < full_at && full_at <= now.plus(SAVED_FROM)
     }
 }
 

@@ -11,14 +11,16 @@ use std::time::Duration;
 use weir_rules::UnixMillis;
 
 use self::account::Account;
-use super::level::{Level, Outstanding, Shape};
+use super::balance::{Balance, Shape};
+use super::claim::SAVED_FROM;
 use super::message::Refunds;
 use super::waiters::{Waiter, Waiters};
 use crate::limit::lease;
+use crate::limit::register::Registers;
 
 /// A node denies requests by the arbiter's last word on a bucket for this long. Then it asks again, because other nodes
-/// may have returned tokens.
-pub(in crate::limit) const ESTIMATE_LASTS: Duration = Duration::from_millis(250);
+/// may have returned tokens. Reports that no decision depends on are repeated no sooner.
+pub(crate) const ANSWER_LASTS: Duration = Duration::from_millis(250);
 /// Requests that wait for the arbiter of one key: as many as a node has connections.
 const WAITERS_MAX: usize = 1 << 16;
 
@@ -30,10 +32,6 @@ pub(crate) struct Sharing {
     /// False shortly after a change of membership, until the arbiter has accounted for the new implicit leases.
     pub(crate) has_implicit: bool,
     pub(crate) round_trip: Duration,
-    /// The bucket can have refilled while the current grant was unread.
-    pub(crate) is_grant_late: bool,
-    /// This node has the bucket in other units, so no new request uses this pool.
-    pub(crate) is_alias: bool,
 }
 
 impl Sharing {
@@ -71,16 +69,18 @@ pub(crate) enum Urgency {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Pool {
     shape: Shape,
-    /// Slots in use, or tokens spent so far.
+    /// The costs of its requests are known only with their responses, so many holds are refunded.
+    pub(super) has_holds: bool,
+    /// Slots in use, or tokens that have been spent or are held.
     used: i64,
-    /// The part of the spent tokens that no arbiter still has to learn of.
+    /// The part of the final costs that no arbiter still has to learn of.
     charged: i64,
     refunds: Refunds,
     spent_at: UnixMillis,
-    /// With peers, the arbiter's last word less the tokens spent here since.
-    level: Level,
-    /// The level derives from the register, whose writer may have had another rate. It is not passed on.
-    is_level_saved: bool,
+    /// With peers, an estimate: the arbiter's last word or the register, less the tokens taken here since.
+    balance: Balance,
+    /// This node decides alone, and `balance` has the level.
+    is_owner: bool,
     /// The slots in use on other nodes, by the arbiter's last word.
     others: u64,
     answered_at: Option<UnixMillis>,
@@ -91,31 +91,58 @@ pub(crate) struct Pool {
 }
 
 impl Pool {
-    pub(crate) fn new(shape: Shape, level: Level) -> Self {
+    pub(crate) fn new(shape: Shape) -> Self {
         Self {
             shape,
-            level,
             ..Self::default()
-        }
-    }
-
-    /// Creates a pool with the level of its register.
-    pub(super) fn from_saved(shape: Shape, saved: Level) -> Self {
-        Self {
-            is_level_saved: saved.tokens(shape) < shape.capacity && shape.is_bucket(),
-            ..Self::new(shape, saved)
         }
     }
 
     /// Brings the pool up to `now` under the current parameters of its limit.
     pub(crate) fn update(&mut self, shape: Shape, now: UnixMillis) {
-        self.level.refill_for(self.shape, self.queued_cost(), now);
+        self.balance.refill(self.shape, self.queued_cost(), now);
         self.resize(shape);
     }
 
-    /// Refills the bucket until its limit changes at `then`.
+    /// Refills the bucket until `then`, which may be a while ago.
     pub(super) fn refill_until(&mut self, then: UnixMillis) {
-        self.level.refill_until(self.shape, self.queued_cost(), then);
+        self.balance.refill_until(self.shape, self.queued_cost(), then);
+    }
+
+    /// Reads the register of a bucket, unless this node has a more recent level.
+    pub(crate) fn load(&mut self, registers: Registers<'_>, sharing: Sharing, now: UnixMillis) {
+        let is_current = if sharing.is_shared() {
+            self.knows_level(sharing, now)
+        } else {
+            self.is_owner
+        };
+        self.is_owner = !sharing.is_shared();
+        if !is_current && self.shape.is_bucket() {
+            self.balance.keep_holds(self.shape, self.refunds.pending);
+            self.merge(registers, now);
+        }
+    }
+
+    pub(crate) fn merge(&mut self, registers: Registers<'_>, now: UnixMillis) {
+        if self.shape.is_bucket() {
+            self.refill_until(now);
+            self.balance.merge(self.shape, registers.level(now));
+        }
+    }
+
+    /// Records the level of a bucket that this node decides alone, for snapshots and for nodes that join.
+    pub(super) fn save(&mut self, registers: Registers<'_>, now: UnixMillis) {
+        if self.is_owner && self.shape.is_bucket() {
+            self.charged = self.spent();
+            registers.save(&mut self.balance, self.shape, SAVED_FROM, now);
+        }
+    }
+
+    /// Records the level as far as this node knows it, before the bucket moves to another ID.
+    pub(super) fn hand_over(&mut self, registers: Registers<'_>, now: UnixMillis) {
+        self.balance.needs_epoch &= std::mem::take(&mut self.is_owner);
+        self.merge(registers, now);
+        registers.save(&mut self.balance, self.shape, Duration::ZERO, now);
     }
 
     fn queued_cost(&self) -> u64 {
@@ -128,10 +155,18 @@ impl Pool {
 
     /// Applies new parameters. The waiting requests are decided by them.
     pub(super) fn resize(&mut self, shape: Shape) {
-        if std::mem::replace(&mut self.shape, shape) == shape {
+        let former = std::mem::replace(&mut self.shape, shape);
+        if former == shape {
             return;
         }
-        self.surrender();
+        if self.is_owner {
+            self.balance.resize(former, shape);
+        } else {
+            // The estimate may come from a register that the arbiter has already converted.
+            self.balance.clear();
+            self.answered_at = None;
+        }
+        self.keep_unused(0);
         self.waiters.deny_above(shape.capacity);
         self.waiters.wake_first();
         if self.account.is_some() {
@@ -139,56 +174,32 @@ impl Pool {
         }
     }
 
-    /// The limit is gone: grants all waiting requests.
-    pub(super) fn admit_all(&mut self, sharing: Sharing, now: UnixMillis) {
+    /// The limit is gone, or has a new ID: grants all waiting requests.
+    pub(super) fn admit_all(&mut self, now: UnixMillis) {
         while let Some(&Waiter { ticket, cost, .. }) = self.waiters.first() {
             self.waiters.remove(ticket);
-            self.spend(cost, sharing, now);
+            self.spend(cost, now);
             if self.account.is_some() {
                 self.report_by(Urgency::Now);
             }
         }
     }
 
-    /// The bucket has a new ID. Waiting requests move to it in order, and the arbiter must charge the spent tokens first.
-    pub(super) fn retire(&mut self) {
-        self.waiters.wake_first();
-        if self.account.is_some() && self.uncharged() != 0 {
-            self.report_by(Urgency::Now);
-        }
-    }
-
     /// Returns whether the level of the bucket is recent enough to deny by.
-    pub(super) fn knows_level(&self, sharing: Sharing, now: UnixMillis) -> bool {
-        let is_recent = |at: UnixMillis| at <= now && now.since(at) < ESTIMATE_LASTS + sharing.round_trip;
+    fn knows_level(&self, sharing: Sharing, now: UnixMillis) -> bool {
+        let is_recent = |at: UnixMillis| now.since(at).max(at.since(now)) < ANSWER_LASTS + sharing.round_trip;
         !sharing.is_shared() || self.answered_at.is_some_and(is_recent)
     }
 
-    /// Forgets the level, because the bucket has had another ID since it was last used.
-    pub(super) fn clear_level(&mut self, shape: Shape) {
-        (self.level, self.is_level_saved) = (Level::default(), false);
-        self.resize(shape);
+    /// Returns the final costs of this node.
+    fn spent(&self) -> i64 {
+        self.used.wrapping_sub(self.refunds.pending.cast_signed())
     }
 
-    /// Lowers the level to that of the register.
-    pub(super) fn lower_to_saved(&mut self, saved: Level) {
-        let before = self.level;
-        self.level.lower_to(saved);
-        self.is_level_saved |= self.level.tokens(self.shape) < before.tokens(self.shape);
-    }
-
-    /// Returns the level as far as this node knows it apart from the register.
-    pub(super) fn own_level(&self) -> Option<Level> {
-        (!self.is_level_saved).then_some(self.level)
-    }
-
-    /// Returns the spent tokens that the arbiter has not charged. Refunds can make them negative.
-    fn uncharged(&self) -> i64 {
-        self.used.wrapping_sub(self.charged)
-    }
-
-    pub(super) fn lower_level(&mut self, level: Level) {
-        self.level.lower_to(level);
+    /// Returns the slots in use, or the tokens that the arbiter's level does not include.
+    pub(super) fn uncharged(&self) -> u64 {
+        let charged = if self.shape.is_bucket() { self.charged } else { 0 };
+        u64::try_from(self.used.wrapping_sub(charged)).unwrap_or(0)
     }
 
     /// Takes `cost` if no other request waits and no answer of the arbiter is needed.
@@ -201,34 +212,13 @@ impl Pool {
     pub(super) fn take_unleased(&mut self, cost: u64, sharing: Sharing, now: UnixMillis) -> bool {
         let fits = sharing.is_shared() && cost <= self.available(sharing);
         if fits {
-            self.spend(cost, sharing, now);
+            self.spend(cost, now);
         }
         if sharing.is_shared() {
             self.open(sharing).consume(if fits { cost } else { 0 });
             self.report_by(if fits { Urgency::Now } else { Urgency::NextTick });
         }
         fits
-    }
-
-    /// Decides a request that an overloaded arbiter has not answered. Of all requests that wait now, only the `overdraft` is
-    /// admitted, or else the key's first request on this node.
-    pub(super) fn take_overdraft(
-        &mut self,
-        (ticket, cost): (u64, u64),
-        overdraft: u64,
-        sharing: Sharing,
-        now: UnixMillis,
-    ) -> bool {
-        self.waiters.deny_beyond(overdraft);
-        let is_denied = self.waiters.take_denial(ticket);
-        if is_denied {
-            self.report_demand(sharing);
-            return false;
-        }
-        // Slots would add up over several timeouts.
-        let slots_max = lease::implicit(self.shape.capacity, sharing.nodes) + overdraft;
-        let fits = self.used <= 0 || cost <= overdraft && self.held() < slots_max;
-        self.cancel(ticket, sharing) || fits && self.take_unleased(cost, sharing, now)
     }
 
     /// Lets a request wait, unless it is certain to be denied.
@@ -241,12 +231,14 @@ impl Pool {
     ) -> bool {
         let patience = queue.map_or(Duration::ZERO, |queue| queue.wait) + sharing.round_trip;
         // The arbiter may deny the requests ahead, and still have tokens for a cheaper one.
+        let may_pass = self.waiters.differs_from(cost) && self.waiters.queued() == 0;
         let wait = || {
-            if self.waiters.differs_from(cost) && self.is_first_undecided(sharing) {
-                self.level.wait_for(self.shape, cost)
+            let balance = if self.has_holds && sharing.is_shared() {
+                self.balance.without_holds()
             } else {
-                self.retry_after(cost)
-            }
+                self.balance
+            };
+            balance.wait_for(self.shape, cost + if may_pass { 0 } else { self.waiters.cost() })
         };
         let is_hopeless = cost > self.shape.capacity
             || self.shape.is_bucket() && self.knows_level(sharing, now) && wait() > patience;
@@ -272,12 +264,6 @@ impl Pool {
         true
     }
 
-    /// Returns whether the first request waits for the arbiter's decision, and not for the refill.
-    fn is_first_undecided(&self, sharing: Sharing) -> bool {
-        let first = self.waiters.first().filter(|_| sharing.is_shared());
-        first.is_some_and(|first| self.waiters.queued() == 0 || first.cost <= self.available(sharing))
-    }
-
     pub(super) fn poll(&mut self, ticket: u64, waker: &Waker, sharing: Sharing, now: UnixMillis) -> Progress {
         self.serve(sharing, now);
         if !sharing.is_shared() {
@@ -293,7 +279,7 @@ impl Pool {
         // Without an arbiter the first request waits for the refill, and then wakes the next.
         let first = self.waiters.first().filter(|first| first.ticket == ticket);
         let first = first.filter(|_| self.shape.is_bucket() && !sharing.is_shared());
-        Progress::Waiting(first.map(|first| self.level.wait_for(self.shape, first.cost)))
+        Progress::Waiting(first.map(|first| self.balance.wait_for(self.shape, first.cost)))
     }
 
     /// The time of a request in the rule's queue is over.
@@ -315,7 +301,7 @@ impl Pool {
     /// Releases slots, or returns tokens.
     pub(crate) fn give_back(&mut self, amount: u64, sharing: Sharing) {
         if self.shape.is_bucket() {
-            return self.refund(amount, sharing);
+            return self.settle(amount, 0, sharing);
         }
         self.used -= amount.cast_signed();
         let is_idle = self.used == 0;
@@ -329,49 +315,46 @@ impl Pool {
         self.serve(sharing, self.spent_at);
     }
 
-    /// Returns the tokens of a request that was not admitted.
-    fn refund(&mut self, tokens: u64, sharing: Sharing) {
-        self.refunds.pending = self.refunds.pending.saturating_sub(tokens);
-        self.refunds.refunded = self.refunds.refunded.saturating_add(tokens);
-        let before = self.level;
-        self.charge(-tokens.cast_signed(), sharing);
-        if !sharing.is_shared() {
-            // The bucket has refilled while requests held tokens. Those and its level must not exceed the burst.
-            let outstanding = Outstanding {
-                tokens: self.refunds.pending,
-                queued: self.queued_cost(),
-                transit: Duration::ZERO,
-            };
-            let gained = self.level.gain_over(before);
-            self.level.leave_room(self.shape, outstanding, gained);
-        }
-        self.waiters.wake_first();
-    }
-
-    /// Records that the request which took `tokens` is admitted.
-    pub(super) fn commit(&mut self, tokens: u64) {
-        self.refunds.pending = self.refunds.pending.saturating_sub(tokens);
-        if self.refunds.refunded > 0 && self.account.is_some() {
-            self.report_by(Urgency::NextTick);
+    /// Replaces the hold of `held` tokens by the final `cost`.
+    pub(crate) fn settle(&mut self, held: u64, cost: u64, sharing: Sharing) {
+        // A full table can have dropped the pool that had the hold.
+        let held = held.min(self.refunds.pending);
+        self.refunds.pending -= held;
+        self.balance.commit(self.shape, held.min(cost));
+        if cost > held {
+            self.charge((cost - held).cast_signed(), sharing);
+        } else if cost < held {
+            self.used = self.used.wrapping_sub((held - cost).cast_signed());
+            self.refunds.refunded = self.refunds.refunded.saturating_add(held - cost);
+            self.balance.keep_holds(self.shape, self.refunds.pending);
+            self.waiters.wake_first();
+            self.report_demand(sharing);
+        } else if sharing.is_shared() {
+            // No other node knows of the costs on the arbiter.
+            let is_urgent = self.open(sharing).is_local && self.uncharged() > self.shape.significant();
+            self.report_by(if is_urgent {
+                Urgency::Now
+            } else {
+                Urgency::NextTick
+            });
         }
     }
 
-    /// Takes `tokens` from the bucket regardless of its level, or returns them if negative.
+    /// Takes `tokens` from the bucket regardless of its level, or returns final ones if negative.
     pub(super) fn charge(&mut self, tokens: i64, sharing: Sharing) {
         self.used = self.used.wrapping_add(tokens);
-        self.level.spend(self.shape, tokens);
-        if sharing.is_shared() {
-            self.open(sharing).consume(u64::try_from(tokens).unwrap_or(0));
-            self.report_by(Urgency::Now);
-        } else {
-            self.charged = self.used;
+        self.balance.charge(self.shape, tokens);
+        self.waiters.wake_first();
+        self.report_demand(sharing);
+        if let Some(account) = &mut self.account {
+            account.consume(u64::try_from(tokens).unwrap_or(0));
         }
     }
 
     /// Returns the free slots or the tokens, as far as this node knows.
     pub(super) fn available(&self, sharing: Sharing) -> u64 {
         if self.shape.is_bucket() {
-            return self.level.tokens(self.shape);
+            return self.balance.tokens(self.shape);
         }
         let others = if sharing.is_shared() { self.others } else { 0 };
         self.shape
@@ -381,15 +364,21 @@ impl Pool {
 
     /// Returns the time until the bucket has `cost` tokens after serving the waiting requests.
     pub(super) fn retry_after(&self, cost: u64) -> Duration {
-        self.level.wait_for(self.shape, self.waiters.cost() + cost)
+        self.balance.wait_for(self.shape, self.waiters.cost() + cost)
     }
 
-    pub(super) fn spent_at(&self) -> UnixMillis {
-        self.spent_at
+    /// Returns whether the bucket has `cost` tokens apart from its holds.
+    pub(super) fn fits_without_holds(&self, cost: u64) -> bool {
+        self.balance.without_holds().tokens(self.shape) >= cost
     }
 
-    pub(super) fn level(&self) -> Level {
-        self.level
+    /// Dates the next report's costs, so that the arbiter does not count them as refilled.
+    pub(super) fn note_cost(&mut self, now: UnixMillis) {
+        self.spent_at = self.spent_at.max(now);
+    }
+
+    pub(super) fn full_at(&self) -> UnixMillis {
+        self.balance.full_at(self.shape)
     }
 
     pub(crate) fn shape(&self) -> Shape {
@@ -411,6 +400,11 @@ impl Pool {
         self.used
     }
 
+    #[cfg(test)]
+    pub(crate) fn holds(&self) -> u64 {
+        self.refunds.pending
+    }
+
     pub(super) fn queued(&self) -> usize {
         self.waiters.queued()
     }
@@ -421,7 +415,7 @@ impl Pool {
 
     /// Returns whether a new pool would be in the same state.
     pub(super) fn is_idle(&self, now: UnixMillis) -> bool {
-        self.account.is_none() && self.level.full_at(self.shape) <= now
+        self.account.is_none() && self.refunds.pending == 0 && self.full_at() <= now
     }
 
     /// Grants the waiting requests that fit, in order.
@@ -467,26 +461,23 @@ impl Pool {
             fits
         };
         if fits {
-            self.spend(cost, sharing, now);
+            self.spend(cost, now);
         }
         fits
     }
 
-    fn spend(&mut self, cost: u64, sharing: Sharing, now: UnixMillis) {
-        self.used = self.used.wrapping_add(cost.cast_signed());
-        self.level.spend(self.shape, cost.cast_signed());
-        self.spent_at = now;
+    /// Takes slots, or holds tokens.
+    fn spend(&mut self, cost: u64, now: UnixMillis) {
+        (self.used, self.spent_at) = (self.used.wrapping_add(cost.cast_signed()), now);
         if self.shape.is_bucket() {
+            self.balance.hold(self.shape, cost);
             self.refunds.pending = self.refunds.pending.saturating_add(cost);
-        }
-        if !sharing.is_shared() {
-            (self.charged, self.is_level_saved) = (self.used, false);
         }
     }
 
     /// Returns the slots or tokens that this node holds without an account.
     fn implicit(&self, sharing: Sharing) -> u64 {
-        if sharing.has_implicit && self.level.is_half_full(self.shape) {
+        if sharing.has_implicit && self.balance.has_plenty(self.shape, sharing.nodes) {
             lease::implicit(self.shape.capacity, sharing.nodes)
         } else {
             0

@@ -153,28 +153,24 @@ impl Waiters {
         self.deny_where(|waiter| waiter.cost > capacity);
     }
 
-    /// Denies the requests outside the rule's queue, except for the first and those that fit `amount` with it.
-    pub(super) fn deny_beyond(&mut self, amount: u64) {
-        let mut ahead = 0;
-        self.deny_where(|waiter| {
-            let is_denied = !waiter.is_queued && ahead > 0 && ahead + waiter.cost > amount;
-            ahead += if is_denied || waiter.is_queued {
-                0
-            } else {
-                waiter.cost
-            };
-            is_denied
-        });
-    }
-
-    /// Denies the queued requests that are late, if the first one is. Returns whether it was.
-    pub(super) fn deny_late(&mut self, is_late: impl Fn(&Waiter) -> bool) -> bool {
-        let is_denied = |waiter: &Waiter| waiter.is_queued && is_late(waiter);
-        let is_blocked = self.first().is_some_and(is_denied);
-        if is_blocked {
-            self.deny_where(is_denied);
+    /// Denies the queued requests that are late, given the cost of those that stay in front of them, if the first or the last one
+    /// is. Returns whether there were any.
+    pub(super) fn deny_late(&mut self, is_late: impl Fn(&Waiter, u64) -> bool) -> bool {
+        let (before, mut ahead) = (self.waiting.len(), 0);
+        let is_late = |waiter: &Waiter, ahead| waiter.is_queued && is_late(waiter, ahead);
+        if self.first().is_some_and(|first| is_late(first, 0))
+            || self
+                .waiting
+                .back()
+                .is_some_and(|last| is_late(last, self.cost - last.cost))
+        {
+            self.deny_where(|waiter| {
+                let is_denied = is_late(waiter, ahead);
+                ahead += waiter.cost * u64::from(!is_denied);
+                is_denied
+            });
         }
-        is_blocked
+        self.waiting.len() < before
     }
 
     fn deny_where(&mut self, mut is_denied: impl FnMut(&Waiter) -> bool) {

@@ -335,7 +335,12 @@ fn decode_refunds(padding: &[u8], frame: &mut LeaseFrame) -> Result<(), FrameErr
             .ok()
             .and_then(|at| frame.messages.get_mut(at))
         {
-            Some((_, LeaseMessage::PoolReport(report))) => report.refunds = Refunds { pending, refunded },
+            Some((_, LeaseMessage::PoolReport(report))) => {
+                report.refunds = Refunds {
+                    pending: pending.min(POOL_AMOUNT_MAX),
+                    refunded,
+                }
+            }
             _ => return Err(FrameError::Bounds("refunds")),
         }
     }

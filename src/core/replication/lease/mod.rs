@@ -5,7 +5,7 @@
 //! In reading order: `account` and `ledger` (the rules of a holder and of an arbiter, which `model` checks), `holder`
 //! (accounts applied to rows and waiting requests), `link`, `peers` and `arbiters` (probes, batching and arbiters),
 //! `monitor` and `handover` (stalls, and changes of arbiters), `health` (reports for operators), `pools`, `pool_holder`, `pool_ledger`,
-//! `pool_entry`, `standby` and `saved_levels` (token buckets and concurrency limits, which `pool_model` checks).
+//! `pool_entry` and `standby` (token buckets and concurrency limits, which `pool_model` checks).
 //! The sizes of leases are in `limit/lease.rs`.
 
 mod account;
@@ -25,13 +25,13 @@ mod pool_ledger;
 #[cfg(test)]
 mod pool_model;
 mod pools;
-mod saved_levels;
 mod standby;
 mod table;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::limit::pool::PoolKey;
 use crate::limit::{Counters, Lead, Now, RowKey, RowRef, UnixMillis};
 use crate::replica::ReplicaId;
 
@@ -239,17 +239,18 @@ impl Leases {
         message: LeaseMessage,
         now: Now,
     ) {
+        let pool = PoolKey {
+            rule: key.rule,
+            key: key.key,
+        };
         match message {
             LeaseMessage::PoolReport(report) => {
-                let pool = self.pools.receive_key(key);
                 self.handle_pool_report(known.counters, from, pool, &report, now);
             }
             LeaseMessage::PoolGrant(grant) => {
-                let pool = self.pools.receive_key(key);
                 self.handle_pool_grant(known.counters, pool, &grant, now);
             }
             LeaseMessage::PoolRecall(recall) => {
-                let pool = self.pools.receive_key(key);
                 self.handle_pool_recall(known.counters, from, pool, recall, now);
             }
             LeaseMessage::Grant(grant) => {

@@ -185,12 +185,6 @@ impl Monitor {
         self.is_reading(now) || self.last_turn.is_some_and(|last| self.emptied_at < last)
     }
 
-    /// Returns whether a datagram that is read now can have waited for `time` in the socket, during a pause or a backlog.
-    pub(super) fn may_have_delayed(&self, time: Duration, now: Duration) -> bool {
-        self.condition(now) == Condition::Lagging
-            || self.last_turn.is_some() && now >= self.emptied_at + time.max(PAUSE_MIN)
-    }
-
     pub(super) fn condition(&self, now: Duration) -> Condition {
         if now < self.lagging_until {
             Condition::Lagging

@@ -43,8 +43,8 @@ pub(super) struct Peers {
     /// The peers that are lagging, in ascending order.
     lagging: Vec<OriginIndex>,
     arbiters: Arbiters,
-    /// The arbiters that peers would choose without this node, and their successors.
-    standbys: [Arbiters; 2],
+    /// The arbiters that peers would choose without this node.
+    standbys: Arbiters,
     /// Of this node, as it was last announced.
     condition: Condition,
     /// By this node's members, and whether peers have yet to be told.
@@ -91,7 +91,7 @@ impl Default for Peers {
             reachable: vec![OWN],
             lagging: Vec::new(),
             arbiters: Arbiters::default(),
-            standbys: Default::default(),
+            standbys: Arbiters::default(),
             condition: Condition::Ready,
             layout: Layout::default(),
             is_layout_new: false,
@@ -177,7 +177,7 @@ impl Peers {
         let layout = common_layout(own, stated.map(Link::layout));
         self.arbiters = Arbiters::choose(&candidates, layout, 0);
         candidates.retain(|candidate| candidate.node != OWN);
-        self.standbys = [0, 1].map(|rank| Arbiters::choose(&candidates, layout, rank));
+        self.standbys = Arbiters::choose(&candidates, layout, 0);
         let lagging = self
             .links
             .iter()
@@ -201,13 +201,7 @@ impl Peers {
 
     /// Returns the arbiter of a client if this node fails.
     pub(super) fn standby(&self, key: KeyHash) -> Option<OriginIndex> {
-        self.standbys[0].of(key)
-    }
-
-    /// Returns the arbiter of a client if its standby fails as well. On a node that does not arbitrate the client, the standby
-    /// is the current arbiter.
-    pub(super) fn second_standby(&self, key: KeyHash) -> Option<OriginIndex> {
-        self.standbys[1].of(key)
+        self.standbys.of(key)
     }
 
     /// Returns whether this node has left a client to another arbiter, which all peers learn with its next frame.
@@ -355,7 +349,7 @@ impl Peers {
         &self.arbiters
     }
 
-    pub(super) fn standbys(&self) -> &[Arbiters; 2] {
+    pub(super) fn standbys(&self) -> &Arbiters {
         &self.standbys
     }
 

@@ -6,17 +6,17 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use crate::limit::pool::{Pool, PoolGrant, PoolKey, PoolRecall, PoolReport, Shape, Sharing};
+use crate::limit::pool::{
+    ANSWER_LASTS, Delivery, Pool, PoolGrant, PoolKey, PoolRecall, PoolReport, Shape, Sharing,
+};
 use crate::limit::{Counters, Now, RowKey};
 use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
+use crate::replication::origin::OWN;
 
+use super::pools::registers;
 use super::table::Table;
 use super::{Leases, backoff};
-
-/// Queued requests repeat their report this often, in case a grant was lost or the arbiter has failed. Background reports are
-/// repeated no sooner.
-const PARKED_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The state of [`Leases`] as a holder of pools.
 #[derive(Default)]
@@ -32,6 +32,8 @@ struct Holding {
     /// Reports since the last grant.
     attempts: u32,
     is_deferred: bool,
+    /// The standby that knows slots of this node, and their number.
+    standby: Option<(OriginIndex, u64)>,
 }
 
 /// The reason for looking at a pool.
@@ -42,15 +44,6 @@ pub(super) enum Trigger {
     Timer,
     /// The arbiter has room for its deferred report, or its report has been withdrawn.
     Resume,
-}
-
-/// The result of looking at a pool.
-struct Review {
-    report: Option<PoolReport>,
-    /// The time until the next one.
-    timer: Option<Duration>,
-    /// The slots that an arbiter cannot assume without a report, with the shape of their pool.
-    slots: Option<(Shape, u64)>,
 }
 
 impl PoolHolder {
@@ -114,27 +107,58 @@ impl Leases {
 
     /// Sends the reports that are due, and sets the timer of the next.
     pub(super) fn review_pool(&mut self, counters: &Counters, key: PoolKey, trigger: Trigger, now: Now) {
-        // No request updates an idle pool when the client's limit ends, and the arbiter closes no account with a larger burst.
-        let own_shape =
-            (trigger == Trigger::Timer).then(|| self.pools.levels.own_shape(key, counters, now.wall));
-        let review = counters.pools().with(key, None, |pool, sharing| {
-            if let Some(shape) = own_shape.flatten().filter(|_| !pool.awaits_answer()) {
+        let has_account = counters.pools().with(key, None, |pool, sharing| {
+            if sharing.is_shared() {
+                pool.load(registers(counters, key), sharing, now.wall);
+            }
+            // No request updates an idle pool when the client's limit ends, and the arbiter closes no account with a larger burst.
+            if trigger == Trigger::Timer
+                && !pool.awaits_answer()
+                && let Some(shape) = self.pools.shapes.of(key)
+            {
                 pool.update(shape, now.wall);
             }
-            let has_account = pool.has_account();
-            has_account.then(|| self.review_account(counters, (key, pool, sharing), trigger, now))
+            if pool.has_account() {
+                self.review_account(counters, (key, pool, sharing), trigger, now);
+            }
+            let slots = pool.slots_beyond_implicit(sharing);
+            self.update_standby(counters, (key, pool.shape()), slots, now);
+            pool.has_account()
         });
-        let Some(Review { report, timer, slots }) = review.flatten() else {
-            self.report_to_standbys(counters, key, None, now);
-            return self.pools.holder.holdings.remove(&key);
-        };
-        let timer = timer.map(|after| now.monotonic.saturating_add(after));
-        self.pools.holder.holdings.set_timer(key, timer);
-        let arbiter = self.peers.arbiter(key.key);
-        if let Some(report) = report {
-            self.send_pool(arbiter, key, LeaseMessage::PoolReport(report), now);
+        if has_account != Some(true) {
+            self.pools.holder.holdings.remove(&key);
         }
-        self.report_to_standbys(counters, key, slots, now);
+    }
+
+    /// Tells the standby of an arbiter about the `slots` that this node holds, and withdraws them from the previous one.
+    fn update_standby(
+        &mut self,
+        counters: &Counters,
+        (key, shape): (PoolKey, Shape),
+        slots: Option<u64>,
+        now: Now,
+    ) {
+        let Some(holding) = self.pools.holder.holdings.get_mut(&key) else {
+            return;
+        };
+        let next = slots
+            .filter(|_| holding.arbiter == OWN)
+            .and_then(|slots| Some((self.peers.standby(key.key)?, slots)));
+        let last = std::mem::replace(&mut holding.standby, next);
+        let withdrawn = last.filter(|(node, _)| next.is_none_or(|next| next.0 != *node));
+        for (node, slots) in withdrawn
+            .map(|(node, _)| (node, 0))
+            .into_iter()
+            .chain(next.filter(|_| next != last))
+        {
+            let report = PoolReport {
+                shape: Shape::slots(shape.capacity),
+                serial: counters.pools().next_serial(),
+                used: slots.min(shape.capacity).cast_signed(),
+                ..PoolReport::default()
+            };
+            self.send_pool(node, key, LeaseMessage::PoolReport(report), now);
+        }
     }
 
     fn review_account(
@@ -143,7 +167,7 @@ impl Leases {
         (key, pool, sharing): (PoolKey, &mut Pool, Sharing),
         trigger: Trigger,
         now: Now,
-    ) -> Review {
+    ) {
         let (pools, holder, arbiter) = (
             counters.pools(),
             &mut self.pools.holder,
@@ -153,11 +177,13 @@ impl Leases {
             arbiter,
             attempts: 0,
             is_deferred: false,
+            standby: None,
         });
         if std::mem::replace(&mut holding.arbiter, arbiter) != arbiter {
             (holding.attempts, holding.is_deferred) = (0, false);
             pool.restart();
         }
+        pool.set_local(arbiter == OWN, sharing);
         let mut is_due = match trigger {
             Trigger::Change | Trigger::Tick => pool.needs_report(trigger == Trigger::Tick),
             Trigger::Timer | Trigger::Resume => true,
@@ -190,12 +216,16 @@ impl Leases {
         let timer = match () {
             () if holding.is_deferred => None,
             () if !pool.awaits_answer() => pool.close_after(),
-            () if is_background => Some(backoff(interval.max(PARKED_INTERVAL), holding.attempts)),
-            () if pool.is_parked() => Some(backoff(interval, holding.attempts).max(PARKED_INTERVAL)),
+            () if is_background => Some(backoff(interval.max(ANSWER_LASTS), holding.attempts)),
+            () if pool.is_parked() => Some(backoff(interval, holding.attempts).max(ANSWER_LASTS)),
             () => Some(backoff(interval, holding.attempts)),
         };
-        let slots = pool.slots_beyond_implicit(sharing);
-        Review { report, timer, slots }
+        holder
+            .holdings
+            .set_timer(key, timer.map(|after| now.monotonic.saturating_add(after)));
+        if let Some(report) = report {
+            self.send_pool(arbiter, key, LeaseMessage::PoolReport(report), now);
+        }
     }
 
     pub(super) fn handle_pool_grant(
@@ -205,19 +235,14 @@ impl Leases {
         grant: &PoolGrant,
         now: Now,
     ) {
-        let until_full = Duration::from_nanos(grant.nanos_to_full);
-        let is_grant_late = self.monitor.may_have_delayed(until_full, now.monotonic);
+        let delivery = match () {
+            () if self.monitor.is_reading(now.monotonic) => Delivery::Void,
+            () if self.peers.states_lag(OWN) => Delivery::Late,
+            () => Delivery::Prompt,
+        };
         let apply = |pool: &mut Pool, sharing| {
-            let is_alias = self.pools.levels.resolve_alias(key, pool.shape()).is_some();
-            pool.handle_grant(
-                grant,
-                Sharing {
-                    is_grant_late,
-                    is_alias,
-                    ..sharing
-                },
-                now.wall,
-            )
+            pool.merge(registers(counters, key), now.wall);
+            pool.handle_grant(grant, delivery, sharing, now.wall)
         };
         if counters.pools().with(key, None, apply) == Some(true) {
             if let Some(holding) = self.pools.holder.holdings.get_mut(&key) {
@@ -236,7 +261,6 @@ impl Leases {
         now: Now,
     ) {
         let (pools, is_arbiter) = (counters.pools(), from == self.peers.arbiter(key.key));
-        self.handle_alias_recall(counters, key, recall.shape, now);
         // A change of arbiters opens a new account, which must come first.
         self.review_pool(counters, key, Trigger::Change, now);
         let answer = pools.with(key, Some((recall.shape, now.wall)), |pool, sharing| {

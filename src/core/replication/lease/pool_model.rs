@@ -9,9 +9,9 @@ use std::time::Duration;
 use stateright::{Model, Property};
 
 use super::ledger::Cluster;
-use super::pool_ledger::{Aliases, PoolCluster, PoolLedger};
+use super::pool_ledger::{PoolCluster, PoolLedger};
 use crate::bounded::model::{holds, violates};
-use crate::limit::pool::{Level, Pool, Queue, Shape, Sharing};
+use crate::limit::pool::{Delivery, Pool, Queue, Shape, Sharing};
 use crate::limit::{Now, UnixMillis};
 use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
@@ -35,6 +35,8 @@ struct Pooling {
     stalls: bool,
     /// Breaks the rule that an arbiter reports its own slots to its standby.
     has_no_standby: bool,
+    /// Holds become final at any time.
+    commits: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -61,6 +63,8 @@ enum Action {
     Offer(usize),
     Disconnect(usize),
     Release(usize),
+    /// Makes all holds final.
+    Commit(usize),
     Report(usize),
     Deliver(usize, usize, LeaseMessage),
     Stall,
@@ -96,6 +100,7 @@ impl Pooling {
             queue: None,
             stalls: false,
             has_no_standby: false,
+            commits: false,
         }
     }
 
@@ -128,9 +133,7 @@ impl Pooling {
                         retry_interval: &|_| Duration::from_secs(1),
                     },
                     suspects: &[index(0)][..to],
-                    aliases: Aliases::default(),
-                    round_trip: Duration::ZERO,
-                    standby_slots: &|node| standby.filter(|_| node == index(0)).map_or(0, |(_, slots)| slots),
+                    standby_slots: &|node| standby.filter(|_| node == index(0)).unwrap_or(0),
                 };
                 let mut messages = Vec::new();
                 node.ledger.handle_report(index(from), &report, Now::default());
@@ -141,7 +144,8 @@ impl Pooling {
                 state.network.extend(sent);
             }
             LeaseMessage::PoolGrant(grant) => {
-                node.pool.handle_grant(&grant, self.sharing(), NOW);
+                node.pool
+                    .handle_grant(&grant, Delivery::Prompt, self.sharing(), NOW);
             }
             LeaseMessage::PoolRecall(recall) if from == node.arbiter => {
                 node.pool.handle_recall(Some(recall.round), self.sharing());
@@ -164,7 +168,7 @@ impl Model for Pooling {
 
     fn init_states(&self) -> Vec<State> {
         let node = |me| Node {
-            pool: Pool::new(self.shape, Level::default()),
+            pool: Pool::new(self.shape),
             ledger: PoolLedger::new(self.shape, me > 0),
             arbiter: 0,
             serial: 0,
@@ -186,6 +190,7 @@ impl Model for Pooling {
                 (node.offered < self.requests, Action::Offer(me)),
                 (node.waiting.is_some(), Action::Disconnect(me)),
                 (node.pool.held() > 0, Action::Release(me)),
+                (self.commits && node.pool.holds() > 0, Action::Commit(me)),
                 (
                     node.pool.needs_report(true) && node.reports < REPORTS_MAX,
                     Action::Report(me),
@@ -227,6 +232,13 @@ impl Model for Pooling {
                 }
             }
             Action::Release(me) => state.nodes[me].pool.give_back(1, sharing),
+            Action::Commit(me) => {
+                let (node, holds) = (&mut state.nodes[me], before.nodes[me].pool.holds());
+                // A request that was granted but has not noticed can still disconnect.
+                node.waiting
+                    .is_none()
+                    .then(|| node.pool.settle(holds, holds, sharing))?;
+            }
             Action::Report(me) => {
                 let node = &mut state.nodes[me];
                 let serial = node.next_serial();
@@ -280,6 +292,15 @@ fn one_arbiter_never_leases_more_than_the_pool() {
         );
         holds(&format!("{name} on three nodes"), &Pooling::new(shape(3), 3, 2));
     }
+}
+
+#[test]
+fn holds_and_final_costs_together_never_exceed_the_bucket() {
+    let model = Pooling {
+        commits: true,
+        ..Pooling::new(bucket(2), 2, 2)
+    };
+    holds("final costs", &model);
 }
 
 #[test]

@@ -147,6 +147,7 @@ impl Replication {
                 if (view.slides() || self.counters.is_refundable(view.key.rule)) && self.is_caught_up() {
                     self.counters.note_hit(row.slot, view.key.window, now.wall);
                 }
+                self.note_holds(&view.key, subject, now);
                 self.note_unsent(row, &view, now);
                 self.release_previous(&view, now);
                 if !view.bounded {

@@ -2,6 +2,7 @@
 //!
 //! Its parts own their state and know nothing of each other's; here stands who is told of what, and in which order.
 
+mod abandoned;
 mod bounded;
 mod changes;
 mod inspect;
@@ -71,6 +72,7 @@ pub struct Replication {
     confirmations: Confirmations,
     /// What is left to tell of a former life.
     restored: Restored,
+    abandoned: abandoned::Search,
     /// What windows that are over came to.
     audit: Audit,
     /// What the clocks say of this node.
@@ -104,6 +106,7 @@ impl Replication {
             leases: Leases::new(),
             confirmations: Confirmations::default(),
             restored: Restored::default(),
+            abandoned: abandoned::Search::default(),
             audit: Audit::default(),
             watch: TimeWatch::default(),
             rng: SmallRng::seed_from_u64(seed),
@@ -127,6 +130,7 @@ impl Replication {
         let turnover = self.origins.handle_membership(live, now.monotonic);
         for gone in turnover.gone {
             self.handle_death(gone);
+            self.abandoned.schedule(now);
         }
         self.catch_up
             .handle_membership(self.origins.has_peers(), now.monotonic);
@@ -248,6 +252,8 @@ impl Replication {
     /// asks the peers how far they hold our log, until [`Replication::is_acknowledged`]. No rights are asked for or
     /// granted any more.
     pub fn handle_leave(&mut self, now: Now) {
+        self.leases.handle_leave(&self.counters, now);
+        self.flush_transfers(now);
         self.take_changes(now);
         self.leaving = true;
         self.unsent.handle_leave();

@@ -162,7 +162,7 @@ impl Replication {
         if self.leases.take_counts_due() {
             self.next_tick = now.monotonic;
         }
-        if self.leases.take_urgent_levels(now) {
+        if self.leases.take_urgent_levels() {
             self.take_changes_with(true, now);
             self.flush_due(now);
         }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use weir_rules::Companion;
+
 use crate::limit::{Now, UnixMillis};
 
 use crate::replication::codec::DeltaRow;
@@ -44,6 +46,12 @@ impl Replication {
         };
         let Some(subject) = &row.subject else {
             self.counters.restore_own(found, row.count);
+            // The requests of the previous process have ended.
+            if row.key.rule.companion_kind() == Some(Companion::Holds)
+                && let Some(refunds) = self.find_or_make(&row.key.companion(Companion::Refunds), now)
+            {
+                self.counters.restore_own(refunds, row.count);
+            }
             return true;
         };
         let subject = self.origins.hear_of(subject).filter(|subject| *subject != OWN);
@@ -58,6 +66,7 @@ impl Replication {
         let (transfers, known) = self.transfers_and_known();
         transfers.show_increase(known, found, merge.increase());
         transfers.note_grants(known, found, subject, &row.grants);
+        self.note_holds(&row.key, subject, now);
         self.restored.note(found, subject, row.count);
         true
     }

@@ -25,6 +25,7 @@ impl Replication {
         let maintained = self.origins.next_maintained();
         self.adopt_orphans(&maintained, now);
         self.tell_restored(now);
+        self.refund_abandoned_holds(now);
         self.unsent.list_deferred(now.monotonic, &mut self.rows);
         self.flush_dirty(now);
         self.update_batching(now);

@@ -14,22 +14,6 @@ fn period(text: &str) -> Period {
 }
 
 #[test]
-fn a_qualifier_and_a_length_determine_the_period() {
-    for zone in Zone::all() {
-        for unit in ["day", "week", "month", "month-from-2", "month-from-31", "year"] {
-            let period = period(&format!("{unit}@{}", zone.name()));
-            assert_eq!(
-                Qualifier::of(period).period(period.nominal()),
-                Some(period),
-                "{period}"
-            );
-        }
-    }
-    assert_eq!(Qualifier::of(period("week")), Qualifier::NONE);
-    assert_eq!(Qualifier(u32::MAX).period(Period::Day.nominal()), None);
-}
-
-#[test]
 fn windows_start_at_local_midnight() {
     for case in [
         // 23 and 25 hours.

@@ -6,9 +6,7 @@ use weir_rules::UnixMillis;
 
 use super::{Pool, Sharing, Urgency};
 use crate::limit::lease;
-use crate::limit::pool::level::{Level, Shape};
-use crate::limit::pool::message::{PoolGrant, PoolReport, Refunds};
-use crate::limit::pool::waiters::Waiter;
+use crate::limit::pool::message::{Delivery, PoolGrant, PoolReport};
 
 /// An idle node asks to return to its implicit lease at most this often while the pool stays exhausted.
 const CLOSE_INTERVAL: Duration = Duration::from_secs(5);
@@ -21,6 +19,8 @@ pub(super) struct Account {
     unused: u64,
     granted: u64,
     may_keep: bool,
+    /// This node is the arbiter.
+    pub(super) is_local: bool,
     round: u64,
     /// The serial numbers of the newest report, and of the newest that was answered.
     sent: u64,
@@ -34,6 +34,7 @@ impl Account {
             unused,
             granted: 0,
             may_keep: true,
+            is_local: false,
             round: 0,
             sent: 0,
             acknowledged: 0,
@@ -89,11 +90,26 @@ impl Pool {
         self.unreported = Urgency::Never;
     }
 
-    /// Returns its shape and the slots that this node may be using, if they exceed the implicit lease.
-    pub(crate) fn slots_beyond_implicit(&self, sharing: Sharing) -> Option<(Shape, u64)> {
-        let slots = self.held() + self.account.as_ref()?.unused;
-        let exceeds = !self.shape.is_bucket() && slots > lease::implicit(self.shape.capacity, sharing.nodes);
-        exceeds.then_some((self.shape, slots))
+    /// Returns the slots that this node may be using, or the tokens that its running requests hold, if they exceed the implicit lease.
+    pub(crate) fn slots_beyond_implicit(&self, sharing: Sharing) -> Option<u64> {
+        let (unused, holds) = (
+            self.account.as_ref()?.unused,
+            self.refunds.pending * u64::from(self.has_holds),
+        );
+        let amount = if self.shape.is_bucket() {
+            holds
+        } else {
+            self.held() + unused
+        };
+        (amount > lease::implicit(self.shape.capacity, sharing.nodes)).then_some(amount)
+    }
+
+    pub(crate) fn set_local(&mut self, is_local: bool, sharing: Sharing) {
+        self.open(sharing).is_local = is_local;
+    }
+
+    fn is_in_use(&self) -> bool {
+        self.waiters.len() > 0 || self.held() > 0 || self.refunds.pending > 0
     }
 
     fn is_acknowledged(&self) -> bool {
@@ -102,10 +118,10 @@ impl Pool {
             .is_none_or(|account| account.acknowledged >= account.sent)
     }
 
-    /// Returns when to ask for the implicit lease again; `None` while slots are in use.
+    /// Returns when to ask for the implicit lease again; `None` while it is in use.
     pub(crate) fn close_after(&self) -> Option<Duration> {
-        let half_full = self.level.wait_for(self.shape, self.shape.capacity.div_ceil(2));
-        (self.held() == 0).then(|| half_full.max(CLOSE_INTERVAL))
+        let half_full = self.balance.wait_for(self.shape, self.shape.capacity.div_ceil(2));
+        (!self.is_in_use()).then(|| half_full.max(CLOSE_INTERVAL))
     }
 
     /// Returns the next report. If it `may_close`, it asks for the implicit lease where nothing speaks against it.
@@ -118,7 +134,7 @@ impl Pool {
     ) -> PoolReport {
         self.update(self.shape, now);
         let (has_waiters, is_bucket) = (self.waiters.len() > 0, self.shape.is_bucket());
-        let is_closing = may_close && !has_waiters && self.held() == 0;
+        let is_closing = may_close && !self.is_in_use();
         let implicit = lease::implicit(self.shape.capacity, sharing.nodes);
         let account = self.open(sharing);
         if has_waiters {
@@ -144,22 +160,13 @@ impl Pool {
             granted,
             wanted: self.waiters.cost(),
             next_cost: self.waiters.next_cost(),
-            nanos_to_full: self.own_level().unwrap_or_default().nanos_to_full(self.shape),
+            nanos_to_full: self.balance.to_nanos(self.shape, 0)[0],
             idle_millis: now.0.saturating_sub(self.spent_at.0).min(1_000),
             has_mixed_costs: has_waiters && self.waiters.has_mixed_costs(),
             has_queued: self.waiters.queued() > 0,
             needs_decision: self.waiters.queued() < self.waiters.len(),
             is_closing,
-            refunds: self.reported_refunds(),
-        }
-    }
-
-    /// Returns zeros before the first refund, because the arbiter needs them only for refunds.
-    fn reported_refunds(&self) -> Refunds {
-        if self.refunds.refunded > 0 {
-            self.refunds
-        } else {
-            Refunds::default()
+            refunds: self.refunds,
         }
     }
 
@@ -167,26 +174,32 @@ impl Pool {
     pub(crate) fn report_to_other(&self, serial: u64, round: u64, now: UnixMillis) -> PoolReport {
         // This node's arbiter may never charge these tokens. They are reported as a lease and not in the level, so they are
         // neither granted again nor charged twice when this node changes to the recalling arbiter.
-        let uncharged = u64::try_from(self.uncharged())
-            .ok()
-            .filter(|_| self.shape.is_bucket() && self.account.is_some())
-            .map_or(0, |tokens| tokens.min(self.shape.capacity));
-        let mut level = self.own_level().unwrap_or_default();
-        level.refill(self.shape, now);
-        level.spend(self.shape, -uncharged.cast_signed());
+        let (mut balance, is_bucket) = (self.balance, self.shape.is_bucket());
+        balance.refill(self.shape, 0, now);
+        balance.charge(self.shape, self.charged.wrapping_sub(self.spent()).min(0));
         PoolReport {
-            nanos_to_full: level.nanos_to_full(self.shape),
+            nanos_to_full: balance.to_nanos(self.shape, 0)[0],
             shape: self.shape,
             serial,
             round,
-            unused: uncharged,
+            unused: self.uncharged().min(self.shape.capacity) * u64::from(is_bucket),
             used: self.held().cast_signed(),
             ..PoolReport::default()
         }
     }
 
     /// Applies a grant, and serves or denies waiting requests. Returns false if it belongs to another term.
-    pub(crate) fn handle_grant(&mut self, grant: &PoolGrant, sharing: Sharing, now: UnixMillis) -> bool {
+    pub(crate) fn handle_grant(
+        &mut self,
+        grant: &PoolGrant,
+        delivery: Delivery,
+        sharing: Sharing,
+        now: UnixMillis,
+    ) -> bool {
+        let (is_bucket, implicit) = (
+            self.shape.is_bucket(),
+            lease::implicit(self.shape.capacity, sharing.nodes),
+        );
         let Some(account) = self
             .account
             .as_mut()
@@ -202,39 +215,33 @@ impl Pool {
             (account.acknowledged, account.may_keep) = (grant.serial, grant.may_keep);
             (self.charged, self.others, self.answered_at) = (grant.charged, grant.others, Some(now));
         }
+        if delivery == Delivery::Void {
+            self.keep_unused(0);
+            return true;
+        }
         // The ledger of a bucket expires by itself, and an implicit lease of zero needs no permission.
-        let needs_no_lease = sharing.is_alias
-            || self.shape.is_bucket() && lease::implicit(self.shape.capacity, sharing.nodes) == 0;
-        let is_closed = (grant.is_closed || needs_no_lease) && grant.serial == account.sent;
+        let is_closed = (grant.is_closed || is_bucket && implicit == 0) && grant.serial == account.sent;
+        let kept_max = if account.may_keep { implicit } else { 0 };
         let (unreported, used) = (self.unreported, self.used);
         self.serve_fitting(grant.serial, sharing, now);
-        if sharing.is_grant_late && self.shape.is_bucket() {
-            self.discard_prepaid(grant.charged, sharing);
+        if delivery == Delivery::Prompt || !is_bucket {
+            self.serve_fitting(u64::MAX, sharing, now);
         }
-        self.serve_fitting(u64::MAX, sharing, now);
         // The arbiter has accounted for the requests that were served.
         self.unreported = unreported;
         let mut has_denied = self.waiters.deny(grant.denied_before, grant.available);
-        if is_newest {
-            self.is_level_saved = false;
-            self.level = Level::full_in(self.shape, grant.nanos_to_full, now);
-            self.level.spend(self.shape, self.uncharged());
-            has_denied |= self.deny_hopeless(now);
+        if is_bucket && is_newest {
+            self.balance
+                .replace(self.shape, [grant.nanos_to_full, grant.others], now);
+            self.balance
+                .charge(self.shape, self.spent().wrapping_sub(self.charged));
+            has_denied |= self.deny_hopeless(Duration::from_nanos(grant.others), now);
         }
-        if has_denied {
-            self.serve(sharing, now);
+        if is_bucket {
+            self.keep_unused(kept_max);
         }
-        if self.shape.is_bucket() && self.uncharged() != 0 {
-            self.report_by(Urgency::NextTick);
-        } else if self.shape.is_bucket() && self.waiters.len() == 0 {
-            // The grant may be for a larger burst, and the next ledger assumes only the implicit lease.
-            let implicit = lease::implicit(self.shape.capacity, sharing.nodes);
-            let account = self.open(sharing);
-            account.unused = account.unused.min(implicit);
-        }
-        let may_return = self.refunds.refunded > 0 || self.waiters.has_mixed_costs();
-        if self.used != used && may_return {
-            // Until the next report, the arbiter leaves room for these tokens in the bucket.
+        self.serve(sharing, now);
+        if is_bucket && self.used != used {
             self.report_by(Urgency::NextTick);
         }
         let has_new_head = gained > 0 && self.waiters.has_mixed_costs();
@@ -242,13 +249,12 @@ impl Pool {
             self.report_by(Urgency::Now);
         }
         if self.account.as_ref().is_some_and(|account| !account.may_keep) {
-            self.surrender();
+            self.keep_unused(0);
         }
-        let is_in_use = self.waiters.len() > 0 || self.held() > 0 || self.reported_refunds().pending > 0;
-        if is_closed && self.unreported == Urgency::Never && !is_in_use {
+        if is_closed && self.unreported == Urgency::Never && !self.is_in_use() {
             (self.account, self.others) = (None, 0);
             if grant.may_keep {
-                // The arbiter no longer tells this node of refunds, and the bucket is not contended.
+                // The bucket is not contended, and the holds of other nodes may be refunded.
                 self.answered_at = None;
             }
         }
@@ -262,29 +268,31 @@ impl Pool {
         let cost = self.waiters.remove_fitting(serial, unused);
         if cost > 0 {
             self.open(sharing).consume(cost);
-            self.spend(cost, sharing, now);
+            self.spend(cost, now);
         }
     }
 
-    /// Denies the queued requests that the bucket cannot serve in time. They would block cheaper ones on all nodes until then.
-    fn deny_hopeless(&mut self, now: UnixMillis) -> bool {
-        let is_late =
-            |waiter: &Waiter| self.level.wait_for(self.shape, waiter.cost) > waiter.deadline.since(now);
-        let has_denied = self.shape.is_bucket() && self.waiters.deny_late(is_late);
+    /// Denies the queued requests that the bucket cannot serve in time. The last one also waits for the refill that goes to `others`,
+    /// and the earlier ones for their part of it, because nodes are served in turn.
+    fn deny_hopeless(&mut self, others: Duration, now: UnixMillis) -> bool {
+        let (shape, total) = (self.shape, self.waiters.cost());
+        let others = if self.has_holds { 0.0 } else { others.as_secs_f64() };
+        let to_full = self.balance.without_holds().wait_for(shape, shape.capacity);
+        let to_empty = to_full.as_secs_f64() - shape.fill_time().as_secs_f64();
+        let per_token = shape.period_millis as f64 / 1_000.0 / shape.rate as f64;
+        let has_denied = self.waiters.deny_late(|waiter, ahead| {
+            let part = if total > waiter.cost {
+                ahead as f64 / (total - waiter.cost) as f64
+            } else {
+                1.0
+            };
+            let wait = to_empty + (ahead + waiter.cost) as f64 * per_token + others * part;
+            wait > waiter.deadline.since(now).as_secs_f64()
+        });
         if has_denied {
             self.report_by(Urgency::Now);
         }
         has_denied
-    }
-
-    /// Discards the tokens that were `charged` for requests which have stopped waiting. The bucket has refilled since, so
-    /// they would add to its burst.
-    fn discard_prepaid(&mut self, charged: i64, sharing: Sharing) {
-        let prepaid = u64::try_from(charged.wrapping_sub(self.used)).unwrap_or(0);
-        let account = self.open(sharing);
-        let tokens = prepaid.min(account.unused);
-        account.consume(tokens);
-        self.used = self.used.wrapping_add(tokens.cast_signed());
     }
 
     /// Returns all unused slots and tokens, now and until a grant says otherwise. `round` is that of this node's arbiter.
@@ -295,7 +303,7 @@ impl Pool {
             account.round = round;
             self.report_by(Urgency::Now);
         }
-        self.surrender();
+        self.keep_unused(0);
     }
 
     /// The arbiter has changed. Grants of the previous one no longer apply.
@@ -308,20 +316,22 @@ impl Pool {
 
     /// The number of nodes or the limit has changed, and with it the implicit lease.
     pub(in crate::limit::pool) fn handle_membership(&mut self, sharing: Sharing) {
+        self.is_owner &= !sharing.is_shared();
         if !sharing.is_shared() {
-            (self.account, self.unreported, self.charged) = (None, Urgency::Never, self.used);
+            (self.account, self.unreported) = (None, Urgency::Never);
             self.waiters.wake_first();
         } else if self.waiters.len() > 0
+            || self.refunds.pending > 0
             || self.account.is_none() && self.held() > lease::implicit(self.shape.capacity, sharing.nodes)
         {
             self.report_demand(sharing);
         }
     }
 
-    pub(super) fn surrender(&mut self) {
-        if let Some(account) = &mut self.account
-            && std::mem::take(&mut account.unused) > 0
-        {
+    /// Returns the unused slots or tokens beyond `most` to the arbiter.
+    pub(super) fn keep_unused(&mut self, most: u64) {
+        if let Some(account) = self.account.as_mut().filter(|account| account.unused > most) {
+            account.unused = most;
             self.report_by(Urgency::Now);
         }
     }

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{AUDIT_INTERVAL, Messages, PoolLedger, is_prompt, prompt};
+use super::{Messages, PoolLedger, is_prompt, prompt};
 use crate::limit::pool::PoolRecall;
 use crate::replication::codec::LeaseMessage;
 use crate::replication::lease::backoff;
@@ -26,45 +26,32 @@ pub(super) struct Round {
 }
 
 impl PoolLedger {
-    /// Returns whether requests that cannot queue wait for a round. They must not get the tokens that arrive meanwhile, so the
-    /// refill is postponed.
-    pub(super) fn is_deciding(&self) -> bool {
-        self.round.is_some()
-            && self.entries.iter().any(|entry| entry.overdue > 0)
-            && self.entries.iter().all(|entry| !entry.report.has_queued)
-    }
-
     /// Denies the requests for tokens that no recall can serve.
     pub(super) fn deny_without_round(&mut self, cluster: Cluster<'_>) {
         if !self.shape.is_bucket() || self.queue.is_empty() {
             return;
         }
-        let tokens = self.level.tokens(self.granting_shape());
+        let tokens = self.balance.tokens(self.shape);
         let has_holders = self.has_unused(cluster) || self.has_unknown(cluster);
         for entry in &mut self.entries {
-            if !has_holders || tokens < entry.report.next_cost && !entry.report.has_mixed_costs {
+            if !has_holders || tokens < entry.report.next_cost {
                 entry.deny(entry.unmet(), entry.report.serial);
             }
         }
     }
 
-    fn has_unused(&self, cluster: Cluster<'_>) -> bool {
+    pub(super) fn has_unused(&self, cluster: Cluster<'_>) -> bool {
         prompt(cluster).any(|node| self.unused_of(node, cluster) > 0)
-    }
-
-    fn has_tentative_grant(&self, cluster: Cluster<'_>) -> bool {
-        let mut entries = self.entries.iter();
-        entries.any(|entry| entry.has_tentative_grant() && is_prompt(cluster, entry.node))
     }
 
     pub(super) fn wants_round(&self, cluster: Cluster<'_>, is_overcommitted: bool, now: Duration) -> bool {
         let is_short = !self.queue.is_empty() || is_overcommitted;
         let has_stale_slots = !self.shape.is_bucket()
-            && (is_short && !self.has_recalled
-                || now >= self.audit_at
-                || self.entries.iter().any(Entry::needs_decision));
+            && (is_short && !self.has_recalled || self.entries.iter().any(Entry::needs_decision));
         self.round.is_none()
-            && (has_stale_slots || is_short && (self.has_unused(cluster) || self.has_unknown(cluster)))
+            && (has_stale_slots
+                || self.audit_at().is_some_and(|at| at <= now)
+                || is_short && (self.has_unused(cluster) || self.has_unknown(cluster)))
     }
 
     pub(super) fn start_round(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) {
@@ -72,7 +59,10 @@ impl PoolLedger {
             entry.overdue = if entry.needs_decision() { entry.unmet() } else { 0 };
             entry.overdue_serial = entry.report.serial;
         }
-        let holds = |node: &OriginIndex| self.lease_of(*node, cluster) > 0 || self.is_unknown(*node);
+        let holds = |node: &OriginIndex| {
+            let has_holds = self.entry(*node).is_some_and(|entry| entry.holds > 0);
+            has_holds || self.lease_of(*node, cluster) > 0 || self.is_unknown(*node)
+        };
         let id = u64::try_from(now.as_micros())
             .unwrap_or(u64::MAX)
             .max(self.last_round() + 1);
@@ -93,7 +83,7 @@ impl PoolLedger {
             attempts: 0,
             retry_at: now,
         });
-        (self.next_round_at, self.audit_at) = (now + ROUND_INTERVAL, now + AUDIT_INTERVAL);
+        self.next_round_at = now + ROUND_INTERVAL;
         self.send_recalls(cluster, now, messages);
     }
 
@@ -150,9 +140,7 @@ impl PoolLedger {
     pub(super) fn end_round(&mut self, cluster: Cluster<'_>, now: Duration) {
         // A recall can overtake a grant, whose tokens the next round returns.
         let has_all_tokens = self.shape.is_bucket() && !self.has_unused(cluster);
-        let is_conclusive = (self.has_recalled || has_all_tokens)
-            && !self.has_unknown(cluster)
-            && !self.has_tentative_grant(cluster);
+        let is_conclusive = (self.has_recalled || has_all_tokens) && !self.has_unknown(cluster);
         self.has_recalled = true;
         for entry in &mut self.entries {
             let overdue = std::mem::take(&mut entry.overdue);

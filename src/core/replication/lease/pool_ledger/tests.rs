@@ -1,10 +1,8 @@
 use std::time::Duration;
 
-use super::{
-    Aliases, Cluster, LeaseMessage, Level, Now, OriginIndex, PoolCluster, PoolGrant, PoolLedger, Shape,
-};
+use super::{Cluster, LeaseMessage, Now, OriginIndex, PoolCluster, PoolGrant, PoolLedger, Shape};
 use crate::limit::UnixMillis;
-use crate::limit::pool::{Pool, Sharing};
+use crate::limit::pool::{Delivery, Pool, Sharing};
 
 const HOLDER: OriginIndex = OriginIndex(1);
 /// The holder lags. With more nodes than tokens, it has no implicit lease.
@@ -12,8 +10,6 @@ const SHARING: Sharing = Sharing {
     nodes: 100,
     has_implicit: false,
     round_trip: Duration::ZERO,
-    is_grant_late: true,
-    is_alias: false,
 };
 const SHAPE: Shape = Shape {
     capacity: 20,
@@ -32,7 +28,7 @@ struct Pair {
 impl Pair {
     fn new() -> Self {
         Self {
-            pool: Pool::new(SHAPE, Level::default()),
+            pool: Pool::new(SHAPE),
             ledger: PoolLedger::new(SHAPE, false),
             serial: 0,
             now: Now::default(),
@@ -67,8 +63,6 @@ impl Pair {
             cluster,
             suspects: &[],
             standby_slots: &|_| 0,
-            aliases: Aliases::default(),
-            round_trip: Duration::ZERO,
         };
         let mut messages = Vec::new();
         self.ledger.handle_report(HOLDER, &report, self.now);
@@ -82,7 +76,8 @@ impl Pair {
 
     fn exchange_after(&mut self, millis: u64) {
         for grant in self.report_after(millis) {
-            self.pool.handle_grant(&grant, SHARING, self.now.wall);
+            self.pool
+                .handle_grant(&grant, Delivery::Late, SHARING, self.now.wall);
         }
     }
 
@@ -103,30 +98,20 @@ fn a_dropped_grant_still_serves_its_request() {
 }
 
 #[test]
-fn a_later_request_does_not_get_the_tokens_of_a_dropped_grant() {
+fn a_later_request_does_not_get_the_tokens_of_a_late_grant() {
     let mut pair = Pair::new();
     let first = pair.request(1);
-    pair.report_after(0);
+    let late = pair.report_after(0);
     assert!(!pair.end(first));
-    let second = pair.request(1);
     // The bucket is full again by then, so the request must lower its level.
-    pair.exchange_after(900);
+    pair.now.wall = UnixMillis(900);
+    let second = pair.request(1);
+    pair.pool
+        .handle_grant(&late[0], Delivery::Late, SHARING, pair.now.wall);
+    assert_eq!(pair.pool.used(), 0);
     pair.exchange_after(0);
     assert!(pair.end(second));
-    assert_eq!(pair.ledger.level().tokens(SHAPE), SHAPE.capacity - 1);
-}
-
-#[test]
-fn the_next_wait_covers_the_most_expensive_waiting_request() {
-    let mut pair = Pair::new();
-    pair.request(SHAPE.capacity);
-    pair.exchange_after(0);
-    // The holder's knowledge of the level has expired, and the bucket has one token.
-    pair.now.wall = UnixMillis(250);
-    pair.request(2);
-    pair.request(10);
-    pair.report_after(0);
-    assert!(pair.ledger.next_wait() >= SHAPE.refill_time(9));
+    assert_eq!(pair.ledger.balance.tokens(SHAPE), SHAPE.capacity - 1);
 }
 
 #[test]
@@ -136,13 +121,15 @@ fn a_holder_stops_denying_by_its_last_level_when_it_returns_to_its_implicit_leas
         let ticket = pair.request(5);
         pair.exchange_after(0);
         assert!(pair.end(ticket));
+        pair.pool.settle(5, 5, SHARING);
         for grant in pair.report_after(0) {
             let closing = PoolGrant {
                 may_keep,
                 is_closed: true,
                 ..grant
             };
-            pair.pool.handle_grant(&closing, SHARING, pair.now.wall);
+            pair.pool
+                .handle_grant(&closing, Delivery::Late, SHARING, pair.now.wall);
         }
         // Refunds on other nodes may have filled the bucket, and the arbiter no longer sends its level to this one.
         let asks = pair

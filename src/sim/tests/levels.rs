@@ -1,0 +1,172 @@
+//! The level of a token bucket through resets, debts and changes of its arbiter.
+
+use std::time::Duration;
+
+use weir_core::limit::Outcome;
+
+use super::pools::{Cluster, KEY, MS, SECOND, charge, rule};
+use crate::fault::Fault;
+
+const INSTANT: Duration = Duration::ZERO;
+
+impl Cluster {
+    fn send_all(&mut self, node: usize, requests: usize) {
+        (0..requests).for_each(|_| self.send(node, 1, INSTANT));
+    }
+
+    fn pause(&mut self, node: usize, lasts: Duration) {
+        self.inject(&Fault::Pause { node, lasts });
+    }
+}
+
+#[test]
+fn no_change_of_the_arbiter_undoes_a_reset() {
+    let partition = Fault::Partition {
+        side: vec![0],
+        one_way: false,
+        lasts: 5 * SECOND,
+    };
+    let (node, lasts) = (0, SECOND);
+    for fault in [
+        Fault::Leave { node },
+        Fault::Crash { node },
+        Fault::Pause { node, lasts },
+        partition,
+    ] {
+        for (operator, burst) in [(0, 20), (2, 20), (1, 2)] {
+            let mut cluster = Cluster::new((3, 1), &[&format!("10/hour burst {burst}")]);
+            assert_eq!(cluster.burst(30, 1, INSTANT), burst);
+            cluster.run(3 * SECOND);
+            cluster.world.nodes[operator]
+                .limiter
+                .reset(0, KEY, cluster.wall())
+                .unwrap();
+            cluster.run(SECOND);
+            cluster.inject(&fault);
+            cluster.run(100 * MS);
+            cluster.send_all(1, 1);
+            cluster.run(15 * SECOND);
+            assert_eq!(
+                cluster.burst(30, 1, INSTANT),
+                burst - 1,
+                "{fault:?}, reset on {operator}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_debt_of_many_bursts_outlives_all_nodes_until_it_is_repaid_or_reset() {
+    for is_reset in [false, true] {
+        let mut costly = rule(&["10/second burst 10"]);
+        costly.options.hits.response_header = Some("x-cost".parse().unwrap());
+        let mut cluster = Cluster::with((3, 1), costly, 0.0, 1);
+        let (limiter, started) = (&cluster.world.nodes[2].limiter, cluster.world.now());
+        let (_, reservation) = limiter.hold(&[charge(1)], cluster.wall());
+        let _ = limiter.settle(reservation, &mut [], |_, _| 2_010);
+        cluster.roll();
+        cluster.run(started + 150 * SECOND - cluster.world.now());
+        let node = cluster.world.alive()[1];
+        let wait = cluster.ask(node).denier().unwrap().reset_seconds;
+        assert!((50..=51).contains(&wait), "{wait}");
+        if is_reset {
+            cluster.world.nodes[node]
+                .limiter
+                .reset(0, KEY, cluster.wall())
+                .unwrap();
+            cluster.roll();
+        } else {
+            cluster.run(Duration::from_secs(wait));
+        }
+        let node = cluster.world.alive()[0];
+        assert_eq!(cluster.ask(node).outcome, Outcome::Admitted);
+    }
+}
+
+#[test]
+fn a_new_arbiter_knows_the_tokens_that_were_just_spent() {
+    let faults = [
+        Fault::Leave { node: 0 },
+        Fault::Pause {
+            node: 0,
+            lasts: 2 * SECOND,
+        },
+    ];
+    for (fault, most) in faults.iter().zip([20, 25]) {
+        for (nodes, spender, after_tick) in [(2, 0, 25), (2, 1, 50), (3, 0, 50), (3, 2, 25)] {
+            for (limit, rate) in [("10/hour burst 20", 0.0), ("25/second burst 20", 25.0)] {
+                let mut cluster = Cluster::new((nodes, 1), &[limit]);
+                cluster.run(after_tick * MS);
+                let started = cluster.world.now();
+                cluster.send_all(spender, 20);
+                cluster.run(20 * MS);
+                cluster.inject(fault);
+                cluster.run(50 * MS);
+                cluster.send_all(1, 40);
+                cluster.drain();
+                let refill = (rate * (cluster.world.now() - started).as_secs_f64()) as u64;
+                let admitted = cluster.admitted();
+                assert!(
+                    (20..=most + refill).contains(&admitted),
+                    "{limit}, {fault:?}, spent on {spender} of {nodes}: {admitted}, refill {refill}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_node_that_joins_gets_no_tokens_that_a_single_node_has_spent() {
+    let mut cluster = Cluster::new((1, 1), &["25/second burst 20"]);
+    cluster.inject(&Fault::Join);
+    let started = cluster.world.now();
+    for _ in 0..500 {
+        cluster.send_all(0, 20);
+        cluster.run(10 * MS);
+    }
+    cluster.drain();
+    let most = 20 + (25.0 * (cluster.world.now() - started).as_secs_f64()) as u64;
+    assert!(cluster.admitted() <= most, "{} of {most}", cluster.admitted());
+}
+
+#[test]
+fn a_grant_that_a_stalled_node_has_not_read_is_spent_once() {
+    for stall in [1, 6] {
+        let mut cluster = Cluster::new((3, 10), &["10/hour burst 20"]);
+        // All nodes return their leases.
+        assert_eq!(cluster.burst(1, 11, INSTANT), 1);
+        cluster.run(200 * MS);
+        cluster.send_all(1, 9);
+        cluster.run(7 * MS);
+        cluster.pause(1, stall * SECOND);
+        cluster.run(5 * SECOND);
+        cluster.send_all(2, 20);
+        cluster.run(8 * SECOND);
+        cluster.burst(20, 1, INSTANT);
+        assert_eq!(11 + cluster.admitted() - 1, 20, "{stall} s");
+    }
+}
+
+#[test]
+fn tokens_that_are_reported_late_count_as_refilled() {
+    let mut cluster = Cluster::new((3, 1), &["100/second burst 120"]);
+    for _ in 0..40 {
+        cluster.send_all(1, 9);
+        cluster.run(115 * MS);
+        cluster.send_all(2, 120);
+        cluster.run(2 * SECOND);
+    }
+    assert_eq!(cluster.admitted(), 40 * 129);
+}
+
+#[test]
+fn a_request_that_the_queues_of_all_nodes_leave_no_token_for_is_denied_early() {
+    for size in [(1, 0), (3, 1), (3, 40), (9, 4)] {
+        let mut cluster = Cluster::new(size, &["1/second burst 1", "queue 100 for 6500ms"]);
+        (0..18).for_each(|request| cluster.send(request % size.0, 1, INSTANT));
+        cluster.run(SECOND / 2);
+        let waiting = cluster.world.waiting();
+        cluster.drain();
+        assert_eq!((cluster.admitted(), waiting), (7, 6), "{size:?}");
+    }
+}
