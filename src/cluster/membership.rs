@@ -367,7 +367,7 @@ impl Membership {
             let windows = change.windows.as_ref();
             let windows = windows.map(|windows| windows.iter().map(ToString::to_string).collect::<Vec<_>>());
             let windows = windows.map_or_else(|| "as configured".to_owned(), |windows| windows.join(", "));
-            info!(%rule, %windows, by = %change.by, version = change.version, "limit override changed");
+            info!(%rule, %windows, by = %change.by, version = change.count(), "limit override changed");
         }
         self.publish(attributes::LIMITS, changes.to_text()).await;
         drop(self.flusher.request());

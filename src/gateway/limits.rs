@@ -37,7 +37,7 @@ impl Observed {
             since: change.map(|change| rfc3339(change.at)),
             from: None,
             change: change.map(|change| ChangeView {
-                version: change.version,
+                version: change.count(),
                 by_node: change.by.to_string(),
                 configured: Vec::new(),
             }),
@@ -75,7 +75,7 @@ impl Observed {
                 .filter(|change| mode == SyncMode::Bounded && self.is_pending(rule, change))
                 .and_then(|change| change.from.map(rfc3339)),
             change: set.map(|change| ChangeView {
-                version: change.version,
+                version: change.count(),
                 by_node: change.by.to_string(),
                 configured: configured.map_or_else(Vec::new, |rule| texts(&rule.windows)),
             }),

@@ -55,7 +55,7 @@ pub enum RuleSource {
 /// What was changed of a rule in the running cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeView {
-    /// Counts the changes of the rule; the highest wins over the cluster.
+    /// Counts the changes of the rule.
     pub version: u64,
     /// The node that it was made on.
     pub by_node: String,

@@ -23,13 +23,16 @@ pub(super) const NAME_BYTES_MAX: usize = 256;
 const TEXT_BYTES_MAX: usize = 32 << 10;
 /// Most windows of a rule, as the configuration has it.
 const WINDOWS_MAX: usize = 12;
-/// How long it is remembered that a change was taken back. Nobody is cut off from the others for longer.
+/// Nodes up to 0.4.0 do not adopt a removal that is older.
 const TAKEN_BACK: Duration = Duration::from_secs(7 * 24 * 3600);
+/// A version is the time of the operator's command in milliseconds, followed by three digits that count the changes. All releases
+/// prefer the higher version. An expiry only counts, so it replaces its own change and no later one.
+const COUNTS: u64 = 1_000;
 
 /// What was set of one rule last.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LimitChange {
-    /// How often the rule was changed in the cluster's life; the highest wins.
+    /// Orders the changes of the rule by the time at which they were made; the highest wins.
     pub version: u64,
     /// Its windows; `None`: what the configuration says holds again.
     pub windows: Option<Windows>,
@@ -79,6 +82,13 @@ struct Written {
 }
 
 impl LimitChange {
+    /// Returns how often the rule has been changed, modulo 1,000.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn count(&self) -> u64 {
+        self.version % COUNTS
+    }
+
     /// Of two changes under one version, made on two nodes that had not heard of each other, the later one wins; made
     /// in the same millisecond, that of the lesser node id. So all nodes pick the same, whatever they hear first.
     fn supersedes(&self, other: &Self) -> bool {
@@ -119,8 +129,8 @@ impl LimitChanges {
         self.0.iter().map(|(rule, change)| (rule.as_str(), change))
     }
 
-    /// Sets the windows of `rule`, on node `by` at `now`; `None` takes back what was set. To set again what is set
-    /// changes nothing.
+    /// Sets the windows of `rule`, on node `by` at `now`; `None` takes back what was set. A repeated command changes
+    /// only the version, so that it wins over the changes that this node has not heard of.
     ///
     /// # Errors
     /// [`ChangeError`]; nothing changed.
@@ -150,22 +160,29 @@ impl LimitChanges {
             return Err(ChangeError::LongName);
         }
         let known = self.0.get(rule);
-        let is_known = |known: &LimitChange| known.windows == windows && known.until == until;
-        if known.map_or(windows.is_none(), is_known) {
-            return Ok(());
-        }
-        let version = known.map_or(0, |known| known.version) + 1;
-        if known.is_none() && self.0.len() >= CHANGES_MAX {
-            self.make_room()?;
-        }
+        let repeated = known.filter(|known| known.windows == windows && known.until == until);
+        // The clock of the node that made the last change may be ahead.
+        let millis = known.map_or(0, |known| known.version / COUNTS + 1).max(now.0);
+        let count = known.map_or(0, LimitChange::count) + u64::from(repeated.is_none());
         let change = LimitChange {
-            version: version.min(ModeVersion::VERSION_MAX),
+            version: millis
+                .saturating_mul(COUNTS)
+                .saturating_add(count % COUNTS)
+                .min(ModeVersion::VERSION_MAX),
+            from: repeated.and_then(|known| known.from),
+            at: repeated
+                .filter(|_| windows.is_some())
+                .map_or(now, |known| known.at),
+            by: repeated.map_or(by, |known| &known.by).clone(),
             windows,
-            from: None,
-            at: now,
-            by: by.clone(),
             until,
         };
+        if known.is_none()
+            && self.0.len() >= CHANGES_MAX
+            && let Err(error) = self.make_room()
+        {
+            return change.windows.map_or(Ok(()), |_| Err(error));
+        }
         self.0.insert(rule.to_owned(), change);
         Ok(())
     }
@@ -210,11 +227,12 @@ impl LimitChanges {
                 continue;
             }
             let known = self.0.get(rule);
-            // Nodes that joined later do not know a removal that is over, and start the versions of its rule again.
-            let is_newer = |known: &LimitChange| {
-                change.supersedes(known) || (known.is_over(now) && change.at > known.at)
+            // A node up to 0.4.0 that has not adopted a removal starts the versions of its rule again.
+            let is_newer = |known: &LimitChange| match known.is_over(now) || change.is_over(now) {
+                true => (change.at, change.rank()) > (known.at, known.rank()),
+                false => change.supersedes(known),
             };
-            if change.is_over(now) || !known.is_none_or(is_newer) {
+            if !known.is_none_or(is_newer) {
                 continue;
             }
             if known.is_none() && self.0.len() >= CHANGES_MAX && !self.gives_way(rule, change) {
@@ -376,7 +394,7 @@ mod tests {
         assert!(peer.end(until) && changes.end(UnixMillis(until.0 + 99)));
         assert_eq!(peer, changes);
         let ended = changes.get("a").unwrap();
-        assert_eq!((ended.version, &ended.windows), (3, &None));
+        assert_eq!((ended.count(), &ended.windows), (3, &None));
         assert!(!changes.end(UnixMillis(u64::MAX)), "once");
     }
 
@@ -391,7 +409,7 @@ mod tests {
         assert_eq!(LimitChanges::from_text(&text).unwrap(), changes);
         let later = text.replacen("5/minute", "5/fortnight", 1);
         let read = LimitChanges::from_text(&later).unwrap();
-        assert!(read.get("a").is_none() && read.get("b").unwrap().version == 2);
+        assert!(read.get("a").is_none() && read.get("b").unwrap().count() == 2);
         let more = text.replacen('{', "{\"more\":[1],", 1);
         assert_eq!(LimitChanges::from_text(&more).unwrap(), changes);
         for nonsense in ["", "{}", "[", &format!("[{}]", " ".repeat(TEXT_BYTES_MAX))] {
@@ -404,14 +422,28 @@ mod tests {
     }
 
     #[test]
-    fn to_set_again_what_is_set_changes_nothing_and_to_take_back_nothing_neither() {
+    fn a_repeated_command_changes_only_the_version() {
         let mut changes = LimitChanges::default();
-        set(&mut changes, "a", None, 0, "n1");
-        assert_eq!(changes, LimitChanges::default());
         set(&mut changes, "a", Some("5/minute"), 0, "n1");
-        let before = changes.clone();
+        changes.agree(std::iter::empty(), NOW);
+        let before = changes.get("a").unwrap().clone();
         set(&mut changes, "a", Some("5/minute"), 9_000, "n2");
-        assert_eq!(changes, before);
+        let version = before.version + 9_000 * COUNTS;
+        assert_eq!(changes.get("a"), Some(&LimitChange { version, ..before }));
+    }
+
+    #[test]
+    fn a_change_outranks_those_of_released_nodes_and_of_a_clock_that_is_ahead() {
+        let released =
+            r#"[{"rule":"a","version":7,"windows":["9/day"],"from":null,"at":1800000000000,"by":"n0"}]"#;
+        let (old, mut ahead) = (
+            LimitChanges::from_text(released).unwrap(),
+            LimitChanges::default(),
+        );
+        set(&mut ahead, "a", Some("8/day"), 60_000, "n1");
+        let mut changes = ahead.clone();
+        set(&mut changes, "a", Some("5/day"), 1, "n2");
+        assert!(!changes.merge(&old, NOW) && !changes.merge(&ahead, NOW) && ahead.merge(&changes, NOW));
     }
 
     #[test]
@@ -435,13 +467,13 @@ mod tests {
     }
 
     #[test]
-    fn that_a_change_was_taken_back_is_forgotten_by_all_after_a_week() {
-        let mut told = LimitChanges::default();
+    fn an_old_snapshot_does_not_undo_a_removal_on_a_node_that_joined_weeks_later() {
+        let (mut told, later) = (LimitChanges::default(), NOW.plus(TAKEN_BACK * 2));
         set(&mut told, "a", Some("5/minute"), 0, "n1");
+        let snapshot = told.clone();
         set(&mut told, "a", None, 1, "n1");
         let mut fresh = LimitChanges::default();
-        assert!(!fresh.merge(&told, NOW.plus(TAKEN_BACK * 2)));
-        assert!(fresh.merge(&told, NOW));
+        assert!(fresh.merge(&told, later) && !fresh.merge(&snapshot, later));
     }
 
     #[test]
@@ -551,6 +583,32 @@ mod tests {
                 }
             }
             prop_assert!(cluster.iter().all(|node| node.limit(now) == new));
+        }
+
+        /// Nodes hear of each other at random times, as with partitions and old snapshots, and each ends the changes that it knows.
+        #[test]
+        fn the_latest_command_wins(
+            steps in proptest::collection::vec((0usize..3, 0usize..3, 0u64..3, proptest::option::of(1u64..5)), 1..30),
+        ) {
+            let (mut nodes, mut now, mut latest) = (vec![LimitChanges::default(); 3], NOW, (None, None));
+            for (node, heard, limit, lasts) in steps {
+                now = UnixMillis(now.0 + 1_000);
+                let told = nodes[heard].clone();
+                nodes[node].merge(&told, now);
+                nodes[node].end(now);
+                let windows = (limit > 0).then(|| windows(&format!("{limit}/minute")).unwrap());
+                latest = (windows, lasts.filter(|_| limit > 0).map(|lasts| UnixMillis(now.0 + lasts * 1_000)));
+                let by = format!("n{node}").parse().unwrap();
+                nodes[node].set_until("a", latest.0.clone(), latest.1, now, &by).unwrap();
+            }
+            now = UnixMillis(now.0 + 2_000);
+            let mut all = LimitChanges::default();
+            for node in &mut nodes {
+                node.end(now);
+                all.merge(node, now);
+            }
+            let expected = latest.0.filter(|_| latest.1.is_none_or(|until| until > now));
+            prop_assert_eq!(&all.get("a").unwrap().windows, &expected);
         }
 
         /// Whatever was set on which side, and in whatever order and how often nodes hear of it: all end with the
