@@ -424,6 +424,11 @@ async fn an_export_has_the_served_hits_whatever_the_limits() {
         ("slots", "concurrent: 9, report: year".to_owned(), ",4,0"),
         ("changed", "windows: 1/year, report: true".to_owned(), ",4,0"),
         ("capped", format!("{cost}}}"), ",200,9"),
+        (
+            "unheld",
+            "windows: 2/year, shadow: true, report: true, hits: {statuses: 2xx, hold: false}".to_owned(),
+            ",4,2",
+        ),
         ("settled", format!("{cost}, statuses: 2xx}}"), ",200,9"),
     ];
     let rules = cases

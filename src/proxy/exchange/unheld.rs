@@ -78,7 +78,10 @@ impl Unheld {
                 windows: held.windows,
                 ..Decision::default()
             };
-            let reservation = limiter.reserve_counted(&[charge], &decision, now);
+            let mut reservation = limiter.reserve_counted(&[charge], &decision, now);
+            limiter
+                .clients()
+                .meter(&charge, &decision, Some(&mut reservation), now);
             due = due
                 .max(held.due)
                 .max(limiter.settle(reservation, &mut [], |_, _| cost));
