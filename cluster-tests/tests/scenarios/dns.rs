@@ -1,6 +1,6 @@
 //! Pods find each other by what a real DNS server lists, whenever and however it lists them.
 //!
-//! The figures that are printed are those of `docs/benchmarks.md`. What is asserted leaves a busy machine ten times as long.
+//! The figures that are printed are those of `benches/README.md`. What is asserted leaves a busy machine ten times as long.
 
 #![expect(
     clippy::disallowed_methods,

@@ -167,7 +167,7 @@ def _memory(objects: Objects) -> Iterator[str]:
 
 
 def _counter_bytes(pods: int) -> int:
-    """What a counter takes that so many pods have counted: the formula of docs/kubernetes.md."""
+    """What a counter takes that so many pods have counted: the formula of docs/internals/capacity.md."""
     peers = pods - 1
     # A list that grows by doubling, from the third on.
     listed = 0 if peers <= 2 else 2 ** (peers - 1).bit_length()
