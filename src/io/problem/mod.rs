@@ -4,7 +4,7 @@
 //! embedded node.
 //!
 //! # Adding a problem
-//! 1. Add a variant and its row to `table.rs`, and the code to `docs/monitoring.md`.
+//! 1. Add a variant and its row to `table.rs`, and the code to `docs/runbook.md`.
 //! 2. Raise it in one of these ways:
 //!    - Return it from `Monitor::detect` in `weir-node` if the limiter or the cluster shows it, or from `src/gateway/problems.rs` if
 //!      another part of the gateway does. Both are polled every second. On the request path, only increment a counter, and
