@@ -1,4 +1,4 @@
-"""Runs the `console` blocks of docs/recipes.md in order, on free ports."""
+"""Runs the `console` blocks of docs/customers.md and docs/recipes.md in order, on three nodes with free ports."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from processes import Address, Process, free_address, root, weir_binary, weir_ec
 from .cluster import cluster, text
 
 # Times and waits depend on the day.
-VARIABLE = re.compile(r'\d{4}-\d\d-\d\dT[\d:.]+Z|(?<="reset_seconds": )\d+|\d+ (?:days?|h|min|s)\b')
+VARIABLE = re.compile(r'\d{4}-\d\d-\d\dT[\d:.]+Z|(?<="reset_seconds":)\d+|\d+ (?:days?|h|min|s)\b')
 # Commands may read counts that a node sent with its last tick.
 TICKS_SECONDS = 0.5
 
@@ -42,21 +42,17 @@ def fake_llm() -> tuple[Process, Address]:
     return provider, addresses["--listen"]
 
 
-def run() -> bool:
-    page, config = ((root() / "docs" / name).read_text() for name in ("recipes.md", "examples/plans.yaml"))
-    excerpts = [line for block in blocks(page, "yaml") for line in block.splitlines()]
-    failures = [f"not in plans.yaml: {line}" for line in excerpts if line not in config.splitlines()]
+def failed_commands(page: str, config: str) -> list[str]:
+    """Runs the commands of `page` on a cluster with `config`, and returns those whose output differs."""
     steps = [step.partition("\n") for block in blocks(page, "console") for step in re.split(r"(?m)^\$ ", block)[1:]]
-    await_new_day()
-    upstream, address = weir_echo()
-    provider, provider_address = fake_llm()
-    config = config.replace("127.0.0.1:9000", text(address)).replace("127.0.0.1:9100", text(provider_address))
-    config = re.sub(r"  snapshot: .*\n", "", config)
-    with upstream, provider, cluster(config) as nodes:
+    failures = [] if steps else ["the page has no commands"]
+    # The nodes would share one file.
+    config = re.sub(r"(?m)^.*snapshot: .*\n", "", config)
+    with cluster(config) as nodes:
         send = re.findall(r"(?ms)^send\(\).*?^}", blocks(page, "sh")[0])[0]
         prelude = [
             f"nodes=({' '.join(map(text, nodes.listen))})",
-            send.replace("127.0.0.1:80$((n % 3))0", "${nodes[n % 3]}"),
+            send.replace("127.0.0.1:80$((n % 3))0", "${nodes[n % 3]}").replace("127.0.0.1:8000", "${nodes[n % 3]}"),
         ]
         for number, (command, _, expected) in enumerate(steps):
             if re.match(r"\w+=", command):
@@ -74,5 +70,21 @@ def run() -> bool:
             done = subprocess.run(shell, env=environment, text=True, capture_output=True, check=False)
             if done.returncode or normalized(done.stdout + done.stderr) != normalized(expected):
                 failures.append(f"$ {command}\n{done.stdout}{done.stderr}")
-    print(*failures, f"recipes: {len(steps)} commands, {len(failures)} failures", sep="\n")
+    return failures
+
+
+def run() -> bool:
+    customers, recipes, plans = (
+        (root() / "docs" / name).read_text() for name in ("customers.md", "recipes.md", "examples/plans.yaml")
+    )
+    excerpts = [line for block in blocks(recipes, "yaml") for line in block.splitlines()]
+    failures = [f"not in plans.yaml: {line}" for line in excerpts if line not in plans.splitlines()]
+    await_new_day()
+    upstream, address = weir_echo()
+    provider, provider_address = fake_llm()
+    with upstream, provider:
+        for page, example in ((customers, blocks(customers, "yaml")[0]), (recipes, plans)):
+            config = example.replace("127.0.0.1:9000", text(address)).replace("127.0.0.1:9100", text(provider_address))
+            failures += failed_commands(page, config)
+    print(*failures, f"recipes: {len(failures)} failures", sep="\n")
     return not failures
