@@ -1,4 +1,4 @@
-# Envoy in front of an OpenAI-compatible server, with a token budget per user. See docs/envoy-ratelimit.md.
+# Envoy in front of an OpenAI-compatible server, with a token budget per user. See docs/ratelimit-service.md.
 static_resources:
   listeners:
     - address: {socket_address: {address: 127.0.0.1, port_value: 10000}}

@@ -1,4 +1,4 @@
-# Each user may spend 10,000 tokens per day. See docs/envoy-ratelimit.md.
+# Each user may spend 10,000 tokens per day. See docs/ratelimit-service.md.
 domain: llm
 descriptors:
   - key: user
