@@ -199,23 +199,9 @@ impl<'c> Bill<'c> {
             }
             if let Some(unheld) = unheld {
                 unheld.add_to(&mut decision);
-                let is_unheld = |charge: &&Charge| unheld.charges.iter().any(|it| it.rule == charge.rule);
-                for charge in stated.iter().filter(is_unheld) {
-                    // This reservation has only the rows of the usage report.
-                    let (limiter, now) = (shared.limiter(), wall_clock());
-                    let mut reservation = limiter.reserve_counted(&[], &decision, now);
-                    limiter
-                        .clients()
-                        .meter(charge, &decision, Some(&mut reservation), now);
-                    reservation.let_in();
-                    self.held.push(Held {
-                        reservation,
-                        is_enforced: false,
-                    });
-                }
                 self.costs.extend(unheld.charges.iter().map(|charge| Cost {
                     charged: 0,
-                    ..Cost::of(charge)
+                    ..Cost::of(stated.iter().find(|it| it.rule == charge.rule).unwrap_or(charge))
                 }));
                 self.unheld = Some(unheld);
             }
