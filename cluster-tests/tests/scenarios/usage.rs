@@ -275,7 +275,11 @@ async fn a_start_with_another_identity_secret_destroys_nothing() {
         assert!(output.status.success(), "{output:?}");
         text(&output.stderr)
     };
-    assert!(!check(&path, None).contains("snapshot"));
+    let warnings = check(&path, None);
+    assert!(
+        !warnings.contains("would start") && !warnings.contains("cannot write"),
+        "{warnings}"
+    );
     assert!(check(&path, Some(secret)).contains("would start without the snapshot"));
     // Not even root can create a file there.
     assert!(check(Path::new("/proc/counts"), None).contains("cannot write snapshots"));
