@@ -7,7 +7,7 @@ use cluster_tests::api_server::{Server, kubeconfig};
 use cluster_tests::client::fetch;
 use cluster_tests::service::Endpoints;
 use cluster_tests::traffic::Traffic;
-use cluster_tests::{Client, Cluster, DEADLINE, Network, Upstream, wait_until};
+use cluster_tests::{Client, Cluster, DEADLINE, Network, Node, Upstream, clock, wait_until};
 use hyper::StatusCode;
 use serde_json::{Value, json};
 
@@ -274,4 +274,60 @@ async fn an_invalid_file_blocks_no_change_and_an_invalid_window_is_reported() {
         node.metric("weir_kubernetes_unenforced", "limitpolicies").await,
         Ok(1.0)
     );
+}
+
+#[tokio::test]
+async fn the_previous_report_of_a_policy_outlives_a_stop_of_all_nodes() {
+    cluster_tests::require!(Namespaces, FakeTime);
+    let folder = tempfile::tempdir().expect("the temporary directory is writable");
+    let mut cluster = launch(folder.path()).await;
+    let server = Server::start_at(api_server(), None).await;
+    furnish(&server, cluster.upstream.address());
+    let target = json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "app"});
+    let rule = json!({"by": "header:x-client", "windows": "5/day", "report": true});
+    server.put(
+        "LimitPolicy",
+        "shop",
+        "five",
+        json!({"spec": {"targetRefs": [target], "rules": [rule]}}),
+    );
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    let until_noon = 43_200.0 - (clock::now() / 1_000 % 86_400) as f64;
+    for (day, window) in [(1.0, "current"), (2.0, "previous")] {
+        for node in &mut cluster.nodes {
+            let snapshot = (
+                "WEIR_SNAPSHOT".to_owned(),
+                folder.path().join(node.id()).display().to_string(),
+            );
+            for (name, value) in clock::ahead_by(day * 86_400.0 + until_noon)
+                .into_iter()
+                .chain([snapshot])
+            {
+                node.change_environment(&name, Some(value));
+            }
+            node.start();
+        }
+        cluster.formed().await;
+        for host in [0, 1, 0].map(|node| cluster.network().host(node).address()) {
+            if window == "current" {
+                Client::new("client")
+                    .try_get((host, PORT).into())
+                    .await
+                    .expect("it is answered");
+            }
+        }
+        for node in &cluster.nodes {
+            let limits = node.json("/v1/limits").await.unwrap();
+            let rule = limits["rules"][0]["name"].as_str().unwrap();
+            let page = node
+                .json(&format!("/v1/usage?rule={rule}&window={window}"))
+                .await
+                .unwrap();
+            assert_eq!(page["usage"][0]["used"], 3, "{window}: {page}");
+        }
+        cluster.nodes.iter().for_each(Node::terminate);
+        for node in &mut cluster.nodes {
+            node.exited().await;
+        }
+    }
 }

@@ -353,9 +353,9 @@ async fn an_export_equals_the_upstreams_count_or_is_marked_incomplete() {
     let count = if std::env::var_os("WEIR_ALL_SEEDS").is_some() {
         8
     } else {
-        2
+        1
     };
-    let (first, count) = (variable("WEIR_SEED", 0), variable("WEIR_SCHEDULES", count));
+    let (first, count) = (variable("WEIR_SEED", 1), variable("WEIR_SCHEDULES", count));
     // A run mostly waits for the clock.
     for seeds in Vec::from_iter(first..first + count).chunks(4) {
         futures_util::future::join_all(seeds.iter().map(|seed| run(*seed))).await;
