@@ -356,8 +356,8 @@ async fn an_export_equals_the_upstreams_count_or_is_marked_incomplete() {
         1
     };
     let (first, count) = (variable("WEIR_SEED", 1), variable("WEIR_SCHEDULES", count));
-    // A run mostly waits for the clock.
-    for seeds in Vec::from_iter(first..first + count).chunks(4) {
+    // A run mostly waits for the clock, but its nodes stall if too many share the machine.
+    for seeds in Vec::from_iter(first..first + count).chunks(2) {
         futures_util::future::join_all(seeds.iter().map(|seed| run(*seed))).await;
     }
 }
