@@ -20,19 +20,19 @@ rules:
   - name: budget
     route: [openai, anthropic]
     by: consumer
-    # 200 dollars, in millionths.
-    windows: 200_000_000/month
+    windows: $200/month
+    report: true
     hits:
       usage: cost
-      # Holds 5 cents until the response ends.
-      all: 50_000
+      # Held until the response ends.
+      all: $0.05
       # Dollars per million tokens. Replace these names and prices with your provider's.
       prices:
         large: {input: 2, cache_read: 0.2, cache_write: 2.5, output: 10}
         large-mini: {input: 0.5, output: 1}
-        text-embedding: {input: 0.1, output: 0}
+        text-embedding*: {input: 0.1, output: 0}
     overrides:
-      - {name: trial, for: "group:trial", windows: 5_000_000/month}
+      - {name: trial, for: "group:trial", windows: $5/month}
 
 # Keeps the month's spending across a restart of all nodes. Use a persistent directory, such as /var/lib/weir.
 limits:
@@ -54,6 +54,7 @@ routes:
     methods: [POST]
     path_regex: /v1/(chat/completions|responses|embeddings)
     upstream: openai
+    llm: on
     preserve_host: false
     request_headers:
       set:
@@ -63,6 +64,7 @@ routes:
     methods: [POST]
     path: /v1/messages
     upstream: anthropic
+    llm: on
     preserve_host: false
     request_headers:
       set:

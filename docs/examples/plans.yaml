@@ -42,7 +42,7 @@ routes:
   - {name: reports, path_prefix: /api/reports, upstream: app, auth: on}
   - {name: quota, path: /quota, respond: {quota: true}, auth: {from: [header:x-api-key, bearer, basic, jwt]}}
   - {name: builds, path_prefix: /builds, upstream: app, auth: on}
-  - {name: chat, path: /v1/chat/completions, upstream: llm, auth: on}
+  - {name: chat, path: /v1/chat/completions, upstream: llm, auth: on, llm: off}  # the recipe sends no JSON; real clients need `llm: on`
   - {name: login, path_prefix: /login, upstream: app, auth: on}
   - {name: search, path_prefix: /search, upstream: app}
   - {name: public, upstream: app}

@@ -1,4 +1,5 @@
-//! The scanner of LLM responses: it never panics or allocates, splitting a body has no effect, and it agrees with `serde_json`.
+//! The scanners of LLM requests and responses: they never panic, and agree with `serde_json`. A response takes bounded memory, and
+//! splitting it has no effect.
 #![no_main]
 
 #[path = "../../src/proxy/usage/reference.rs"]
@@ -6,23 +7,30 @@ mod reference;
 
 use libfuzzer_sys::fuzz_target;
 use weir_fuzz::{Counting, live_bytes};
-use weir_proxy::usage::{Field, Observed, Position, Scanner, ShortText};
+use weir_proxy::usage::{Call, CallError, Field, Iteration, Observed, Position, Scanner, ShortText, UsageFilter};
 
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
 fuzz_target!(|body: &[u8]| {
+    reference::assert_request_agreement(body);
+
     let before = live_bytes();
     let mut scanner = Scanner::default();
     scanner.feed(body);
-    assert_eq!(live_bytes(), before);
+    assert!(live_bytes() - before <= 32 << 10);
     let whole = scanner.observed();
-    let _ = (whole.reported(true), whole.estimated(u64::MAX), whole.model());
+    let _ = (whole.reported(true), whole.by_model(whole.estimated(u64::MAX)));
 
     let part_bytes = body.len() % 61 + 2;
     assert_eq!(reference::scan(body, 1), *whole);
     assert_eq!(reference::scan(body, part_bytes), *whole);
+    assert!(reference::filter(body, part_bytes).len() <= body.len());
 
+    // The scanner merges iterations beyond its bound, and the reference does not.
+    if body.iter().filter(|byte| **byte == b'{').count() > 256 {
+        return;
+    }
     let lines = body.split(|byte| *byte == b'\n');
     let parse = |line: &[u8]| serde_json::from_slice(line.strip_prefix(b"data:").unwrap_or(line)).ok();
     reference::assert_agreement(&lines.filter_map(parse).collect::<Vec<_>>(), part_bytes);

@@ -73,6 +73,11 @@ impl Parts {
             let rules = listed(unreadable.into_iter());
             problems.push(Problem::CostUnreadable { rules });
         }
+        let unpriced = proxy.unpriced_models();
+        if !unpriced.is_empty() {
+            let models = listed(unpriced.iter().map(|model| format!("{model:?}")));
+            problems.push(Problem::PriceMissing { models });
+        }
         let upstreams = proxy.failing_upstreams().into_iter();
         problems.extend(upstreams.map(|(name, why)| Problem::UpstreamFails { name, why }));
         problems.extend(super::signing_keys::problems(proxy));

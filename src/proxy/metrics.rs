@@ -460,6 +460,12 @@ impl ProxyMetrics {
             },
         ),
         counter(
+            "rule_price_fallbacks",
+            &["rule"],
+            "Requests whose model had [no price of its own](llm.md#prices)",
+            |it, to| to.each(&it.costs.price_fallbacks()),
+        ),
+        counter(
             "requests_rate_limited",
             &["route", "upstream"],
             "Requests denied by a rate limit (status 429 unless the rule sets another)",
@@ -513,6 +519,16 @@ impl ProxyMetrics {
     #[must_use]
     pub fn rules_with_unreadable_costs(&self) -> Vec<String> {
         self.costs.unreadable_rules(weir_io::clock::wall_clock())
+    }
+
+    /// Returns models that recently paid a fallback price.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unpriced_models(&self) -> Vec<String> {
+        self.costs
+            .unpriced_models(weir_io::clock::wall_clock())
+            .into_iter()
+            .collect()
     }
 
     /// Returns the set in which the proxy raises problems.

@@ -60,6 +60,8 @@ pub(super) enum Refusal {
     TransferCoding,
     /// Its route is not for where it comes from.
     Restricted { status: StatusCode, message: Box<str> },
+    /// A route with `llm` rejects its body or its model, with this status and message.
+    Llm(StatusCode, Box<str>),
     /// Its route leads to no upstream, and answers with this status.
     NoUpstream(StatusCode),
     /// The upstream did not answer.
@@ -82,7 +84,7 @@ impl Refusal {
             Self::Strict(violation) => violation.status(),
             Self::Expectation => StatusCode::EXPECTATION_FAILED,
             Self::TransferCoding => StatusCode::NOT_IMPLEMENTED,
-            Self::Restricted { status, .. } | Self::NoUpstream(status) => *status,
+            Self::Restricted { status, .. } | Self::Llm(status, _) | Self::NoUpstream(status) => *status,
             Self::Upstream(error) => upstream_status(error),
         }
     }
@@ -90,7 +92,11 @@ impl Refusal {
     /// Its kind in metrics; `None` for what refuses nothing.
     pub(super) fn reason(&self) -> Option<RefusalReason> {
         Some(match self {
-            Self::BadRequest(_) | Self::Expectation | Self::TransferCoding => RefusalReason::Malformed,
+            Self::Llm(StatusCode::FORBIDDEN, _) => RefusalReason::Barred,
+            Self::Llm(StatusCode::PAYLOAD_TOO_LARGE, _) => RefusalReason::TooLarge,
+            Self::BadRequest(_) | Self::Llm(..) | Self::Expectation | Self::TransferCoding => {
+                RefusalReason::Malformed
+            }
             Self::NoRoute => RefusalReason::NoRoute,
             Self::Restricted { .. } => RefusalReason::Address,
             Self::MethodNotAllowed => RefusalReason::Method,
@@ -122,7 +128,7 @@ impl Refusal {
     /// What is wrong, in the words that the client gets.
     pub(super) fn words(&self) -> &str {
         match self {
-            Self::Restricted { message, .. } => message,
+            Self::Restricted { message, .. } | Self::Llm(_, message) => message,
             Self::Denied(answer) => &answer.message,
             _ => self.message(),
         }
@@ -152,6 +158,7 @@ impl Refusal {
             Self::Expectation => "unsupported Expect header: only 100-continue is supported",
             Self::TransferCoding => "unsupported Transfer-Encoding: only chunked is supported",
             Self::Restricted { .. } => "client IP address not allowed",
+            Self::Llm(..) => "invalid LLM request",
             Self::NoUpstream(_) => "no upstream available for this route",
             Self::Upstream(error) => upstream_message(error),
         }
@@ -243,10 +250,47 @@ impl Audience {
     }
 }
 
-/// The response that tells `audience` of `refusal`, in a `body` of its text.
+/// An error for the SDKs of OpenAI and Anthropic.
+pub(super) struct LlmError {
+    pub(super) message: String,
+    /// OpenAI's `error.code`.
+    pub(super) code: Option<&'static str>,
+}
+
+impl LlmError {
+    pub(super) fn of(refusal: &Refusal) -> Self {
+        let code = match refusal {
+            Refusal::Denied(_) => Some("rate_limit_exceeded"),
+            Refusal::Unauthenticated { .. } => Some("invalid_api_key"),
+            _ => None,
+        };
+        let message = refusal.words().to_owned();
+        Self { message, code }
+    }
+
+    /// Returns a body with the members of both providers' errors, so that the API need not be known.
+    fn render(&self, status: StatusCode, request_id: &HeaderValue) -> (&'static str, String) {
+        let kind = match status.as_u16() {
+            401 => "authentication_error",
+            403 => "permission_error",
+            413 => "request_too_large",
+            429 => "rate_limit_error",
+            500.. => "api_error",
+            _ => "invalid_request_error",
+        };
+        let error =
+            serde_json::json!({"type": kind, "message": self.message, "code": self.code, "param": null});
+        let body =
+            serde_json::json!({"type": "error", "error": error, "request_id": request_id.to_str().ok()});
+        ("application/json", format!("{body}\n"))
+    }
+}
+
+/// The response that tells `audience` of `refusal`, in a `body` of its text. A route with `llm` has its own form of the error.
 pub(super) fn refuse<B>(
     refusal: &Refusal,
     audience: &Audience,
+    llm: Option<LlmError>,
     request_id: &HeaderValue,
     body: impl FnOnce(Bytes) -> B,
 ) -> Response<B> {
@@ -263,7 +307,10 @@ pub(super) fn refuse<B>(
             (answer.content_type.clone(), answer.message.clone())
         }
         _ => {
-            let (content_type, text) = render(audience.format, refusal.words(), refusal.fault(), request_id);
+            let (content_type, text) = match llm {
+                Some(error) => error.render(refusal.status(), request_id),
+                None => render(audience.format, refusal.words(), refusal.fault(), request_id),
+            };
             (Some(HeaderValue::from_static(content_type)), text)
         }
     };

@@ -12,7 +12,7 @@ use super::issuers::KeySignals;
 use super::metering::Metering;
 use super::metrics::ProxyMetrics;
 use super::route::authentication::{Authentication, sources_in_queries};
-use super::route::{Destination, Hit, RouteState, Router, Wanted, by_name};
+use super::route::{Destination, Hit, LlmRoute, RouteState, Router, Wanted, by_name};
 use super::trace::RequestTracer;
 use super::upstream::{ServiceAddresses, Upstreams};
 use crate::connection::slots::ClientSlots;
@@ -129,8 +129,9 @@ impl ProxyShared {
                 let name = (route.name.clone(), upstream.unwrap_or_default().to_owned());
                 (plan, lasting.metrics.route(&name))
             };
-            RouteState::new(route, &named, authentication, counted)
-                .with_idle_timeout(config.extensions.idle_timeout(route))
+            let mut state = RouteState::new(route, &named, authentication, counted);
+            state.llm = (config.extensions.llm(route)).map(|llm| Box::new(LlmRoute::new(llm, &named)));
+            state.with_idle_timeout(config.extensions.idle_timeout(route))
         };
         let unheld = config.limits.rules.iter().filter(|rule| !rule.holds);
         let unheld: HashSet<_> = unheld.map(|rule| &rule.name).collect();

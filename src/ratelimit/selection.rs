@@ -232,6 +232,7 @@ impl List {
                 Selector::Who(Who::Path(path)) => (Fact::Path, path),
                 Selector::Claim { value, .. } => (Fact::Other("a claim"), value),
                 Selector::ClientCert(name) => (Fact::Other("a client certificate"), name),
+                Selector::Model(name) => (Fact::Other("the model"), name),
             };
             values.entry(fact).or_default().insert(value.clone().into_bytes());
         }

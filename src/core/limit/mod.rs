@@ -71,7 +71,7 @@ pub use waiting::{Waiting, WaitingRoom, WaitingStats, Woken};
 pub use weir_rules::{
     Algorithm, Combination, Companion, CountBy, DeniedAnswer, FailPolicy, FormText, HeaderSettings,
     HeaderStyle, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Limit, LimitKind, Missing,
-    Now, Overflow, Period, Price, RequestHits, RowKey, Rule, RuleError, RuleId, RuleOptions, RuleScope,
-    RuleSet, Significance, Statuses, SyncMode, TokenCost, Tokens, UnixMillis, Who, Window, WindowLimit,
-    Windows, WithoutShare, without_parameter,
+    Money, Now, Overflow, Period, Price, RequestHits, RowKey, Rule, RuleError, RuleId, RuleOptions,
+    RuleScope, RuleSet, Significance, Statuses, SyncMode, TokenCost, Tokens, UnixMillis, Who, Window,
+    WindowLimit, Windows, WithoutShare, is_model_match, without_parameter,
 };

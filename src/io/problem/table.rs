@@ -75,6 +75,8 @@ pub enum Problem {
     CheckWithoutKey { rule: String },
     /// Successful responses recently had no readable usage or cost header.
     CostUnreadable { rules: String },
+    /// These models recently paid the price of a prefix, or the highest price.
+    PriceMissing { models: String },
     /// Runtime limits of single clients have no effect under these rules.
     ClientLimitsNotEnforced { rules: String },
     /// These peers run a version without per-client limits, operator bans and usage reports.
@@ -320,7 +322,15 @@ impl Problem {
                 format!(
                     "responses on {nodes} had no readable cost for rule {rules}, so their requests were charged an estimate"
                 ),
-                "see the reason in `weir_rule_cost_estimates_total`; set `stream_options.include_usage` in OpenAI chat streams, restrict `hits.usage` to inference routes, or send a whole number in `hits.response_header`; this finding clears 5 minutes after the last such response",
+                "see the reason in `weir_rule_cost_estimates_total`; set `llm: on` on the route, restrict `hits.usage` to inference routes, or send a whole number in `hits.response_header`; this finding clears 5 minutes after the last such response",
+            ),
+            Self::PriceMissing { models } => Finding::new(
+                Soon,
+                "price-missing",
+                format!(
+                    "model {models} has no price of its own on {nodes}, so it was charged the price of a prefix, or the highest price"
+                ),
+                "add the model to `hits.prices`, or end a prefix with `*` if it covers the model; `weir_rule_price_fallbacks_total` shows the rule; this finding clears 5 minutes after the last such response",
             ),
 
             Self::TableFull { largest_rule } => Finding::new(

@@ -128,5 +128,5 @@ fn a_policy_keeps_the_prices_of_its_models() {
         output: 1,
     };
     let cost = config.limits.rules[0].usage.as_ref().unwrap();
-    assert_eq!(cost.hits(tokens, "gpt-4.1_myModel-1"), 213);
+    assert_eq!(cost.hits(&[("gpt-4.1_myModel-1".to_owned(), tokens)]).0, 213);
 }

@@ -15,7 +15,8 @@ use super::BodyError;
 use crate::connection::reply::Reply;
 use crate::http2::Inflow;
 
-/// What a client sends after the head of its request.
+/// What a client sends after the head of its request. A clone reads the same bytes, so only one of them may be read.
+#[derive(Clone)]
 pub(crate) enum Inbound {
     /// Over HTTP/1.
     Message(MessageBody),
@@ -34,7 +35,7 @@ pub(crate) trait BodySource {
 }
 
 /// The body of a request over HTTP/1. It lets go of its connection as it ends: what follows there is of the next request.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct MessageBody(Option<Rc<dyn BodySource>>);
 
 impl MessageBody {
@@ -59,6 +60,7 @@ impl Drop for MessageBody {
 }
 
 /// The body of a request over HTTP/2.
+#[derive(Clone)]
 pub(crate) struct StreamBody {
     /// `None` if the stream ended with the headers.
     frames: Option<Inflow>,

@@ -2,13 +2,15 @@
 //!
 //! [`RequestBody::new`] builds the chain that watches it. [`Inbound`] is what the client's connection has. [`ClientBody`] is
 //! the client's side: how much comes, how fast, and what is left of it. [`RequestBody`] is the upstream's: how far it has
-//! come, and whether it can be sent again. Nothing is collected but what may have to be.
+//! come, and whether it can be sent again. Nothing is collected but what may have to be, and the [`Buffered`] body of an
+//! LLM request.
 
 #![expect(
     clippy::disallowed_methods,
     reason = "a shell: bodies are timed by a real clock"
 )]
 
+mod buffered;
 mod client;
 mod copy;
 mod inbound;
@@ -27,6 +29,7 @@ use thiserror::Error;
 use tokio::time::Instant;
 
 use crate::untrusted::drop_untrusted_trailers;
+pub(crate) use buffered::Buffered;
 pub(crate) use client::{ClientBody, Motion, Uploads};
 pub(crate) use inbound::{BodySource, Inbound, MessageBody, StreamBody};
 pub(crate) use rate::Rate;

@@ -134,12 +134,13 @@ impl PlannedKey {
         })
     }
 
-    /// A group and a certificate are identified by their text, like the headers in which upstreams receive them.
+    /// A group, a certificate and a model are identified by their text, like the headers in which upstreams receive them.
     fn find_part<'s>(&'s self, part: &'s KeyPart, subject: &'s Subject<'_>) -> Result<Identity<'s>, Absent> {
         let name = match part {
             KeyPart::Basic(part) => return find(part, subject, self),
             KeyPart::Group => self.groups.as_ref().and_then(|groups| groups.of(subject)),
             KeyPart::ClientCert => subject.certificate.name.as_deref(),
+            KeyPart::Model => subject.model,
         };
         Ok(Identity::Header(name.ok_or(Absent::Missing)?.as_bytes()))
     }

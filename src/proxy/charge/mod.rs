@@ -204,6 +204,7 @@ pub(super) struct ChargePlan {
     identity_headers: Box<[HeaderName]>,
     /// Some rule records the name and the tier of every client.
     tracks_clients: bool,
+    reads_model: bool,
     /// On a quota route, the rules to report.
     quota: Option<Box<[QuotaRule]>>,
 }
@@ -256,6 +257,8 @@ pub(super) struct Subject<'r> {
     pub(super) caller: Option<Caller<'r>>,
     /// The verified certificate of its connection.
     pub(super) certificate: &'r ClientCertificate,
+    /// The model of an LLM request, in lowercase.
+    pub(super) model: Option<&'r str>,
     pub(super) method: &'r Method,
     /// The request's header fields, as the client sent them.
     pub(super) headers: &'r HeaderMap,
@@ -296,6 +299,7 @@ impl ChargePlan {
         Self {
             entries: book.plan(&applying, (&route.name, upstream), hasher),
             tracks_clients: applying.iter().any(is_tracked),
+            reads_model: applying.iter().any(|(_, rule, _)| rule.reads_model()),
             quota,
             identity_headers: book.identity_headers(route, read),
             everywhere: book.everywhere.clone(),
@@ -317,6 +321,11 @@ impl ChargePlan {
     /// Whether all charges are decided at once, at their rules' hits.
     pub(super) fn decides_plainly(&self) -> bool {
         self.decides_plainly
+    }
+
+    /// Whether a rule depends on the model of an LLM request.
+    pub(super) fn reads_model(&self) -> bool {
+        self.reads_model
     }
 
     /// Whether [`ChargePlan::hide`] removes any header.

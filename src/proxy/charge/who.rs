@@ -7,7 +7,7 @@ use http::HeaderName;
 use subtle::ConstantTimeEq as _;
 
 use super::Subject;
-use weir_core::limit::{Networks, Who};
+use weir_core::limit::{Networks, Who, is_model_match};
 use weir_settings::config::{RuleDefinition, RuleMatch, Selector};
 use weir_settings::consumers::{Callers, Directory};
 
@@ -120,6 +120,7 @@ impl Named {
                     .as_ref()
                     .is_some_and(|it| it.has_claim(name, value)),
                 Selector::ClientCert(name) => subject.certificate.name.as_deref() == Some(name),
+                Selector::Model(pattern) => subject.model.is_some_and(|model| is_model_match(pattern, model)),
             })
     }
 

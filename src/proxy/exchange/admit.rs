@@ -118,6 +118,7 @@ fn subject<'a>(
 ) -> Subject<'a> {
     Subject {
         caller: identified.caller.clone(),
+        model: identified.model,
         ..identified.routed.subject(destination, host)
     }
 }
@@ -137,6 +138,7 @@ fn target<'c>(identified: &Identified<'_, 'c>, step: Step<'c>) -> Result<Target<
             path,
             prefix: forwarding.forwarded_prefix(identified.routed.matched, identified.routed.path.normal()),
             caller: identified.caller.clone(),
+            body: None,
         }),
         Step::Answer(own) => Err(OwnReply::Route(own)),
         Step::Refuse(status) => Err(Refusal::NoUpstream(status).into()),

@@ -60,7 +60,8 @@ pub(super) enum Said {
 
 impl Answered {
     /// Makes a response of `reply`, which is in flight until its body has gone.
-    pub(super) fn new(reply: Result<Passed, OwnReply>, received: &Received<'_>, in_flight: InFlight) -> Self {
+    pub(super) fn new(reply: Result<Passed, OwnReply>, report: &Report<'_>, in_flight: InFlight) -> Self {
+        let received = report.received();
         match reply {
             Ok(passed) => Self {
                 at: passed.times.answered,
@@ -77,8 +78,10 @@ impl Answered {
                     received.connection.worker().shard().refused(reason);
                 }
                 let body = |text| ResponseBody::text(text, in_flight);
+                let is_llm = report.route().is_some_and(|route| route.llm.is_some());
+                let llm = is_llm.then(|| report.bill.llm_error(received.shared(), &refusal));
                 Self {
-                    response: refuse(&refusal, &received.audience, &received.request_id, body),
+                    response: refuse(&refusal, &received.audience, llm, &received.request_id, body),
                     said: Said::Weir(refusal),
                     at: Instant::now(),
                 }

@@ -18,11 +18,12 @@ use crate::body::Inbound;
 use crate::charge::{Barred, ChargePlan, Charges, Subject};
 use crate::fields::Fields;
 use crate::metering::{Ending, Estimate, Meter};
-use crate::respond::Refusal;
+use crate::respond::{LlmError, Refusal};
 use crate::upstream::UpstreamError;
 use weir_core::limit::headers::{FieldSink as _, X_WEIR_DENIED, explanation, tell};
 use weir_core::limit::{
-    Charge, Decision, DenialReason, Due, Hits, Identity, Outcome, Reservation, UnixMillis, WindowState,
+    Charge, Decision, DenialReason, DeniedAnswer, Due, HeaderStyle, Hits, Identity, Money, Outcome,
+    Reservation, UnixMillis, WindowState,
 };
 use weir_io::clock::wall_clock;
 use weir_node::admission::Slots;
@@ -440,6 +441,44 @@ impl<'c> Bill<'c> {
         let decision = self.decision.as_ref()?;
         tell(decision, shared.header_names(), settings, fields);
         Some(decision)
+    }
+
+    /// Describes `refusal` for the SDK of an LLM API. A denial names its limit, unless the rule has its own message.
+    #[cold]
+    pub(super) fn llm_error(&self, shared: &ProxyShared, refusal: &Refusal) -> LlmError {
+        let mut error = LlmError::of(refusal);
+        if let Some(decision) = &self.decision
+            && let Outcome::Denied { window } = decision.outcome
+            && let Some(state) = decision.windows.get(window)
+            && let Some(rule) = shared.rules.get(state.rule)
+        {
+            let headers = shared.config().limits.headers;
+            let is_hidden =
+                headers.hidden || rule.options.headers.unwrap_or(headers.style) == HeaderStyle::None;
+            let is_money = shared.metering.counts_money(state.rule);
+            let amount = if is_money {
+                Money(state.limit).to_string()
+            } else {
+                state.limit.to_string()
+            };
+            let limit = match state.is_window() && !is_hidden {
+                true => format!("{amount}/{}", state.label()),
+                false => state.label(),
+            };
+            let is_held = decision.reason == DenialReason::InFlight;
+            let cause = if is_held {
+                "; requests in progress hold the remainder"
+            } else {
+                ""
+            };
+            if error.message == DeniedAnswer::default().message {
+                error.message += &format!(" for `{}` ({limit}){cause}", rule.name);
+            }
+            if is_money && state.is_window() && decision.reason == DenialReason::Limit {
+                error.code = Some("insufficient_quota");
+            }
+        }
+        error
     }
 
     /// Returns the outcome for the access log, if any rule applies.

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use thiserror::Error;
 
+use super::tail::Tail;
 use crate::access_log::Entry;
 use crate::body::Progress;
 use crate::connection::InFlight;
@@ -45,7 +46,7 @@ pub(crate) enum ResponseError {
 
 type Polled = Poll<Option<Result<Frame<Bytes>, ResponseError>>>;
 
-enum Source {
+pub(super) enum Source {
     /// Weir's own words; `None` once they are sent.
     Text(Option<Bytes>),
     /// The upstream's body, and the connection that it comes from.
@@ -120,40 +121,40 @@ impl ResponseBody {
         }
     }
 
-    /// Passes what was `polled` to the meter, before the client receives it.
-    fn measure(&mut self, polled: &Polled) {
-        let Some(meter) = &mut self.meter else {
+    /// Passes what was `polled` to the meter, and replaces it by what the client receives.
+    #[inline(never)]
+    fn measure(&mut self, polled: &mut Polled, cx: &Context<'_>) {
+        let (Some(meter), Poll::Ready(frame)) = (&mut self.meter, &*polled) else {
             return;
         };
-        let ending = match polled {
-            Poll::Pending => return,
-            Poll::Ready(Some(Ok(frame))) => {
-                frame.data_ref().into_iter().for_each(|data| meter.scan(data));
-                if !self.source.is_end_stream() && !frame.is_trailers() {
-                    return;
-                }
-                Ending::Complete
+        let ending = ending(&self.source, frame.as_ref());
+        let data = frame.iter().flatten().find_map(Frame::data_ref);
+        let filtered = meter.scan(data.map_or(&[], |data| data), ending == Some(Ending::Complete));
+        ending.into_iter().for_each(|ending| meter.settle(ending));
+        match filtered {
+            Some(bytes) if !bytes.is_empty() => *polled = Poll::Ready(Some(Ok(Frame::data(bytes)))),
+            Some(_) if data.is_some() && ending.is_some() => *polled = Poll::Ready(None),
+            Some(_) if data.is_some() => {
+                cx.waker().wake_by_ref();
+                *polled = Poll::Pending;
             }
-            Poll::Ready(None) => Ending::Complete,
-            Poll::Ready(Some(Err(ResponseError::Overdue(_)))) => Ending::Interrupted(Estimate::Timeout),
-            Poll::Ready(Some(Err(ResponseError::Upstream(_)))) => Ending::Interrupted(Estimate::Aborted),
-        };
-        meter.settle(ending);
+            _ => {}
+        }
     }
 
-    /// Settles a response that was not read to its end, and logs the cost.
+    /// Settles and logs the cost, after reading the usage of an unfinished response if that is possible.
     #[cold]
     fn close_meter(&mut self) {
-        let Some(meter) = &mut self.meter else {
+        let Some(meter) = self.meter.take() else {
             return;
         };
-        meter.settle(match self.source.is_end_stream() {
-            true => Ending::Complete,
-            false => Ending::Interrupted(Estimate::Disconnect),
-        });
-        if let Some(entry) = &mut self.entry {
-            meter.log(entry);
-        }
+        let tail = Tail {
+            source: std::mem::replace(&mut self.source, Source::Text(None)),
+            meter,
+            entry: self.entry.take(),
+            _slots: std::mem::take(&mut self.in_flight.slots),
+        };
+        tail.close();
     }
 
     /// Has the connection know whether a part of this waits for the client.
@@ -175,9 +176,11 @@ impl Body for ResponseBody {
             return Poll::Ready(Some(Err(error)));
         }
         self.in_flight.connection().worker().count_step();
-        let polled = self.source.poll_frame(cx);
+        let mut polled = self.source.poll_frame(cx);
+        if self.meter.is_some() {
+            self.measure(&mut polled, cx);
+        }
         self.note(&polled);
-        self.measure(&polled);
         if let Poll::Ready(Some(Err(error))) = polled {
             self.broken = Some(error);
             cx.waker().wake_by_ref();
@@ -194,6 +197,9 @@ impl Body for ResponseBody {
     fn size_hint(&self) -> SizeHint {
         match &self.source {
             Source::Text(text) => SizeHint::with_exact(text.as_ref().map_or(0, |text| text.len() as u64)),
+            Source::Upstream(..) if self.meter.as_ref().is_some_and(|meter| meter.removes_usage()) => {
+                SizeHint::new()
+            }
             Source::Upstream(content, ..) => content.size_hint(),
         }
     }
@@ -208,8 +214,18 @@ impl Drop for ResponseBody {
     }
 }
 
+/// Returns how the response has ended, if `frame` is the last of `source`.
+pub(super) fn ending(source: &Source, frame: Option<&Result<Frame<Bytes>, ResponseError>>) -> Option<Ending> {
+    match frame {
+        Some(Ok(frame)) if !source.is_end_stream() && !frame.is_trailers() => None,
+        Some(Ok(_)) | None => Some(Ending::Complete),
+        Some(Err(ResponseError::Overdue(_))) => Some(Ending::Interrupted(Estimate::Timeout)),
+        Some(Err(ResponseError::Upstream(_))) => Some(Ending::Interrupted(Estimate::Aborted)),
+    }
+}
+
 impl Source {
-    fn is_end_stream(&self) -> bool {
+    pub(super) fn is_end_stream(&self) -> bool {
         match self {
             Self::Text(text) => text.is_none(),
             Self::Upstream(content, ..) => content.is_end_stream(),
@@ -236,7 +252,7 @@ impl Source {
         }
     }
 
-    fn poll_frame(&mut self, cx: &mut Context<'_>) -> Polled {
+    pub(super) fn poll_frame(&mut self, cx: &mut Context<'_>) -> Polled {
         let (content, lease, watch) = match self {
             Self::Text(text) => return Poll::Ready(text.take().map(|text| Ok(Frame::data(text)))),
             Self::Upstream(content, lease, watch) => (content, lease, watch),

@@ -9,9 +9,10 @@ use super::log::Report;
 use super::receive::Received;
 use super::route::{Routed, route};
 use super::target::Target;
-use super::{basic_auth, external_auth, login};
+use super::{basic_auth, external_auth, llm, login};
 use crate::body::Inbound;
 use crate::deferred::{done, later};
+use crate::route::Destination;
 
 /// Returns the target of `request`, or the reply that Weir sends instead.
 pub(super) fn decide<'r, 'c>(
@@ -24,9 +25,15 @@ pub(super) fn decide<'r, 'c>(
         Err(reply) => return done(Err(reply)),
     };
     let route = routed.route;
-    let may_wait = route.basic_auth.is_some() || route.external_auth.is_some() || login::is_limited(&routed);
+    let may_wait = route.basic_auth.is_some()
+        || route.external_auth.is_some()
+        || route.llm.is_some()
+        || login::is_limited(&routed);
     match (!may_wait).then(|| try_identify(&routed, report)).flatten() {
-        Some(Ok(caller)) => dispatch(Identified { routed, caller }, report),
+        Some(Ok(caller)) => {
+            let destination = routed.next_destination();
+            dispatch(Identified::new(routed, caller), destination, report)
+        }
         Some(Err(refusal)) => done(Err(refusal.into())),
         None => later(authenticate(routed, report)),
     }
@@ -66,7 +73,7 @@ async fn authenticate<'c>(routed: Routed<'_, 'c>, report: &mut Report<'c>) -> Re
         checked.inspect_err(|refusal| reject(refusal.status(), &routed, report))?;
     }
     let approved;
-    let mut identified = Identified { routed, caller };
+    let mut identified = Identified::new(routed, caller);
     if let Some(service) = &route.external_auth {
         // Boxed to keep the future of other routes small.
         let checked = Box::pin(external_auth::check(&identified, service, report)).await;
@@ -77,12 +84,21 @@ async fn authenticate<'c>(routed: Routed<'_, 'c>, report: &mut Report<'c>) -> Re
     if let Some(attempt) = attempt {
         attempt.release(received.shared());
     }
-    dispatch(identified, report).await
+    if let Some(settings) = &route.llm {
+        return Box::pin(llm::admit(identified, request.body().clone(), settings, report)).await;
+    }
+    let destination = identified.routed.next_destination();
+    dispatch(identified, destination, report).await
 }
 
-/// Chooses the destination of an authenticated request, and admits it.
-fn dispatch<'r, 'c>(identified: Identified<'r, 'c>, report: &'r mut Report<'c>) -> Admission<'r, 'c> {
-    let destination = report.bound_for(identified.routed.next_destination());
+/// Admits an authenticated request for `destination`.
+#[inline]
+pub(super) fn dispatch<'r, 'c>(
+    identified: Identified<'r, 'c>,
+    destination: &'c Destination,
+    report: &'r mut Report<'c>,
+) -> Admission<'r, 'c> {
+    report.bound_for(destination);
     if destination.plan.identity_headers().is_empty() {
         return admit(identified, destination, &mut report.bill);
     }

@@ -16,6 +16,7 @@ use http::{Method, Request, StatusCode, Version};
 use hyper::body::Body as _;
 
 use super::answer::OwnReply;
+use super::llm;
 use super::log::Report;
 use super::mirror::mirror;
 use super::receive::Received;
@@ -126,6 +127,10 @@ impl<'r> Outbound<'r> {
             route.body_bytes_max(),
         ];
         let bytes_max = bytes_max.into_iter().flatten().min().unwrap_or(u64::MAX);
+        let (body, bytes_max) = match &target.body {
+            Some(buffered) => (llm::forwarded_body(buffered, &mut parts.headers), u64::MAX),
+            None => (body, bytes_max),
+        };
         let mut body = RequestBody::new(body, received.connection.uploads(), bytes_max);
         if let Some((_, (_, config))) = auth {
             body.forbid_trailers(&config.copy_headers);

@@ -17,6 +17,8 @@ pub(super) struct Identified<'r, 'c> {
     pub(super) routed: Routed<'r, 'c>,
     /// `None` if the route does not authenticate this request.
     pub(super) caller: Option<Caller<'c>>,
+    /// The requested model in lowercase, on a route with `llm`.
+    pub(super) model: Option<&'r str>,
 }
 
 /// Authenticates a request. Returns `None` if its token needs a key that is being fetched, and [`identify`] has to wait.
@@ -78,7 +80,16 @@ fn authorize<'c>(
     Ok(caller)
 }
 
-impl Identified<'_, '_> {
+impl<'r, 'c> Identified<'r, 'c> {
+    pub(super) fn new(routed: Routed<'r, 'c>, caller: Option<Caller<'c>>) -> Self {
+        let model = None;
+        Self {
+            routed,
+            caller,
+            model,
+        }
+    }
+
     /// Returns a copy of the request head in which the identity headers have the values that `destination` will receive.
     /// Otherwise a client could choose its own tier or counter.
     #[cold]

@@ -1,5 +1,6 @@
 //! Logged: what becomes of a request is counted and written down, however it ends.
 
+use http::header::CONTENT_LENGTH;
 use http::{Request, StatusCode};
 
 use super::answer::{Answered, Said};
@@ -78,9 +79,8 @@ impl<'c> Report<'c> {
     }
 
     /// The request is for `destination`, if nothing stops it.
-    pub(super) fn bound_for(&mut self, destination: &'c Destination) -> &'c Destination {
+    pub(super) fn bound_for(&mut self, destination: &'c Destination) {
         self.destination = Some(destination);
-        destination
     }
 
     /// The request is from `caller`, if somebody asked.
@@ -138,6 +138,9 @@ impl<'c> Report<'c> {
             answered.response.body_mut().log(entry);
         }
         if let Some(meter) = self.bill.meter.take() {
+            if meter.removes_usage() {
+                answered.response.headers_mut().remove(CONTENT_LENGTH);
+            }
             answered.response.body_mut().meter = Some(meter);
         }
         if let Some(responses) = self.responses() {

@@ -9,6 +9,7 @@
 //! | [`identify`](mod@identify) | Its consumer, if the route authenticates |
 //! | [`basic_auth`] | A valid htpasswd user, if the route has any |
 //! | [`external_auth`] | The approval of the authentication service, if the route has one |
+//! | [`llm`] | Its body and its model, if the route has `llm` |
 //! | [`admit`](mod@admit) | Its destination, and a charge to its limits |
 //! | [`forward`] | The upstream's response |
 //! | [`answer`] | The response with Weir's headers |
@@ -43,12 +44,14 @@ mod external_auth;
 mod forward;
 mod forward_auth;
 mod identify;
+mod llm;
 mod log;
 mod login;
 mod mirror;
 mod quota;
 mod receive;
 mod route;
+mod tail;
 mod target;
 mod unheld;
 mod validate;
@@ -128,7 +131,7 @@ fn conclude<'r>(
     // An unread body would be taken for the next request.
     let is_last = received.has_body && reply.is_err() && !is_read;
     in_flight.slots = std::mem::take(&mut report.bill.slots);
-    let mut answered = Answered::new(reply, received, in_flight);
+    let mut answered = Answered::new(reply, report, in_flight);
     report.bill.settle(received, &answered);
     if received.is_forward_auth
         && let Some(decision) = &mut report.bill.decision

@@ -154,6 +154,7 @@ impl<'c> Routed<'_, 'c> {
         Subject {
             client: received.client_ip(request.headers()),
             caller: None,
+            model: None,
             certificate: &received.connection.peer().certificate,
             method: request.method(),
             headers: request.headers(),

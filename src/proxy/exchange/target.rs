@@ -1,8 +1,11 @@
 //! The destination of an admitted request.
 
+use std::rc::Rc;
+
 use http::HeaderValue;
 use http::uri::PathAndQuery;
 
+use crate::body::Buffered;
 use crate::route::{Forwarding, RouteState};
 use weir_settings::consumers::Caller;
 
@@ -16,4 +19,6 @@ pub(super) struct Target<'c> {
     pub(super) prefix: Option<Box<HeaderValue>>,
     /// The caller, if the route authenticates.
     pub(super) caller: Option<Caller<'c>>,
+    /// The body, if the route has already read it.
+    pub(super) body: Option<Rc<Buffered>>,
 }

@@ -33,6 +33,7 @@ pub(crate) struct Inflows {
 }
 
 /// One body. Flow control credit returns to the peer only when the reader takes the data.
+#[derive(Clone)]
 pub(crate) struct Inflow {
     received: Rc<RefCell<Received>>,
     /// Remaining bytes according to `Content-Length`, which h2 enforces.

@@ -140,8 +140,12 @@ impl MemoryBudget {
 
     /// Whether more may be buffered for requests that are not being forwarded yet.
     pub(crate) fn has_waiting_allowance(&self) -> bool {
-        self.pressure() == Pressure::Normal
-            && self.waiting_bytes() < WAITING_BYTES_MAX.min(self.bytes_max() / 8)
+        self.pressure() == Pressure::Normal && self.waiting_bytes() <= self.waiting_bytes_max()
+    }
+
+    /// The allowance for all such requests.
+    pub(crate) fn waiting_bytes_max(&self) -> u64 {
+        WAITING_BYTES_MAX.min(self.bytes_max() / 8)
     }
 
     /// Bytes that are buffered for such requests, over any HTTP version.

@@ -1,8 +1,8 @@
 //! The metrics of reported and estimated costs, and the rules whose costs cannot be read.
 
-use std::collections::HashSet;
-use std::sync::Arc;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use http::{HeaderMap, StatusCode};
 
@@ -55,6 +55,9 @@ pub(crate) struct RuleCounts {
     /// The time of the last successful response without the cost header.
     header_missing_at: AtomicU64,
     headers_read: Count,
+    price_fallbacks: Count,
+    /// A model without a price of its own, and the time of its last response. It stays while it is recent, so that the report is stable.
+    unpriced: Mutex<Option<(String, UnixMillis)>>,
 }
 
 impl RuleCounts {
@@ -67,6 +70,20 @@ impl RuleCounts {
 
     pub(super) fn unreadable(&self) {
         self.unreadable_at.store(wall_clock().0, Relaxed);
+    }
+
+    pub(super) fn unpriced(&self, model: &str) {
+        self.price_fallbacks.add(1);
+        let (mut last, now) = (
+            self.unpriced.lock().unwrap_or_else(PoisonError::into_inner),
+            wall_clock(),
+        );
+        if last
+            .as_ref()
+            .is_none_or(|(name, at)| name == model || at.plus(NOTICE) <= now)
+        {
+            *last = Some((model.to_owned(), now));
+        }
     }
 
     /// Counts the `cost` of a request under a rule with `hits.response_header`. There is no `response` after a disconnect.
@@ -117,6 +134,27 @@ impl CostCounts {
 
     pub(crate) fn costs(&self) -> Vec<(String, u64)> {
         self.sums(|shard| &shard.cost)
+    }
+
+    pub(crate) fn price_fallbacks(&self) -> Vec<(String, u64)> {
+        self.sums(|shard| &shard.price_fallbacks)
+    }
+
+    /// Returns models that recently paid a fallback price: at most one for each rule and worker.
+    pub(crate) fn unpriced_models(&self, now: UnixMillis) -> BTreeSet<String> {
+        let recent = |shard: &RuleCounts| {
+            let last = shard
+                .unpriced
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .clone();
+            last.filter(|(_, at)| at.plus(NOTICE) > now)
+                .map(|(model, _)| model)
+        };
+        let models = self
+            .0
+            .read(|_, shards| shards.filter_map(recent).collect::<Vec<_>>());
+        models.into_iter().flatten().collect()
     }
 
     /// Returns the number of estimates for each rule and reason.

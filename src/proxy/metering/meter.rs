@@ -4,13 +4,14 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING};
 use http::{HeaderMap, HeaderValue, StatusCode};
 
 use super::{Estimate, Metering};
 use crate::access_log::{Entry, Usage};
 use crate::body::RequestBody;
-use crate::usage::Scanner;
+use crate::usage::{Scanner, UsageFilter};
 use weir_core::limit::{Charge, Due, Reservation, Tokens};
 
 /// The statuses of a proxy whose upstream was too slow: the standard one, and Cloudflare's.
@@ -35,8 +36,10 @@ pub(crate) struct Meter {
     status: Option<StatusCode>,
     is_compressed: bool,
     scanner: Scanner,
-    /// The charged tokens, once the holds are settled.
-    charged: Option<(Tokens, Option<Estimate>)>,
+    /// Set if Weir asked for the usage event, and the client did not.
+    filter: Option<Box<UsageFilter>>,
+    /// The charged tokens, once the holds are settled. Boxed, because open streams do not need it.
+    charged: Option<Box<(Tokens, Option<Estimate>)>>,
 }
 
 /// The charge under the rule at `place`.
@@ -57,6 +60,7 @@ impl Meter {
             status: None,
             is_compressed: false,
             scanner: Scanner::default(),
+            filter: None,
             charged: None,
         }
     }
@@ -70,6 +74,25 @@ impl Meter {
             hits: charge.hits.get().into(),
             reservation: Some(reservation),
         });
+    }
+
+    /// Records the requested `model`, and whether Weir has added `include_usage` to the request.
+    pub(crate) fn expect(&mut self, model: &str, has_added_usage: bool) {
+        self.scanner.expect_model(model);
+        self.filter = has_added_usage.then(Box::default);
+    }
+
+    /// Returns whether the client may receive fewer bytes than the upstream sends.
+    pub(crate) fn removes_usage(&self) -> bool {
+        self.filter.is_some() && self.status.is_some()
+    }
+
+    pub(crate) fn is_settled(&self) -> bool {
+        self.charged.is_some()
+    }
+
+    pub(crate) fn scanner(&self) -> &Scanner {
+        &self.scanner
     }
 
     /// Asks the upstream for an uncompressed response, and counts the bytes of the request for an estimate.
@@ -91,27 +114,34 @@ impl Meter {
         self.is_compressed =
             codings.any(|coding| !coding.is_empty() && !coding.eq_ignore_ascii_case(b"identity"));
         self.status = Some(status);
+        self.filter
+            .take_if(|_| self.is_compressed || !status.is_success());
     }
 
     /// Scans a part of the response body. Settles before the client receives the last event, because its next request may follow at once.
-    pub(crate) fn scan(&mut self, bytes: &[u8]) {
-        if self.charged.is_some() || self.is_compressed {
-            return;
+    /// Returns the bytes for the client if it [removes the usage](Self::removes_usage).
+    pub(crate) fn scan(&mut self, bytes: &[u8], is_last: bool) -> Option<Bytes> {
+        if self.is_settled() || self.is_compressed {
+            return None;
         }
-        self.scanner.feed(bytes);
+        let filtered = (self.filter.as_mut()).map(|filter| filter.pass(&mut self.scanner, bytes, is_last));
+        if filtered.is_none() {
+            self.scanner.feed(bytes);
+        }
         if self.scanner.has_last_event() {
             self.settle(Ending::Complete);
         }
+        filtered
     }
 
     /// Replaces the holds by the cost. Later calls have no effect.
     pub(crate) fn settle(&mut self, ending: Ending) {
-        if self.charged.is_some() {
+        if self.is_settled() {
             return;
         }
         let (tokens, estimate) = self.tokens(ending);
-        self.charged = Some((tokens, estimate));
-        let (model, decider) = (self.scanner.observed().model(), &self.metering.decider);
+        self.charged = Some(Box::new((tokens, estimate)));
+        let (parts, decider) = (self.scanner.observed().by_model(tokens), &self.metering.decider);
         let mut due = Due::No;
         for charge in &mut self.rules {
             let (Some(rule), Some(reservation)) =
@@ -119,12 +149,16 @@ impl Meter {
             else {
                 continue;
             };
-            let cost = rule.usage.as_ref().map_or(0, |usage| usage.hits(tokens, &model));
+            let (cost, unpriced) = rule.usage.as_ref().map_or((0, None), |usage| usage.hits(&parts));
             // An estimate is at least the hold.
             charge.hits = estimate.map_or(cost, |_| cost.max(charge.hits));
             due = due.max(decider.limiter().settle(reservation, &mut [], |_, _| charge.hits));
             if let Some(counts) = rule.counts.shard(self.worker as usize) {
                 counts.charged(charge.hits, estimate);
+                // An estimate without a model is already reported as an estimate.
+                if let Some(model) = unpriced.filter(|model| !model.is_empty() || estimate.is_none()) {
+                    counts.unpriced(model);
+                }
                 if matches!(estimate, Some(Estimate::Missing | Estimate::Compressed)) {
                     counts.unreadable();
                 }
@@ -135,7 +169,7 @@ impl Meter {
 
     /// Adds the settled usage and costs to the access log.
     pub(crate) fn log(&self, entry: &mut Entry) {
-        let Some((tokens, estimate)) = self.charged else {
+        let Some(&(tokens, estimate)) = self.charged.as_deref() else {
             return;
         };
         let usage = Usage {
@@ -156,6 +190,9 @@ impl Meter {
             // A model behind another proxy may still have run.
             (_, Some(status)) if PROXY_TIMEOUTS.contains(&status.as_u16()) => Estimate::Timeout,
             (_, Some(status)) if status.as_u16() >= 300 => return (Tokens::default(), None),
+            // Providers do not bill an error without output, whatever its status.
+            _ if observed.has_error && observed.text_bytes == 0 => return (Tokens::default(), None),
+            _ if observed.has_error => Estimate::Aborted,
             (Ending::Unserved, _) => return (Tokens::default(), None),
             _ if self.is_compressed => Estimate::Compressed,
             (Ending::Interrupted(reason), _) => reason,

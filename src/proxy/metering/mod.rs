@@ -57,6 +57,12 @@ impl Metering {
         self.rule(place).is_some_and(|rule| rule.usage.is_some())
     }
 
+    /// Returns whether the hits of the rule at `place` are millionths of a dollar.
+    pub(crate) fn counts_money(&self, place: usize) -> bool {
+        let usage = self.rule(place).and_then(|rule| rule.usage.as_deref());
+        usage.is_some_and(TokenCost::is_money)
+    }
+
     /// Returns the counters of `worker` for the rule at `place`, if its cost is reported.
     pub(crate) fn counts(&self, place: usize, worker: usize) -> Option<&RuleCounts> {
         self.rule(place)?.counts.shard(worker)

@@ -11,6 +11,7 @@ mod changes;
 mod cors;
 mod destination;
 mod dots;
+mod llm;
 mod parameters;
 mod query;
 mod router;
@@ -29,6 +30,7 @@ pub(super) use answer::OwnAnswer;
 pub(super) use candidate::{Wanted, meets_conditions};
 pub(super) use destination::{Counted, Destination, Split};
 pub(super) use dots::may_keep_dots;
+pub(super) use llm::LlmRoute;
 pub(super) use parameters::{Found, PathForm, covers_decoded, has_encoding, route_with_parameters};
 pub(super) use router::{Hit, Router};
 pub(super) use slashes::make_no_difference;
@@ -61,6 +63,7 @@ pub(super) struct RouteState {
     pub(super) external_auth: Option<Box<(usize, ExternalAuth)>>,
     pub(super) basic_auth: Option<Box<BasicAuth>>,
     pub(super) tls_passthrough: bool,
+    pub(super) llm: Option<Box<LlmRoute>>,
     /// Where its requests go; of those that several share, where they are before one of these takes them, and where none does.
     pub(super) destination: Destination,
     split: Option<Box<Split>>,
@@ -93,6 +96,7 @@ impl RouteState {
             external_auth: config.terms.external_auth.as_ref().map(with_upstream),
             basic_auth: config.terms.basic_auth.clone().map(Box::new),
             tls_passthrough: config.terms.tls_passthrough,
+            llm: None,
             destination: Destination::new(counted(config.upstream()), action),
             split: split.map(Box::new),
             terms: Terms::new(&config.terms),

@@ -156,6 +156,7 @@ impl Reading<'_> {
         !self.forwards()
             || (other.forwards()
                 && has_restrictions_of(self.config, other.config)
+                && (other.route.llm.is_none() || self.route.llm == other.route.llm)
                 && own.iter().all(|own| {
                     theirs
                         .iter()

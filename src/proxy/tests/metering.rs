@@ -269,8 +269,9 @@ async fn the_example_replaces_the_key_and_charges_the_team() {
         ),
         ("/v1/messages", "X-Api-Key: interns-team-key", "4950000"),
     ] {
-        let response =
-            within(gateway.ask(&post(path).replace("Host: a", &format!("Host: a\r\n{key}")))).await;
+        let request =
+            super::llm::post(path, r#"{"model":"large"}"#).replace("Host: a", &format!("Host: a\r\n{key}"));
+        let response = within(gateway.ask(&request)).await;
         assert_eq!(response.field("x-ratelimit-remaining-month").unwrap(), remaining);
         assert!(response.text().contains("replace-me") && !response.text().contains("team-key"));
     }

@@ -20,6 +20,7 @@ mod interim;
 mod limit_kinds;
 mod limiting;
 mod listeners;
+mod llm;
 mod logging;
 mod metering;
 mod mirroring;

@@ -4,6 +4,7 @@
 //! client avoid its charge through the model's output. Keys are compared as written, without decoding escapes.
 
 use super::observed::{Field, Observed, Position, ShortText};
+use super::string;
 
 /// The state between two parts of a document.
 #[derive(Clone, Default)]
@@ -19,22 +20,32 @@ pub(super) struct Json {
     /// The current key, or the current value if it is needed.
     token: ShortText,
     is_whole_body: bool,
-    document: Document,
+    pub(super) document: Document,
 }
 
+/// The contents of the current document.
 #[derive(Clone, Copy, Default)]
-struct Document {
+pub(super) struct Document {
     has_usage: bool,
     has_text: bool,
+    /// It has a choice, even an empty one, or an error.
+    pub(super) has_output: bool,
     is_last_event: bool,
+}
+
+impl Document {
+    pub(super) fn has_only_usage(self) -> bool {
+        self.has_usage && !self.has_output
+    }
 }
 
 #[derive(Clone, Copy, Default)]
 enum State {
     #[default]
     Structure,
-    String,
-    Escape,
+    String {
+        is_escaped: bool,
+    },
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -46,6 +57,9 @@ enum Scope {
     Message,
     /// The response in an event of OpenAI's Responses API.
     Response,
+    /// The block of Anthropic's `content_block_start` event, and the model that takes over in a `fallback` block.
+    Block,
+    Fallback,
     Usage,
     InputDetails,
     /// The array `usage.iterations`, and one of its objects.
@@ -60,6 +74,8 @@ enum Role {
     Ignored,
     Model,
     EventType,
+    Error,
+    FinishReason,
     Count(Field),
     Text,
     /// Text in the Responses API, and a container of text in Anthropic's.
@@ -76,10 +92,11 @@ impl Json {
         }
     }
 
-    /// Abandons the current document.
-    pub(super) fn reset(&mut self) {
+    /// Abandons the current document, and returns its contents.
+    pub(super) fn reset(&mut self) -> Document {
         (self.state, self.depth, self.nested, self.role) = (State::Structure, 0, 0, None);
         self.token.clear();
+        std::mem::take(&mut self.document)
     }
 
     pub(super) fn feed(&mut self, mut bytes: &[u8], observed: &mut Observed) {
@@ -89,12 +106,7 @@ impl Json {
                     self.structure(byte, observed);
                     rest
                 }
-                State::String => self.string(bytes, observed),
-                State::Escape => {
-                    self.content(&[b'\\', byte], observed);
-                    self.state = State::String;
-                    rest
-                }
+                State::String { is_escaped } => self.string(bytes, is_escaped, observed),
             };
         }
     }
@@ -108,7 +120,7 @@ impl Json {
         match byte {
             b'"' => {
                 self.token.clear();
-                self.state = State::String;
+                self.state = State::String { is_escaped: false };
             }
             b':' => {
                 self.role = Some(self.role_of_key());
@@ -126,21 +138,12 @@ impl Json {
         }
     }
 
-    /// Reads up to the next quote or backslash, and returns the remaining bytes.
-    fn string<'b>(&mut self, bytes: &'b [u8], observed: &mut Observed) -> &'b [u8] {
-        let (content, rest) = bytes.split_at(memchr::memchr2(b'"', b'\\', bytes).unwrap_or(bytes.len()));
+    /// Reads up to the end of the string, and returns the remaining bytes.
+    fn string<'b>(&mut self, bytes: &'b [u8], mut is_escaped: bool, observed: &mut Observed) -> &'b [u8] {
+        let (content, rest) = string::split(bytes, &mut is_escaped);
+        self.state = State::String { is_escaped };
         self.content(content, observed);
-        match rest.split_first() {
-            Some((b'"', rest)) => {
-                self.end_string(observed);
-                rest
-            }
-            Some((_, rest)) => {
-                self.state = State::Escape;
-                rest
-            }
-            None => rest,
-        }
+        rest.inspect(|_| self.end_string(observed)).unwrap_or_default()
     }
 
     fn content(&mut self, bytes: &[u8], observed: &mut Observed) {
@@ -150,15 +153,27 @@ impl Json {
                 observed.text_bytes += bytes.len() as u64;
                 self.document.has_text |= !bytes.is_empty();
             }
+            Some(Role::Error) if !bytes.is_empty() => self.error(observed),
+            Some(Role::FinishReason) => observed.has_finish_reason |= !bytes.is_empty(),
             Some(_) => {}
         }
+    }
+
+    fn error(&mut self, observed: &mut Observed) {
+        (observed.has_error, self.document.has_output) = (true, true);
     }
 
     fn end_string(&mut self, observed: &mut Observed) {
         self.state = State::Structure;
         match self.role {
-            Some(Role::Model) if !self.token.bytes().is_empty() => observed.model = self.token,
+            Some(Role::Model) if !self.token.bytes().is_empty() => match observed.iterations.last_mut() {
+                Some(iteration) if self.scope() == Scope::Iteration => iteration.model = self.token,
+                _ => observed.model = self.token,
+            },
             Some(Role::EventType) => {
+                if matches!(self.token.bytes(), b"error" | b"response.failed") {
+                    self.error(observed);
+                }
                 self.document.is_last_event = matches!(
                     self.token.bytes(),
                     b"message_stop" | b"response.completed" | b"response.incomplete" | b"response.failed"
@@ -172,8 +187,10 @@ impl Json {
         if let Some(Role::Count(field)) = self.role.take()
             && let Some(count) = count(self.token.bytes())
         {
-            if self.scope() == Scope::Iteration {
-                let sum = &mut observed.iterations[field as usize];
+            if self.scope() == Scope::Iteration
+                && let Some(iteration) = observed.iterations.last_mut()
+            {
+                let sum = &mut iteration.counts[field as usize];
                 *sum = sum.saturating_add(count);
             } else {
                 observed.set(field, count);
@@ -182,6 +199,10 @@ impl Json {
     }
 
     fn open(&mut self, is_object: bool, observed: &mut Observed) {
+        self.document.has_output |= self.scope() == Scope::Output;
+        if is_object && self.role == Some(Role::Error) {
+            self.error(observed);
+        }
         let scope = match self.role.take() {
             _ if self.depth == 0 && self.nested == 0 && is_object => Scope::Root,
             Some(Role::Delta | Role::Container(Scope::Output)) => Scope::Output,
@@ -199,7 +220,9 @@ impl Json {
             self.document.has_usage = true;
             observed.is_provisional = self.scope() == Scope::Message;
         } else if scope == Scope::Iterations {
-            observed.iterations = [0; _];
+            observed.iterations.clear();
+        } else if scope == Scope::Iteration {
+            observed.begin_iteration();
         }
         if let Some(place) = self.scopes.get_mut(usize::from(self.depth)) {
             *place = scope;
@@ -227,17 +250,23 @@ impl Json {
     }
 
     fn role_of_key(&self) -> Role {
-        use Scope::{InputDetails, Iteration, Iterations, Message, Output, Response, Root, Usage};
+        use Scope::{
+            Block, Fallback, InputDetails, Iteration, Iterations, Message, Output, Response, Root, Usage,
+        };
         match (self.scope(), self.token.bytes()) {
             (
                 Output,
                 b"content" | b"text" | b"thinking" | b"reasoning" | b"reasoning_content" | b"refusal"
                 | b"arguments" | b"partial_json",
             ) => Role::Text,
+            (Output, b"finish_reason") => Role::FinishReason,
             _ if self.nested > 0 => Role::Ignored,
-            (Root | Message | Response, b"model") => Role::Model,
+            (Root | Message | Response | Fallback | Iteration, b"model") => Role::Model,
             (Root | Message | Response, b"usage") => Role::Container(Usage),
             (Root, b"type") => Role::EventType,
+            (Root, b"error") => Role::Error,
+            (Root, b"content_block") => Role::Container(Block),
+            (Block, b"to") => Role::Container(Fallback),
             (Root, b"message") => Role::Container(Message),
             (Root, b"response") => Role::Container(Response),
             (Root, b"delta") => Role::Delta,

@@ -1,17 +1,23 @@
-//! Reads the token usage from a response of the OpenAI or Anthropic API while it passes. Pure.
+//! Reads the requests and responses of the OpenAI and Anthropic APIs. Pure.
 //!
-//! The [`Scanner`] takes a body in arbitrary parts and never allocates. This file removes the framing of server-sent events, `json`
-//! finds the values in each document, and `observed` interprets them.
+//! The [`Scanner`] takes a response body in arbitrary parts, in bounded memory. This file removes the framing of server-sent events,
+//! `json` finds the values in each document, and `observed` interprets them. `request` reads a request body and asks for its usage, and
+//! `filter` removes the event that answers this.
 
+mod filter;
 mod json;
 mod observed;
 #[cfg(test)]
 mod reference;
+mod request;
+mod string;
 #[cfg(test)]
 mod tests;
 
-use json::Json;
-pub use observed::{Field, Observed, Position, ShortText};
+pub use filter::UsageFilter;
+use json::{Document, Json};
+pub use observed::{Field, Iteration, Observed, Position, ShortText};
+pub use request::{Call, CallError, Edit};
 
 /// The start of a line with data (HTML standard, section 9.2.6).
 const DATA: &[u8] = b"data:";
@@ -39,49 +45,69 @@ enum Framing {
 }
 
 impl Scanner {
+    /// Sets the model that applies until the response names one.
+    pub fn expect_model(&mut self, model: &str) {
+        self.observed.model.push(model.as_bytes());
+    }
+
     /// Scans the next part of the body.
     pub fn feed(&mut self, mut bytes: &[u8]) {
-        while let Some((&byte, rest)) = bytes.split_first() {
-            (self.framing, bytes) = match (self.framing, byte) {
-                (Framing::Plain, _) => return self.json.feed(bytes, &mut self.observed),
-                // The last three are the bytes of a byte order mark.
-                (Framing::Unknown, b' ' | b'\t' | b'\r' | b'\n' | 0xef | 0xbb | 0xbf) => {
-                    (Framing::Unknown, rest)
-                }
-                (Framing::Unknown, b'{') => {
-                    self.json = Json::for_whole_body();
-                    (Framing::Plain, bytes)
-                }
-                (Framing::AfterCarriageReturn, b'\n') => (Framing::FieldName(0), rest),
-                (Framing::Unknown | Framing::AfterCarriageReturn, _) => (Framing::FieldName(0), bytes),
-                (line, b'\n' | b'\r') => {
-                    // An empty line ends the event, so a malformed one does not affect the next.
-                    if line == Framing::FieldName(0) {
-                        self.json.reset();
-                    }
-                    match byte {
-                        b'\r' => (Framing::AfterCarriageReturn, rest),
-                        _ => (Framing::FieldName(0), rest),
-                    }
-                }
-                (Framing::FieldName(0), _) if bytes.starts_with(DATA) => {
-                    (Framing::Data, &bytes[DATA.len()..])
-                }
-                (Framing::FieldName(matched), _) => match DATA.get(usize::from(matched)..) {
-                    Some([last]) if *last == byte => (Framing::Data, rest),
-                    Some([next, ..]) if *next == byte => (Framing::FieldName(matched + 1), rest),
-                    _ => (Framing::OtherLine, rest),
-                },
-                (line @ (Framing::Data | Framing::OtherLine), _) => {
-                    let (content, rest) =
-                        bytes.split_at(memchr::memchr2(b'\n', b'\r', bytes).unwrap_or(bytes.len()));
-                    if line == Framing::Data {
-                        self.json.feed(content, &mut self.observed);
-                    }
-                    (line, rest)
-                }
-            };
+        while !bytes.is_empty() {
+            (bytes, _) = self.step(bytes);
         }
+    }
+
+    /// Scans at most one line. Returns the remaining bytes, and the event that has ended, if any.
+    #[inline]
+    fn step<'b>(&mut self, bytes: &'b [u8]) -> (&'b [u8], Option<Document>) {
+        let Some((&byte, rest)) = bytes.split_first() else {
+            return (bytes, None);
+        };
+        let mut event = None;
+        let (framing, rest) = match (self.framing, byte) {
+            (Framing::Plain, _) => {
+                self.json.feed(bytes, &mut self.observed);
+                (Framing::Plain, &[][..])
+            }
+            // The last three are the bytes of a byte order mark.
+            (Framing::Unknown, b' ' | b'\t' | b'\r' | b'\n' | 0xef | 0xbb | 0xbf) => (Framing::Unknown, rest),
+            (Framing::Unknown, b'{') => {
+                self.json = Json::for_whole_body();
+                (Framing::Plain, bytes)
+            }
+            (Framing::AfterCarriageReturn, b'\n') => (Framing::FieldName(0), rest),
+            (Framing::Unknown | Framing::AfterCarriageReturn, _) => (Framing::FieldName(0), bytes),
+            (line, b'\n' | b'\r') => {
+                // An empty line ends the event, so a malformed one does not affect the next.
+                event = (line == Framing::FieldName(0)).then(|| self.json.reset());
+                match byte {
+                    b'\r' => (Framing::AfterCarriageReturn, rest),
+                    _ => (Framing::FieldName(0), rest),
+                }
+            }
+            (Framing::FieldName(0), _) if bytes.starts_with(DATA) => (Framing::Data, &bytes[DATA.len()..]),
+            (Framing::FieldName(matched), _) => match DATA.get(usize::from(matched)..) {
+                Some([last]) if *last == byte => (Framing::Data, rest),
+                Some([next, ..]) if *next == byte => (Framing::FieldName(matched + 1), rest),
+                _ => (Framing::OtherLine, rest),
+            },
+            (line @ (Framing::Data | Framing::OtherLine), _) => {
+                let (content, rest) =
+                    bytes.split_at(memchr::memchr2(b'\n', b'\r', bytes).unwrap_or(bytes.len()));
+                if line == Framing::Data {
+                    self.json.feed(content, &mut self.observed);
+                }
+                (line, rest)
+            }
+        };
+        self.framing = framing;
+        (rest, event)
+    }
+
+    /// Returns whether the model has finished, so that the rest of the body costs nothing more.
+    #[must_use]
+    pub fn is_generated(&self) -> bool {
+        self.observed.has_finish_reason || self.framing == Framing::Plain
     }
 
     /// Returns the values found so far.

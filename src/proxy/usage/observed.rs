@@ -6,22 +6,37 @@ use weir_core::limit::{TokenCost, Tokens};
 
 /// The usual ratio for English text and code.
 const BYTES_PER_TOKEN: u64 = 4;
+/// More than the turns of any server-side tool loop. Further iterations are added to the last one.
+const ITERATIONS_MAX: usize = 256;
 
 /// The values found in a response. Streams report cumulative counts, so a later value replaces an earlier one, unless it is zero.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Observed {
     /// The counts, indexed by [`Field`].
     pub counts: [Option<u32>; 8],
-    /// The sums of Anthropic's `usage.iterations`, indexed like the first counts. Only they include the compaction of a conversation.
-    pub iterations: [u32; 4],
+    /// Anthropic's `usage.iterations`. Only they include compactions, advisors and models that declined.
+    pub iterations: Vec<Iteration>,
     /// The model's name with its JSON escapes.
     pub model: ShortText,
     /// The size of the generated text, as encoded.
     pub text_bytes: u64,
     /// Whether the counts precede some of the output.
     pub is_provisional: bool,
+    /// Whether the body, or one of its events, is an error.
+    pub has_error: bool,
+    /// Whether a choice has a `finish_reason`.
+    pub has_finish_reason: bool,
     /// How far the body has been read.
     pub position: Position,
+}
+
+/// One run of a model within a response.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Iteration {
+    /// Empty for the model of the response.
+    pub model: ShortText,
+    /// The counts of the first four [`Field`]s.
+    pub counts: [u32; 4],
 }
 
 /// A count in a `usage` object.
@@ -85,6 +100,35 @@ impl Observed {
         *known = known.filter(|_| count == 0).or(Some(count));
     }
 
+    pub(super) fn begin_iteration(&mut self) {
+        if self.iterations.len() < ITERATIONS_MAX {
+            self.iterations.push(Iteration::default());
+        }
+    }
+
+    /// Divides the `total` of the request among its models. Tokens without a model of their own belong to that of the response.
+    #[must_use]
+    pub fn by_model(&self, mut total: Tokens) -> Vec<(String, Tokens)> {
+        let mut parts = Vec::new();
+        for iteration in self.iterations.iter().filter(|one| !one.model.bytes().is_empty()) {
+            let take = |left: &mut u64, field: Field| {
+                let count = u64::from(iteration.counts[field as usize]).min(*left);
+                *left -= count;
+                count
+            };
+            let tokens = Tokens {
+                input: take(&mut total.input, Field::Input),
+                cache_read: take(&mut total.cache_read, Field::CacheRead),
+                cache_write: take(&mut total.cache_write, Field::CacheWrite),
+                output: take(&mut total.output, Field::Output),
+            };
+            parts.push((iteration.model.decoded(), tokens));
+        }
+        parts.push((self.model(), total));
+        parts.retain(|(_, tokens)| *tokens != Tokens::default());
+        parts
+    }
+
     /// Estimates the tokens of a request with a body of `request_bytes`, using any counts that were reported.
     #[must_use]
     pub fn estimated(&self, request_bytes: u64) -> Tokens {
@@ -99,7 +143,7 @@ impl Observed {
         }
     }
 
-    /// Returns whether a response that began to report usage stopped before its last event, as after an `error` event.
+    /// Returns whether a response that began to report usage stopped before its last event.
     #[must_use]
     pub fn is_cut_short(&self) -> bool {
         self.position != Position::End && self.so_far().is_some()
@@ -108,8 +152,7 @@ impl Observed {
     /// Returns the model's name, which is empty if the response has none.
     #[must_use]
     pub fn model(&self) -> String {
-        let written = String::from_utf8_lossy(self.model.bytes());
-        serde_json::from_str(&format!("\"{written}\"")).unwrap_or_else(|_| written.into_owned())
+        self.model.decoded()
     }
 
     fn count(&self, field: Field) -> Option<u64> {
@@ -141,7 +184,10 @@ impl Observed {
                 .unwrap_or(0)
                 .saturating_sub(input + cache_read + cache_write),
         );
-        let summed = |field: Field| u64::from(self.iterations[field as usize]);
+        let summed = |field: Field| {
+            let counts = self.iterations.iter().map(|one| one.counts[field as usize]);
+            counts.map(u64::from).sum()
+        };
         let tokens = Tokens {
             input: input.max(summed(Field::Input)),
             cache_read: cache_read.max(summed(Field::CacheRead)),
@@ -160,6 +206,11 @@ impl ShortText {
         let added = more.len().min(free.len());
         free[..added].copy_from_slice(&more[..added]);
         self.length += added as u8;
+    }
+
+    fn decoded(&self) -> String {
+        let written = String::from_utf8_lossy(self.bytes());
+        serde_json::from_str(&format!("\"{written}\"")).unwrap_or_else(|_| written.into_owned())
     }
 
     pub(super) fn clear(&mut self) {

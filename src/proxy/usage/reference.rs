@@ -1,8 +1,8 @@
-//! The scanner's expected results, computed from trees of `serde_json`. The unit tests and the fuzz target share this file.
+//! The scanners' expected results, computed from trees of `serde_json`. The unit tests and the fuzz target share this file.
 
 use serde_json::{Map, Value};
 
-use super::{Field, Observed, Position, Scanner, ShortText};
+use super::{Call, CallError, Field, Iteration, Observed, Position, Scanner, ShortText, UsageFilter};
 
 type Object = Map<String, Value>;
 
@@ -14,6 +14,54 @@ pub(crate) fn scan(body: &[u8], part_bytes: usize) -> Observed {
     let mut scanner = Scanner::default();
     body.chunks(part_bytes.max(1)).for_each(|part| scanner.feed(part));
     scanner.observed().clone()
+}
+
+/// Returns the bytes of `body` that pass the filter in parts of `part_bytes`.
+pub(crate) fn filter(body: &[u8], part_bytes: usize) -> Vec<u8> {
+    let (mut filter, mut scanner, mut passed) = (UsageFilter::default(), Scanner::default(), Vec::new());
+    for part in body.chunks(part_bytes.max(1)) {
+        passed.extend(filter.pass(&mut scanner, part, false));
+    }
+    passed.extend(filter.pass(&mut scanner, &[], true));
+    assert_eq!(*scanner.observed(), scan(body, usize::MAX));
+    passed
+}
+
+/// Asserts that the request scanner accepts the syntax of a valid `body`, reads what its tree has, and changes only `include_usage`.
+pub(crate) fn assert_request_agreement(body: &[u8]) {
+    let (call, Ok(Value::Object(tree))) = (Call::scan(body), serde_json::from_slice(body)) else {
+        return;
+    };
+    let (mut tree, text) = (Value::Object(tree), String::from_utf8_lossy(body));
+    let call = match call {
+        Ok(call) => call,
+        Err(CallError::Syntax(at)) => panic!("byte {at} of {text}"),
+        Err(_) => return,
+    };
+    assert_eq!(Value::from(call.model), tree["model"], "{text}");
+    assert!(
+        tree["background"].is_null() || tree["background"] == false,
+        "{text}"
+    );
+    let has_fallbacks = !tree["models"].is_null() || !tree["fallbacks"].is_null();
+    assert_eq!(call.fallbacks.is_some(), has_fallbacks, "{text}");
+    let needs_edit = tree["stream"] == true && tree["stream_options"]["include_usage"] != true;
+    assert_eq!(call.usage_edit.is_some(), needs_edit, "{text}");
+    if let Some(edit) = call.usage_edit {
+        let edited = [
+            &body[..edit.range.start],
+            edit.text.as_bytes(),
+            &body[edit.range.end..],
+        ]
+        .concat();
+        tree["stream_options"]["include_usage"] = true.into();
+        assert_eq!(serde_json::from_slice(&edited).ok(), Some(tree), "{text}");
+        assert_eq!(
+            Call::scan(&edited).map(|call| call.usage_edit),
+            Ok(None),
+            "{text}"
+        );
+    }
 }
 
 /// Asserts that the scanner agrees with the trees, for each of `documents` as a body and for all of them as a stream.
@@ -59,13 +107,19 @@ fn read(document: &Object, observed: &mut Observed) {
                 }
             }
             ("delta", Value::String(_)) => text_bytes += encoded(value).len(),
-            ("delta" | "choices" | "content" | "output", _) => text_bytes += text_in(value),
+            ("delta" | "choices" | "content" | "output", _) => {
+                text_bytes += text_in(value);
+                observed.has_finish_reason |= has_finish_reason(value);
+            }
+            ("error", _) => observed.has_error |= value.is_object() || is_text(value),
+            ("content_block", _) => read_model(&value["to"]["model"], &mut observed.model),
             _ => has_usage |= read_member(key, value, false, observed),
         }
     }
     observed.text_bytes += text_bytes as u64;
     observed.is_provisional |= text_bytes > 0 && !has_usage;
     let kind = document.get("type").and_then(Value::as_str);
+    observed.has_error |= matches!(kind, Some("error" | "response.failed"));
     observed.position = match LAST_EVENTS.split(' ').any(|last| Some(last) == kind) {
         true => Position::End,
         false => Position::BetweenDocuments,
@@ -74,9 +128,8 @@ fn read(document: &Object, observed: &mut Observed) {
 
 /// Returns whether the member is a usage object.
 fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Observed) -> bool {
-    if key == "model" && value.as_str().is_some_and(|name| !name.is_empty()) {
-        observed.model = ShortText::default();
-        observed.model.push(encoded(value).as_bytes());
+    if key == "model" {
+        read_model(value, &mut observed.model);
     }
     let ("usage", Value::Object(usage)) = (key, value) else {
         return false;
@@ -104,20 +157,48 @@ fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Obs
         }
     }
     if let Some(Value::Array(iterations)) = usage.get("iterations") {
-        let sum = |keys: &[&str]| {
-            let counts = iterations
-                .iter()
-                .flat_map(|one| keys.iter().filter_map(|key| count(&one[*key])));
-            counts.fold(0, u32::saturating_add)
+        let read = |one: &Value| {
+            let sum = |keys: &[&str]| {
+                keys.iter()
+                    .filter_map(|key| count(&one[*key]))
+                    .fold(0, u32::saturating_add)
+            };
+            let counts = [
+                sum(&["input_tokens"]),
+                sum(&["completion_tokens", "output_tokens"]),
+                sum(&["cache_read_input_tokens"]),
+                sum(&["cache_creation_input_tokens"]),
+            ];
+            let mut model = ShortText::default();
+            read_model(&one["model"], &mut model);
+            Iteration { model, counts }
         };
-        observed.iterations = [
-            sum(&["input_tokens"]),
-            sum(&["completion_tokens", "output_tokens"]),
-            sum(&["cache_read_input_tokens"]),
-            sum(&["cache_creation_input_tokens"]),
-        ];
+        observed.iterations = iterations
+            .iter()
+            .filter(|one| one.is_object())
+            .map(read)
+            .collect();
     }
     true
+}
+
+fn is_text(value: &Value) -> bool {
+    value.as_str().is_some_and(|text| !text.is_empty())
+}
+
+fn read_model(value: &Value, model: &mut ShortText) {
+    if is_text(value) {
+        *model = ShortText::default();
+        model.push(encoded(value).as_bytes());
+    }
+}
+
+fn has_finish_reason(value: &Value) -> bool {
+    match value {
+        Value::Array(elements) => elements.iter().any(has_finish_reason),
+        Value::Object(members) => is_text(&value["finish_reason"]) || members.values().any(has_finish_reason),
+        _ => false,
+    }
 }
 
 fn count(value: &Value) -> Option<u32> {

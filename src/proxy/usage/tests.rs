@@ -5,7 +5,7 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::{Map, Value, json};
 
-use super::reference::{assert_agreement, scan};
+use super::reference::{assert_agreement, assert_request_agreement, filter, scan};
 use super::*;
 use weir_core::limit::Tokens;
 
@@ -145,10 +145,10 @@ fn counts_that_may_not_cover_the_request_lead_to_an_estimate() {
 fn object(rng: &mut StdRng, depth: usize) -> Map<String, Value> {
     // Mostly the keys that have a meaning at this depth, so that long paths are common.
     const KEYS: [&str; 3] = [
-        "model usage usage message response type delta choices content output x",
+        "model usage usage message response type delta choices content output x error content_block",
         "usage model prompt_tokens input_tokens output_tokens completion_tokens cache_read_input_tokens \
-         cache_creation_input_tokens prompt_tokens_details input_tokens_details text delta total_tokens iterations",
-        "cached_tokens cache_write_tokens input_tokens input_tokens_details content thinking arguments usage\"",
+         cache_creation_input_tokens prompt_tokens_details input_tokens_details text delta total_tokens iterations to finish_reason",
+        "model cached_tokens cache_write_tokens input_tokens input_tokens_details content thinking arguments usage\"",
     ];
     let member = |rng: &mut StdRng| {
         if depth == 1 && rng.random_bool(0.1) {
@@ -212,4 +212,188 @@ fn the_scanner_agrees_with_serde_json_however_a_body_is_split() {
         }
     }
     assert_eq!(found, [true; 8], "the documents cover every field");
+}
+
+#[test]
+fn each_iteration_and_a_fallback_belong_to_their_own_models() {
+    let parts = |body: &str| {
+        let observed = observe(body);
+        let parts = observed.by_model(observed.reported(true).unwrap()).into_iter();
+        parts
+            .map(|(model, tokens)| (model, listed(tokens)))
+            .collect::<Vec<_>>()
+    };
+    let advised = r#"{"model":"m","usage":{"input_tokens":30,"output_tokens":7,"iterations":[
+        {"type":"message","input_tokens":10,"output_tokens":3,"model":null},
+        {"type":"advisor_message","input_tokens":900,"cache_read_input_tokens":5,"model":"a","output_tokens":80},
+        {"type":"compaction","input_tokens":100,"output_tokens":20},
+        {"type":"message","input_tokens":20,"output_tokens":4}]}}"#;
+    assert_eq!(
+        parts(advised),
+        [("a".into(), [900, 5, 0, 80]), ("m".into(), [130, 0, 0, 27])]
+    );
+    let fallback = r#"{"content_block":{"type":"fallback","from":{"model":"m"},"to":{"model":"f"}}}"#;
+    let tool = r#"{"content_block":{"type":"tool_use","input":{"to":{"model":"free"}}}}"#;
+    let stream = events(&[START, fallback, tool, r#"{"usage":{"output_tokens":7}}"#]);
+    assert_eq!(parts(&stream), [("f".into(), [30, 60, 10, 7])]);
+}
+
+#[test]
+fn a_string_ends_at_its_first_unescaped_quote() {
+    let rng = &mut StdRng::seed_from_u64(1);
+    for _ in 0..3000 {
+        let pieces = ["a", "abcdefgh", r#"\""#, r#"\""#, r"\\", r#"\\\""#];
+        let content: String = (0..rng.random_range(0..60))
+            .map(|_| *pieces.choose(rng).unwrap())
+            .collect();
+        let after = r#"\""#.repeat(rng.random_range(0..40));
+        let json = format!("{content}\"{after}");
+        let (first, second) = json.as_bytes().split_at(rng.random_range(0..=content.len()));
+        let mut is_escaped = false;
+        assert_eq!(string::split(first, &mut is_escaped), (first, None), "{json}");
+        let expected = (&content.as_bytes()[first.len()..], Some(after.as_bytes()));
+        assert_eq!(string::split(second, &mut is_escaped), expected, "{json}");
+    }
+}
+
+#[test]
+fn the_filter_removes_exactly_the_usage_event_however_a_stream_is_split() {
+    let usage = CHAT.replace('\n', "");
+    let long = format!(r#"{{"x":"{}","usage":{{}}}}"#, "x".repeat(20_000));
+    let all = [
+        (TEXT, true),
+        (r#"{"choices":[],"prompt_filter_results":[{}]}"#, true),
+        (
+            r#"{"usage":{"prompt_tokens":1},"choices":[{"delta":{},"finish_reason":"stop"}]}"#,
+            true,
+        ),
+        (
+            r#"{"usage":{"prompt_tokens":1},"error":{"message":"overloaded"}}"#,
+            true,
+        ),
+        (&long, true),
+        (&usage, false),
+        (r#"{"choices":null,"usage":{"prompt_tokens":1}}"#, false),
+    ];
+    for seed in 0..100 {
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let newline = ["\n", "\r\n", "\r"].choose(rng).unwrap();
+        let (mut stream, mut expected) = (String::new(), String::new());
+        for _ in 0..rng.random_range(1..5) {
+            let (data, is_kept) = all.choose(rng).unwrap();
+            let event = format!("id: 1{newline}data: {data}{newline}{newline}");
+            stream += &event;
+            expected += if *is_kept { &event } else { "" };
+        }
+        let end = ["data: [DONE]\n\n", "data: [DONE]", "data: {\"cho", ": ping\n\n"]
+            .choose(rng)
+            .unwrap();
+        let (stream, expected) = (stream + end, expected + end);
+        for part_bytes in [1, rng.random_range(2..200), usize::MAX] {
+            assert!(
+                filter(stream.as_bytes(), part_bytes) == expected.as_bytes(),
+                "seed {seed}"
+            );
+        }
+    }
+    assert_eq!(filter(CHAT.as_bytes(), 7), CHAT.as_bytes());
+}
+
+#[test]
+fn the_request_scanner_agrees_with_serde_json() {
+    let mut edits = std::collections::BTreeSet::new();
+    for seed in 0..1000 {
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let options = [
+            json!(null),
+            json!({}),
+            json!({"include_usage": rng.random::<bool>()}),
+            object(rng, 1).into(),
+        ];
+        let mut tree =
+            json!({"messages": value(rng, 1), "model": "a/é", "x": {"model": "b", "background": true}});
+        for (key, value) in [
+            ("stream", json!(rng.random_bool(0.8))),
+            ("stream_options", options.choose(rng).unwrap().clone()),
+            ("background", json!(false)),
+            ("models", value(rng, 4)),
+            ("ключ\n", value(rng, 1)),
+        ] {
+            if rng.random_bool(0.7) {
+                tree[key] = value;
+            }
+        }
+        for body in [
+            format!("{tree}"),
+            format!(" {tree:#}\r\n").replace("a/é", r"a\/\u00e9"),
+        ] {
+            edits.extend(
+                Call::scan(body.as_bytes())
+                    .unwrap()
+                    .usage_edit
+                    .map(|edit| edit.text),
+            );
+            assert_request_agreement(body.as_bytes());
+            let cut = &body.as_bytes()[..rng.random_range(0..body.trim_end().len())];
+            assert!(Call::scan(cut).is_err(), "seed {seed}");
+        }
+    }
+    assert_eq!(edits.len(), 5, "the requests cover every edit");
+}
+
+#[test]
+fn a_request_that_cannot_be_metered_or_that_parsers_read_differently_is_rejected() {
+    for (members, expected) in [
+        (r#""model":"b""#, "`model` must appear at most once"),
+        (r#""mod\u0065l":"b""#, "`model` must appear"),
+        (r#""Model":"b""#, "`model` must appear"),
+        (r#""model\u0000x":"b""#, "`model` must appear"),
+        (r#""ſtream":true"#, "`stream` must appear"),
+        ("\"bac\u{212a}ground\":true", "`background` must appear"),
+        (r#""streamOptions":{}"#, "`stream_options` must appear"),
+        (r#""stream":false,"stream":true"#, "`stream` must appear"),
+        (
+            r#""stream":true,"stream_options":{"include_usage":true,"include_usage":false}"#,
+            "`include_usage` must appear",
+        ),
+        (
+            r#""stream":true,"stream_options":{"include_usage":0}"#,
+            "`include_usage` must be",
+        ),
+        (
+            r#""stream":true,"stream_options":"{}""#,
+            "`stream_options` must be an object",
+        ),
+        (r#""stream":"yes""#, "`stream` must be"),
+        (r#""background":1"#, "`background` must be"),
+        (r#""background":true"#, "`background: true` is not supported"),
+        (r#""x":[/*"*/],"model":"b","y":[/*"*/]"#, "at byte 18"),
+        (r#""x":['"'],"model":"b","y":['"']"#, "at byte 18"),
+        (r#"model:"b""#, "at byte 13"),
+        (r#""x":1}{"model":"b""#, "at byte 19"),
+        ("", "at byte 13"),
+    ] {
+        let error = Call::scan(format!(r#"{{"model":"a",{members}}}"#).as_bytes()).unwrap_err();
+        assert!(error.to_string().contains(expected), "{members}: {error}");
+    }
+    let named = |length| format!(r#"{{"model":"{}"}}"#, "m".repeat(length));
+    for body in [
+        r#"{"model":["a"]}"#,
+        r#"{"model":"a "}"#,
+        r#"{"model":"a\u0000b"}"#,
+        &named(0),
+        &named(257),
+    ] {
+        assert!(
+            matches!(Call::scan(body.as_bytes()), Err(CallError::Type("model", _))),
+            "{body}"
+        );
+    }
+    Call::scan(named(256).as_bytes()).unwrap();
+    assert_eq!(
+        Call::scan(br#"{"input_file_id":"batch"}"#),
+        Err(CallError::NoModel)
+    );
+    assert_eq!(Call::scan(br#"{"messages":[]}"#).unwrap().model, None);
+    assert_eq!(Call::scan(b"{\0\"\0"), Err(CallError::Syntax(1)));
 }

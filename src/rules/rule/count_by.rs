@@ -58,16 +58,19 @@ pub enum KeyPart {
     Group,
     /// The name in the verified client certificate.
     ClientCert,
+    /// The model in the body of an LLM request.
+    Model,
 }
 
 impl KeyPart {
     /// The forms in addition to [`CountBy::FORMS`].
-    const FORMS: [&str; 2] = ["group", "client_cert"];
+    const FORMS: [&str; 3] = ["group", "client_cert", "model"];
 
     fn parse(text: &str) -> Result<Self, RuleError> {
         match text {
             "group" => Ok(Self::Group),
             "client_cert" => Ok(Self::ClientCert),
+            "model" => Ok(Self::Model),
             _ => CountBy::one(text).map(Self::Basic),
         }
     }
@@ -79,6 +82,7 @@ impl fmt::Display for KeyPart {
             Self::Basic(part) => part.fmt(f),
             Self::Group => f.write_str("group"),
             Self::ClientCert => f.write_str("client_cert"),
+            Self::Model => f.write_str("model"),
         }
     }
 }
@@ -121,7 +125,7 @@ impl Combination {
         }
         let basic = parts.iter().filter_map(|part| match part {
             KeyPart::Basic(part) => Some(part.clone()),
-            KeyPart::Group | KeyPart::ClientCert => None,
+            KeyPart::Group | KeyPart::ClientCert | KeyPart::Model => None,
         });
         Ok(Self {
             basic: basic.collect(),
@@ -156,7 +160,7 @@ impl CountBy {
         }
     }
 
-    /// Like [`CountBy::parts`], including `group` and `client_cert`.
+    /// Like [`CountBy::parts`], including `group`, `client_cert` and `model`.
     #[doc(hidden)]
     #[must_use]
     pub fn key_parts(&self) -> Vec<KeyPart> {
@@ -285,6 +289,8 @@ mod tests {
             "credential",
             "claim:sub",
             "all",
+            "model",
+            "consumer+model",
             "consumer+path",
             "cookie:a+header:a+ip+query:a",
         ] {

@@ -22,7 +22,7 @@ pub struct Tokens {
 pub enum TokenCost {
     /// One hit for each token, except for cache reads.
     Count,
-    /// One hit for each millionth of the currency. The keys are prefixes of model names.
+    /// One hit for each millionth of the currency. The keys are prefixes of model names, with an optional `*`.
     Priced(BTreeMap<String, Price>),
 }
 
@@ -40,22 +40,74 @@ impl TokenCost {
     /// The length of a model name that is compared and logged. Real names have up to about 70 bytes.
     pub const MODEL_BYTES_MAX: usize = 96;
 
-    /// Returns the hits for the `tokens` of `model`. A model without a price pays the highest price of each kind.
+    /// Returns whether its hits are millionths of a dollar.
     #[must_use]
-    pub fn hits(&self, tokens: Tokens, model: &str) -> u64 {
-        let Self::Priced(prices) = self else {
-            return (tokens.input.saturating_add(tokens.cache_write)).saturating_add(tokens.output);
-        };
-        let mut prefixes = (1..=model.len()).rev().filter_map(|end| model.get(..end));
-        let known = prefixes.find_map(|prefix| prices.get(prefix).copied());
-        let price = known.unwrap_or_else(|| prices.values().fold(Price::default(), Price::highest));
-        price.of(tokens)
+    pub fn is_money(&self) -> bool {
+        matches!(self, Self::Priced(_))
     }
+
+    /// Returns the hits for the tokens of each model in one request, and a model that has no price of its own.
+    /// The sum is rounded up once, so that no request with a price is free.
+    #[must_use]
+    pub fn hits<'p>(&self, parts: &'p [(String, Tokens)]) -> (u64, Option<&'p str>) {
+        let (mut millionths, mut unpriced) = (0_u128, None);
+        for (model, tokens) in parts {
+            let (price, is_own) = match self {
+                Self::Count => (Price::COUNT, true),
+                Self::Priced(prices) => price_of(prices, model),
+            };
+            millionths = millionths.saturating_add(price.of(*tokens));
+            unpriced = unpriced.or((!is_own).then_some(model.as_str()));
+        }
+        let hits = millionths.div_ceil(Price::UNIT.into());
+        (u64::try_from(hits).unwrap_or(u64::MAX), unpriced)
+    }
+}
+
+/// Returns whether `model` equals `pattern`, or starts with the text before its final `*`.
+#[must_use]
+pub fn is_model_match(pattern: &str, model: &str) -> bool {
+    pattern
+        .strip_suffix('*')
+        .map_or(pattern == model, |prefix| model.starts_with(prefix))
+}
+
+/// Returns the price of the longest prefix of `model`, or else the highest of each kind, and whether it is meant for that model.
+fn price_of(prices: &BTreeMap<String, Price>, model: &str) -> (Price, bool) {
+    let mut pattern = String::new();
+    let mut splits = (0..=model.len())
+        .rev()
+        .filter_map(|end| model.split_at_checked(end));
+    let known = splits.find_map(|(prefix, rest)| {
+        pattern.replace_range(.., prefix);
+        pattern.push('*');
+        match (prices.get(prefix), prices.get(&pattern)) {
+            (Some(price), _) if is_version(rest) => Some((*price, true)),
+            (_, Some(price)) => Some((*price, true)),
+            (price, None) => Some((*price?, false)),
+        }
+    });
+    known.unwrap_or_else(|| (prices.values().fold(Price::default(), Price::highest), false))
+}
+
+/// Returns whether `suffix` is empty or names a snapshot, such as `-2026-01-01` or `-001`. `-5` and `-pro` name other models.
+fn is_version(suffix: &str) -> bool {
+    let version = suffix.strip_prefix(['-', '@', ':']).unwrap_or_default();
+    let is_date = version.find('-').unwrap_or(version.len()) >= 3
+        && version.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
+    suffix.is_empty() || is_date || version == "latest"
 }
 
 impl Price {
     /// A price of one unit of the currency.
     pub const UNIT: u64 = 1_000_000;
+    /// One hit for each token, except for cache reads.
+    const COUNT: Self = Self {
+        input: Self::UNIT,
+        cache_read: 0,
+        cache_write: Self::UNIT,
+        output: Self::UNIT,
+    };
 
     fn highest(self, other: &Self) -> Self {
         Self {
@@ -66,8 +118,8 @@ impl Price {
         }
     }
 
-    /// Rounds up once, so that no request with a price is free.
-    fn of(self, tokens: Tokens) -> u64 {
+    /// Returns millionths of a hit.
+    fn of(self, tokens: Tokens) -> u128 {
         let parts = [
             (tokens.input, self.input),
             (tokens.cache_read, self.cache_read),
@@ -75,8 +127,7 @@ impl Price {
             (tokens.output, self.output),
         ];
         let parts = parts.map(|(tokens, price)| u128::from(tokens) * u128::from(price));
-        let total = parts.into_iter().fold(0, u128::saturating_add);
-        u64::try_from(total.div_ceil(Self::UNIT.into())).unwrap_or(u64::MAX)
+        parts.into_iter().fold(0, u128::saturating_add)
     }
 }
 
@@ -91,6 +142,10 @@ mod tests {
             cache_write,
             output,
         }
+    }
+
+    fn hits(cost: &TokenCost, used: [u64; 4], model: &str) -> u64 {
+        cost.hits(&[(model.to_owned(), tokens(used))]).0
     }
 
     /// Prices are in thousandths of the currency.
@@ -108,22 +163,44 @@ mod tests {
 
     #[test]
     fn a_count_of_tokens_excludes_cache_reads() {
-        assert_eq!(TokenCost::Count.hits(tokens([1, 20, 300, 4000]), ""), 4301);
+        assert_eq!(hits(&TokenCost::Count, [1, 20, 300, 4000], ""), 4301);
     }
 
     #[test]
     fn the_longest_prefix_selects_the_price_and_other_models_pay_the_highest_of_each_kind() {
         let cost = priced(&[("a", [2000, 200, 2500, 10_000]), ("a-é", [500, 500, 500, 20_000])]);
-        let hits =
-            ["a", "a-", "a-è", "a-é-1", "b", ""].map(|model| cost.hits(tokens([1000, 100, 10, 1]), model));
+        let hits = ["a", "a-", "a-è", "a-é-1", "b", ""].map(|model| hits(&cost, [1000, 100, 10, 1], model));
         assert_eq!(hits, [2055, 2055, 2055, 575, 2095, 2095]);
     }
 
     #[test]
     fn a_cost_is_rounded_up_once_and_does_not_overflow() {
         let cost = priced(&[("a", [250; 4]), ("b", [1_000_000_000; 4])]);
-        let hits = [[0; 4], [1, 0, 0, 0], [1; 4], [2, 1, 1, 1]].map(|used| cost.hits(tokens(used), "a"));
-        assert_eq!(hits, [0, 1, 1, 2]);
-        assert_eq!(cost.hits(tokens([u64::MAX; 4]), "b"), u64::MAX);
+        let found = [[0; 4], [1, 0, 0, 0], [1; 4], [2, 1, 1, 1]].map(|used| hits(&cost, used, "a"));
+        assert_eq!(found, [0, 1, 1, 2]);
+        assert_eq!(hits(&cost, [u64::MAX; 4], "b"), u64::MAX);
+        let parts = ["a", "a", "b"].map(|model| (model.to_owned(), tokens([1, 0, 0, 0])));
+        assert_eq!(cost.hits(&parts).0, 1_000_001);
+    }
+
+    #[test]
+    fn a_price_is_a_fallback_unless_it_names_the_model_a_snapshot_of_it_or_a_pattern() {
+        let cost = priced(&[("a-4", [1000; 4]), ("b*", [2000; 4]), ("b-1", [3000; 4])]);
+        for (models, expected, is_fallback) in [
+            ("a-4 a-4-2026-01-01 a-4@20260101 a-4-001 a-4-latest", 1, false),
+            ("a-4-pro a-4.1 a-4-5 a-4-5-20260101 a-4000 a-4-2026-pro", 1, true),
+            ("b b-2 bc", 2, false),
+            ("b-1", 3, false),
+            ("vendor/a-4 a ", 3, true),
+        ] {
+            for model in models.split(' ') {
+                let parts = [(model.to_owned(), tokens([1, 0, 0, 0]))];
+                assert_eq!(
+                    cost.hits(&parts),
+                    (expected, is_fallback.then_some(model)),
+                    "{model}"
+                );
+            }
+        }
     }
 }

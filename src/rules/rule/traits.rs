@@ -40,6 +40,7 @@ fn is_service_key(count_by: &CountBy) -> bool {
         CountBy::All | CountBy::Route | CountBy::Upstream | CountBy::Path | CountBy::Method => true,
         CountBy::Combination(combination) => combination.key_parts().iter().all(|part| match part {
             KeyPart::Basic(part) => is_service_key(part),
+            KeyPart::Model => true,
             KeyPart::Group | KeyPart::ClientCert => false,
         }),
         _ => false,

@@ -116,7 +116,7 @@ impl FromStr for Who {
     /// path is taken as it stands.
     fn from_str(text: &str) -> Result<Self, RuleError> {
         const FORMS: &str = "an IP address, a CIDR range (`ADDRESS/BITS`), `private`, `consumer:NAME`, `group:NAME`, \
-             `claim:NAME=VALUE`, `client_cert:NAME`, `header:NAME=VALUE` or `path:PATH`";
+             `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`, `header:NAME=VALUE` or `path:PATH`";
         let named = |name: &str| Some(name.to_owned()).filter(|name| !name.is_empty());
         let read = match text.split_once(':') {
             Some(("consumer", name)) => named(name).map(Self::Consumer),

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::config::RouteConfig;
 use crate::config::json::text;
+use crate::config::{LlmConfig, RouteConfig};
 use crate::consumers::KeyExpiries;
 
 /// See the module.
@@ -18,6 +18,8 @@ pub struct Extensions {
     pub(in crate::config) quota_routes: BTreeSet<String>,
     /// `idle_timeout`, by the name of the route.
     pub(in crate::config) idle_timeouts: BTreeMap<String, Duration>,
+    /// `llm`, by the name of the route.
+    pub(in crate::config) llm_routes: BTreeMap<String, LlmConfig>,
 }
 
 impl Extensions {
@@ -33,9 +35,16 @@ impl Extensions {
         self.idle_timeouts.get(&route.name).copied()
     }
 
+    /// Returns the `llm` settings of `route`, if it reads its requests.
+    #[must_use]
+    pub fn llm(&self, route: &RouteConfig) -> Option<&LlmConfig> {
+        self.llm_routes.get(&route.name)
+    }
+
     pub(in crate::config) fn extend(&mut self, others: Self) {
         self.quota_routes.extend(others.quota_routes);
         self.idle_timeouts.extend(others.idle_timeouts);
+        self.llm_routes.extend(others.llm_routes);
     }
 
     /// Returns the JSON of `route`.
@@ -43,6 +52,9 @@ impl Extensions {
         let mut json = route.to_json();
         if let Some(timeout) = self.idle_timeout(route) {
             json["idle_timeout"] = text(timeout).into();
+        }
+        if let Some(llm) = self.llm(route) {
+            json["llm"] = llm.to_json();
         }
         if self.is_quota_route(route) {
             json["respond"] = serde_json::json!({"quota": true});

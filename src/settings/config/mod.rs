@@ -83,7 +83,7 @@ pub use routes::{
     Replacement, ResponseChanges, RouteAction, RouteConfig, RouteMatch, RoutePart, RouteTerms, RoutingConfig,
     SessionCookie, Template, UpstreamHost, UrlScheme, UserAgents, ValueMatch,
 };
-pub use routes::{CredentialType, QuotaOmission, QuotaRule, literal_prefix, plain_beginning};
+pub use routes::{CredentialType, LlmConfig, QuotaOmission, QuotaRule, literal_prefix, plain_beginning};
 #[doc(hidden)]
 pub use rules::{
     Barred, Candidate, Facts, Lacking, RuleDefinition, RuleMatch, Selected, Selector, headers_of_clients,

@@ -13,8 +13,8 @@ use super::suggestions::synonym;
 pub(super) const LIST_MAX: usize = 1000;
 
 /// The prefixes of values such as `header:NAME`.
-const PREFIXES: [&str; 9] = [
-    "claim", "consumer", "cookie", "group", "hash", "header", "path", "query", "sha256",
+const PREFIXES: [&str; 10] = [
+    "claim", "consumer", "cookie", "group", "hash", "header", "model", "path", "query", "sha256",
 ];
 
 /// A value that was read, and where it was written.

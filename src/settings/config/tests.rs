@@ -5,6 +5,7 @@ mod customers;
 mod identities;
 mod kinds;
 mod listeners;
+mod llm;
 mod messages;
 mod options;
 mod ratelimit;

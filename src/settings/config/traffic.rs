@@ -102,7 +102,7 @@ pub(super) fn read(
     names.want_all(everywhere.exempt.iter().chain(&everywhere.deny));
     rules::check_reach(
         &written,
-        &routes,
+        (&routes, &names.extensions),
         &everywhere,
         root.is_section("ratelimit"),
         report,
@@ -254,7 +254,15 @@ fn route(
         }
     }
     let idle = section.find(&IDLE_TIMEOUT).map(|found| found.value);
-    let route = routes::read(section, name, common, &mut names.upstreams_wanted, report);
+    let llm = routes::LlmConfig::read(&mut section, &mut names.upstreams_wanted, report);
+    let route = routes::read(
+        section,
+        name,
+        common,
+        llm.as_ref(),
+        &mut names.upstreams_wanted,
+        report,
+    );
     let mut route = RouteConfig {
         listeners,
         auth,
@@ -264,6 +272,17 @@ fn route(
         names.extensions.idle_timeouts.insert(route.name.clone(), idle);
     }
     routes::check_passthrough(&route, &passthrough, report);
+    if llm.is_some() && route.terms.tls_passthrough {
+        report.wrong(
+            &passthrough,
+            "passthrough connections would bypass `llm`",
+            "remove one of them",
+        );
+    }
+    names
+        .extensions
+        .llm_routes
+        .extend(llm.map(|llm| (route.name.clone(), llm)));
     Some(route)
 }
 

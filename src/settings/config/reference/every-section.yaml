@@ -44,6 +44,7 @@ routes:
   - {name: app, upstream: app, external_auth: {upstream: app}, basic_auth: {users: 'a:{PLAIN}a'}, session_cookie: {name: a}}
   - {name: changed, hosts: [a.test], upstream: app, rewrite: {regex: /a, replacement: /b}}
   - {name: relayed, hosts: [e.test], upstream: app, external_auth: off, basic_auth: off, tls_passthrough: false}
+  - {name: llm, hosts: [f.test], upstream: app, llm: {models: {NAME: app}}}
   - {name: moved, hosts: [b.test], redirect: {regex: /a, replacement: /b}}
   - {name: shared, hosts: [d.test], upstreams: [{name: app}, {status: 500}], mirror: [{upstream: app}]}
   - {name: answered, hosts: [c.test], respond: {status: 200}, ip_restriction: {allow: 10.0.0.0/8}, user_agents: {deny: bad, deny_robots: true}, cors: {origins: https://a.test}}

@@ -12,7 +12,7 @@ use thiserror::Error;
 use super::{ExternalAuth, Forward, RouteConfig};
 use crate::config::{Config, RuleDefinition, headers_of_rule};
 use crate::consumers::{AuthConfig, Source};
-use weir_rules::{CountBy, Rule, RuleScope, counts_service, family_name};
+use weir_rules::{CountBy, KeyPart, Rule, RuleScope, counts_service, family_name};
 
 /// A type of credential, in the order in which Kong checks them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -149,7 +149,9 @@ fn counts_caller(rule: &Rule) -> bool {
             CountBy::Path | CountBy::Method | CountBy::Route | CountBy::Upstream | CountBy::Descriptor
         )
     };
-    !counts_service(rule) && !rule.count_by.parts().iter().any(is_of_request)
+    !counts_service(rule)
+        && !rule.count_by.key_parts().contains(&KeyPart::Model)
+        && !rule.count_by.parts().iter().any(is_of_request)
 }
 
 fn quota_rule(

@@ -13,7 +13,7 @@ use super::values::{
     pattern, scheme, value_pattern,
 };
 use super::{
-    HeaderChanges, HeaderMatch, PathMatch, QueryChanges, QueryMatch, ResponseChanges, RouteConfig,
+    HeaderChanges, HeaderMatch, LlmConfig, PathMatch, QueryChanges, QueryMatch, ResponseChanges, RouteConfig,
     RouteMatch, RouteTerms, RoutingConfig, ValueMatch,
 };
 use crate::config::consumers;
@@ -80,6 +80,7 @@ pub(in crate::config) fn read(
     mut section: Section<'_>,
     name: Option<String>,
     (routing, all): (RoutingConfig, &AllRoutes),
+    llm: Option<&LlmConfig>,
     upstreams: &mut Vec<Found<String>>,
     report: &Report,
 ) -> Option<RouteConfig> {
@@ -87,7 +88,7 @@ pub(in crate::config) fn read(
     section.reject_null(&["hosts"]);
     let hosts = section.values("hosts", host_match);
     let matches = reader.matches(&mut section);
-    let action = reader.action(&mut section, &matches, all, upstreams);
+    let action = reader.action(&mut section, &matches, (all, llm), upstreams);
     let response_headers = reader.response_changes(&mut section);
     let response_headers = response_headers.or_else(|| all.response_headers.clone());
     let terms = RouteTerms {

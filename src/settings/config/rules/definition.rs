@@ -10,7 +10,9 @@ use std::sync::Arc;
 use super::Selector;
 use crate::config::Config;
 use crate::consumers::{Source, TokenPlace};
-use weir_rules::{CountBy, Hits, Period, Rule, RuleTraits, TokenCost, TraitsByRule, Who, family_name};
+use weir_rules::{
+    CountBy, Hits, KeyPart, Period, Rule, RuleTraits, TokenCost, TraitsByRule, Who, family_name,
+};
 
 /// A rule or a tier. It dereferences to the released [`Rule`], which cannot gain fields, and which the limiter enforces.
 ///
@@ -81,6 +83,19 @@ impl RuleDefinition {
         [&self.only, &self.within, &self.exempt, &self.deny]
             .into_iter()
             .flatten()
+    }
+
+    /// Returns whether its key or a selector is the model of an LLM request.
+    #[must_use]
+    pub fn reads_model(&self) -> bool {
+        self.count_by.key_parts().contains(&KeyPart::Model)
+            || self.selectors().any(|it| matches!(it, Selector::Model(_)))
+    }
+
+    /// Returns whether its hits are millionths of a dollar.
+    #[must_use]
+    pub fn counts_money(&self) -> bool {
+        self.usage.as_deref().is_some_and(TokenCost::is_money)
     }
 
     /// Returns the lists that it has in a file, with their keys. A tier inherits all but `for`.

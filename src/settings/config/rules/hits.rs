@@ -14,7 +14,7 @@ use crate::config::scalars::Wrong;
 use crate::config::settings::rules as keys;
 use crate::config::syntax::{hits, rule_text};
 use crate::config::traffic::Names;
-use weir_rules::{Hits, LimitKind, RequestHits, RuleScope, Statuses, TokenCost, WindowLimit};
+use weir_rules::{Hits, LimitKind, Money, RequestHits, RuleScope, Statuses, TokenCost, WindowLimit};
 
 /// What a rule says of the hits of its requests.
 pub(super) struct WrittenHits {
@@ -30,14 +30,15 @@ pub(super) struct WrittenHits {
 }
 
 /// Reads what a request costs, and where else that stands.
-pub(super) fn read(section: &mut Section<'_>, report: &Report) -> WrittenHits {
+pub(super) fn read(section: &mut Section<'_>, counts_money: bool, report: &Report) -> WrittenHits {
+    let hits = token_costs::in_unit(counts_money, hits);
     if !section.is_section("hits") {
         return WrittenHits::new(section.value("hits", hits), RequestHits::default());
     }
     let mut section = section.section("hits");
     let all = section.value("all", hits);
-    let by_method = by_method(section.section("by_method"), report);
-    let by_route = by_route(section.section("by_route"));
+    let by_method = by_method(section.section("by_method"), hits, report);
+    let by_route = by_route(section.section("by_route"), hits);
     if section.has("statuses") {
         section.require_elements(
             "statuses",
@@ -160,16 +161,21 @@ impl WrittenHits {
             .iter()
             .filter(|hits| u64::from(hits.value.get()) > limit)
         {
-            let problem = format!(
-                "a cost of {} per request exceeds the limit of {limit}",
-                hits.value.get()
-            );
+            let [cost, limit] = [hits.value.get().into(), limit].map(|hits| match self.usage.as_deref() {
+                Some(TokenCost::Priced(_)) => Money(hits).to_string(),
+                _ => hits.to_string(),
+            });
+            let problem = format!("a cost of {cost} per request exceeds the limit of {limit}");
             report.wrong(&hits.at, problem, "lower the cost or raise the limit");
         }
     }
 }
 
-fn by_method(mut section: Section<'_>, report: &Report) -> Vec<(Method, Found<Hits>)> {
+fn by_method(
+    mut section: Section<'_>,
+    hits: impl Fn(&str) -> Result<Hits, Wrong> + Copy,
+    report: &Report,
+) -> Vec<(Method, Found<Hits>)> {
     let mut methods = Vec::new();
     for key in section.keys() {
         let found = section.value(key, hits);
@@ -183,7 +189,10 @@ fn by_method(mut section: Section<'_>, report: &Report) -> Vec<(Method, Found<Hi
     methods
 }
 
-fn by_route(mut section: Section<'_>) -> Vec<(String, Found<Hits>)> {
+fn by_route(
+    mut section: Section<'_>,
+    hits: impl Fn(&str) -> Result<Hits, Wrong> + Copy,
+) -> Vec<(String, Found<Hits>)> {
     let keys = section.keys().into_iter();
     let routes = keys
         .filter_map(|key| Some((key.to_owned(), section.value(key, hits)?)))

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::token_costs::in_unit;
 use crate::config::error::{At, Report};
 use crate::config::json::{period_text, text};
 use crate::config::read::{Found, Section};
@@ -19,9 +20,13 @@ const BAN_DURATIONS: std::ops::RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(31 * 86_400);
 
 /// Reads the limits that `section` has keys for.
-pub(super) fn read(section: &mut Section<'_>, report: &Report) -> Vec<Found<WindowLimit>> {
+pub(super) fn read(
+    section: &mut Section<'_>,
+    counts_money: bool,
+    report: &Report,
+) -> Vec<Found<WindowLimit>> {
     let limits = [
-        bucket(section, report),
+        bucket(section, counts_money, report),
         concurrency(section),
         queue(section, report),
         ban(section, report),
@@ -29,9 +34,9 @@ pub(super) fn read(section: &mut Section<'_>, report: &Report) -> Vec<Found<Wind
     limits.into_iter().flatten().collect()
 }
 
-fn bucket(section: &mut Section<'_>, report: &Report) -> Option<Found<WindowLimit>> {
-    let rate = section.value("rate", window_limit);
-    let burst = section.value("burst", integer(1..=keys::BURST_MAX));
+fn bucket(section: &mut Section<'_>, counts_money: bool, report: &Report) -> Option<Found<WindowLimit>> {
+    let rate = section.value("rate", in_unit(counts_money, window_limit));
+    let burst = section.value("burst", in_unit(counts_money, &integer(1..=keys::BURST_MAX)));
     if section.has("burst") && !section.has("rate") {
         let remedy = "set `rate`, such as `10/second`, or remove this key";
         report.wrong(&section.at_of("burst"), "requires `rate`", remedy);

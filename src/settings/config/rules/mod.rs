@@ -81,8 +81,9 @@ pub(super) fn read(
 
     let mode = section.value("mode", sync_mode).map(|found| found.value);
     let modes = (mode.unwrap_or(cluster_mode), bounded);
-    let windows = windows::read(&mut section, modes, report);
-    let hits = hits::read(&mut section, report);
+    let counts_money = token_costs::counts_money(&section);
+    let windows = windows::read(&mut section, modes, counts_money, report);
+    let hits = hits::read(&mut section, counts_money, report);
     let (reports, report_period) = section.value_or("report", reported, (false, None));
     hits.check(windows.as_deref().unwrap_or_default(), report);
     let options = options::read(&mut section, modes.0, hits.sources.clone(), report);

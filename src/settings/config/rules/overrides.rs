@@ -9,7 +9,7 @@ use crate::config::error::Report;
 use crate::config::read::{Found, Section};
 use crate::config::scalars::{Wrong, shown, wrong};
 use crate::config::traffic::{Names, unique_name};
-use weir_rules::{Rule, SyncMode, WindowLimit};
+use weir_rules::{Rule, SyncMode, TokenCost, WindowLimit};
 
 /// Why bounded mode cannot honor `counters: shared`.
 pub(in crate::config) const SHARED_IN_BOUNDED: &str =
@@ -83,7 +83,12 @@ pub(super) fn read(
             );
         }
         names.want_all(only.iter());
-        let windows = windows::read(&mut section, modes, report);
+        let windows = windows::read(
+            &mut section,
+            modes,
+            hits.usage.as_deref().is_some_and(TokenCost::is_money),
+            report,
+        );
         hits.check(windows.as_deref().unwrap_or_default(), report);
         let places = Places::of(&section);
         section.finish();

@@ -3,9 +3,9 @@
 use std::collections::{HashMap, HashSet};
 
 use super::{Everywhere, RuleDefinition, Selector, Written};
-use crate::config::RouteConfig;
 use crate::config::error::{At, Report, did_you_mean};
 use crate::config::read::Found;
+use crate::config::{Extensions, RouteConfig};
 use crate::consumers::Source;
 use weir_rules::{CountBy, KeyPart, Missing, RuleScope, Who};
 
@@ -13,6 +13,7 @@ use weir_rules::{CountBy, KeyPart, Missing, RuleScope, Who};
 #[derive(Clone, Copy)]
 struct Reach<'c> {
     routes: &'c [RouteConfig],
+    extensions: &'c Extensions,
     everywhere: &'c Everywhere,
     /// Callers of `/v1/check` can name a consumer.
     has_checks: bool,
@@ -21,13 +22,14 @@ struct Reach<'c> {
 /// Reports every rule that no request can meet, and names that no request can prove.
 pub(in crate::config) fn check_reach(
     written: &[Written],
-    routes: &[RouteConfig],
+    (routes, extensions): (&[RouteConfig], &Extensions),
     everywhere: &Everywhere,
     has_checks: bool,
     report: &Report,
 ) {
     let reach = Reach {
         routes,
+        extensions,
         everywhere,
         has_checks,
     };
@@ -56,6 +58,10 @@ impl Reach<'_> {
                 report.wrong(&at, problem, "add `jwt` to `auth.from`");
             }
         }
+        if rule.reads_model() && !self.has_route(&rule.scope, |route| self.extensions.llm(route).is_some()) {
+            let problem = "depends on the model, but no matching route reads it";
+            report.wrong(&written.places.whole, problem, "set `llm: on` on the route");
+        }
         let by_caller =
             |part: &CountBy| matches!(part, CountBy::Consumer | CountBy::Credential | CountBy::Claim(_));
         let by_group = rule.count_by.key_parts().contains(&KeyPart::Group);
@@ -64,7 +70,7 @@ impl Reach<'_> {
         if needs_caller && rule.overrides.is_none() && !self.has_callers(&rule.scope) {
             report.wrong(&written.places.at_of("by"), NOBODY, AUTH);
         }
-        // A claim or a certificate can belong to any client.
+        // A claim, a certificate or a model can belong to any client.
         if rule.only.iter().chain(&rule.within).any(Selector::is_newer) {
             return;
         }

@@ -3,7 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-use weir_rules::{RuleError, Who};
+use crate::config::routes::model_pattern;
+use weir_rules::{RuleError, Who, is_model_match};
 
 /// Selects requests by one fact.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +20,8 @@ pub enum Selector {
     },
     /// The client certificate has this name.
     ClientCert(String),
+    /// The LLM request is for a model with this name or pattern, in lowercase.
+    Model(String),
 }
 
 impl Selector {
@@ -40,6 +43,9 @@ impl Selector {
     /// Returns whether it selects every request that `other` selects.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
+        if let (Self::Model(own), Self::Model(other)) = (self, other) {
+            return is_model_match(own, other);
+        }
         let named = self.who().zip(other.who());
         named.map_or_else(|| self == other, |(own, other)| own.covers(other))
     }
@@ -60,6 +66,10 @@ impl FromStr for Selector {
             },
             Some(("client_cert", "")) => Err(invalid("client_cert:NAME")),
             Some(("client_cert", name)) => Ok(Self::ClientCert(name.to_owned())),
+            Some(("model", name)) => match model_pattern(name) {
+                Ok(()) => Ok(Self::Model(name.to_ascii_lowercase())),
+                Err(_) => Err(invalid("model:NAME` or `model:PREFIX*")),
+            },
             _ => text.parse().map(Self::Who),
         }
     }
@@ -71,6 +81,7 @@ impl fmt::Display for Selector {
             Self::Who(who) => write!(f, "{who}"),
             Self::Claim { name, value } => write!(f, "claim:{name}={value}"),
             Self::ClientCert(name) => write!(f, "client_cert:{name}"),
+            Self::Model(name) => write!(f, "model:{name}"),
         }
     }
 }

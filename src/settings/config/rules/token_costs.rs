@@ -7,12 +7,29 @@ use serde_json::{Value, json};
 
 use crate::config::error::Report;
 use crate::config::read::Section;
+use crate::config::routes::model_pattern;
 use crate::config::scalars::{Wrong, shown, word, wrong};
 use crate::config::settings::rules::PRICE_MAX;
-use weir_rules::{Price, TokenCost};
+use weir_rules::{Money, Price, RuleError, TokenCost};
 
 /// More than the largest providers offer.
 const MODELS_MAX: usize = 10_000;
+
+/// Returns whether `rule` has `hits.usage: cost`, before that is read.
+pub(super) fn counts_money(rule: &Section<'_>) -> bool {
+    let usage = rule
+        .peek("hits")
+        .and_then(|hits| hits.get("usage")?.node.as_text());
+    usage.is_some_and(|text| is_priced(text) == Ok(true))
+}
+
+/// Extends `read` to amounts in dollars, which are valid if the rule `counts_money`.
+pub(super) fn in_unit<T>(
+    counts_money: bool,
+    read: impl Fn(&str) -> Result<T, Wrong> + Copy,
+) -> impl Fn(&str) -> Result<T, Wrong> + Copy {
+    move |text| read(&Money::to_hits(text, counts_money).or_else(|RuleError(problem)| wrong(problem, ""))?)
+}
 
 /// Reads both keys of the section `hits`.
 pub(super) fn read(hits: &mut Section<'_>, report: &Report) -> Option<Arc<TokenCost>> {
@@ -71,9 +88,12 @@ fn prices(mut section: Section<'_>, report: &Report) -> BTreeMap<String, Price> 
     }
     let read_model = |model| {
         let mut prices = section.section(model);
-        if model.is_empty() || model.len() > TokenCost::MODEL_BYTES_MAX || model.contains('*') {
+        if model.len() > TokenCost::MODEL_BYTES_MAX
+            || model.is_empty()
+            || model.contains('*') && model_pattern(model).is_err()
+        {
             let remedy = format!(
-                "write the first 1 to {} bytes of the model's name, without wildcards",
+                "write the first 1 to {} bytes of the model's name, with an optional `*` at the end",
                 TokenCost::MODEL_BYTES_MAX
             );
             report.wrong(&prices.at, "invalid model prefix", remedy);
@@ -98,7 +118,7 @@ fn prices(mut section: Section<'_>, report: &Report) -> BTreeMap<String, Price> 
 
 /// Reads a price as millionths. Up to [`PRICE_MAX`], an `f64` represents six decimal places without loss.
 fn price(text: &str) -> Result<u64, Wrong> {
-    let number = text
+    let number = (text.strip_prefix('$').unwrap_or(text))
         .parse()
         .ok()
         .filter(|number| (0.0..=f64::from(PRICE_MAX)).contains(number));
@@ -161,12 +181,45 @@ mod tests {
             output: 1_000_000,
         };
         for rule in &config.limits.rules {
-            assert_eq!(rule.usage.as_ref().unwrap().hits(million, ""), 1_000_000_150_000);
+            assert_eq!(
+                rule.usage.as_ref().unwrap().hits(&[(String::new(), million)]).0,
+                1_000_000_150_000
+            );
             assert!(rule.options.hits.is_known_later() && !rule.options.hits.selects_statuses());
         }
         assert_eq!(
             Config::from_yaml("json", &config.to_json().to_string()).unwrap(),
             config
+        );
+    }
+
+    #[test]
+    fn dollars_are_millionths_and_need_a_rule_that_counts_money() {
+        let load = |usage: &str, [budget, rate, burst, hold, price]: [&str; 5]| {
+            let limits = format!("windows: {budget}/month, rate: {rate}/minute, burst: {burst}");
+            let hits = format!(
+                "{{all: {hold}, by_method: {{PUT: {hold}}}, by_route: {{default: {hold}}}, {}}}",
+                usage.replace("PRICE", price)
+            );
+            let rule = format!(
+                "{{name: r, {limits}, hits: {hits}, overrides: [{{name: t, for: private, {limits}}}]}}"
+            );
+            Config::from_yaml(
+                "test",
+                &format!("node_id: a\nupstreams: [{{name: u, targets: ['http://a']}}]\nrules: [{rule}]"),
+            )
+        };
+        let (cost, dollars) = (
+            "usage: cost, prices: {'a*': {input: PRICE, output: 1}}",
+            ["$200", "$1.5", "$3", "$0.05", "$2"],
+        );
+        let millionths = load(cost, ["200M", "1500000", "3000000", "50000", "2"]).unwrap();
+        assert_eq!(load(cost, dollars).unwrap(), millionths);
+        let errors = load("usage: tokens", dollars).unwrap_err();
+        assert_eq!(
+            errors.to_string().matches("`hits.usage: cost`").count(),
+            9,
+            "{errors}"
         );
     }
 
@@ -220,9 +273,9 @@ mod tests {
                 "hits.response_header: cannot be combined",
             ),
             (priced("a: {input: 1}"), "hits.prices.a.output: missing"),
-            (priced("'a-*': {input: 1, output: 1}"), "invalid model prefix"),
+            (priced("'a-*-b': {input: 1, output: 1}"), "invalid model prefix"),
             (
-                priced("a: {input: $2, output: 1}"),
+                priced("a: {input: 2$, output: 1}"),
                 "hits.prices.a.input: invalid price",
             ),
             (

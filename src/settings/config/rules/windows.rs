@@ -1,6 +1,7 @@
 //! How much a rule admits and over which time: `windows`, and the other kinds of limits in `kinds`.
 
 use super::kinds;
+use super::token_costs::in_unit;
 use crate::config::error::Report;
 use crate::config::read::{Found, Section};
 use crate::config::syntax::rule_text;
@@ -14,6 +15,7 @@ const WINDOWS_MAX: usize = 12;
 pub(super) fn read(
     section: &mut Section<'_>,
     (mode, bounded): (SyncMode, &BoundedConfig),
+    counts_money: bool,
     report: &Report,
 ) -> Option<Vec<Found<WindowLimit>>> {
     let has_other_quota = ["rate", "burst", "concurrent"].iter().any(|key| section.has(key));
@@ -21,8 +23,8 @@ pub(super) fn read(
         section.require_elements("windows", QUOTA_REMEDY);
     }
     // The text forms of the other kinds come from `--limit` and `weir limits set`.
-    let listed = section.values("windows", rule_text::<WindowLimit>);
-    let others = kinds::read(section, report);
+    let listed = section.values("windows", in_unit(counts_money, rule_text::<WindowLimit>));
+    let others = kinds::read(section, counts_money, report);
     let Found { value: listed, at } = listed.or_else(|| {
         let at = section.at_of("windows");
         has_other_quota.then_some(Found {

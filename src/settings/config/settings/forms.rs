@@ -328,7 +328,7 @@ pub(super) static SECRET: Form = Form {
 
 pub(super) static WINDOW: Form = Form {
     says: "`HITS/PERIOD`",
-    pattern: r"^ *[0-9][0-9_,]*[kKM]? *(r|reqs?|requests?|hits?)? *(/| [Pp]er ) *([Ss](ec(ond)?)?s?|[Mm]in(ute)?s?|[Hh](r|our)?s?|([Dd](ay)?s?|[Ww](k|eek)?s?|[Mm]on(th)?s?(-from-(0?[1-9]|[12][0-9]|3[01]))?|[Yy](r|ear)?s?)(@[A-Za-z][A-Za-z0-9_/+-]*)?|[0-9][0-9 a-zµ]*) *$|^[0-9]+r/m$",
+    pattern: r"^ *([0-9][0-9_,]*[kKM]?|\$[0-9][0-9_,.]*[kKM]?) *(r|reqs?|requests?|hits?)? *(/| [Pp]er ) *([Ss](ec(ond)?)?s?|[Mm]in(ute)?s?|[Hh](r|our)?s?|([Dd](ay)?s?|[Ww](k|eek)?s?|[Mm]on(th)?s?(-from-(0?[1-9]|[12][0-9]|3[01]))?|[Yy](r|ear)?s?)(@[A-Za-z][A-Za-z0-9_/+-]*)?|[0-9][0-9 a-zµ]*) *$|^[0-9]+r/m$",
     fits: &[
         "5/minute",
         "100/10s",
@@ -352,17 +352,26 @@ pub(super) static PERIOD: Form = Form {
     hides: Hides::Nothing,
 };
 
+/// It has no sample, because it is valid only in some rules.
+pub(super) static DOLLARS: Form = Form {
+    says: "dollars, such as `$0.05`, with `usage: cost`",
+    pattern: r"^\$[0-9][0-9_,]*([kKM]|\.[0-9]{1,6})?$",
+    fits: &[],
+    misfits: &["$"],
+    hides: Hides::Nothing,
+};
+
 pub(super) static COUNT_BY: Form = Form {
     says: "`header:NAME`, `cookie:NAME`, `query:NAME`, `claim:NAME`; join up to four with `+`",
-    pattern: r"^((ip|path|method|route|upstream|consumer|credential|group|client_cert|(header|cookie|query|claim):[^+]+)(\+|$)){1,4}$",
+    pattern: r"^((ip|path|method|route|upstream|consumer|credential|group|client_cert|model|(header|cookie|query|claim):[^+]+)(\+|$)){1,4}$",
     fits: &["header:x-api-key", "claim:sub", "consumer+path"],
     misfits: &["header:", "ip+", "heather:x"],
     hides: Hides::Nothing,
 };
 
 pub(super) static WHO: Form = Form {
-    says: "IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`",
-    pattern: "^(private|(consumer|group|client_cert):.+|(header|claim):[^=]+=.+|path:/.*|[0-9A-Fa-f:.]+(/[0-9]{1,3})?)$",
+    says: "IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`",
+    pattern: "^(private|(consumer|group|client_cert|model):.+|(header|claim):[^=]+=.+|path:/.*|[0-9A-Fa-f:.]+(/[0-9]{1,3})?)$",
     fits: &[
         "192.0.2.7",
         "10.0.0.0/8",

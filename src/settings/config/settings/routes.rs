@@ -86,6 +86,9 @@ pub(super) static ROUTE: Settings = section(
         key("rewrite", Keys(&REWRITE)).means("Path or `Host` rewrite."),
         PRESERVE_HOST.key,
         TLS_PASSTHROUGH.key,
+        key("llm", Either(&[Words(&["on", "off"]), Keys(&LLM)]))
+            .means("Read the model of [LLM requests](llm.md#requests), and ask for their usage.")
+            .or_else("`off`"),
         key("redirect", Keys(&REDIRECT)).means("HTTP redirect. Accepts the path keys of `rewrite`."),
         key("respond", Keys(&RESPOND))
             .means("Fixed response.")
@@ -93,6 +96,21 @@ pub(super) static ROUTE: Settings = section(
     ],
 )
 .with(&[&MATCH, &TERMS]);
+
+pub(in crate::config) static INCLUDE_USAGE: Setting<bool> = key("include_usage", Boolean)
+    .means("Add `stream_options.include_usage` to metered chat streams.")
+    .or("true")
+    .typed();
+
+static LLM: Settings = section(
+    "llm",
+    &[
+        INCLUDE_USAGE.key,
+        key("models", ByName(&Text(&REFERENCE)))
+            .means("The [allowed models](llm.md#models), each with its upstream. A name can end in `*`.")
+            .or_else("all"),
+    ],
+);
 
 /// What Gateway API allows.
 pub(in crate::config) static PART_WEIGHT: Setting<u32> = key("weight", Integer(0, 1_000_000))

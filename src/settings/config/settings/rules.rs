@@ -6,8 +6,8 @@ use weir_rules::Hits;
 
 use super::bounded::WITHOUT_SHARE_WORDS;
 use super::forms::{
-    COUNT_BY, COUNTED_STATUSES, HEADER_NAME, HEADER_VALUE, MEDIA_TYPE, NAME, PERIOD, REFERENCE, VALUE, WHO,
-    WINDOW,
+    COUNT_BY, COUNTED_STATUSES, DOLLARS, HEADER_NAME, HEADER_VALUE, MEDIA_TYPE, NAME, PERIOD, REFERENCE,
+    VALUE, WHO, WINDOW,
 };
 use super::setting::{Key, Setting, Settings, key, section};
 use super::sync::MODES;
@@ -40,7 +40,9 @@ const RATE: Key = key("rate", Text(&WINDOW))
     .means("Refill rate of a [token bucket](algorithms.md#token-bucket). Not in bounded mode.")
     .or_else("none");
 
-const BURST: Key = key("burst", Integer(1, BURST_MAX))
+const BURST_SIZE: Values = Either(&[Integer(1, BURST_MAX), Text(&DOLLARS)]);
+
+const BURST: Key = key("burst", BURST_SIZE)
     .means("Size of the token bucket: at most the tokens of 31 days.")
     .or_else("the number in `rate`");
 
@@ -91,6 +93,7 @@ pub(super) static RULE: Settings = section(
                     "credential",
                     "group",
                     "client_cert",
+                    "model",
                     "all",
                 ]),
                 Text(&COUNT_BY),
@@ -177,12 +180,14 @@ pub(in crate::config) static HOLD: Setting<bool> = key("hold", Boolean)
     .or("true")
     .typed();
 
+const COST: Values = Either(&[Integer(1, COST_MAX), Text(&DOLLARS)]);
+
 static HITS: Settings = section(
     "hits",
     &[
-        key("all", Integer(1, COST_MAX)).means("Default cost.").or("1"),
-        key("by_method", ByName(&Integer(1, COST_MAX))).means("Cost per HTTP method."),
-        key("by_route", ByName(&Integer(1, COST_MAX)))
+        key("all", COST).means("Default cost.").or("1"),
+        key("by_method", ByName(&COST)).means("Cost per HTTP method."),
+        key("by_route", ByName(&COST))
             .means("Cost per route. If the method has a cost too, the higher one applies."),
         key("request_header", Text(&HEADER_NAME)).means("Request header with the cost. Can only raise it."),
         key("response_header", Text(&HEADER_NAME)).means("Upstream response header with the cost."),
@@ -192,15 +197,15 @@ static HITS: Settings = section(
             .or_else("all"),
         HOLD.key,
         key("usage", Words(&["tokens", "cost"]))
-            .means("Charge the [LLM tokens](llm.md) of the response, or their price in millionths of the currency. Requires `all`, which is held until then."),
+            .means("Charge the [LLM tokens](llm.md) of the response, or their price, with limits such as `$200/month`. Requires `all`, which is held until then."),
         key("prices", ByName(&Keys(&PRICES)))
-            .means("For `usage: cost`: prices by prefix of the response's model. Other models pay the highest prices."),
+            .means("For `usage: cost`: [prices](llm.md#prices) by prefix of the response's model. Other models pay the highest prices."),
     ],
 );
 
 /// Leaves room for currencies with small units.
 pub(in crate::config) const PRICE_MAX: u32 = 1_000_000;
-const PRICE: Values = Share(0, PRICE_MAX * 1000);
+const PRICE: Values = Either(&[Share(0, PRICE_MAX * 1000), Text(&DOLLARS)]);
 
 static PRICES: Settings = section(
     "prices",

@@ -6,7 +6,9 @@ use super::Warnings;
 use super::authentication::accepts_tokens;
 use super::paths::pattern_syntax;
 use crate::config::{Config, PathMatch, RouteConfig, RuleDefinition, shown};
-use weir_rules::{CountBy, FRAME_VERSION_LEASES, HeaderStyle, KeyPart, LimitKind, Rule, RuleScope, Who};
+use weir_rules::{
+    CountBy, FRAME_VERSION_LEASES, HeaderStyle, KeyPart, LimitKind, Rule, RuleScope, Who, family_name,
+};
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     let limits = &config.limits;
@@ -16,6 +18,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     }
     check_sharing(config, warnings);
     check_quota(config, warnings);
+    check_llm(config, warnings);
     for (index, rule) in positioned(config) {
         let rule = &rule.rule;
         let routes = || routes_of(config, rule);
@@ -108,6 +111,38 @@ fn check_quota(config: &Config, warnings: &mut Warnings<'_>) {
                 "give a quota route the same authentication and listeners, or hide the rule with `headers: none`",
             );
         }
+    }
+}
+
+/// Reports the routes that do not read their requests, although a rule depends on them. `llm: off` states that this is intended.
+fn check_llm(config: &Config, warnings: &mut Warnings<'_>) {
+    let rules = config.limits.rules.iter();
+    let rules: Vec<_> = rules
+        .filter(|rule| rule.usage.is_some() || rule.reads_model())
+        .collect();
+    for (index, route) in config.routes.iter().enumerate() {
+        let Some(rule) = rules.iter().find(|rule| applies_to(&rule.scope, route)) else {
+            continue;
+        };
+        let written = warnings.layer.root.get("routes");
+        let is_set = written.and_then(|routes| routes.node.elements().get(index)?.get("llm"));
+        if is_set.is_some() || config.extensions.llm(route).is_some() || route.upstreams().next().is_none() {
+            continue;
+        }
+        let effect = match rule.reads_model() {
+            true => "cannot see the model",
+            false => "charges only an estimate for chat streams that do not ask for their usage",
+        };
+        let problem = format!(
+            "rule `{}` {effect} on route `{}`",
+            shown(family_name(rule)),
+            route.name
+        );
+        warnings.add(
+            &format!("routes[{index}]"),
+            problem,
+            "set `llm: on` on the route, or `llm: off` if this is intended",
+        );
     }
 }
 

@@ -2,7 +2,8 @@
 
 use http::{HeaderValue, StatusCode};
 
-use super::{AllRoutes, Reader};
+use super::parts::PARTS_MAX;
+use super::{AllRoutes, Reader, check_count};
 use crate::config::error::At;
 use crate::config::read::{Found, Section};
 use crate::config::routes::values::{
@@ -10,7 +11,7 @@ use crate::config::routes::values::{
     upstream_host,
 };
 use crate::config::routes::{
-    FixedResponse, Forward, HeaderChanges, PathChange, PathMatch, Pattern, Redirect, Replacement,
+    FixedResponse, Forward, HeaderChanges, LlmConfig, PathChange, PathMatch, Pattern, Redirect, Replacement,
     RouteAction, RouteMatch, UpstreamHost,
 };
 use crate::config::scalars::{plain_name, wrong};
@@ -37,11 +38,12 @@ impl Reader<'_> {
         self,
         section: &mut Section<'_>,
         matches: &[RouteMatch],
-        all: &AllRoutes,
+        (all, llm): (&AllRoutes, Option<&LlmConfig>),
         upstreams: &mut Vec<Found<String>>,
     ) -> Option<RouteAction> {
         self.at_most_one(section, &ACTIONS, "a route");
-        if !ACTIONS.iter().any(|action| section.has(action)) {
+        let llm = llm.filter(|llm| !llm.models.is_empty());
+        if llm.is_none() && !ACTIONS.iter().any(|action| section.has(action)) {
             let remedy = "set `upstream`, `upstreams`, `redirect` or `respond`";
             section.require("upstream", remedy);
         }
@@ -68,11 +70,25 @@ impl Reader<'_> {
         if section.has("respond") {
             return respond.map(RouteAction::Respond);
         }
-        if let Some(parts) = parts {
-            return Some(parts);
-        }
-        let upstream = upstream?.value;
-        Some(RouteAction::Forward(Forward { upstream, ..forward }))
+        let only = |upstream| {
+            RouteAction::Forward(Forward {
+                upstream,
+                ..forward.clone()
+            })
+        };
+        let action = parts.or_else(|| Some(only(upstream?.value)));
+        let Some(llm) = llm else {
+            return action;
+        };
+        let action = llm.complete(action, &forward)?;
+        check_count(
+            self.report,
+            &section.at_of("llm"),
+            action.forwards().count(),
+            PARTS_MAX,
+            "upstreams",
+        );
+        Some(action)
     }
 
     /// How a request goes upstream, but for the name of the upstream and of those that get copies.

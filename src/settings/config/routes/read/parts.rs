@@ -8,7 +8,7 @@ use crate::config::scalars::plain_name;
 use crate::config::settings::routes as keys;
 
 /// Most upstreams that share the requests of a route: four times what Gateway API allows. Each is looked at for each request.
-const PARTS_MAX: usize = 64;
+pub(super) const PARTS_MAX: usize = 64;
 /// Most upstreams that get copies of them: what Gateway API allows.
 const MIRRORS_MAX: usize = 16;
 

@@ -1,0 +1,44 @@
+//! The `llm` settings of a route: the allowed models, and their upstreams. Pure.
+
+use std::cmp::Reverse;
+
+use super::{Destination, RouteState, UpstreamsByName};
+use weir_core::limit::is_model_match;
+use weir_settings::config::LlmConfig;
+
+/// The state of a route with `llm`.
+#[derive(PartialEq)]
+pub(crate) struct LlmRoute {
+    pub(crate) includes_usage: bool,
+    /// Each pattern with the index of its upstream, the most specific first. Empty if all models are allowed.
+    models: Vec<(String, usize)>,
+}
+
+impl LlmRoute {
+    pub(crate) fn new(config: &LlmConfig, upstreams: &UpstreamsByName<'_>) -> Self {
+        let indexed = |(pattern, upstream): (&String, &String)| {
+            let upstream = upstreams.get(upstream.as_str());
+            let (index, _) = upstream.expect("a validated configuration has the upstreams of `llm.models`");
+            (pattern.clone(), *index)
+        };
+        let mut models: Vec<_> = config.models.iter().map(indexed).collect();
+        models.sort_by_key(|(pattern, _)| (pattern.ends_with('*'), Reverse(pattern.len())));
+        Self {
+            includes_usage: config.include_usage,
+            models,
+        }
+    }
+
+    pub(crate) fn lists_models(&self) -> bool {
+        !self.models.is_empty()
+    }
+
+    /// Returns the destination of `route` that serves `model`, if the model is listed.
+    pub(crate) fn destination<'r>(&self, route: &'r RouteState, model: &str) -> Option<&'r Destination> {
+        let (_, upstream) = self
+            .models
+            .iter()
+            .find(|(pattern, _)| is_model_match(pattern, model))?;
+        route.destinations().find(|to| to.upstream() == Some(*upstream))
+    }
+}

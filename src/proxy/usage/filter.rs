@@ -1,0 +1,51 @@
+//! Removes the usage event that Weir requested from a chat stream. Pure.
+
+use bytes::Bytes;
+
+use super::{Framing, Scanner};
+
+/// A usage event has about 500 bytes. A longer event than this passes.
+const HELD_BYTES_MAX: usize = 16 << 10;
+
+/// Holds an event back until it ends or shows a choice. Clients cannot use an incomplete event, so this adds no delay.
+#[derive(Default)]
+pub struct UsageFilter {
+    held: Vec<u8>,
+    /// A part of the current event has passed.
+    is_passing: bool,
+    /// The last byte ended an event, and whether that was removed.
+    ended: Option<bool>,
+}
+
+impl UsageFilter {
+    /// Feeds `bytes` to `scanner`, and returns the bytes for the client. `is_last` releases an incomplete event.
+    pub fn pass(&mut self, scanner: &mut Scanner, mut bytes: &[u8], is_last: bool) -> Bytes {
+        let mut output = std::mem::take(&mut self.held);
+        output.reserve(bytes.len());
+        // The start of the bytes that may still be removed.
+        let mut undecided = 0;
+        while !bytes.is_empty() {
+            let ends_line = scanner.framing == Framing::AfterCarriageReturn && bytes.starts_with(b"\n");
+            let (rest, event) = scanner.step(bytes);
+            output.extend_from_slice(&bytes[..bytes.len() - rest.len()]);
+            bytes = rest;
+            let is_removed = event.map(|event| event.has_only_usage() && !self.is_passing);
+            // The line feed of a final CRLF shares the fate of its event.
+            self.ended = is_removed.or(self.ended.filter(|_| ends_line));
+            self.is_passing = self.ended.is_none()
+                && (self.is_passing
+                    || scanner.json.document.has_output
+                    || scanner.framing == Framing::Plain
+                    || output.len() - undecided > HELD_BYTES_MAX);
+            if self.ended == Some(true) {
+                output.truncate(undecided);
+            } else if self.ended.is_some() || self.is_passing {
+                undecided = output.len();
+            }
+        }
+        if !is_last && !scanner.has_last_event() {
+            self.held = output.split_off(undecided);
+        }
+        output.into()
+    }
+}

@@ -1,0 +1,298 @@
+//! Reads the top-level members of a request to an LLM API. Pure.
+//!
+//! Unlike a response, a request is untrusted, and the provider's parser is unknown. The scanner therefore rejects the syntax on which
+//! parsers disagree. Below the top level it follows only strings and nesting, and leaves validation to the provider.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use thiserror::Error;
+
+use super::string;
+
+/// The longest model name. The ARNs of Bedrock have up to about 150 bytes.
+const MODEL_BYTES_MAX: usize = 256;
+
+/// The members of a request that affect its limits.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Call {
+    /// The requested model. Only a request with a prompt may omit it.
+    pub model: Option<String>,
+    /// The member that lets other models answer, if there is one.
+    pub fallbacks: Option<&'static str>,
+    /// The change that makes a chat stream report its usage, unless this is no stream or already asks for it.
+    pub usage_edit: Option<Edit>,
+}
+
+/// Replaces a range of a request body.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Edit {
+    /// The bytes to remove.
+    pub range: Range<usize>,
+    /// The text to insert.
+    pub text: &'static str,
+}
+
+/// Why a request cannot be metered. The messages are for its client.
+#[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
+pub enum CallError {
+    /// The offset is that of the first unexpected byte.
+    #[error("the request body must be one uncompressed JSON object (syntax error at byte {0})")]
+    Syntax(usize),
+    /// Parsers differ in the duplicate that they keep, and some ignore case and separators.
+    #[error("`{0}` must appear at most once, with exactly this spelling")]
+    Ambiguous(&'static str),
+    /// Some servers convert `1` or `"yes"` to `true`.
+    #[error("`{0}` must be {1}")]
+    Type(&'static str, &'static str),
+    /// The response would arrive before the usage is known.
+    #[error("`{0}: true` is not supported, because the gateway cannot meter the result; use `stream: true`")]
+    Deferred(&'static str),
+    /// Such a request creates a batch or another job.
+    #[error("`model` is required, because the gateway cannot meter or route the request without it")]
+    NoModel,
+}
+
+impl Call {
+    /// Scans a whole request `body`.
+    ///
+    /// # Errors
+    /// The request cannot be metered, or the provider could read it differently.
+    pub fn scan(body: &[u8]) -> Result<Self, CallError> {
+        let root = Object::scan(body, 0)?;
+        for key in ["background", "deferred"] {
+            if root.is_true(key)? {
+                return Err(CallError::Deferred(key));
+            }
+        }
+        let model = root.value("model").map(model).transpose()?;
+        if model.is_none() && root.first_of(&["messages", "input", "prompt"]).is_none() {
+            return Err(CallError::NoModel);
+        }
+        Ok(Self {
+            model,
+            fallbacks: root.first_of(&["fallbacks", "models"]),
+            usage_edit: root
+                .is_true("stream")?
+                .then(|| usage_edit(&root))
+                .transpose()?
+                .flatten(),
+        })
+    }
+}
+
+fn model(json: &[u8]) -> Result<String, CallError> {
+    // Servers may trim a name, or end it at a NUL.
+    let is_valid = |name: &String| {
+        (1..=MODEL_BYTES_MAX).contains(&name.len()) && name.trim() == name && !name.contains(char::is_control)
+    };
+    let invalid = CallError::Type(
+        "model",
+        "a string of 1 to 256 bytes without control characters or padding",
+    );
+    serde_json::from_slice(json).ok().filter(is_valid).ok_or(invalid)
+}
+
+fn usage_edit(root: &Object<'_>) -> Result<Option<Edit>, CallError> {
+    let edit = |range, text| Ok(Some(Edit { range, text }));
+    let Some(range) = root.range("stream_options") else {
+        return edit(
+            root.start..root.start,
+            r#""stream_options":{"include_usage":true},"#,
+        );
+    };
+    if root.value("stream_options").is_none() {
+        return edit(range, r#"{"include_usage":true}"#);
+    }
+    if !root.json[range.clone()].starts_with(b"{") {
+        return Err(CallError::Type("stream_options", "an object"));
+    }
+    let options = Object::scan(&root.json[..range.end], range.start)?;
+    match options.range("include_usage") {
+        _ if options.is_true("include_usage")? => Ok(None),
+        Some(range) => edit(range, "true"),
+        None if options.is_empty => edit(options.start..options.start, r#""include_usage":true"#),
+        None => edit(options.start..options.start, r#""include_usage":true,"#),
+    }
+}
+
+const KEYS: [&str; 11] = [
+    "model",
+    "stream",
+    "stream_options",
+    "include_usage",
+    "background",
+    "deferred",
+    "fallbacks",
+    "models",
+    "messages",
+    "input",
+    "prompt",
+];
+
+/// The places of the values of [`KEYS`] in one object.
+struct Object<'j> {
+    json: &'j [u8],
+    /// The offset after the opening brace.
+    start: usize,
+    is_empty: bool,
+    values: [Option<Range<usize>>; KEYS.len()],
+}
+
+impl<'j> Object<'j> {
+    /// Scans the object that fills `json` from the offset `at`.
+    fn scan(json: &'j [u8], at: usize) -> Result<Self, CallError> {
+        let mut cursor = Cursor { json, at };
+        cursor.expect(b'{')?;
+        let mut object = Self {
+            json,
+            start: cursor.at,
+            is_empty: cursor.take(b'}'),
+            values: Default::default(),
+        };
+        let mut has_more = !object.is_empty;
+        while has_more {
+            cursor.expect(b'"')?;
+            let key = cursor.string()?;
+            cursor.expect(b':')?;
+            object.insert(key, cursor.value()?)?;
+            has_more = cursor.take(b',');
+            if !has_more {
+                cursor.expect(b'}')?;
+            }
+        }
+        cursor.peek().map_or(Ok(object), |_| Err(cursor.error()))
+    }
+
+    /// Records a member. `key` is the range of its name, without the quotes.
+    fn insert(&mut self, key: Range<usize>, value: Range<usize>) -> Result<(), CallError> {
+        let written = &self.json[key.clone()];
+        let mut name = Cow::Borrowed(written);
+        if !written.is_ascii() || written.contains(&b'\\') {
+            let decoded = serde_json::from_slice::<String>(&self.json[key.start - 1..=key.end]);
+            // Go's parser folds `ſ` to `s`, and the Kelvin sign to `k`.
+            let folded = decoded.map_err(|_| CallError::Syntax(key.start))?.to_uppercase();
+            name = folded.to_lowercase().into_bytes().into();
+        }
+        let mut known = KEYS.iter().zip(&mut self.values);
+        match known.find(|(known, _)| letters(known.as_bytes()).eq(letters(&name))) {
+            Some((known, place)) if known.as_bytes() != written || place.is_some() => {
+                return Err(CallError::Ambiguous(known));
+            }
+            Some((_, place)) => *place = Some(value),
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn range(&self, key: &str) -> Option<Range<usize>> {
+        self.values[KEYS.iter().position(|known| *known == key)?].clone()
+    }
+
+    /// Returns the JSON of a member, unless it is absent or `null`.
+    fn value(&self, key: &str) -> Option<&'j [u8]> {
+        Some(&self.json[self.range(key)?]).filter(|value| *value != b"null")
+    }
+
+    fn first_of(&self, keys: &[&'static str]) -> Option<&'static str> {
+        keys.iter().copied().find(|key| self.value(key).is_some())
+    }
+
+    fn is_true(&self, key: &'static str) -> Result<bool, CallError> {
+        match self.value(key) {
+            None | Some(b"false") => Ok(false),
+            Some(b"true") => Ok(true),
+            Some(_) => Err(CallError::Type(key, "`true` or `false`")),
+        }
+    }
+}
+
+/// Returns the characters of a key that the most lenient parsers compare.
+fn letters(key: &[u8]) -> impl Iterator<Item = u8> {
+    let bytes = key.iter().take_while(|byte| **byte != 0);
+    bytes
+        .filter(|byte| !matches!(byte, b'_' | b'-'))
+        .map(u8::to_ascii_lowercase)
+}
+
+/// The bytes of numbers, literals, separators and whitespace. Comments and single quotes could hide a quote, and are not among them.
+static IS_PLAIN: [bool; 256] = {
+    let (mut table, mut byte) = ([false; 256], 0_u8);
+    while byte < 128 {
+        table[byte as usize] = is_scalar(byte) || byte.is_ascii_whitespace() || matches!(byte, b',' | b':');
+        byte += 1;
+    }
+    table
+};
+
+const fn is_scalar(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'-' | b'.')
+}
+
+/// A position in a document. `at` never exceeds its length.
+struct Cursor<'j> {
+    json: &'j [u8],
+    at: usize,
+}
+
+impl Cursor<'_> {
+    fn error(&self) -> CallError {
+        CallError::Syntax(self.at)
+    }
+
+    /// Returns the first byte that `is_skipped` rejects, and stays before it.
+    fn skip(&mut self, is_skipped: impl Fn(u8) -> bool) -> Option<u8> {
+        let rest = &self.json[self.at..];
+        self.at += rest
+            .iter()
+            .position(|byte| !is_skipped(*byte))
+            .unwrap_or(rest.len());
+        self.json.get(self.at).copied()
+    }
+
+    fn peek(&mut self) -> Option<u8> {
+        self.skip(|byte| byte.is_ascii_whitespace())
+    }
+
+    fn take(&mut self, byte: u8) -> bool {
+        let is_next = self.peek() == Some(byte);
+        self.at += usize::from(is_next);
+        is_next
+    }
+
+    fn expect(&mut self, byte: u8) -> Result<(), CallError> {
+        self.take(byte).then_some(()).ok_or(self.error())
+    }
+
+    /// Moves from after an opening quote to after the closing one. Returns the range between them.
+    #[inline(always)]
+    fn string(&mut self) -> Result<Range<usize>, CallError> {
+        let (content, rest) = string::split(&self.json[self.at..], &mut false);
+        let range = self.at..self.at + content.len();
+        self.at = range.end + usize::from(rest.is_some());
+        rest.map(|_| range).ok_or(self.error())
+    }
+
+    fn value(&mut self) -> Result<Range<usize>, CallError> {
+        let (mut next, start, mut depth) = (self.peek(), self.at, 0_usize);
+        if next.is_some_and(is_scalar) {
+            self.skip(is_scalar);
+            return Ok(start..self.at);
+        }
+        loop {
+            match next {
+                Some(b'"') => {
+                    self.at += 1;
+                    self.string()?;
+                }
+                Some(b'{' | b'[') => (self.at, depth) = (self.at + 1, depth + 1),
+                Some(b'}' | b']') if depth > 0 => (self.at, depth) = (self.at + 1, depth - 1),
+                _ => return Err(self.error()),
+            }
+            if depth == 0 {
+                return Ok(start..self.at);
+            }
+            next = self.skip(|byte| IS_PLAIN[usize::from(byte)]);
+        }
+    }
+}
