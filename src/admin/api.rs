@@ -27,11 +27,13 @@ use weir_io::pages;
 
 use super::cluster::{self, Survey};
 use super::counters::Sweeps;
-use super::limits::{Order, most_used};
+use super::limits::{Order, money_rules, most_used};
 use super::overrides::{self, Change};
 use super::preview::preview;
 use super::report::Reports;
-use super::views::{ErrorView, OverrideRequest, ReadinessView, ResetRequest, UnbanView, WindowsRequest};
+use super::views::{
+    ErrorView, OverrideRequest, ReadinessView, ResetRequest, UnbanView, UnitsView, WindowsRequest,
+};
 use super::{LimitsChange, Node, Refused, TIMEOUT};
 
 use self::Handler::{Later, Now};
@@ -47,7 +49,7 @@ const LIMITS_MAX: usize = 1000;
 const SECONDS_MAX: u64 = 30 * 86_400;
 
 /// Every endpoint: its path, the methods that it allows, and what answers it.
-static ENDPOINTS: [(&str, &str, Handler); 24] = [
+static ENDPOINTS: [(&str, &str, Handler); 25] = [
     ("/", GET, Now(|_| page())),
     ("/livez", GET, Now(Api::liveness)),
     (
@@ -83,6 +85,7 @@ static ENDPOINTS: [(&str, &str, Handler); 24] = [
         Later(|api, call| Box::pin(api.overrides(call))),
     ),
     ("/v1/usage", GET, Later(|api, call| Box::pin(api.usage(call)))),
+    ("/v1/units", GET, Now(Api::units)),
     ("/v1/traffic", GET, Later(|api, _| Box::pin(api.traffic()))),
     ("/v1/bans", GET, Later(|api, call| Box::pin(api.bans(call)))),
     (
@@ -250,6 +253,11 @@ impl Api {
             Ok(text) => answer(StatusCode::OK, super::metrics::CONTENT_TYPE, text),
             Err(error) => refuse(StatusCode::INTERNAL_SERVER_ERROR, error),
         }
+    }
+
+    fn units(&self) -> AdminResponse {
+        let money_rules = money_rules(&*self.node);
+        json(StatusCode::OK, &UnitsView { money_rules })
     }
 
     fn peers(&self) -> AdminResponse {

@@ -29,6 +29,8 @@ pub trait ClientAdmin: Send + Sync {
     fn select(&self, rule: &Rule, name: &str) -> Selection;
     /// Returns the `hits.by_route` of `rule`.
     fn route_costs(&self, rule: &Rule) -> Vec<(String, u64)>;
+    /// Returns the names of the rules and tiers whose hits are millionths of a dollar.
+    fn money_rules(&self) -> Vec<String>;
     /// Returns the reasons for which this node may lack the names of clients.
     fn gaps(&self) -> Vec<String>;
     /// Waits for the counts of the peers, and returns the gaps in those of `rule` in `windows`.
@@ -58,6 +60,8 @@ pub struct Completeness {
 pub struct Selection {
     /// The names of the tiers, or of the rule, that its requests can count under, by precedence. Empty if it is exempt.
     pub tiers: Vec<String>,
+    /// Whether the model selects among them, so that the client uses several at once.
+    pub is_by_model: bool,
     /// The rule or the setting that rejects it.
     pub rejected_by: Option<String>,
     /// Whether the configuration has a consumer or group of this name, if the rule counts only by that.

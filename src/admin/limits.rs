@@ -117,7 +117,15 @@ pub(super) async fn most_used(
         rules: node.rules(),
         answered,
         reports: report::available(limiter),
+        money_rules: money_rules(&**node),
     }
+}
+
+/// Returns the names of the rules and tiers that count money.
+pub(super) fn money_rules(node: &dyn Node) -> Vec<String> {
+    node.client_admin()
+        .map(|admin| admin.money_rules())
+        .unwrap_or_default()
 }
 
 /// Returns whether a full limit denies nothing, because a reload has exempted its client or moved it to another tier.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use weir_core::limit::clients::{ClientId, OverrideKind, Question, counts_service, family_id, search_term};
 use weir_core::limit::{
-    Charge, CountBy, Hits, IpPrefixes, KeyHash, Limiter, RowKey, RowRef, Rule, UnixMillis, WindowState,
+    Charge, CountBy, Hits, IpPrefixes, KeyHash, Limiter, Money, RowKey, RowRef, Rule, UnixMillis, WindowState,
 };
 
 use super::cluster::{ClientAdmin, Family, Survey, question_about};
@@ -253,7 +253,7 @@ fn select(
             let client = ClientId::new(family_id(family.rule), key);
             let limits = limiter.clients().get(OverrideKind::Limits, client, now);
             let is_banned = limiter.clients().get(OverrideKind::Ban, client, now).is_some();
-            let mut found = tiers_of(limiter, survey, (family, &tiers), key, now);
+            let mut found = tiers_of(limiter, survey, (family, &tiers), selection.is_by_model, key, now);
             if found.is_empty() && (is_derived && is_expected || is_banned || limits.is_some()) {
                 found.extend(tiers.last().map(|(place, _)| (Standing::Unused, *place)));
             }
@@ -289,13 +289,14 @@ fn tiers_of(
     limiter: &Limiter,
     survey: &Survey,
     (family, tiers): (&Family<'_>, &[(usize, &Rule)]),
+    is_by_model: bool,
     key: KeyHash,
     now: UnixMillis,
 ) -> Vec<(Standing, usize)> {
     let of = |tier: &(usize, &Rule)| (standing(limiter, survey, *tier, key, now), tier.0);
     if let Some(tier) = family
         .tracked(limiter, key, now)
-        .filter(|tier| tiers.iter().any(|it| it.0 == tier.0))
+        .filter(|tier| !is_by_model && tiers.iter().any(|it| it.0 == tier.0))
     {
         return vec![of(&tier)];
     }
@@ -346,10 +347,18 @@ fn cost_note(
         .iter()
         .map(|(method, hits)| (method.to_string(), hits.get().into()));
     let denied = routes.chain(methods).filter(|(_, cost)| *cost > left);
+    let counts_money = admin.money_rules().contains(&rule.name);
+    let in_unit = |hits: u64| {
+        if counts_money {
+            Money(hits).to_string()
+        } else {
+            hits.to_string()
+        }
+    };
     let denied: Vec<_> = denied
-        .map(|(what, cost)| format!("{what} (cost {cost})"))
+        .map(|(what, cost)| format!("{what} (cost {})", in_unit(cost)))
         .collect();
-    let name = &rule.name;
+    let (name, left) = (&rule.name, in_unit(left));
     (!denied.is_empty()).then(|| {
         format!(
             "Rule \"{name}\" has {left} left, and denies {}.",

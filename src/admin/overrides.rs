@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use weir_core::limit::clients::{ClientId, Override, OverrideKind, Question, family_id};
 use weir_core::limit::{
-    CountBy, KeyHash, LimitKind, Limiter, Rule, RuleError, SyncMode, UnixMillis, WindowLimit,
+    CountBy, KeyHash, LimitKind, Limiter, Money, Rule, RuleError, SyncMode, UnixMillis, WindowLimit,
 };
 
 use super::cluster::{ClientAdmin, Family};
@@ -52,13 +52,17 @@ pub(super) fn admin_of(node: &dyn Node) -> Result<&dyn ClientAdmin, Refused> {
 pub(super) async fn apply(
     node: &dyn Node,
     rule: &str,
-    (change, request): (Change, OverrideRequest),
+    (change, mut request): (Change, OverrideRequest),
     caller: Option<SocketAddr>,
 ) -> Result<OverrideChange, Refused> {
     let (admin, limiter, now) = (admin_of(node)?, node.limiter(), node.now());
     let (rules, clients) = (limiter.rules(), limiter.clients());
     let family = Family::find(&rules, rule)?;
     let (rule, kind) = (family.rule, change.kind());
+    let counts_money = admin.money_rules().contains(&rule.name);
+    for text in &mut request.windows {
+        *text = Money::to_hits(text, counts_money).map_err(|error| Refused::Invalid(error.to_string()))?;
+    }
     let who = ResetRequest {
         client: request.client.clone(),
         key: request.key.clone(),

@@ -14,7 +14,7 @@ use weir_core::limit::{SyncMode, UnixMillis};
 pub use bans::{BanView, BansView, UnbanView};
 pub use clients::{
     ClientReport, ClusterRanking, ClusterRow, NodeTraffic, OverrideChange, OverrideRequest, OverrideView,
-    OverridesView, TrafficView, UsagePage, UsageRow,
+    OverridesView, TrafficView, UnitsView, UsagePage, UsageRow,
 };
 pub use limits::{
     ChangeView, ClientView, ClientWindowView, PreviewView, PreviewWindowView, RankedView, RankingView,

@@ -4,6 +4,7 @@ mod bans;
 mod clients;
 mod peers;
 mod top;
+mod units;
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -24,6 +25,8 @@ use weir_client::admin::AdminClient;
 use weir_client::output::{complain, print, print_json};
 use weir_core::text::plain;
 
+pub(crate) use units::Units;
+
 /// How long a change may take to reach every live node: fifty rounds of gossip at its default pace.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -37,10 +40,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// itself stands, and goes on spreading.
 pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
     let mut node = args.node.client()?;
+    let units = &Units::of(&mut node).await?;
     match args.command.clone().unwrap_or(LimitsCommand::List) {
         LimitsCommand::List => {
             let limits: LimitsView = node.ask(Method::GET, "/v1/limits?limit=1", None::<()>).await?;
-            show(args, &limits.rules, || listing(&limits.rules))
+            show(args, &limits.rules, || listing(&limits.rules, units))
         }
         LimitsCommand::Top { count, watch } => {
             let look = async || Ok((top::look(&args.node, &mut node, count).await?, ()));
@@ -59,7 +63,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
                      node with --admin"
                 )
             })?;
-            show(args, &found, || of_client(&found))
+            show(args, &found, || of_client(&found, units))
         }
         LimitsCommand::Set {
             rule,
@@ -71,7 +75,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
         } => {
             let method = if keep { Method::PATCH } else { Method::PUT };
             let request = WindowsRequest {
-                windows: windows.iter().map(ToString::to_string).collect(),
+                windows,
                 seconds: lasting.map(|lasting| lasting.as_secs()),
             };
             if only != ClientArgs::default() {
@@ -82,23 +86,23 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
                     windows,
                     seconds,
                 };
-                return clients::change(args, &mut node, (method, &rule), request).await;
+                return clients::change(args, units, &mut node, (method, &rule), request).await;
             }
             if dry_run {
                 let path = format!("{}/preview", path_of(&rule));
                 let preview: PreviewView = node.ask(method, &path, Some(request)).await?;
-                return show(args, &preview, || forecast(&preview));
+                return show(args, &preview, || forecast(&preview, units));
             }
             // A rule that is not there is refused by the change, which knows more to say.
             let former: Option<RuleView> = match lasting {
                 Some(_) => node.ask(Method::GET, &path_of(&rule), None::<()>).await.ok(),
                 None => None,
             };
-            change(&mut node, args, method, &rule, Some(request)).await?;
+            change(&mut node, args, units, method, &rule, Some(request)).await?;
             if let Some(former) = former.filter(|former| former.change.is_some()) {
                 complain(format_args!(
                     "the previous override ({}) will not be restored when this one expires",
-                    former.windows.join(", ")
+                    units.limits(&rule, &former.windows)
                 ));
             }
             Ok(())
@@ -110,14 +114,14 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             // The change explains an unknown rule better.
             let current: Option<RuleView> = node.ask(Method::GET, &path_of(&rule), None::<()>).await.ok();
             if let Some(current) = current.filter(|it| it.change.is_none() && it.unaware.is_empty()) {
-                let windows = current.windows.join(", ");
+                let windows = units.limits(&rule, &current.windows);
                 anyhow::bail!(
                     "{rule}: nothing changed, because the rule has no override: {windows} as configured"
                 );
             }
-            change(&mut node, args, Method::DELETE, &rule, None).await
+            change(&mut node, args, units, Method::DELETE, &rule, None).await
         }
-        LimitsCommand::Clients { count } => clients::list(args, &mut node, count).await,
+        LimitsCommand::Clients { count } => clients::list(args, units, &mut node, count).await,
         LimitsCommand::Ban {
             rule,
             client,
@@ -131,7 +135,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
                 windows,
                 seconds,
             };
-            clients::change(args, &mut node, (Method::POST, &rule), request).await
+            clients::change(args, units, &mut node, (Method::POST, &rule), request).await
         }
         LimitsCommand::Reset { rule, client, key } => {
             let path = format!("{}/reset", path_of(&rule));
@@ -143,7 +147,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
                 &reset,
                 reset
                     .is_counted
-                    .then(|| after_reset(&reset))
+                    .then(|| after_reset(&reset, units))
                     .ok_or((&*rule, failure)),
             )
         }
@@ -154,6 +158,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
 async fn change(
     node: &mut AdminClient,
     args: &LimitsArgs,
+    units: &Units,
     method: Method,
     rule: &str,
     body: Option<WindowsRequest>,
@@ -169,12 +174,12 @@ async fn change(
     };
     if let Ok(outcome) = tokio::time::timeout(SPREAD_TIMEOUT, polling).await {
         outcome?;
-        return show(args, &view, || after_change(&view));
+        return show(args, &view, || after_change(&view, units));
     }
     anyhow::bail!(
         "{}: the change is stored and still propagating, but these nodes did not acknowledge it within \
          {SPREAD_TIMEOUT:?}: {}",
-        after_change(&view).trim_end(),
+        after_change(&view, units).trim_end(),
         view.unaware.join(", ")
     )
 }
@@ -206,20 +211,20 @@ fn path_of(rule: &str) -> String {
     format!("/v1/limits/{}", encoded.replace('+', "%20"))
 }
 
-fn after_change(view: &RuleView) -> String {
+fn after_change(view: &RuleView, units: &Units) -> String {
     if view.windows.is_empty() {
         return format!(
             "{}: override removed; this node's configuration has no such rule\n",
             view.name
         );
     }
-    let windows = view.windows.join(", ");
+    let windows = units.limits(&view.name, &view.windows);
     let origin = match (view.source, &view.until) {
         (RuleSource::Configuration, _) => " as configured".to_owned(),
         (RuleSource::Live, Some(until)) => match &view.change {
             Some(change) => format!(
                 " until {until} (then {} as configured)",
-                change.configured.join(", ")
+                units.limits(&view.name, &change.configured)
             ),
             None => format!(" until {until}"),
         },
@@ -239,16 +244,20 @@ fn after_change(view: &RuleView) -> String {
     }
 }
 
-fn after_reset(view: &ResetView) -> String {
-    let left = view
-        .windows
-        .iter()
-        .map(|window| amount(window.remaining, window.limit, &window.period));
+fn after_reset(view: &ResetView, units: &Units) -> String {
+    let left = view.windows.iter().map(|window| {
+        amount(
+            units,
+            &view.rule,
+            (window.remaining, window.limit),
+            &window.period,
+        )
+    });
     let left: Vec<_> = left.collect();
     format!("{}: reset; {} remaining\n", view.rule, left.join(", "))
 }
 
-fn listing(rules: &[RuleView]) -> String {
+fn listing(rules: &[RuleView], units: &Units) -> String {
     if rules.is_empty() {
         return "no rate limit rules are configured\n".to_owned();
     }
@@ -258,14 +267,20 @@ fn listing(rules: &[RuleView]) -> String {
             Some(scope) => format!("{}, {scope}", rule.by),
             None => rule.by.clone(),
         };
-        let windows = rule.windows.join(", ");
-        let cells = [&rule.name, &by, &windows, &rule.mode.to_string(), &origin(rule)];
+        let windows = units.limits(&rule.name, &rule.windows);
+        let cells = [
+            &rule.name,
+            &by,
+            &windows,
+            &rule.mode.to_string(),
+            &origin(rule, units),
+        ];
         table.add_row(cells.map(|cell| plain(cell)));
     }
     text(&table)
 }
 
-fn origin(rule: &RuleView) -> String {
+fn origin(rule: &RuleView, units: &Units) -> String {
     let mut origin = if rule.shadow {
         "shadow; ".to_owned()
     } else {
@@ -277,7 +292,7 @@ fn origin(rule: &RuleView) -> String {
             "override set on {} at {}; configured: {}",
             change.by_node,
             rule.since.as_deref().unwrap_or("?"),
-            change.configured.join(", ")
+            units.limits(&rule.name, &change.configured)
         ),
     });
     if let Some(until) = &rule.until {
@@ -293,17 +308,24 @@ fn origin(rule: &RuleView) -> String {
 }
 
 /// Such as `4 of 5/minute`.
-fn used(limit: &LimitView) -> String {
+fn used(limit: &LimitView, units: &Units) -> String {
     let period = limit.period.as_deref().unwrap_or("?");
     match limit.limit {
-        Some(most) => amount(limit.total, most, period),
+        Some(most) => amount(
+            units,
+            limit.rule.as_deref().unwrap_or_default(),
+            (limit.total, most),
+            period,
+        ),
         None => format!("{} per {period}", limit.total),
     }
 }
 
 /// Formats `count` of a `limit` in its unit. `period` is that of [`LimitView`].
-fn amount(count: u64, limit: u64, period: &str) -> String {
+fn amount(units: &Units, rule: &str, (count, limit): (u64, u64), period: &str) -> String {
+    let [count, limit] = [count, limit].map(|number| units.number(rule, period, number));
     match period {
+        "rate" if units.counts_money(rule) => format!("{count} of {limit} burst"),
         "rate" => format!("{count} of {limit} tokens"),
         "concurrent" => format!("{count} of {limit} slots"),
         "queue" => format!("{count} of {limit} queued"),
@@ -369,13 +391,22 @@ fn verdict(view: &ClientReport) -> String {
 /// Returns the name of the key of `limit`, if it has several parts or is shared with other clients.
 fn other_key(view: &ClientReport, limit: &LimitView) -> Option<String> {
     let by = limit.by.as_deref()?;
-    let is_other =
-        by.contains('+') || ["all", "route", "upstream", "path", "method", "credential"].contains(&by);
+    let is_other = by.contains('+')
+        || [
+            "all",
+            "route",
+            "upstream",
+            "path",
+            "method",
+            "credential",
+            "model",
+        ]
+        .contains(&by);
     let name = limit.name.as_ref().unwrap_or(&limit.key);
     (is_other && *name != view.client).then(|| plain(name).into_owned())
 }
 
-fn of_client(view: &ClientReport) -> String {
+fn of_client(view: &ClientReport, units: &Units) -> String {
     let name = plain(&view.client);
     if view.windows.is_empty() && view.rejected_by.is_some() {
         return format!("{}\n", verdict(view));
@@ -390,7 +421,7 @@ fn of_client(view: &ClientReport) -> String {
         format!(
             "Rule \"{}\" has a runtime limit for it: {}{}.",
             it.rule,
-            it.windows.join(", "),
+            units.limits(&it.rule, &it.windows),
             clients::until(it)
         )
     });
@@ -406,11 +437,13 @@ fn of_client(view: &ClientReport) -> String {
     let mut table = table(["RULE", "USED", "REMAINING", "RESETS IN", "MODE", "ADMITTED BY"]);
     for window in &view.windows {
         let counted = &window.counted;
+        let [rule, period] = [&counted.rule, &counted.period].map(|text| text.as_deref().unwrap_or_default());
+        let number = |number| units.number(rule, period, number);
         let nodes = counted.replicas.iter().filter(|(_, said)| said.admitted > 0);
         let nodes: Vec<_> = nodes
             .map(|(replica, said)| {
                 let node = replica.split('/').next().unwrap_or(replica);
-                format!("{node}: {}", said.admitted)
+                format!("{node}: {}", number(said.admitted))
             })
             .collect();
         let mode = match window.shadow {
@@ -421,8 +454,8 @@ fn of_client(view: &ClientReport) -> String {
             [
                 counted.rule.clone().unwrap_or_default()
                     + &other_key(view, counted).map_or_else(String::new, |key| format!(" ({key})")),
-                used(counted),
-                counted.remaining.map_or(String::new(), |left| left.to_string()),
+                used(counted, units),
+                counted.remaining.map_or(String::new(), number),
                 reset_of(counted, lasting(Duration::from_secs(window.reset_seconds))),
                 mode,
                 nodes.join(", "),
@@ -434,11 +467,12 @@ fn of_client(view: &ClientReport) -> String {
     out
 }
 
-fn forecast(preview: &PreviewView) -> String {
+fn forecast(preview: &PreviewView, units: &Units) -> String {
+    let in_unit = |limit: String| units.limits(&preview.rule, &[limit]);
     let mut out = format!(
         "{}: dry run, the limit is still {}. Effect of the change:\n",
         plain(&preview.rule),
-        preview.windows.join(", ")
+        units.limits(&preview.rule, &preview.windows)
     );
     let mut table = table(["LIMIT", "CLIENTS", "DENIED NOW", "DENIED AFTER"]);
     let known: Vec<WindowLimit> = preview
@@ -458,12 +492,16 @@ fn forecast(preview: &PreviewView) -> String {
             }
             _ => ["not counted yet", "-", "unknown"],
         };
-        table.add_row([window.window.as_str(), cells[0], cells[1], cells[2]]);
+        table.add_row([&*in_unit(window.window.clone()), cells[0], cells[1], cells[2]]);
     }
     out.push_str(&text(&table));
     for dropped in dropped {
         // Writing to memory does not fail.
-        let _ = writeln!(out, "{dropped} would be removed; use --keep to retain it.");
+        let _ = writeln!(
+            out,
+            "{} would be removed; use --keep to retain it.",
+            in_unit(dropped.to_string())
+        );
     }
     out
 }
@@ -514,7 +552,7 @@ mod tests {
         changed.from = Some("T".to_owned());
         changed.unaware = vec!["b".to_owned()];
         assert_eq!(
-            words(&listing(&[rule(), changed])),
+            words(&listing(&[rule(), changed], &Units::default())),
             [
                 "RULE BY LIMITS MODE SOURCE",
                 "per-client ip, route api 10/minute, 50/hour gossip configuration",
@@ -528,18 +566,18 @@ mod tests {
     fn a_change_says_when_it_holds_and_a_reset_what_is_left() {
         let mut view = rule();
         assert_eq!(
-            after_change(&view),
+            after_change(&view, &Units::default()),
             "per-client: 10/minute, 50/hour as configured, active\n"
         );
         view.source = RuleSource::Live;
         view.from = Some("2026-01-05T12:00:05Z".to_owned());
         assert_eq!(
-            after_change(&view),
+            after_change(&view, &Units::default()),
             "per-client: 10/minute, 50/hour, active for windows that start after 2026-01-05T12:00:05Z\n"
         );
         (view.from, view.mode, view.unaware) = (None, SyncMode::Bounded, vec!["b".to_owned()]);
         assert_eq!(
-            after_change(&view),
+            after_change(&view, &Units::default()),
             "per-client: 10/minute, 50/hour, active once all live nodes acknowledge it; until then, new windows \
              use the lower limit\n"
         );
@@ -555,7 +593,10 @@ mod tests {
             is_counted: true,
             windows: vec![window],
         };
-        assert_eq!(after_reset(&reset), "r: reset; 10 of 10/minute remaining\n");
+        assert_eq!(
+            after_reset(&reset, &Units::default()),
+            "r: reset; 10 of 10/minute remaining\n"
+        );
     }
 
     #[test]

@@ -9,6 +9,8 @@ use weir_client::output::{complain, print, print_json};
 use weir_core::text::plain;
 
 use crate::args::{UsageArgs, UsageFormat};
+use crate::limits::Units;
+use crate::screen::{table, text};
 
 const HEADER: &str = "rule,client,tier,period,window_start,window_end,used,limit\n";
 /// About a megabyte.
@@ -36,6 +38,10 @@ pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
                 print(header.to_owned() + &rows.iter().map(csv_line).collect::<String>())?;
             }
             UsageFormat::Json => print_json(json_lines(rows, at == 0, at + 1 == pages)?)?,
+            UsageFormat::Table if at == 0 => {
+                print(as_table(&usage, &Units::of(&mut args.node.client()?).await?))?
+            }
+            UsageFormat::Table => {}
         }
     }
     let unnamed = usage
@@ -114,6 +120,17 @@ fn json_lines(rows: &[UsageRow], is_first: bool, is_last: bool) -> serde_json::R
         lines.join(",\n"),
         if is_last { "]" } else { "" }
     ))
+}
+
+fn as_table(rows: &[UsageRow], units: &Units) -> String {
+    let mut table = table(["CLIENT", "TIER", "USED", "LIMIT", "PERIOD", "FROM"]);
+    for row in rows {
+        let [used, limit] = [row.used, row.limit].map(|hits| units.number(&row.rule, &row.period, hits));
+        let tier = row.tier.as_deref().unwrap_or("-");
+        let cells = [&*row.client, tier, &used, &limit, &row.period, &row.window_start];
+        table.add_row(cells.map(|cell| plain(cell).into_owned()));
+    }
+    text(&table)
 }
 
 fn csv_line(row: &UsageRow) -> String {

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use weir_admin::Selection;
 use weir_core::limit::clients::{counts_service, family_name};
 use weir_core::limit::{CountBy, FormText, Identity, IdentityHasher, KeyHash, KeyPart, Missing, Rule, Who};
-use weir_settings::config::{Config, Facts};
+use weir_settings::config::{Config, Facts, Selector};
 use weir_settings::consumers::Consumer;
 use weir_settings::path::RequestPath;
 
@@ -60,6 +60,7 @@ fn normalized(config: &Config, part: &KeyPart, text: &str) -> Option<String> {
             "q={}",
             text.replace('%', "%25").replace('+', "%2B").replace('&', "%26")
         ),
+        KeyPart::Model => text.to_ascii_lowercase(),
         _ => text.to_owned(),
     })
 }
@@ -215,6 +216,8 @@ pub(super) fn select(config: &Config, rule: &Rule, name: &str) -> Selection {
     let hidden = config.rule(&rule.name).is_none().then(|| rule.name.clone());
     Selection {
         tiers: tiers.chain(hidden).collect(),
+        is_by_model: (selected.tiers.iter().flat_map(|tier| &tier.only))
+            .any(|it| matches!(it, Selector::Model(_))),
         rejected_by: selected.rejected_by.map(str::to_owned),
         is_configured: match parts.as_slice() {
             [KeyPart::Basic(CountBy::Consumer)] => Some(client.consumer.is_some()),

@@ -69,6 +69,12 @@ impl ClientAdmin for Observed {
             .collect()
     }
 
+    fn money_rules(&self) -> Vec<String> {
+        let config = self.config.load();
+        let rules = config.limits.rules.iter().filter(|rule| rule.counts_money());
+        rules.map(|rule| rule.name.clone()).collect()
+    }
+
     fn gaps(&self) -> Vec<String> {
         let status = self.cluster.status();
         let hides_names = status.sealing_key.is_none() && status.peers.iter().any(|peer| peer.live);

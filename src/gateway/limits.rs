@@ -2,9 +2,9 @@
 
 use super::observe::Observed;
 use weir_admin::views::{ChangeView, RuleSource, RuleView, rfc3339};
-use weir_admin::{LimitsChange, Node as _, Refused};
+use weir_admin::{ClientAdmin as _, LimitsChange, Node as _, Refused};
 use weir_cluster::{ClusterError, LimitChange, Member};
-use weir_core::limit::{Rule, RuleScope, SyncMode, UnixMillis, WindowLimit, Windows};
+use weir_core::limit::{Money, Rule, RuleScope, SyncMode, UnixMillis, WindowLimit, Windows};
 use weir_settings::config::{Config, nearest};
 
 impl Observed {
@@ -140,10 +140,17 @@ impl Observed {
 
     /// The windows that `change` gives `rule`; `None` for those that the configuration does.
     fn wanted(&self, rule: &Rule, change: LimitsChange) -> Result<Option<Windows>, Refused> {
+        let counts_money = self.money_rules().contains(&rule.name);
+        let in_hits = |texts: &[String]| {
+            let texts = texts.iter().map(|text| Money::to_hits(text, counts_money));
+            texts
+                .collect::<Result<Vec<_>, _>>()
+                .map_err(|error| Refused::Invalid(error.to_string()))
+        };
         Ok(match change {
             LimitsChange::TakeBack => None,
-            LimitsChange::Replace(windows) => Some(self.checked(rule, &windows)?),
-            LimitsChange::Amend(windows) => Some(self.checked(rule, &amended(rule, windows)?)?),
+            LimitsChange::Replace(windows) => Some(self.checked(rule, &in_hits(&windows)?)?),
+            LimitsChange::Amend(windows) => Some(self.checked(rule, &amended(rule, in_hits(&windows)?)?)?),
         })
     }
 

@@ -25,6 +25,16 @@ pub struct ClusterRanking {
     /// The rules that keep usage reports, each with its periods, longest first.
     #[serde(default)]
     pub reports: BTreeMap<String, Vec<String>>,
+    /// As in [`UnitsView`].
+    #[serde(default)]
+    pub money_rules: Vec<String>,
+}
+
+/// `GET /v1/units`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct UnitsView {
+    /// The rules and tiers whose hits are millionths of a dollar.
+    pub money_rules: Vec<String>,
 }
 
 /// One key under one limit.

@@ -5,7 +5,17 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::AdminNode;
-use weir_core::limit::WindowLimit;
+use weir_core::limit::{Money, RuleError, WindowLimit};
+
+/// Validates a limit, and returns its canonical text. Dollars remain, because only the node knows whether the rule counts money.
+fn limit(text: &str) -> Result<String, RuleError> {
+    let limit: WindowLimit = Money::to_hits(text, true)?.parse()?;
+    Ok(if text.contains('$') {
+        Money::limit_text(limit)
+    } else {
+        limit.to_string()
+    })
+}
 
 /// Flags of `weir limits`.
 #[derive(Clone, Debug, Args)]
@@ -65,6 +75,8 @@ pub enum UsageFormat {
     Csv,
     /// An array with one object for each client and window.
     Json,
+    /// Aligned columns for people, with dollars for a rule that counts money.
+    Table,
 }
 
 /// The subcommands of `weir limits`.
@@ -93,11 +105,11 @@ pub enum LimitsCommand {
     Set {
         /// Name of the rule.
         rule: String,
-        /// New limits, such as `5/minute`, `'10/second burst 50'`, `'20 concurrent'`, `'queue 200 for 1s'` or
+        /// New limits, such as `5/minute`, `'$200/month'`, `'10/second burst 50'`, `'20 concurrent'`, `'queue 200 for 1s'` or
         /// `'ban 10m after 20/minute'`. They replace all of the rule's limits unless --keep is set. Its queue and
         /// ban stay unless you give new ones.
-        #[arg(required = true, value_name = "LIMIT")]
-        windows: Vec<WindowLimit>,
+        #[arg(required = true, value_name = "LIMIT", value_parser = limit)]
+        windows: Vec<String>,
         /// The client to change instead of the whole rule.
         #[command(flatten)]
         only: ClientArgs,

@@ -6,7 +6,7 @@ use weir_client::admin::AdminClient;
 use weir_client::output::complain;
 use weir_core::text::plain;
 
-use super::{path_of, show};
+use super::{Units, path_of, show};
 use crate::args::{ClientArgs, LimitsArgs};
 use crate::screen::{table, text};
 
@@ -15,6 +15,7 @@ const UNSUPPORTED: &str = "this node's version does not support changes for sing
 /// Sets the limits of a client with `PUT` or `PATCH`, or bans it with `POST`.
 pub(super) async fn change(
     args: &LimitsArgs,
+    units: &Units,
     node: &mut AdminClient,
     (method, rule): (Method, &str),
     request: OverrideRequest,
@@ -31,7 +32,7 @@ pub(super) async fn change(
         false => format!(
             "{}: {name} has {}{}\n",
             current.rule,
-            current.windows.join(", "),
+            units.limits(&current.rule, &current.windows),
             until(current)
         ),
     })?;
@@ -43,7 +44,7 @@ pub(super) async fn change(
         .as_ref()
         .filter(|it| !it.windows.is_empty() && current.until.is_some())
     {
-        let limits = previous.windows.join(", ");
+        let limits = units.limits(&previous.rule, &previous.windows);
         complain(format_args!(
             "note: the previous override ({limits}) will not be restored when this one expires"
         ));
@@ -81,7 +82,12 @@ pub(super) async fn unset(
 }
 
 /// Prints up to `count` clients with runtime limits.
-pub(super) async fn list(args: &LimitsArgs, node: &mut AdminClient, count: u16) -> anyhow::Result<()> {
+pub(super) async fn list(
+    args: &LimitsArgs,
+    units: &Units,
+    node: &mut AdminClient,
+    count: u16,
+) -> anyhow::Result<()> {
     let view: Option<OverridesView> = node.ask_if_known(&format!("/v1/overrides?limit={count}")).await?;
     let view = view.ok_or_else(|| anyhow::anyhow!(UNSUPPORTED))?;
     show(args, &view, || {
@@ -93,7 +99,7 @@ pub(super) async fn list(args: &LimitsArgs, node: &mut AdminClient, count: u16) 
             let cells = [
                 &*name_of(it),
                 &it.rule,
-                &it.windows.join(", "),
+                &units.limits(&it.rule, &it.windows),
                 &it.since,
                 it.until.as_deref().unwrap_or("-"),
             ];

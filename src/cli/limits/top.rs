@@ -11,7 +11,7 @@ use weir_client::admin::AdminClient;
 use weir_client::http::success;
 use weir_core::text::plain;
 
-use super::{is_window, peers, reset_of, used};
+use super::{Units, is_window, peers, reset_of, used};
 use crate::args::AdminNode;
 use crate::screen::{Shown, table, text};
 use weir_admin::views::{ClusterRanking, ClusterRow as Row, LimitView, RankedView};
@@ -21,6 +21,7 @@ struct Ranking {
     rows: Vec<Row>,
     /// The nodes whose denials are in it.
     told_by: BTreeSet<String>,
+    units: Units,
 }
 
 /// The `count` fullest limits that `node` knows.
@@ -66,6 +67,7 @@ impl Ranking {
         Self {
             rows: view.limits.into_iter().map(with_denials).collect(),
             told_by: view.node_id.into_iter().chain(view.answered).collect(),
+            units: Units(view.money_rules),
         }
     }
 
@@ -124,7 +126,7 @@ impl Ranking {
             let cells = [
                 client(limit),
                 rule,
-                used(limit),
+                used(limit, &self.units),
                 share(ranked),
                 denied.to_string(),
                 reset_of(limit, limit.window_end.clone()),

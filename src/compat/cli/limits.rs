@@ -7,6 +7,7 @@ use weir_cli::args as current;
 
 use super::unsupported;
 use crate::cli::args::AdminNode;
+use crate::compat::Convert;
 use crate::limit::WindowLimit;
 
 /// Flags of `weir limits`.
@@ -35,6 +36,19 @@ impl LimitsArgs {
 
 parse_as!(LimitsArgs: Args = current::LimitsArgs);
 
+impl Convert<Vec<String>> for Vec<WindowLimit> {
+    fn convert(self) -> Vec<String> {
+        self.iter().map(ToString::to_string).collect()
+    }
+}
+
+/// The parser of the command has validated the texts.
+impl Convert<Vec<WindowLimit>> for Vec<String> {
+    fn convert(self) -> Vec<WindowLimit> {
+        self.iter().filter_map(|text| text.parse().ok()).collect()
+    }
+}
+
 /// Declares the released variants once, for the enum and both conversions. The field after `;` is newer.
 macro_rules! limits_command {
     ($($variant:ident $({ $($field:ident: $type:ty),* $(; $added:ident)? })?,)*) => {
@@ -47,7 +61,7 @@ macro_rules! limits_command {
         impl LimitsCommand {
             fn current(&self) -> current::LimitsCommand {
                 match self.clone() {
-                    $(Self::$variant $({ $($field),* })? => current::LimitsCommand::$variant $({ $($field,)* $($added: current::ClientArgs::default())? })?,)*
+                    $(Self::$variant $({ $($field),* })? => current::LimitsCommand::$variant $({ $($field: $field.convert(),)* $($added: current::ClientArgs::default())? })?,)*
                 }
             }
 
@@ -55,7 +69,8 @@ macro_rules! limits_command {
                 match command {
                     current::LimitsCommand::Set { only, .. } | current::LimitsCommand::Unset { only, .. }
                         if only != current::ClientArgs::default() => Err(unsupported("--client")),
-                    $(current::LimitsCommand::$variant $({ $($field,)* $($added: _)? })? => Ok(Self::$variant $({ $($field),* })?),)*
+                    current::LimitsCommand::Set { windows, .. } if windows.iter().any(|text| text.contains('$')) => Err(unsupported("a limit in dollars")),
+                    $(current::LimitsCommand::$variant $({ $($field,)* $($added: _)? })? => Ok(Self::$variant $({ $($field: $field.convert()),* })?),)*
                     current::LimitsCommand::Ban { .. } => Err(unsupported("weir limits ban")),
                     current::LimitsCommand::Clients { .. } => Err(unsupported("weir limits clients")),
                     current::LimitsCommand::Bans { .. } => Err(unsupported("weir limits bans")),

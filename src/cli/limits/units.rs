@@ -1,0 +1,38 @@
+//! Formats hits in the unit of their rule.
+
+use weir_admin::views::UnitsView;
+use weir_client::admin::AdminClient;
+use weir_core::limit::Money;
+
+/// The rules and tiers that count money.
+#[derive(Default)]
+pub(crate) struct Units(pub(super) Vec<String>);
+
+impl Units {
+    /// Asks `node`. Older versions report no units.
+    pub(crate) async fn of(node: &mut AdminClient) -> anyhow::Result<Self> {
+        let view: Option<UnitsView> = node.ask_if_known("/v1/units").await?;
+        Ok(Self(view.map(|view| view.money_rules).unwrap_or_default()))
+    }
+
+    pub(super) fn counts_money(&self, rule: &str) -> bool {
+        self.0.iter().any(|name| name == rule)
+    }
+
+    /// Formats a number under the limit of `rule` with this `period`. Slots, queues and bans count requests.
+    pub(crate) fn number(&self, rule: &str, period: &str, number: u64) -> String {
+        match self.counts_money(rule) && !matches!(period, "concurrent" | "queue" | "ban") {
+            true => Money(number).to_string(),
+            false => number.to_string(),
+        }
+    }
+
+    /// Joins the texts of some `limits` of `rule`.
+    pub(super) fn limits(&self, rule: &str, limits: &[String]) -> String {
+        let in_unit = |text: &String| match text.parse() {
+            Ok(limit) if self.counts_money(rule) => Money::limit_text(limit),
+            _ => text.clone(),
+        };
+        limits.iter().map(in_unit).collect::<Vec<_>>().join(", ")
+    }
+}
