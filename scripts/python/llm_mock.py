@@ -77,10 +77,12 @@ def chat(call: Call, request: Json) -> Iterator[str]:
         choices = [{**choice, "message": {"role": "assistant", "content": call.text * call.deltas}}]
         yield json.dumps({**common, "object": "chat.completion", "choices": choices, "usage": usage})
         return
-    chunk = {**common, "object": "chat.completion.chunk", "choices": [], "usage": None}
+    has_usage = request.get("stream_options", {}).get("include_usage")
+    chunk = {**common, "object": "chat.completion.chunk", "choices": [], **({"usage": None} if has_usage else {})}
     delta = event({**chunk, "choices": [{**choice, "delta": {"content": call.text}, "finish_reason": None}]})
     yield from [delta] * call.deltas
-    if request.get("stream_options", {}).get("include_usage"):
+    yield event({**chunk, "choices": [{**choice, "delta": {}}]})
+    if has_usage:
         yield event({**chunk, "usage": usage})
     yield "data: [DONE]\n\n"
 
@@ -164,9 +166,12 @@ class Mock:
 
     async def _respond(self, path: str, headers: dict[str, str], request: Json, writer: asyncio.StreamWriter) -> None:
         call = Call(**json.loads(headers["x-call"]))
-        self.encodings.add(headers.get("accept-encoding", ""))
+        if "x-forwarded-for" in headers:
+            self.encodings.add(headers.get("accept-encoding", ""))
         parts = ['{"error": {"message": "overloaded"}}']
         if call.status == 200:
+            if path != CHAT and "stream_options" in request:
+                raise ConnectionError("only chat completions accept `include_usage`")
             parts = list(APIS[path](call, request))
             self.tokens[headers["x-team"]] += call.tokens()
             self.cost[headers["x-team"]] += call.cost()

@@ -37,7 +37,10 @@ class Client:
         return cls(*await asyncio.open_connection(*weir.address))
 
     async def begin(self, team: str, call: Call, path: str = CHAT, stream: bool = True) -> tuple[str, dict[str, str]]:
-        body = json.dumps({"stream": stream, "stream_options": {"include_usage": True}})
+        options = {"stream_options": {"include_usage": True}} if path == CHAT else {}
+        return await self.post(team, call, path, json.dumps({"stream": stream, **options}))
+
+    async def post(self, team: str, call: Call, path: str, body: str) -> tuple[str, dict[str, str]]:
         headers = f"Host: llm\r\nx-team: {team}\r\nx-call: {call.header()}\r\nContent-Length: {len(body)}"
         self.writer.write(f"POST {path} HTTP/1.1\r\n{headers}\r\n\r\n{body}".encode())
         return await read_head(self.reader)
@@ -62,7 +65,7 @@ class Client:
 
 
 @contextmanager
-def cluster(mock: Mock, rules: list[Json], size: int, **sections: Json) -> Iterator[list[Weir]]:
+def cluster(mock: Mock, rules: list[Json], size: int, **sections: Json | list[Json]) -> Iterator[list[Weir]]:
     with ExitStack() as stack:
         nodes: list[Weir] = []
         for number in range(size):
@@ -249,7 +252,29 @@ async def cpu(report: Report, mock: Mock) -> None:
                 print(f"       CPU ratio for {path} with all events in one write: {detail}")
 
 
-PARTS = {part.__name__: part for part in (totals, budget, delay, memory, cpu)}
+async def request(report: Report, mock: Mock) -> None:
+    """A conversation of 1 MB in turns of source code, with and without `llm: on`."""
+    turn = {"role": "user", "content": Path(__file__).read_text()[:2000]}
+    body = json.dumps({"messages": [turn] * (1_000_000 // len(json.dumps(turn))), "model": "large", "stream": True})
+    routes = [{"name": name, "headers": {"x-team": name}, "upstream": "app", "llm": name} for name in ("off", "on")]
+    with cluster(mock, METERED, 1, routes=routes) as (node,):
+        client = await Client.to(node)
+        rounds: dict[str, list[tuple[float, float]]] = {"off": [], "on": []}
+        for name in list(rounds) * 200:
+            before, began = cpu_nanoseconds(node), time.perf_counter()
+            status, headers = await client.post(name, Call(input=1, output=1), CHAT, body)
+            await client.finish(headers)
+            if status != "200":
+                raise RuntimeError(f"status {status}")
+            rounds[name].append(((time.perf_counter() - began) * 1000, (cpu_nanoseconds(node) - before) / 1e6))
+        client.writer.close()
+    for at, kind in enumerate(("latency", "CPU time")):
+        without, read = (median(times[at] for times in found) for found in rounds.values())
+        detail = f"{read - without:.3f} ms (medians {without:.3f} and {read:.3f})"
+        report.check(f"added {kind} for a request of 1 MB is at most 1 ms", read - without <= 1, detail)
+
+
+PARTS = {part.__name__: part for part in (totals, budget, delay, memory, cpu, request)}
 
 
 async def main() -> int:
