@@ -27,6 +27,8 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             ("concurrent", "the end of a request")
         } else if has_certificate {
             ("client_cert", "the client's certificate")
+        } else if rule.reads_model() {
+            ("model", "request bodies")
         } else if rule.options.hits.is_known_later()
             && !(counts_only_rejections(rule) && in_scope.clone().all(|(_, route)| route.inspects_callers()))
         {
