@@ -142,6 +142,8 @@ fn access_log(config: &Config) -> Option<FileFinding> {
 fn unserved(config: &Config) -> Vec<FileFinding> {
     let routes = config.routes.iter().enumerate();
     let unserved = routes.filter(|(_, route)| match &route.action {
+        // The model selects the upstream.
+        _ if (config.extensions.llm(route)).is_some_and(|llm| !llm.models.is_empty()) => false,
         RouteAction::Split(parts) => parts.iter().all(|part| part.weight == 0),
         _ => false,
     });
