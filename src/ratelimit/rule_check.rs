@@ -14,7 +14,7 @@ use super::answer::{ServiceAnswer, Status};
 use super::descriptors::{KnownDescriptor, KnownLimit};
 use super::judge::{Edition, Judge, JudgedDescriptor};
 use super::question::{Client, NAME_BYTES_MAX, Unanswerable, identity};
-use super::selection::{Facts, Tier};
+use super::selection::{Alternatives, Facts, Tier};
 
 /// The limit of the hidden rules, which applies to a key until a request states another.
 const UNSTATED: u64 = u32::MAX as u64;
@@ -153,7 +153,7 @@ impl Judge {
         &self,
         edition: &Edition,
         name: &str,
-        tiers: &'t [Tier],
+        tiers: Alternatives<'t>,
         facts: Facts<'_>,
         key: Result<K, Lacking>,
     ) -> Result<(&'t Tier, K), Box<ServiceAnswer>> {

@@ -1,4 +1,4 @@
-//! Applies denylists, exemptions and tiers to a check, as far as it has the facts. Pure.
+//! Applies denylists, exemptions, tiers and `one_of` to a check, as far as it has the facts. Pure.
 //!
 //! The caller has chosen the rule, so an unknown fact leaves a check within the rule's `for`. It selects nothing else.
 
@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::ops::Range;
 
 use http::HeaderName;
-use weir_core::limit::{CountBy, Networks, RequestHits, Rule, Rules, Who};
+use weir_core::limit::{CountBy, IpPrefixes, Missing, Networks, RequestHits, Rule, RuleScope, Rules, Who};
 use weir_settings::config::{
     Barred, Candidate, Config, Lacking, RuleDefinition, RuleMatch, Selector, select,
 };
@@ -28,14 +28,24 @@ pub(super) struct Facts<'c> {
 pub(super) struct Selection {
     everywhere: Tier,
     unconditional: Tier,
-    /// The tiers of each rule precede it.
+    /// The tiers of each rule precede it, and rules with the same `one_of` are adjacent.
     tiers: Vec<Tier>,
-    by_name: HashMap<String, Range<usize>>,
+    /// The index of each name in `tiers`, and those of its alternatives.
+    by_name: HashMap<String, (usize, Range<usize>)>,
     groups: HashMap<String, Vec<String>>,
 }
 
 /// The reason for a rejection, with the tier unless it is `limits.deny`.
 type Rejection<'t> = (Barred, Option<&'t Tier>);
+
+/// The rules and tiers of which at most one counts a check.
+#[derive(Clone, Copy)]
+pub(super) struct Alternatives<'s> {
+    /// The one that the caller names.
+    named: &'s Tier,
+    /// All of them, by precedence.
+    all: &'s [Tier],
+}
 
 /// A rule or one of its tiers.
 pub(super) struct Tier {
@@ -43,6 +53,11 @@ pub(super) struct Tier {
     /// Whether its cost depends on the request or the response.
     pub(super) has_variable_cost: bool,
     is_shadow: bool,
+    /// The name of its rule.
+    family: String,
+    scope: RuleScope,
+    /// The settings that turn the key of a check into a counter key.
+    counting: (CountBy, Missing, IpPrefixes),
     /// The `for` of the rule, and that of the tier.
     audience: List,
     own: List,
@@ -70,22 +85,24 @@ impl Selection {
     /// The limiter already has the `rules` of `config`.
     pub(super) fn new(config: &Config, rules: &Rules) -> Self {
         let places: HashMap<_, _> = rules.iter().map(|(place, rule)| (&rule.name, place)).collect();
-        let (mut tiers, mut by_name, mut first) = (Vec::new(), HashMap::new(), 0);
-        for rule in config
-            .limits
-            .rules
-            .iter()
+        let mut known: Vec<(&RuleDefinition, usize)> = (config.limits.rules.iter())
             .filter(|rule| rule.count_by != CountBy::Descriptor)
-        {
-            let Some(place) = places.get(&rule.name) else {
-                continue;
-            };
-            tiers.push(Tier::new(rule, *place, ["exempt", "deny"]));
-            let start = match rule.overrides {
-                Some(_) => tiers.len() - 1,
-                None => std::mem::replace(&mut first, tiers.len()),
-            };
-            by_name.insert(rule.name.clone(), start..tiers.len());
+            .filter_map(|rule| Some((rule, *places.get(&rule.name)?)))
+            .collect();
+        known.sort_by_key(|(rule, _)| rule.one_of.clone());
+        let prefixes = config.limits.ip_prefixes;
+        let (mut tiers, mut by_name) = (Vec::new(), HashMap::new());
+        for set in known.chunk_by(|(a, _), (b, _)| a.set() == b.set()) {
+            let whole = tiers.len()..tiers.len() + set.len();
+            for (rule, place) in set {
+                let at = tiers.len();
+                tiers.push(Tier::new(rule, *place, prefixes, ["exempt", "deny"]));
+                let alternatives = match rule.overrides {
+                    Some(_) => at..tiers.len(),
+                    None => whole.clone(),
+                };
+                by_name.insert(rule.name.clone(), (at, alternatives));
+            }
         }
         let everywhere = Rule {
             exempt: config.limits.exempt.clone(),
@@ -94,22 +111,29 @@ impl Selection {
         };
         let members = config.consumers.iter().filter(|it| !it.groups.is_empty());
         Self {
-            everywhere: Tier::new(&everywhere.into(), 0, ["limits.exempt", "limits.deny"]),
-            unconditional: Tier::new(&Rule::new("", []).into(), 0, [""; 2]),
+            everywhere: Tier::new(&everywhere.into(), 0, prefixes, ["limits.exempt", "limits.deny"]),
+            unconditional: Tier::new(&Rule::new("", []).into(), 0, prefixes, [""; 2]),
             tiers,
             by_name,
             groups: members.map(|it| (it.name.clone(), it.groups.clone())).collect(),
         }
     }
 
-    /// Returns the rule called `name` after its tiers, or only the tier of that name.
-    pub(super) fn tiers(&self, name: &str) -> Option<&[Tier]> {
-        self.tiers.get(self.by_name.get(name)?.clone())
+    /// Returns the rule called `name` with its tiers and its `one_of` group, or only the tier of that name.
+    pub(super) fn tiers(&self, name: &str) -> Option<Alternatives<'_>> {
+        let (at, all) = self.by_name.get(name)?;
+        Some(Alternatives {
+            named: self.tiers.get(*at)?,
+            all: self.tiers.get(all.clone())?,
+        })
     }
 
     /// Returns one tier without lists of its own, for a limit that comes with a check.
-    pub(super) fn unconditional(&self) -> &[Tier] {
-        std::slice::from_ref(&self.unconditional)
+    pub(super) fn unconditional(&self) -> Alternatives<'_> {
+        Alternatives {
+            named: &self.unconditional,
+            all: std::slice::from_ref(&self.unconditional),
+        }
     }
 
     /// Returns the one of `tiers` that applies, if any, with `key` unless it is a shadow rule that would reject the check.
@@ -118,14 +142,17 @@ impl Selection {
     /// As [`select`].
     pub(super) fn select<'t, K: Copy>(
         &self,
-        tiers: &'t [Tier],
+        tiers: Alternatives<'t>,
         facts: &Facts<'_>,
         key: Result<K, Lacking>,
     ) -> Result<Option<(&'t Tier, Option<K>)>, Rejection<'t>> {
-        let matches = |tier: &Tier| {
+        let (named, tiers) = (tiers.named, tiers.all);
+        let lists = |tier: &Tier| {
             // A tier that the caller names needs no other evidence.
             let own = (tiers.len() > 1).then_some((&tier.own, false));
-            let only = [(&tier.audience, true)].into_iter().chain(own);
+            let only = [(&tier.audience, tier.family == named.family)]
+                .into_iter()
+                .chain(own);
             let only = only.filter(|(list, _)| list.networks.is_some() || !list.values.is_empty());
             RuleMatch::of(
                 only,
@@ -134,9 +161,22 @@ impl Selection {
                 |(list, if_unknown)| self.has(list, facts).or(Some(if_unknown)),
             )
         };
+        let matches = |tier: &Tier| {
+            // The caller's choice of a rule states the route.
+            if tier.family != named.family && !covers(&tier.scope, &named.scope) {
+                return RuleMatch::Unselected;
+            }
+            match lists(tier) {
+                RuleMatch::Applies if tier.counting != named.counting => {
+                    facts.unknown.set(Some(("one_of", "the key of the other rule")));
+                    RuleMatch::Unselected
+                }
+                found => found,
+            }
+        };
         let mut selected = None;
         select(
-            matches(&self.everywhere),
+            lists(&self.everywhere),
             tiers,
             matches,
             |_| key,
@@ -189,8 +229,22 @@ impl Selection {
     }
 }
 
+/// Returns whether all routes of `inner` are known to be in `outer`.
+fn covers(outer: &RuleScope, inner: &RuleScope) -> bool {
+    match (outer, inner) {
+        (RuleScope::Everything, _) => true,
+        (RuleScope::Routes(all), RuleScope::Routes(some)) => some.iter().all(|name| all.contains(name)),
+        _ => outer == inner,
+    }
+}
+
 impl Tier {
-    fn new(rule: &RuleDefinition, place: usize, [exempt, deny]: [&'static str; 2]) -> Self {
+    fn new(
+        rule: &RuleDefinition,
+        place: usize,
+        prefixes: IpPrefixes,
+        [exempt, deny]: [&'static str; 2],
+    ) -> Self {
         let (audience, own) = match rule.overrides {
             Some(_) => (&*rule.within, &*rule.only),
             None => (&*rule.only, &[][..]),
@@ -199,6 +253,9 @@ impl Tier {
             place,
             has_variable_cost: rule.options.hits != RequestHits::default() || !rule.hits_by_route.is_empty(),
             is_shadow: rule.options.shadow,
+            family: rule.overrides.as_ref().unwrap_or(&rule.name).clone(),
+            scope: rule.scope.clone(),
+            counting: (rule.count_by.clone(), rule.missing, rule.prefixes(prefixes)),
             audience: List::new("for", audience),
             own: List::new("overrides", own),
             exempt: List::new(exempt, &rule.exempt),

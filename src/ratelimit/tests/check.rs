@@ -403,3 +403,29 @@ async fn a_limit_that_comes_with_the_check_counts_by_name_key_and_period() {
         );
     }
 }
+
+#[tokio::test]
+async fn the_first_rule_of_a_group_counts_a_check_or_is_reported() {
+    let rules = "rules:
+  - {name: partner, one_of: plan, for: 10.0.0.3, by: all, windows: 9/year}
+  - {name: paid, one_of: plan, for: 10.0.0.1, windows: 5/year}
+  - {name: unrelated, windows: 7/year}
+  - {name: free, one_of: plan, windows: 2/year}
+";
+    let service = Service::start(&format!("{DOMAIN}{rules}"));
+    for (query, rule) in [
+        ("free&key=10.0.0.1", "paid"),
+        ("paid&key=10.0.0.1", "paid"),
+        ("free&key=10.0.0.2", "free"),
+        ("paid&key=10.0.0.2", "free"),
+        ("unrelated&key=10.0.0.1", "unrelated"),
+        ("partner&ip=10.0.0.3", "partner"),
+        // The key of `partner` is another.
+        ("free&key=10.0.0.3", "free"),
+    ] {
+        assert_eq!(service.problems(), "", "before {query}");
+        let (_, answer) = service.get(&format!("/v1/check?rule={query}")).await;
+        assert_eq!(answer["rule"], rule, "{query}");
+    }
+    assert!(service.problems().contains("`one_of` to checks of `free`"));
+}
