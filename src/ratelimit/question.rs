@@ -38,13 +38,20 @@ pub(super) struct Client {
 }
 
 impl Client {
+    /// Returns the key for `rule`. The consumer is that of a rule by consumer, unless the check has another.
+    pub(super) fn key_for(&self, rule: &Rule) -> Option<&[u8]> {
+        let consumer = self.consumer.as_deref();
+        let consumer = consumer.filter(|name| rule.count_by == CountBy::Consumer && !name.is_empty());
+        self.key.as_deref().or(consumer.map(str::as_bytes))
+    }
+
     /// Returns the setting that decides this check, if it lacks a key that a client of `rule` can omit.
     pub(super) fn missing(&self, rule: &Rule) -> Option<Missing> {
         let is_optional = matches!(
             rule.count_by,
             CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Consumer
         );
-        (is_optional && self.key.is_none()).then_some(match rule.missing {
+        (is_optional && self.key_for(rule).is_none()).then_some(match rule.missing {
             // Repeating a header must not evade the rule.
             Missing::Skip if self.is_ambiguous => Missing::Ip,
             missing => missing,

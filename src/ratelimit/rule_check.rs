@@ -31,7 +31,7 @@ impl Judge {
         let edition = self.edition();
         let found = edition.rules().iter().find(|(_, rule)| rule.name == name);
         let (_, rule) = found.ok_or_else(|| Unanswerable::NoRule(name.to_owned()))?;
-        let (key, mut facts) = (client.key.as_deref(), client.facts()?);
+        let (key, mut facts) = (client.key_for(rule), client.facts()?);
         let path;
         let identity = match (client.missing(rule), &rule.count_by, key) {
             (Some(Missing::Ip), ..) => {

@@ -429,3 +429,19 @@ async fn the_first_rule_of_a_group_counts_a_check_or_is_reported() {
     }
     assert!(service.problems().contains("`one_of` to checks of `free`"));
 }
+
+#[tokio::test]
+async fn the_consumer_parameter_is_the_default_key_of_a_rule_by_consumer() {
+    let rules = "rules: [{name: r, by: consumer, missing: skip, windows: 1/year}]";
+    let service = Service::start(&format!("{DOMAIN}{rules}"));
+    for (query, status) in [
+        ("consumer=ann", 200),
+        ("key=ann", 429),
+        ("consumer=ann", 429),
+        ("consumer=", 200),
+        ("consumer=", 200),
+    ] {
+        let (found, _) = service.get(&format!("/v1/check?rule=r&{query}")).await;
+        assert_eq!(found, status, "{query}");
+    }
+}
