@@ -49,6 +49,7 @@ impl Judge {
                 .iter()
                 .for_each(|stats| stats.count(ServiceStat::ServiceError));
         })?;
+        self.report_ignored_list(&edition);
         let domain = descriptors.tree.domain(&call.domain);
         if let (None, Some(stats)) = (domain, stats) {
             stats

@@ -41,6 +41,8 @@ pub(super) struct Edition {
     rules: Rules,
     pub(super) counters: RuleCounters,
     pub(super) selection: Selection,
+    /// See [`Config::lists_ignored_by_descriptors`].
+    ignored_list: Option<&'static str>,
     request_rules: Vec<(Period, usize)>,
     header_names: Arc<HeaderNames>,
     header_settings: HeaderSettings,
@@ -64,6 +66,7 @@ impl Edition {
         Self {
             request_rules: request_rules.collect(),
             selection: Selection::new(config, &rules),
+            ignored_list: config.lists_ignored_by_descriptors().next(),
             descriptors: tree.map(|tree| Descriptors::new(tree, &rules)),
             rules,
             counters: decider.rule_counters(),
@@ -184,6 +187,13 @@ impl Judge {
         &self.metrics
     }
 
+    /// Reports a call with descriptors if the configuration has a list that cannot apply to it.
+    pub(super) fn report_ignored_list(&self, edition: &Edition) {
+        if let Some(list) = edition.ignored_list {
+            self.metrics.incomplete(|| format!("`{list}` to descriptors"));
+        }
+    }
+
     /// Decides a check of the descriptors of a domain.
     pub(super) async fn ask(
         &self,
@@ -193,6 +203,7 @@ impl Judge {
         check_form(domain, asked)?;
         let edition = self.edition.load_full();
         let descriptors = edition.descriptors()?;
+        self.report_ignored_list(&edition);
         let domain = descriptors.tree.domain(domain);
         let mut matches: Vec<_> = asked
             .iter()

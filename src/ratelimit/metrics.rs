@@ -153,7 +153,7 @@ impl RatelimitMetrics {
         counter(
             "ratelimit_checks_incomplete",
             &[],
-            "Settings, such as a denylist or a plan, that `/v1/check` could not apply because a call lacked a fact",
+            "Settings, such as a denylist or a plan, that the rate limit service could not apply because a call lacked a fact",
             |it, to| to.one(it.incomplete.total.load(Relaxed)),
         ),
         counter(

@@ -69,7 +69,7 @@ pub enum Problem {
     ConcurrencyNotEnforced { rules: String },
     /// A route of a forward auth listener has a limit that needs the request's body, response or connection.
     ForwardAuthIncomplete { why: String },
-    /// Calls of `/v1/check` recently lacked a fact that their rule depends on.
+    /// Calls of the rate limit service recently lacked a fact that a rule or a list depends on.
     CheckIncomplete { why: String },
     /// Calls of `/v1/check` for `rule` recently had neither a key nor an address.
     CheckWithoutKey { rule: String },
@@ -305,8 +305,8 @@ impl Problem {
             Self::CheckIncomplete { why } => Finding::new(
                 Soon,
                 "check-incomplete",
-                format!("`/v1/check` on {nodes} cannot apply {why}"),
-                "send `ip`, `consumer`, `hits` or `queue` with the check, or use a `forward_auth` listener, which sees the whole request; this finding clears 5 minutes after the last such check",
+                format!("the rate limit service on {nodes} cannot apply {why}"),
+                "send `ip`, `consumer`, `hits` or `queue` with the check, or use a `forward_auth` listener, which sees the whole request; for descriptors, run `weir check`; this finding clears 5 minutes after the last such check",
             ),
             Self::CheckWithoutKey { rule } => Finding::new(
                 Now,

@@ -445,3 +445,16 @@ async fn the_consumer_parameter_is_the_default_key_of_a_rule_by_consumer() {
         assert_eq!(found, status, "{query}");
     }
 }
+
+#[tokio::test]
+async fn descriptors_report_the_lists_that_do_not_apply_to_them() {
+    let start = |list: &str| Service::start(&format!("{DOMAIN}limits: {{{list}: [192.0.2.7]}}"));
+    let (checked, called) = (start("deny"), start("exempt"));
+    assert_eq!(checked.problems(), "");
+    checked.get("/v1/check?domain=edge&entry=address:192.0.2.7").await;
+    assert!(checked.problems().contains("`limits.deny` to descriptors"));
+    called
+        .ask(&about(&[descriptor(&[("address", "192.0.2.7")])]))
+        .await;
+    assert!(called.problems().contains("`limits.exempt` to descriptors"));
+}

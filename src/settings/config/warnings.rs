@@ -90,6 +90,20 @@ impl Config {
         self.first_warning(&[forward_auth::check])
     }
 
+    /// Returns the keys of the lists for all rules that are set beside descriptors, to which they do not apply.
+    #[doc(hidden)]
+    pub fn lists_ignored_by_descriptors(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let has_descriptors = self.ratelimit.listen.is_some() && !self.ratelimit.domains.is_empty();
+        let lists = [
+            ("limits.deny", self.limits.deny.is_empty()),
+            ("limits.exempt", self.limits.exempt.is_empty()),
+        ];
+        lists
+            .into_iter()
+            .filter(move |(_, is_empty)| has_descriptors && !is_empty)
+            .map(|(key, _)| key)
+    }
+
     fn first_warning(&self, checks: &[fn(&Self, &mut Warnings<'_>)]) -> Option<String> {
         let mut warnings = Warnings {
             layer: &Layer::default(),

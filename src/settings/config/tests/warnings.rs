@@ -129,6 +129,10 @@ fn each_ineffective_setting_gets_one_warning_at_its_key() {
             route("request_query: {set: {plan: free}}") + &rule("by: 'query:plan'"),
             "before `request_query` sets it",
         ),
+        (
+            "limits: {deny: 192.0.2.1}\nratelimit: {listen: '127.0.0.1:8081', domains: [{domain: d, descriptors: [{key: k, windows: 1/day}]}]}".to_owned(),
+            "limits.deny: does not apply to the descriptors",
+        ),
         (rule("by: 'header:x-consumer-id'"), "set `auth` on the routes"),
         (rule("for: 'header:x-forwarded-proto=http'"), "clients can evade"),
         (

@@ -16,6 +16,14 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     for (key, named) in everywhere {
         check_paths(named, key, || config.routes.iter().collect(), warnings);
     }
+    for key in config.lists_ignored_by_descriptors() {
+        let remedy = "move the list to the rules, and give these clients a descriptor with `unlimited` or a limit of 0";
+        warnings.add(
+            key,
+            "does not apply to the descriptors of `ratelimit.domains`",
+            remedy,
+        );
+    }
     check_sharing(config, warnings);
     check_quota(config, warnings);
     check_llm(config, warnings);
