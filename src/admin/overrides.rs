@@ -90,14 +90,11 @@ pub(super) async fn apply(
         );
         return Err(Refused::NotFound(problem));
     };
-    let name = clients.name(key).filter(|_| !clients.counts_credentials(rule));
-    let written = clients.write(
-        kind,
-        (client, name.clone().unwrap_or_default()),
-        limits,
-        until,
-        now,
-    );
+    let shown = clients.name(key);
+    let name = shown.clone().filter(|_| !clients.counts_credentials(rule));
+    // A removal does not expire, so it keeps no name.
+    let stored = name.clone().filter(|_| !change.is_removal());
+    let written = clients.write(kind, (client, stored.unwrap_or_default()), limits, until, now);
     let written = written.map_err(|error| Refused::Conflict(error.to_string()))?;
     let (old, new) = (describe(previous.as_ref(), now), describe(Some(&written), now));
     let caller = caller.map(|address| address.to_string());
@@ -118,9 +115,13 @@ pub(super) async fn apply(
     let unaware = replies
         .into_iter()
         .filter(|(_, answer)| answer.as_ref().is_none_or(|it| it.is_change_refused));
+    let show = |record: &Override| OverrideView {
+        name: shown.clone(),
+        ..view(limiter, rule, record)
+    };
     Ok(OverrideChange {
-        current: view(limiter, rule, &written),
-        previous: previous.map(|it| view(limiter, rule, &it)),
+        current: show(&written),
+        previous: previous.as_ref().map(show),
         is_counted,
         unaware: unaware.map(|(replica, _)| replica.node.to_string()).collect(),
     })

@@ -80,8 +80,21 @@ fn a_full_table_accepts_new_bans_for_a_year_and_keeps_every_removal() {
         }
         assert!(hours_full > 300 * 24, "seed {seed}: {hours_full}");
         (0..2).for_each(|turn| table.sweep(turn, NOW.plus(DAY * 410)));
-        assert_eq!((table.len(), table.families.active_max()), (0, 0));
+        table.for_each(|it: &Override| assert_eq!(it.until(), UnixMillis(0), "only removals remain"));
+        assert_eq!(table.families.active_max(), 0);
     }
+}
+
+#[test]
+fn a_snapshot_of_any_age_does_not_restore_a_removed_ban() {
+    let (table, later) = (Table::new(1, 5), NOW.plus(DAY * 1_000));
+    assert!(table.merge(ban(FAMILY, 0, NOW.plus(HOUR), UnixMillis(0)), LOCAL, NOW));
+    table.sweep(0, later);
+    assert!(table.merge(ban(FAMILY, 0, NOW, Override::FOREVER), 7, later));
+    assert_eq!(
+        table.find_by_key(KeyHash(0), |it| Some(it.is_active(later))),
+        Some(false)
+    );
 }
 
 #[test]
@@ -282,9 +295,10 @@ fn after_a_year_of_rules_limits_bans_and_resets_a_node_is_like_a_new_one() {
     node.advance(DAY);
 
     let (store, stats) = (node.limiter.clients().store(), node.limiter.counters().stats());
+    // Only the removals remain.
     assert_eq!(
         [store.limits.len(), store.bans.len(), store.profiles.len()],
-        [0; 3]
+        [365 * 10, 0, 0]
     );
     assert_eq!((stats.evicted, stats.refused), (0, 0));
     // New windows remove what is left of the last days.

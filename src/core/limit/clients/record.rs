@@ -10,7 +10,8 @@ use weir_rules::{KeyHash, RuleId, UnixMillis, WindowLimit};
 
 use super::table::Record;
 
-/// How long an inactive override is kept, so that an older one from a snapshot or a partitioned node cannot return.
+/// How long an override is kept after it runs out, so that an older one from a snapshot or a partitioned node cannot return.
+/// A removal is kept until its table needs the room.
 pub(super) const RETENTION: Duration = Duration::from_secs(35 * 86_400);
 /// The largest `limits.name_bytes` is below this.
 const NAME_BYTES_MAX: usize = 8192;
@@ -117,7 +118,7 @@ impl Record for Override {
     }
 
     fn is_expired(&self, now: UnixMillis) -> bool {
-        self.since().max(self.until()).plus(RETENTION) <= now
+        self.until_millis != 0 && self.since().max(self.until()).plus(RETENTION) <= now
     }
 
     fn end(&self) -> UnixMillis {
