@@ -251,8 +251,10 @@ async fn scan(node: &Arc<dyn Node>, sweeps: &Sweeps, scope: Scope) -> Result<Sca
     }
     periods.extend(entries.iter().map(|it| it.period));
     for period in periods.into_iter().filter(|it| !configured.contains(it)) {
-        let gap =
-            format!("`{period}` hits may be missing: the period was removed, or only a runtime limit has it");
+        let gap = format!(
+            "`{period}` hits may be missing: the period was removed, or only a runtime limit has it; select the billing \
+             period with `--period`"
+        );
         completeness.gaps.push((period, gap));
     }
     Ok(Scan {
