@@ -231,7 +231,8 @@ impl History {
                 gaps.push(match known_until {
                     UnixMillis(0) => format!(
                         "hits before {start} may be missing: the cluster was first started or upgraded then, or all nodes \
-                         restarted without a usable snapshot"
+                         restarted without a usable snapshot; after a first start, none are missing, so export this window \
+                         without `--require-complete`; otherwise check it against the access log"
                     ),
                     from => format!(
                         "hits from {from} to {start} may be missing: all nodes stopped, and the snapshot was old, unreadable \
