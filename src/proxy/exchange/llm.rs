@@ -61,7 +61,7 @@ pub(super) async fn admit<'c>(
         (Some(meter), Some(call)) => {
             let may_ask = llm.includes_usage && (is_chat || is_chat_path(target.path.path()));
             edit = call.usage_edit.as_ref().filter(|_| may_ask);
-            meter.expect(model.unwrap_or_default(), edit.is_some());
+            meter.expect(model.unwrap_or_default(), target.path.path(), edit.is_some());
         }
         (None, _) => {}
     }

@@ -16,6 +16,8 @@ use weir_core::limit::{Charge, Due, Reservation, Tokens};
 
 /// The statuses of a proxy whose upstream was too slow: the standard one, and Cloudflare's.
 const PROXY_TIMEOUTS: [u16; 2] = [504, 524];
+/// The endpoints of Anthropic and OpenAI that count the tokens of a prompt for free.
+const TOKEN_COUNT_PATHS: [&str; 2] = ["/messages/count_tokens", "/responses/input_tokens"];
 
 /// How an exchange ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -35,6 +37,8 @@ pub(crate) struct Meter {
     request_bytes: Rc<Cell<u64>>,
     status: Option<StatusCode>,
     is_compressed: bool,
+    /// The request only counts the tokens of a prompt, so its response has no usage.
+    is_token_count: bool,
     scanner: Scanner,
     /// Set if Weir asked for the usage event, and the client did not.
     filter: Option<Box<UsageFilter>>,
@@ -59,6 +63,7 @@ impl Meter {
             request_bytes: Rc::default(),
             status: None,
             is_compressed: false,
+            is_token_count: false,
             scanner: Scanner::default(),
             filter: None,
             charged: None,
@@ -76,8 +81,9 @@ impl Meter {
         });
     }
 
-    /// Records the requested `model`, and whether Weir has added `include_usage` to the request.
-    pub(crate) fn expect(&mut self, model: &str, has_added_usage: bool) {
+    /// Records the requested `model`, the upstream's `path`, and whether Weir has added `include_usage` to the request.
+    pub(crate) fn expect(&mut self, model: &str, path: &str, has_added_usage: bool) {
+        self.is_token_count = TOKEN_COUNT_PATHS.iter().any(|end| path.ends_with(*end));
         self.scanner.expect_model(model);
         self.filter = has_added_usage.then(Box::default);
     }
@@ -197,6 +203,9 @@ impl Meter {
             _ if self.is_compressed => Estimate::Compressed,
             (Ending::Interrupted(reason), _) => reason,
             (Ending::Complete, _) if observed.is_cut_short() => Estimate::Aborted,
+            (Ending::Complete, _) if self.is_token_count && observed.text_bytes == 0 => {
+                return (Tokens::default(), None);
+            }
             (Ending::Complete, _) => Estimate::Missing,
         };
         (observed.estimated(self.request_bytes.get()), Some(reason))

@@ -384,6 +384,28 @@ async fn errors_are_free_until_there_is_output_and_each_model_pays_its_own_price
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn counting_tokens_is_free_unless_the_response_has_usage_or_text() {
+    let (upstream, _) = provider().await;
+    let (gateway, lines) = logged(upstream.address, &(route("on") + BUDGET));
+    let count = r#"{"input_tokens":9}"#;
+    for (path, event, is_free) in [
+        ("/v1/messages/count_tokens?beta=true", count, true),
+        ("/v1/responses/input_tokens", count, true),
+        ("/v1/messages", count, false),
+        ("/v1/messages/count_tokens", TEXT, false),
+        ("/v1/messages/count_tokens", USAGE, false),
+    ] {
+        let body = json!({"model": "m", "events": [event]}).to_string();
+        within(gateway.ask(&post(path, &body))).await;
+        assert_eq!(
+            charge(&next(&lines)) == (Some(0), None),
+            is_free,
+            "{path} {event}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn buffered_bodies_stay_within_an_eighth_of_the_memory_budget() {
     let upstream = Upstream::mirror().await;
     let gateway = Gateway::start(upstream.address, &route("on"));
