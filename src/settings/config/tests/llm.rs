@@ -86,6 +86,16 @@ fn each_mistake_is_reported_at_its_key() {
 }
 
 #[test]
+fn forward_auth_reports_a_route_that_lists_models() {
+    let listen = "listen: [{address: '127.0.0.1:1', forward_auth: true}]\nproxy: {trusted_proxies: 10.0.0.1}";
+    for (llm, has_gap) in [("on", false), ("{models: {m: a}}", true)] {
+        let text = format!("{HEAD}{listen}\nroutes: [{{name: r, upstream: a, llm: {llm}}}]");
+        let config = Config::from_yaml("test", &text).unwrap();
+        assert_eq!(config.forward_auth_gap().is_some(), has_gap, "{llm}");
+    }
+}
+
+#[test]
 fn llm_is_recommended_wherever_a_rule_depends_on_the_request() {
     let usage = "hits: {usage: tokens, all: 1}";
     for (route, rule, is_recommended) in [

@@ -43,6 +43,16 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             warnings.add(&format!("rules[{index}]"), problem, REMEDY);
         }
     }
+    for (index, route) in &routes {
+        if config
+            .extensions
+            .llm(route)
+            .is_some_and(|llm| !llm.models.is_empty())
+        {
+            let problem = "forward auth cannot apply `llm.models`, and rejects every request: it does not see request bodies";
+            warnings.add(&format!("routes[{index}].llm"), problem, REMEDY);
+        }
+    }
     let keys = routes
         .iter()
         .filter(|(_, route)| route.terms.body_bytes_max.is_some());
