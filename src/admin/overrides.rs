@@ -52,7 +52,7 @@ pub(super) fn admin_of(node: &dyn Node) -> Result<&dyn ClientAdmin, Refused> {
 pub(super) async fn apply(
     node: &dyn Node,
     rule: &str,
-    (change, mut request): (Change, OverrideRequest),
+    (change, request): (Change, OverrideRequest),
     caller: Option<SocketAddr>,
 ) -> Result<OverrideChange, Refused> {
     let (admin, limiter, now) = (admin_of(node)?, node.limiter(), node.now());
@@ -60,9 +60,6 @@ pub(super) async fn apply(
     let family = Family::find(&rules, rule)?;
     let (rule, kind) = (family.rule, change.kind());
     let counts_money = admin.money_rules().contains(&rule.name);
-    for text in &mut request.windows {
-        *text = Money::to_hits(text, counts_money).map_err(|error| Refused::Invalid(error.to_string()))?;
-    }
     let who = ResetRequest {
         client: request.client.clone(),
         key: request.key.clone(),
@@ -78,7 +75,14 @@ pub(super) async fn apply(
         check_client(admin, rule, &request, is_counted || previous.is_some())?;
         let kept = previous.as_ref().filter(|_| change == Change::Amend);
         (
-            read_limits(limiter, &family, key, (change, &request), kept, now)?,
+            read_limits(
+                limiter,
+                (&family, counts_money),
+                key,
+                (change, &request),
+                kept,
+                now,
+            )?,
             read_end(change, &request, now)?,
         )
     } else if previous.is_some() {
@@ -186,7 +190,7 @@ fn read_end(change: Change, request: &OverrideRequest, now: UnixMillis) -> Resul
 /// Returns the limits of `request`, after those of `kept` that they do not replace.
 fn read_limits(
     limiter: &Limiter,
-    family: &Family<'_>,
+    (family, counts_money): (&Family<'_>, bool),
     key: KeyHash,
     (change, request): (Change, &OverrideRequest),
     kept: Option<&Override>,
@@ -217,8 +221,8 @@ fn read_limits(
         .map_or_else(|| family.members.clone(), |tier| vec![tier]);
     let mut limits: Vec<WindowLimit> = Vec::new();
     for text in &request.windows {
-        let limit: WindowLimit = text
-            .parse()
+        let limit: WindowLimit = Money::to_hits(text, counts_money)
+            .and_then(|hits| hits.parse())
             .map_err(|error: RuleError| Refused::Invalid(error.to_string()))?;
         let problem = if matches!(limit.kind(), LimitKind::Queue | LimitKind::Ban { .. }) {
             "a client cannot have its own queue or ban setting".to_owned()
@@ -229,14 +233,21 @@ fn read_limits(
             let known = tiers
                 .iter()
                 .flat_map(|(_, tier)| &tier.windows)
-                .map(ToString::to_string);
+                .map(|known| match counts_money {
+                    true => Money::limit_text(*known),
+                    false => known.to_string(),
+                });
             let known = known.collect::<Vec<_>>().join(", ");
             format!("it must replace a limit of the same kind and period, and rule `{name}` has {known}")
         } else if limit.cost_max().is_some_and(|most| most < rule.hits.get().into()) {
-            format!(
-                "a request costs {}; to deny all, use `weir limits ban`",
-                rule.hits.get()
-            )
+            let cost = match counts_money {
+                true => format!(
+                    "{} (put amounts with `$` in single quotes)",
+                    Money(rule.hits.get().into())
+                ),
+                false => rule.hits.get().to_string(),
+            };
+            format!("a request costs {cost}; to deny all, use `weir limits ban`")
         } else if limits.iter().any(|known| known.replaces(limit)) {
             "another limit has the same kind and period".to_owned()
         } else {
