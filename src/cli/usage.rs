@@ -127,7 +127,9 @@ fn as_table(rows: &[UsageRow], units: &Units) -> String {
     for row in rows {
         let [used, limit] = [row.used, row.limit].map(|hits| units.number(&row.rule, &row.period, hits));
         let tier = row.tier.as_deref().unwrap_or("-");
-        let cells = [&*row.client, tier, &used, &limit, &row.period, &row.window_start];
+        // A reported period without a window has no limit.
+        let limit = if row.limit == 0 { "-" } else { limit.as_str() };
+        let cells = [&*row.client, tier, &used, limit, &row.period, &row.window_start];
         table.add_row(cells.map(|cell| plain(cell).into_owned()));
     }
     text(&table)
