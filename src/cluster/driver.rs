@@ -210,7 +210,8 @@ impl Driver {
             let now = self.clock.now();
             match self.receiver.receive(now.monotonic) {
                 Some(Received::Frame(frame)) => {
-                    if let Err(error) = self.replication.handle_datagram(frame, now) {
+                    // After a stall, the earlier time could precede the frame's, and make the sender's clock seem fast.
+                    if let Err(error) = self.replication.handle_datagram(frame, self.clock.now()) {
                         debug!(%error, "replication frame refused");
                     }
                 }

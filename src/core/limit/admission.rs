@@ -224,17 +224,11 @@ impl Admission {
         waits
     }
 
-    /// Returns a later deadline if the wait for an arbiter has run out because this node stalled or lags, or a peer has just
-    /// fallen silent. The arbiter must then wait for its own timeout of that peer, which depends on a distance that this node
-    /// cannot measure. A request gets only one extension.
+    /// Returns a later deadline if the wait for an arbiter has run out because this node stalled. A request gets only one
+    /// extension.
     fn extend_wait(&mut self, limiter: &Limiter, now: Now) -> Option<Duration> {
-        let (counters, wait) = (limiter.counters(), lease_wait(limiter, self.limits));
-        let has_new_suspect = now.wall.since(counters.suspected_at()) < self.limits.lease;
-        let left = if counters.is_lagging_alone() || has_new_suspect {
-            self.limits.lease - wait
-        } else {
-            wait.saturating_sub(now.wall.since(counters.pulse().resumed_at()))
-        };
+        let since_stall = now.wall.since(limiter.counters().pulse().resumed_at());
+        let left = lease_wait(limiter, self.limits).saturating_sub(since_stall);
         (!left.is_zero() && !std::mem::replace(&mut self.has_extended_wait, true))
             .then(|| now.monotonic + left)
     }
@@ -369,8 +363,8 @@ impl Admission {
         Next::Decide
     }
 
-    /// Ends the wait for a lease. If the arbiter is overloaded, all nodes get here, so each admits only its overdraft of the
-    /// requests that wait now. A key's first request on a node always passes.
+    /// Ends the wait for a lease. If the arbiter is overloaded, all nodes get here, so each denies the requests
+    /// that wait now, except for a key's first request on that node.
     fn give_up_lease(&mut self, request: Request<'_>) -> Next {
         let Request { limiter, now, .. } = request;
         if let Some(later) = self.extend_wait(limiter, now) {
@@ -383,9 +377,9 @@ impl Admission {
         {
             let (counters, room) = (limiter.counters(), limiter.waiting());
             for short in &self.decision.short {
-                let left = limiter.left_in(short.row, now.wall).unwrap_or(0);
-                let hits = counters.overdraft(left) + limiter.unused_lease_of(short.row, now.wall);
-                if counters.view(short.row).is_some_and(|view| view.own > 0) {
+                let row = counters.leased_row(short.row, now.wall);
+                let (own, hits) = row.map_or((0, 0), |row| (row.view.own, row.unused()));
+                if own > 0 {
                     room.remain(short.row, hits);
                 } else {
                     room.keep_first(short.row, hits);
@@ -507,7 +501,7 @@ impl Admission {
         };
         let waiting = self.place.as_ref().map(|(_, waiting)| waiting);
         waiting.inspect(|waiting| waiting.set_deciding(true));
-        let decision = limiter.check_all(table, charges, lead, waiting, now.wall);
+        let decision = limiter.check_all(table, charges, lead, now.wall);
         waiting.inspect(|waiting| waiting.set_deciding(decision.short.is_empty()));
         self.replace_decision(decision);
     }

@@ -151,12 +151,6 @@ pub(super) fn unused_lease(step: &Step<'_>, counters: &Counters, now: UnixMillis
     Look::at(step, counters, now).unused_lease(row)
 }
 
-/// Like [`unused_lease`], for an existing row with an explicit lease.
-pub(super) fn explicit_lease(step: &Step<'_>, counters: &Counters, now: UnixMillis) -> Option<(Short, u64)> {
-    let look = Look::at(step, counters, now);
-    look.unused_lease(look.row.filter(|_| look.counts.lease().is_some())?)
-}
-
 /// Returns when the window of `step` has room again, if settled hits fill it.
 pub(super) fn fits_at(step: &Step<'_>, counters: &Counters, now: UnixMillis) -> Option<UnixMillis> {
     let look = Look::at(step, counters, now);

@@ -9,9 +9,6 @@ use std::time::Duration;
 /// A lease never exceeds this multiple of the hits that its holder has asked for. An arbiter without a ledger can
 /// therefore derive an upper bound of every lease from the replicated counts.
 const GROWTH: u64 = 4;
-/// The lease of a lagging node exceeds those hits by at most one part in this many. Arbiters cannot recall it in time, so
-/// they count it as spent.
-const LAGGING_SPARE_DIVISOR: u64 = 4;
 
 /// The least time before a silent peer is suspected: TCP's minimum retransmission timeout on Linux. A busy peer can
 /// stall for many round trips, and suspecting a live arbiter gives its keys a second one.
@@ -54,26 +51,19 @@ pub(super) fn is_far_from_limit(count: u64, peers: u64, room: u64, nodes: u64) -
 }
 
 /// Returns the largest lease that a node can hold after it has asked for `count` hits.
-pub(crate) fn upper_bound(count: u64, room: u64, nodes: u64, is_lagging: bool) -> u64 {
+pub(crate) fn upper_bound(count: u64, room: u64, nodes: u64) -> u64 {
     // A single hit says nothing about more to come, and a limit below the node count has nothing to spare.
     let grown = if count < 2 || room < nodes {
         count
-    } else if is_lagging {
-        lagging_bound(count)
     } else {
         count.saturating_mul(GROWTH)
     };
     grown.max(implicit(room, nodes))
 }
 
-/// Returns the largest explicit lease that a node keeps at `count` hits when it begins to lag.
-pub(crate) fn lagging_bound(count: u64) -> u64 {
-    count.saturating_add(count / LAGGING_SPARE_DIVISOR)
-}
-
 /// Returns the hits to lease in advance to a node that accounts for `count` of `total` hits.
-pub(crate) fn spare(count: u64, total: u64, room: u64, nodes: u64, is_lagging: bool) -> u64 {
-    (upper_bound(count, room, nodes, is_lagging) - count).min(expected_use(count, total, room, nodes) / 2)
+pub(crate) fn spare(count: u64, total: u64, room: u64, nodes: u64) -> u64 {
+    (upper_bound(count, room, nodes) - count).min(expected_use(count, total, room, nodes) / 2)
 }
 
 /// Returns whether a node should renew its lease in the background, so that no request has to wait for it.
@@ -93,12 +83,6 @@ fn expected_use(count: u64, total: u64, room: u64, nodes: u64) -> u64 {
     u64::try_from(by_traffic)
         .unwrap_or(remaining)
         .max(remaining / nodes.max(1))
-}
-
-/// Returns the hits that one of `nodes` admits beyond its lease when its arbiter does not answer. Together they exceed the
-/// `room` by at most a quarter.
-pub(super) fn overdraft(room: u64, nodes: u64) -> u64 {
-    room / (4 * nodes.max(1))
 }
 
 /// Returns how long a peer with this round-trip time may stay silent before it is suspected.
@@ -141,20 +125,9 @@ mod tests {
             count in 0..2_000_u64, peers in 0..2_000_u64, room in 0..5_000_u64, nodes in 2..40_u64,
         ) {
             let total = count + peers;
-            let renewed = count + spare(count, total, room, nodes, false);
-            prop_assert!(renewed <= upper_bound(count, room, nodes, false));
+            let renewed = count + spare(count, total, room, nodes);
+            prop_assert!(renewed <= upper_bound(count, room, nodes));
             prop_assert!(!is_low(count, renewed, total, room, nodes));
-        }
-
-        #[test]
-        fn a_lagging_node_holds_no_more_than_an_arbiter_without_a_ledger_assumes(
-            count in 0..2_000_u64, peers in 0..2_000_u64, room in 0..5_000_u64, nodes in 2..40_u64,
-        ) {
-            let assumed = upper_bound(count, room, nodes, true);
-            let kept = upper_bound(count, room, nodes, false).min(lagging_bound(count));
-            prop_assert!(kept <= assumed);
-            prop_assert!(count + spare(count, count + peers, room, nodes, true) <= assumed);
-            prop_assert!(assumed - count <= implicit(room, nodes).max(count / 4));
         }
     }
 }

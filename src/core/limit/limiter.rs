@@ -35,11 +35,11 @@ use super::lead::Lead;
 use super::lease;
 use super::names::KeyNames;
 use super::pool::Permit;
+use super::push::{Change, Urgency};
 use super::resets::ResetError;
 use super::rules::Rules;
 use super::step::{Answer, Held, Hold, Step, Stop, Terms};
 use super::table::{RuleTable, WindowEntry};
-use super::waiting::Waiting;
 
 /// Decides requests against the rules, and counts what it admits.
 pub struct Limiter {
@@ -145,11 +145,10 @@ impl Limiter {
         let table = self.table.load();
         if let [charge] = charges
             && let Some(entry) = table.single_window(charge.rule)
-            && !self.keeps_order(lead)
         {
             self.check_one(&table, (entry, charge), lead, now, decision);
         } else if charges.iter().all(|charge| table.gate(charge.rule).is_none()) {
-            *decision = self.check_all(&table, charges, lead, None, now);
+            *decision = self.check_all(&table, charges, lead, now);
         } else if CAN_WAIT {
             *decision = Decision::undecided();
         } else {
@@ -209,14 +208,13 @@ impl Limiter {
         *decision = denial(&[step], &self.counters, Stop::Contended(0), false, now);
     }
 
-    /// Reserves in every window; then counts in all, or gives back and denies. A waiting request passes its `place`.
+    /// Reserves in every window; then counts in all, or gives back and denies.
     #[inline(never)]
     pub(super) fn check_all(
         &self,
         table: &RuleTable,
         charges: &[Charge],
         lead: Lead,
-        place: Option<&Waiting<'_>>,
         now: UnixMillis,
     ) -> Decision {
         if let Some(state) = table.operator_ban(&self.counters, charges, now) {
@@ -224,11 +222,6 @@ impl Limiter {
         }
         let steps = table.steps(charges, lead);
         steps.iter().for_each(|step| step.prefetch(&self.counters, now));
-        if self.keeps_order(lead)
-            && let Some(at) = steps.iter().position(|step| self.is_reserved(step, place, now))
-        {
-            return denial(&steps, &self.counters, Stop::Full(at), false, now);
-        }
         let mut backoff = Backoff::default();
         let mut created_any = false;
         let mut stop = Stop::Contended(0);
@@ -338,13 +331,6 @@ impl Limiter {
         {
             return self.due(step, terms, counts);
         }
-        if !step.entry.slides
-            && self
-                .counters
-                .is_batched(counts.own, terms.limit, || counts.lease())
-        {
-            return Due::No;
-        }
         let ceiling = counts.ceiling(terms.room, nodes);
         match self.due(step, terms, counts) {
             Due::No if lease::is_low(counts.own, ceiling, counts.total(), terms.room, nodes) => Due::Wake,
@@ -363,14 +349,18 @@ impl Limiter {
             let is_due = self.significance.is_due(unsent, counts.rights(), 1);
             return if is_due { Due::Wake } else { Due::No };
         }
-        let (limit, replicas) = (terms.limit, self.replicas.load(Relaxed));
-        let remaining = terms.remaining(counts);
-        let is_due = self.significance.is_due(unsent, remaining, replicas)
-            && !self
-                .significance
-                .is_held_back(counts.own, limit.saturating_sub(remaining), limit, replicas)
-            && (step.lead.is_free() || !self.counters.is_batched_at(remaining, limit));
-        if is_due { Due::Await } else { Due::No }
+        let change = Change {
+            unsent,
+            own: Some(counts.own),
+            used: terms.limit.saturating_sub(terms.remaining(counts)),
+            limit: terms.limit,
+            replicas: self.replicas.load(Relaxed),
+        };
+        match change.urgency(self.significance) {
+            Urgency::Due => Due::Await,
+            Urgency::Batchable if step.lead.is_free() || !self.counters.is_batching() => Due::Await,
+            _ => Due::No,
+        }
     }
 
     /// What [`Limiter::check`] would decide by what is known here. Counts nothing, and asks no peer for rights: a

@@ -36,6 +36,7 @@ mod networks;
 mod options_tests;
 pub(crate) mod pool;
 pub(crate) mod pulse;
+pub(crate) mod push;
 pub(crate) mod register;
 mod resets;
 mod rules;
@@ -51,6 +52,7 @@ mod waiting;
 
 pub use admission::{Admission, AdmissionEnd, WaitLimits};
 pub use amend::Amendment;
+pub(crate) use counters::LeasedRow;
 pub use counters::{CapacityLoss, CapacityLosses, CounterStats, Counters, RowRef, RowView, Short, TableFull};
 pub use decision::{Charge, Decision, DenialReason, Due, Outcome, WindowState};
 pub use denied_keys::{DeniedKey, DeniedKeys};

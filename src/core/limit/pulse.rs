@@ -12,6 +12,9 @@ use weir_rules::UnixMillis;
 /// A heartbeat is valid for this long: less than the time after which a peer writes off this node's leases.
 pub(crate) const STALL: Duration = Duration::from_millis(180);
 
+/// The longest time between two turns of the gossip thread: just above the default tick.
+pub(crate) const BEAT_INTERVAL: Duration = Duration::from_millis(110);
+
 /// See the module.
 #[derive(Debug)]
 pub struct Pulse {

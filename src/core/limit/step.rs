@@ -356,6 +356,10 @@ impl Step<'_> {
     pub(super) fn row(&self, counters: &Counters, now: UnixMillis) -> Option<RowRef> {
         let group = self.entry.group_at(counters, now);
         let group = group.as_ref()?;
+        if self.entry.varies {
+            // The gossip thread reads the client's limit from the row.
+            self.terms_for(Purpose::Count, counters, group.window, None, now);
+        }
         counters.row_for(group, group.fingerprint(self.key(counters, group.window)), now)
     }
 

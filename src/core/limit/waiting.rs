@@ -42,8 +42,6 @@ pub struct WaitingRoom {
     inside: AtomicUsize,
     /// Of those who wait for leases.
     briefly_inside: AtomicUsize,
-    /// The requests that wait for leases and cost more than one hit.
-    costly_inside: AtomicUsize,
     arrivals: AtomicU64,
     turned_away: AtomicU64,
     /// Rows whose demand for a lease has changed. A queue adds its row once until that is taken.
@@ -144,8 +142,6 @@ pub struct Waiting<'r> {
     call: Arc<Call>,
     /// It was told to decide again, and what came of it is not known yet.
     is_retrying: bool,
-    /// It counts in [`WaitingRoom::costly_inside`].
-    is_costly: bool,
 }
 
 /// The room that a place is in, for as long as it is borrowed or for good.
@@ -172,7 +168,6 @@ impl Default for WaitingRoom {
             shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
             inside: AtomicUsize::new(0),
             briefly_inside: AtomicUsize::new(0),
-            costly_inside: AtomicUsize::new(0),
             arrivals: AtomicU64::new(0),
             turned_away: AtomicU64::new(0),
             announced: SegQueue::new(),
@@ -210,10 +205,6 @@ impl WaitingRoom {
             self.turned_away.fetch_add(1, Relaxed);
             return None;
         }
-        let is_costly = stay == Stay::Briefly && short.iter().any(|short| short.hits > 1);
-        if is_costly {
-            self.costly_inside.fetch_add(1, Relaxed);
-        }
         let mut waiting = Waiting {
             room,
             stay,
@@ -222,7 +213,6 @@ impl WaitingRoom {
             hits: 0,
             call: Arc::default(),
             is_retrying: false,
-            is_costly,
         };
         let is_alone = short.len() == 1 && stay != Stay::Tentatively;
         if short
@@ -434,9 +424,9 @@ impl Waiting<'_> {
             }
         }
         // What it was woken for and did not take, or not all of it, is for the next. Where nothing is left, that
-        // costs one decision in vain for each that was served. A costly request also frees the hits that it has reserved.
+        // costs one decision in vain for each that was served.
         let woken = self.call.lock().woken;
-        if self.is_retrying || self.is_costly || woken == Some(Woken::Retry) {
+        if self.is_retrying || woken == Some(Woken::Retry) {
             for row in &rows {
                 self.room.pass_on(*row, 0, |_| true);
             }
@@ -484,8 +474,5 @@ impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         self.leave_rows();
         self.room.inside(self.stay).0.fetch_sub(1, Relaxed);
-        if self.is_costly {
-            self.room.costly_inside.fetch_sub(1, Relaxed);
-        }
     }
 }

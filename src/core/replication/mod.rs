@@ -54,7 +54,7 @@ pub use self::audit::{AuditReading, Excess, ExcessTotal, WindowAudit};
 pub use self::client_sync::{ClientSync, Endpoint, SurveyMessage, SyncContext};
 pub use self::codec::FrameError;
 pub use self::config::ReplicationConfig;
-pub use self::lease::LeaseHealth;
+pub use self::lease::{LeaseHealth, LeaseIncident, lease_incidents};
 pub use self::machine::Replication;
 pub use self::outbox::Transmit;
 pub use self::restore::sort_kept;

@@ -351,12 +351,19 @@ impl Origins {
         self.by_id.get(id).copied()
     }
 
-    /// A frame came from `id`, which wrote it at `sent_at` by its own clock.
-    pub(super) fn hear_from(&mut self, id: &ReplicaId, sent_at: UnixMillis, now: Now) -> Option<OriginIndex> {
+    /// A frame came from `id`, which wrote it at `sent_at` by its own clock, if that is a usable sample.
+    pub(super) fn hear_from(
+        &mut self,
+        id: &ReplicaId,
+        sent_at: Option<UnixMillis>,
+        now: Now,
+    ) -> Option<OriginIndex> {
         let sender = self.index_of(id)?;
         if let Some(origin) = self.get_mut(sender) {
             origin.last_heard = Some(now.monotonic);
-            origin.clock_offset.sample(sent_at, now);
+            if let Some(sent_at) = sent_at {
+                origin.clock_offset.sample(sent_at, now);
+            }
         }
         Some(sender)
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use weir_rules::Significance;
 
+use crate::limit::push::{Change, Urgency};
 use crate::limit::{RowRef, RowView, RuleId, SyncMode, UnixMillis};
 
 use super::config::ReplicationConfig;
@@ -16,17 +17,6 @@ use super::row_store::RowStore;
 pub(super) const LONG_WINDOW: Duration = Duration::from_secs(3600);
 /// With repair, such counts reach all nodes within ten seconds.
 const DEFERRAL: Duration = Duration::from_secs(5);
-
-/// When a change leaves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Urgency {
-    /// Now.
-    Due,
-    /// With the next tick.
-    Dirty,
-    /// When it starts to matter.
-    Held,
-}
 
 /// What the worth of a change depends on, beside its row.
 #[derive(Clone, Copy, Debug)]
@@ -84,7 +74,14 @@ impl Unsent {
             return if is_due { Urgency::Due } else { Urgency::Dirty };
         };
         let is_over = row.key.window.end <= wall;
-        let unsent = row.own - row.published;
+        let change = Change {
+            unsent: row.own - row.published,
+            own: Some(row.own),
+            used: total,
+            limit,
+            replicas,
+        };
+        let urgency = change.urgency(self.significance);
         if self.leaving {
             Urgency::Due
         } else if row.mode == Some(SyncMode::Local) {
@@ -92,16 +89,9 @@ impl Unsent {
             Urgency::Dirty
         } else if row.bounded && has_granted {
             Urgency::Dirty
-        } else if self.significance.is_held_back(row.own, total, limit, replicas) {
-            // Once its window is over it never will matter: docs/internals/adr/0005.
-            Urgency::Held
-        } else if !is_over
-            // No peer decides by what a bounded row says: rights that move are told of when they are asked for.
-            && !row.bounded
-            && has_peers
-            && self.significance.is_due(unsent, limit.saturating_sub(total), replicas)
-        {
-            Urgency::Due
+        } else if urgency == Urgency::Held || !is_over && !row.bounded && has_peers {
+            // A held row is discarded when its window ends (docs/internals/adr/0005). No peer decides by a bounded row.
+            urgency
         } else {
             Urgency::Dirty
         }

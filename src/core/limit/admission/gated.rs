@@ -479,7 +479,7 @@ impl Gated {
             charges,
             now,
         } = request;
-        admission.replace_decision(limiter.check_all(table, charges, Lead::FREE, None, now.wall));
+        admission.replace_decision(limiter.check_all(table, charges, Lead::FREE, now.wall));
         self.finish(admission, request, AdmissionEnd::Exhausted)
     }
 

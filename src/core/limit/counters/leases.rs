@@ -4,9 +4,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
-use weir_rules::UnixMillis;
+use weir_rules::{SyncMode, UnixMillis};
 
-use super::{Counters, RowRef};
+use super::{Counters, RowRef, RowView};
 use crate::limit::lead::Lead;
 use crate::limit::lease::{self, Lease};
 
@@ -17,19 +17,57 @@ pub(super) struct LeaseTerms {
     lead: AtomicU64,
     /// Of the slowest peer.
     round_trip_micros: AtomicU64,
-    /// Leased hits under a limit below this one are replicated with the next tick.
-    batched_below: AtomicU64,
-    /// So are leased hits in the first half of any limit.
+    /// Leased hits in the first half of a limit are replicated with the next tick.
     batches_first_half: AtomicBool,
-    /// This node reads its datagrams late, and its arbiters do not.
-    is_lagging_alone: AtomicBool,
     /// When a wait for a lease last ran out, in Unix milliseconds.
     timed_out_at: AtomicU64,
-    /// When this node last began to suspect a peer, likewise.
-    suspected_at: AtomicU64,
+}
+
+/// A row in gossip mode at one moment.
+pub(crate) struct LeasedRow {
+    pub(crate) view: RowView,
+    /// The limit, plus refunds, less the weight of the previous window.
+    pub(crate) room: u64,
+    /// The explicit or implicit lease.
+    pub(crate) lease: Lease,
+}
+
+impl LeasedRow {
+    pub(crate) fn total(&self) -> u64 {
+        self.view
+            .own
+            .saturating_add(self.view.peers.max(self.lease.others))
+    }
+
+    /// Returns the hits that remain of the limit.
+    pub(crate) fn left(&self) -> u64 {
+        self.room.saturating_sub(self.total())
+    }
+
+    /// Returns the hits that remain of the lease.
+    pub(crate) fn unused(&self) -> u64 {
+        self.lease.ceiling.saturating_sub(self.view.own)
+    }
 }
 
 impl Counters {
+    /// Reads the room and the lease of `row`; `None` if it is gone, or not in gossip mode.
+    pub(crate) fn leased_row(&self, row: RowRef, now: UnixMillis) -> Option<LeasedRow> {
+        let view = self
+            .view(row)
+            .filter(|view| view.mode == Some(SyncMode::Gossip))?;
+        let carried = view
+            .slides()
+            .then(|| self.carried_for(&view.key, self.waiting().largest(row).max(1), now));
+        let room = self.room(&view.key, view.limit?.saturating_sub(carried.unwrap_or(0)));
+        let explicit = self.lease(row);
+        let lease = Lease {
+            ceiling: lease::ceiling(explicit, view.peers, room, self.lead().of()),
+            others: explicit.map_or(0, |lease| lease.others),
+        };
+        Some(LeasedRow { view, room, lease })
+    }
+
     /// Sets whether decisions are bound by leases. They are not until this is called.
     pub fn set_lead(&self, lead: Lead) {
         self.lease_terms.lead.store(lead.to_bits(), Relaxed);
@@ -53,24 +91,6 @@ impl Counters {
         self.lease_terms.round_trip_micros.store(micros, Relaxed);
     }
 
-    /// Returns whether this node reads its datagrams late, while its arbiters keep granting the rest of each limit to others.
-    pub(in crate::limit) fn is_lagging_alone(&self) -> bool {
-        self.lease_terms.is_lagging_alone.load(Relaxed)
-    }
-
-    /// Returns the part of `room` that this node admits beyond its lease after a timeout.
-    pub(in crate::limit) fn overdraft(&self, room: u64) -> u64 {
-        if self.is_lagging_alone() {
-            0
-        } else {
-            lease::overdraft(room, self.lead().of())
-        }
-    }
-
-    pub(crate) fn set_lagging_alone(&self, is_lagging_alone: bool) {
-        self.lease_terms.is_lagging_alone.store(is_lagging_alone, Relaxed);
-    }
-
     /// Returns when a request was last decided without the lease that it needed.
     #[must_use]
     pub fn last_lease_timeout(&self) -> Option<UnixMillis> {
@@ -81,36 +101,9 @@ impl Counters {
         self.lease_terms.timed_out_at.store(now.0, Relaxed);
     }
 
-    pub(in crate::limit) fn suspected_at(&self) -> UnixMillis {
-        UnixMillis(self.lease_terms.suspected_at.load(Relaxed))
-    }
-
-    pub(crate) fn note_suspect(&self, now: UnixMillis) {
-        self.lease_terms.suspected_at.store(now.0, Relaxed);
-    }
-
-    /// Lets leased hits under a limit below `limit` wait for the next tick.
-    pub(crate) fn batch_below(&self, limit: u64) {
-        self.lease_terms.batched_below.store(limit, Relaxed);
-    }
-
-    /// Returns whether an own `count` can wait for the next tick, because every node asks the arbiter for each hit
-    /// under this `limit` and the arbiter already knows of the count.
-    #[inline]
-    pub(crate) fn is_batched(&self, count: u64, limit: u64, lease: impl FnOnce() -> Option<Lease>) -> bool {
-        limit < self.lease_terms.batched_below.load(Relaxed)
-            && lease().is_some_and(|lease| count <= lease.ceiling)
-    }
-
     /// Sets whether leased hits in the first half of a limit wait for the next tick.
     pub(crate) fn batch_first_half(&self, batches: bool) {
         self.lease_terms.batches_first_half.store(batches, Relaxed);
-    }
-
-    /// Returns whether a leased hit that leaves `remaining` of its `limit` can wait for the next tick.
-    #[inline]
-    pub(crate) fn is_batched_at(&self, remaining: u64, limit: u64) -> bool {
-        remaining > limit / 2 && self.is_batching()
     }
 
     /// Returns the last value of [`Counters::batch_first_half`].
@@ -134,23 +127,8 @@ impl Counters {
 
     /// Gives up the unused part of every explicit lease.
     pub(crate) fn revoke_leases(&self) {
-        self.lower_leases(|_, own| Lease {
-            ceiling: own,
-            others: 0,
-        });
-    }
-
-    /// Lowers every explicit lease to [`lease::lagging_bound`].
-    pub(crate) fn shorten_leases(&self) {
-        self.lower_leases(|held, own| Lease {
-            ceiling: lease::lagging_bound(own),
-            ..held
-        });
-    }
-
-    fn lower_leases(&self, lower: impl Fn(Lease, u64) -> Lease) {
         self.rows
-            .for_live_in(0, u32::MAX, |row| self.rows.slot(row.slot).lower_lease(&lower));
+            .for_live_in(0, u32::MAX, |row| self.rows.slot(row.slot).revoke_lease());
     }
 
     /// Raises the lease of `row` to `own` hits and this node's part of the remaining ones.

@@ -69,4 +69,10 @@ impl CapacityLosses {
     pub fn total(&self, loss: CapacityLoss) -> u64 {
         self.0[loss as usize].load(Relaxed)
     }
+
+    /// Returns the counters that were evicted or refused. Each rise reports a full table.
+    #[must_use]
+    pub fn counters(&self) -> u64 {
+        self.total(CapacityLoss::CounterEvicted) + self.total(CapacityLoss::CounterRefused)
+    }
 }

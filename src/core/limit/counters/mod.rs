@@ -41,6 +41,7 @@ use weir_rules::{Companion, Hits, KeyHash, Limit, RowKey, RuleId, SyncMode, Unix
 use self::companions::CompanionUse;
 pub(super) use self::group::{Claim, Group};
 use self::leases::LeaseTerms;
+pub(crate) use self::leases::LeasedRow;
 pub use self::losses::{CapacityLoss, CapacityLosses};
 use self::policies::Policies;
 pub use self::rights::Short;
@@ -548,7 +549,8 @@ impl Counters {
         let policy = self.policies.of(key.rule, window);
         let mode = policy.map_or(SyncMode::default(), |policy| policy.mode);
         let group = self.find_group(key.rule, window);
-        let previous = group.map_or_else(Usage::default, |group| self.counted(&group, key.key, mode));
+        let client = self.present_key(key.rule, window, key.key);
+        let previous = group.map_or_else(Usage::default, |group| self.counted(&group, client, mode));
         let usual = || Some(self.policies.of(key.rule, key.window)?.limit);
         let limit = stated.or_else(usual).unwrap_or(0);
         sliding::carried(previous, sliding::Request { limit, cost }, key.window, now)

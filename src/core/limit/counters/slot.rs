@@ -509,18 +509,16 @@ impl Slot {
         });
     }
 
-    /// Replaces an explicit lease with the result of `lower`, which also gets the own count. The ceiling cannot rise.
-    pub(super) fn lower_lease(&self, lower: impl Fn(Lease, u64) -> Lease) {
+    /// Gives up the unused part of an explicit lease.
+    pub(super) fn revoke_lease(&self) {
         let (epoch, own) = (self.epoch(), self.state().own());
         update(&self.allowance, epoch, |word| {
             if word & LEASED == 0 {
                 return word;
             }
-            let held = unpack_lease(word);
-            let lowered = lower(held, own);
             pack_lease(Lease {
-                ceiling: lowered.ceiling.min(held.ceiling),
-                ..lowered
+                ceiling: own.min(unpack_lease(word).ceiling),
+                others: 0,
             })
         });
     }

@@ -12,6 +12,7 @@ use crate::limit::counters::Counts;
 use crate::limit::decision::{Charge, Decision, Due, Outcome, WindowState};
 use crate::limit::hold::Reservation;
 use crate::limit::lead::Lead;
+use crate::limit::push::{Change, Urgency};
 use crate::limit::step::Step;
 
 /// A change of the usage of a key.
@@ -137,18 +138,23 @@ impl Limiter {
     fn due_for(&self, row: &RowKey, mode: SyncMode, (used, limit): (u64, u64)) -> Due {
         let counts = self.counters.counts_of(row);
         let unsent = counts.own.saturating_sub(counts.published);
-        let used_for_peers = if row.rule.is_companion() {
-            used.saturating_add(unsent)
-        } else if used.saturating_sub(unsent) >= limit {
-            // They already deny the key.
-            return Due::No;
+        let replicas = self.replicas.load(Relaxed);
+        let change = if row.rule.is_companion() {
+            Change::of_refunds(unsent, used, limit, replicas)
         } else {
-            used
+            let own = Some(counts.own);
+            Change {
+                unsent,
+                own,
+                used,
+                limit,
+                replicas,
+            }
         };
-        let remaining = limit.saturating_sub(used_for_peers);
-        let is_due = self
-            .significance
-            .is_due(unsent, remaining, self.replicas.load(Relaxed));
+        let is_due = matches!(
+            change.urgency(self.significance),
+            Urgency::Due | Urgency::Batchable
+        );
         if is_due && mode == SyncMode::Gossip {
             Due::Await
         } else {

@@ -46,6 +46,10 @@ impl Shape {
         self.refill_time(self.capacity)
     }
 
+    pub(super) fn refill_nanos(self, tokens: u64) -> u64 {
+        self.nanos_for(self.units(tokens))
+    }
+
     pub(crate) fn refill_time(self, tokens: u64) -> Duration {
         self.time_for(self.units(tokens))
     }

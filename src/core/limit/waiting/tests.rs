@@ -262,12 +262,3 @@ fn under_threads_no_right_lies_idle_while_one_waits_whom_it_would_serve() {
     });
     assert_eq!((pool.load(SeqCst), room.stats().waiting), (0, 0));
 }
-
-#[test]
-fn a_costly_request_that_disconnects_wakes_the_one_behind_it() {
-    let room = WaitingRoom::default();
-    let [costly, mut cheap] = [5, 1].map(|hits| room.enter_briefly(&[short(1, hits)]).unwrap());
-    assert_eq!(poll(&mut cheap).0, Poll::Pending);
-    drop(costly);
-    assert_eq!(poll(&mut cheap).0, Poll::Ready(Woken::Retry));
-}

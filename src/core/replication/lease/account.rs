@@ -87,12 +87,6 @@ impl Account {
         self.request = None;
     }
 
-    /// Counts the hits of `usage` as requested, so that only the retry timer or further demand causes another request.
-    pub(super) fn defer_request(&mut self, usage: &Usage, serials: &mut Serials) {
-        self.request
-            .get_or_insert_with(|| (serials.next(), usage.wanted()));
-    }
-
     /// Gives back the hits that waiting requests cannot use, except for `keep`. The caller must apply the lower lease
     /// before it reads the count for its next report.
     pub(super) fn release(&mut self, usage: &Usage, keep: u64, serials: &mut Serials) {

@@ -51,32 +51,25 @@ pub(super) fn common_layout(own: Layout, stated: impl Iterator<Item = Layout>) -
 }
 
 impl Arbiters {
-    /// Chooses among the `candidates`, oldest first. It skips the first `rank` choices of each group, so a rank of 1 gives the
-    /// successors of the arbiters. Version 0.3.0 has no such successors.
-    pub(super) fn choose(candidates: &[Candidate], layout: Layout, rank: usize) -> Self {
+    /// Chooses among the `candidates`, oldest first: ready ones before others, and then the members of a group.
+    pub(super) fn choose(candidates: &[Candidate], layout: Layout) -> Self {
         let (groups, is_legacy) = (layout.groups(), layout.is_legacy());
-        if is_legacy && rank > 0 {
-            return Self::default();
-        }
-        let (ready, others): (Vec<_>, Vec<_>) = candidates
-            .iter()
-            .map(|candidate| (candidate, group_of(candidate.hash, groups)))
-            .partition(|(candidate, _)| candidate.is_ready);
-        let entry = |(candidate, _): &(&Candidate, usize)| (candidate.node, candidate.hash);
-        if is_legacy && groups > 1 {
-            let nodes = ready.iter().chain(&others).take(groups).map(entry).collect();
-            return Self { nodes, is_legacy };
-        }
-        let choose = |group| {
-            let classes = [(&ready, true), (&ready, false), (&others, true), (&others, false)];
-            let mut order = classes.into_iter().flat_map(|(nodes, is_member)| {
-                nodes.iter().filter(move |(_, own)| (*own == group) == is_member)
-            });
-            order.nth(rank).map(entry)
+        let mut candidates = candidates.to_vec();
+        candidates.sort_by_key(|one| !one.is_ready);
+        let first = |group| {
+            candidates
+                .iter()
+                .min_by_key(|one| (!one.is_ready, group_of(one.hash, groups) != group))
         };
+        let chosen = if is_legacy && groups > 1 {
+            Vec::from_iter(candidates.iter().take(groups))
+        } else {
+            (0..groups).filter_map(first).collect()
+        };
+        let nodes = chosen.iter().map(|one| (one.node, one.hash)).collect();
         Self {
-            nodes: (0..groups).filter_map(choose).collect(),
-            is_legacy: false,
+            nodes,
+            is_legacy: is_legacy && groups > 1,
         }
     }
 
@@ -128,16 +121,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_failure_moves_only_the_keys_of_that_node_and_only_to_their_successor(
+        fn a_failure_moves_only_the_keys_of_that_node(
             hashes in proptest::collection::vec(any::<u64>(), 2..100), failed in 0..4_u16, key: u128,
         ) {
             let (mut all, nodes, key) = (candidates(&hashes), hashes.len(), KeyHash(key));
-            let [arbiter, successor] = [0, 1].map(|rank| Arbiters::choose(&all, layout_of(nodes, false), rank).of(key));
-            let expected = if arbiter == Some(OriginIndex(failed)) { successor } else { arbiter };
+            let arbiter = Arbiters::choose(&all, layout_of(nodes, false)).of(key);
             all.retain(|candidate| candidate.node != OriginIndex(failed));
-            prop_assert_eq!(Arbiters::choose(&all, layout_of(nodes, false), 0).of(key), expected, "suspected");
+            let next = Arbiters::choose(&all, layout_of(nodes, false)).of(key);
+            prop_assert_eq!(next == arbiter, arbiter != Some(OriginIndex(failed)), "suspected");
             if nodes % NODES_PER_ARBITER != 1 {
-                prop_assert_eq!(Arbiters::choose(&all, layout_of(nodes - 1, false), 0).of(key), expected, "dead");
+                prop_assert_eq!(Arbiters::choose(&all, layout_of(nodes - 1, false)).of(key), next, "dead");
             }
         }
 
@@ -162,7 +155,7 @@ mod tests {
             }
             let weight = |one: &&Candidate| SipHasher13::new_with_keys(one.hash, 0).hash(&key.to_le_bytes());
             let expected = all[..all.len().div_ceil(16)].iter().max_by_key(weight).map(|one| one.node);
-            prop_assert_eq!(Arbiters::choose(&all, layout_of(all.len(), true), 0).of(KeyHash(key)), expected);
+            prop_assert_eq!(Arbiters::choose(&all, layout_of(all.len(), true)).of(KeyHash(key)), expected);
         }
     }
 
@@ -171,7 +164,7 @@ mod tests {
         let all = candidates(&Vec::from_iter(
             (0..64_u64).map(|index| SipHasher13::new().hash(&index.to_le_bytes())),
         ));
-        let arbiters = Arbiters::choose(&all, layout_of(all.len(), false), 0);
+        let arbiters = Arbiters::choose(&all, layout_of(all.len(), false));
         assert_eq!(arbiters.nodes().count(), 4);
         for node in arbiters.nodes() {
             let keys = (0..4_000).filter(|key| arbiters.of(KeyHash(*key)) == Some(node));

@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
-use weir_rules::{LinkHealth, LinkState, Now, UnixMillis};
+use weir_rules::{LinkHealth, LinkState, NodeId, Now, UnixMillis};
 
+use crate::limit::Counters;
+use crate::replication::codec::Condition;
+use crate::replication::log::OriginIndex;
 use crate::replication::origin::Origins;
 
 use super::Leases;
@@ -11,6 +14,40 @@ use super::link::Link;
 
 /// A suspect is reported only after membership, which takes about 3 s, would have declared a crashed node dead.
 const REPORTED_AFTER: Duration = Duration::from_secs(5);
+
+/// An incident stays in `weir status` for this long.
+const NOTICE: Duration = Duration::from_secs(60);
+
+/// An event after which a limit may have been exceeded.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LeaseIncident {
+    /// A request was decided without the lease that it needed.
+    Timeout,
+    /// This node gave up its leases after a stall.
+    Stall,
+    /// This node read its peers' datagrams late.
+    Lag,
+    /// This node continued without a silent peer: it wrote off its leases, and replaced it as an arbiter.
+    Takeover(NodeId),
+}
+
+/// Returns the incidents that `weir status` shows at `now`.
+#[must_use]
+pub fn lease_incidents(health: &LeaseHealth, counters: &Counters, now: UnixMillis) -> Vec<LeaseIncident> {
+    let incidents = [
+        counters
+            .last_lease_timeout()
+            .map(|at| (at, LeaseIncident::Timeout)),
+        health.last_stall.map(|at| (at, LeaseIncident::Stall)),
+        health.last_lag.map(|at| (at, LeaseIncident::Lag)),
+        health.last_takeover.clone(),
+    ];
+    let recent = incidents
+        .into_iter()
+        .flatten()
+        .filter(|(at, _)| now.since(*at) < NOTICE);
+    recent.map(|(_, incident)| incident).collect()
+}
 
 /// The state of burst protection on one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,10 +59,11 @@ pub struct LeaseHealth {
     pub requests: u64,
     /// Recalls sent as an arbiter since the start.
     pub recalls: u64,
-    stalls: u64,
-    last_stall: Option<UnixMillis>,
-    lags: u64,
-    last_lag: Option<UnixMillis>,
+    pub(super) stalls: u64,
+    pub(super) last_stall: Option<UnixMillis>,
+    pub(super) lags: u64,
+    pub(super) last_lag: Option<UnixMillis>,
+    last_takeover: Option<(UnixMillis, LeaseIncident)>,
 }
 
 impl LeaseHealth {
@@ -59,11 +97,31 @@ impl LeaseHealth {
 }
 
 impl Leases {
+    /// Records that `peer` has become a suspect. A peer that has stated a lag reports itself, or is leaving.
+    pub(super) fn note_takeover(&mut self, origins: &Origins, peer: OriginIndex, now: Now) {
+        let is_explained = self.peers.is_lagging()
+            || self
+                .peers
+                .link(peer)
+                .is_some_and(|link| link.condition() == Condition::Lagging);
+        if let Some(origin) = origins.get(peer).filter(|_| !is_explained) {
+            self.health.last_takeover = Some((now.wall, LeaseIncident::Takeover(origin.id().node.clone())));
+        }
+    }
+
     pub(in crate::replication) fn health(&self, origins: &Origins, now: Now) -> LeaseHealth {
         let links = origins.live().map(|(index, origin)| {
             let link = self.peers.link(index);
             let state = match link {
                 None => LinkState::Unsupported,
+                // A starved node drops datagrams on any network, and reports itself.
+                Some(link)
+                    if link
+                        .slow_at()
+                        .is_some_and(|at| now.monotonic < at + REPORTED_AFTER) =>
+                {
+                    LinkState::Healthy
+                }
                 Some(link) if link.suspected_for(now.monotonic) >= Some(REPORTED_AFTER) => {
                     LinkState::Unreachable
                 }
@@ -74,12 +132,7 @@ impl Leases {
         });
         LeaseHealth {
             links: links.collect(),
-            requests: self.requests,
-            recalls: self.recalls,
-            stalls: self.stalls,
-            last_stall: self.last_stall,
-            lags: self.lags,
-            last_lag: self.last_lag,
+            ..self.health.clone()
         }
     }
 }

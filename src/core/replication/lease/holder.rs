@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use crate::limit::lease::{self, Lease};
-use crate::limit::{Counters, Demand, Now, RowKey, RowRef, RowView, SyncMode};
+use crate::limit::{Counters, Demand, LeasedRow, Now, RowKey, RowRef, RowView};
 use crate::replication::codec::{LeaseGrant, LeaseMessage, Verdict};
 use crate::replication::log::OriginIndex;
-use crate::replication::origin::OWN;
 
-use super::account::{Account, Serials, Usage};
-use super::peers::Peers;
+use super::account::{Account, Usage};
 use super::{Leases, backoff};
 
 /// An account, and the state of its request.
@@ -18,28 +16,6 @@ pub(super) struct Holding {
     arbiter: OriginIndex,
     /// Retransmissions since the last answer.
     attempts: u32,
-}
-
-impl Holding {
-    /// Follows a change of the arbiter, and returns whether there is one. That voids the outstanding request and the grants in
-    /// transit. The new arbiter has no ledger, so the caller must apply the lower lease of the account.
-    fn follow(
-        &mut self,
-        arbiter: OriginIndex,
-        reading: &Reading,
-        peers: &Peers,
-        serials: &mut Serials,
-    ) -> bool {
-        let has_changed = self.arbiter != arbiter;
-        if has_changed {
-            *self = Self {
-                account: Account::open(reading.ceiling_without_ledger(peers), serials),
-                arbiter,
-                attempts: 0,
-            };
-        }
-        has_changed
-    }
 }
 
 /// The reason for looking at a row.
@@ -59,55 +35,17 @@ pub(super) enum Trigger {
     },
 }
 
-/// A row in gossip mode at one moment.
-struct Reading {
-    view: RowView,
-    room: u64,
-    /// The explicit or implicit lease.
-    lease: Lease,
+/// Returns the lease of `reading`, lowered to the bound that an arbiter without a ledger derives from the count.
+fn ceiling_without_ledger(counters: &Counters, reading: &LeasedRow) -> u64 {
+    let most = lease::upper_bound(reading.view.own, reading.room, counters.lead().of());
+    reading.lease.ceiling.min(most)
 }
 
-impl Reading {
-    fn of(counters: &Counters, row: RowRef, nodes: u64, now: Now) -> Option<Self> {
-        let view = counters
-            .view(row)
-            .filter(|view| view.mode == Some(SyncMode::Gossip))?;
-        let carried = if view.slides() {
-            counters.carried_for(&view.key, counters.waiting().largest(row).max(1), now.wall)
-        } else {
-            0
-        };
-        let room = counters.room(&view.key, view.limit?.saturating_sub(carried));
-        let explicit = counters.lease(row);
-        let lease = Lease {
-            ceiling: lease::ceiling(explicit, view.peers, room, nodes),
-            others: explicit.map_or(0, |lease| lease.others),
-        };
-        Some(Self { view, room, lease })
-    }
-
-    fn total(&self) -> u64 {
-        self.view
-            .own
-            .saturating_add(self.view.peers.max(self.lease.others))
-    }
-
-    fn unused(&self) -> u64 {
-        self.lease.ceiling.saturating_sub(self.view.own)
-    }
-
-    /// Returns the lease, lowered to the bound that an arbiter without a ledger derives from the count.
-    fn ceiling_without_ledger(&self, peers: &Peers) -> u64 {
-        let most = lease::upper_bound(self.view.own, self.room, peers.nodes(), peers.states_lag(OWN));
-        self.lease.ceiling.min(most)
-    }
-
-    fn usage(&self, counters: &Counters, row: RowRef) -> Usage {
-        Usage {
-            room: self.room,
-            count: self.view.own,
-            demand: counters.waiting().demand(row, self.unused()),
-        }
+fn usage_of(counters: &Counters, row: RowRef, reading: &LeasedRow) -> Usage {
+    Usage {
+        room: reading.room,
+        count: reading.view.own,
+        demand: counters.waiting().demand(row, reading.unused()),
     }
 }
 
@@ -153,42 +91,15 @@ impl Leases {
             // grant and recall the same hits node by node.
             counters.waiting().rights_came(row, u64::MAX);
         }
-        let asked = self
-            .holdings
-            .get(&row)
-            .filter(|holding| holding.account.has_request());
-        match asked.map(|holding| holding.arbiter) {
-            Some(arbiter) if !self.peers.take_retry(arbiter, now.monotonic) => {
-                let later = now.monotonic + backoff(self.peers.retry_interval(arbiter), u32::MAX);
-                self.holdings.set_timer(row, Some(later));
-            }
-            _ => self.review(counters, row, Trigger::Retry, now),
-        }
+        self.review(counters, row, Trigger::Retry, now);
     }
 
-    /// Gives up the leases of all accounts, and the grants in transit.
-    pub(super) fn void_accounts(&mut self) {
+    /// Gives up all explicit leases, and the grants in transit.
+    pub(super) fn void_accounts(&mut self, counters: &Counters) {
+        counters.revoke_leases();
         for row in self.holdings.keys() {
             if let Some(holding) = self.holdings.get_mut(&row) {
                 holding.account = Account::open(0, &mut self.serials);
-            }
-        }
-    }
-
-    /// Moves the accounts whose arbiter has changed. The new one does not know the hits that were granted to requests which
-    /// still wait for another limit, so these ask again.
-    pub(super) fn move_accounts(&mut self, counters: &Counters, now: Now) {
-        let nodes = self.peers.nodes();
-        for row in self.holdings.keys() {
-            let Some(reading) = Reading::of(counters, row, nodes, now) else {
-                continue;
-            };
-            let arbiter = self.peers.arbiter(reading.view.key.key);
-            if let Some(holding) = self.holdings.get_mut(&row)
-                && holding.follow(arbiter, &reading, &self.peers, &mut self.serials)
-            {
-                let (ceiling, others) = (holding.account.lease(), reading.lease.others);
-                counters.set_lease(row, Lease { ceiling, others });
             }
         }
     }
@@ -203,8 +114,7 @@ impl Leases {
         now: Now,
     ) {
         let row = counters.find(&key);
-        let Some((row, reading)) =
-            row.and_then(|row| Some((row, Reading::of(counters, row, self.peers.nodes(), now)?)))
+        let Some((row, reading)) = row.and_then(|row| Some((row, counters.leased_row(row, now.wall)?)))
         else {
             if let Verdict::Recall { .. } = grant.verdict {
                 // The rule is unknown here or in another mode, so no request uses a lease.
@@ -230,20 +140,8 @@ impl Leases {
             counters.set_lease(row, lease);
             let own = counters.view(row).map_or(0, |view| view.own);
             let unused = lease.ceiling.saturating_sub(own);
-            if let Verdict::Exhausted { most } = grant.verdict
-                && !counters
-                    .waiting()
-                    .deny_beyond(row, most.saturating_sub(own), unused)
-            {
-                // The same request would get the same answer.
-                let usage = Usage {
-                    room: reading.room,
-                    count: own,
-                    demand: counters.waiting().demand(row, unused),
-                };
-                if usage.demand.uncovered > 0 {
-                    holding.account.defer_request(&usage, &mut self.serials);
-                }
+            if let Verdict::Exhausted { most } = grant.verdict {
+                counters.waiting().remain(row, most.saturating_sub(own));
             }
             if lease.ceiling > reading.lease.ceiling {
                 counters.waiting().rights_came(row, unused);
@@ -258,21 +156,18 @@ impl Leases {
 
     /// Denies the waiting requests that the limit has no room for, and reports to the arbiter if necessary.
     pub(super) fn review(&mut self, counters: &Counters, row: RowRef, trigger: Trigger, now: Now) {
-        let nodes = self.peers.nodes();
+        let nodes = counters.lead().of();
         let is_recall = matches!(trigger, Trigger::Recall { .. });
-        let reading =
-            Reading::of(counters, row, nodes, now).filter(|_| is_recall || !counters.lead().is_free());
+        let reading = counters
+            .leased_row(row, now.wall)
+            .filter(|_| is_recall || !counters.lead().is_free());
         let Some(reading) = reading else {
             // The row is gone, or leases no longer apply to it: the requests decide again.
             self.holdings.set_timer(row, None);
             return counters.waiting().rights_came(row, u64::MAX);
         };
-        counters.waiting().deny_beyond(
-            row,
-            reading.room.saturating_sub(reading.total()),
-            reading.unused(),
-        );
-        let usage = reading.usage(counters, row);
+        counters.waiting().remain(row, reading.left());
+        let usage = usage_of(counters, row, &reading);
         let is_low = lease::is_low(
             usage.count,
             reading.lease.ceiling,
@@ -307,7 +202,7 @@ impl Leases {
         &mut self,
         counters: &Counters,
         row: RowRef,
-        (mut reading, mut usage): (Reading, Usage),
+        (mut reading, mut usage): (LeasedRow, Usage),
         trigger: Trigger,
         now: Now,
     ) {
@@ -318,12 +213,16 @@ impl Leases {
             arbiter,
             attempts: 0,
         });
-        holding.follow(arbiter, &reading, &self.peers, serials);
+        if std::mem::replace(&mut holding.arbiter, arbiter) != arbiter {
+            // This voids the outstanding request and the grants in transit. The new arbiter has no ledger.
+            holding.account = Account::open(ceiling_without_ledger(counters, &reading), serials);
+            holding.attempts = 0;
+        }
         let account = &mut holding.account;
         if reading.lease.ceiling.max(usage.count + usage.demand.covered) < account.lease()
             && counters.lease(row).is_some()
         {
-            // A change of the rules, or the start of a lag, has lowered the lease.
+            // A change of the rules has lowered the lease.
             *account = Account::open(reading.lease.ceiling.max(usage.count), serials);
         }
         let had_request = account.has_request();
@@ -344,7 +243,7 @@ impl Leases {
             counters.set_lease(row, reading.lease);
             // Requests may have used the higher lease until now.
             reading.view.own = counters.view(row).map_or(usage.count, |view| view.own);
-            usage = reading.usage(counters, row);
+            usage = usage_of(counters, row, &reading);
         }
         let lacks = usage.demand.uncovered > 0;
         let asks = account.needs_request(&usage)
@@ -378,9 +277,6 @@ impl Leases {
             .filter(|_| trigger != Trigger::Retry && (had_request || !asks));
         self.holdings
             .set_timer(row, is_active.then(|| running.unwrap_or(retry_at)));
-        if asks && !self.load.take(now.monotonic) {
-            self.is_busy_until = now.monotonic + BUSY_LASTS;
-        }
         for (to, report) in answer.into_iter().chain(request) {
             self.send(to, key, LeaseMessage::Report(report), now);
         }
@@ -388,18 +284,12 @@ impl Leases {
 
     /// Closes idle accounts. Their leases stay, within the bound that an arbiter derives from the count.
     pub(super) fn close_idle_accounts(&mut self, counters: &Counters, now: Now) {
-        let (cutoff, nodes) = (
-            now.monotonic.saturating_sub(self.peers.timeout()),
-            self.peers.nodes(),
-        );
+        let cutoff = now.monotonic.saturating_sub(self.peers.timeout());
         while let Some((row, _)) = self.holdings.pop_idle(cutoff) {
-            if let Some(reading) = Reading::of(counters, row, nodes, now) {
-                let ceiling = reading.ceiling_without_ledger(&self.peers);
+            if let Some(reading) = counters.leased_row(row, now.wall) {
+                let ceiling = ceiling_without_ledger(counters, &reading);
                 counters.set_lease(row, Lease { ceiling, others: 0 });
             }
         }
     }
 }
-
-/// A node counts as busy for this long after it exceeded the rate of [`Leases::load`].
-const BUSY_LASTS: Duration = Duration::from_millis(200);

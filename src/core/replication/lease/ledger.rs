@@ -16,18 +16,30 @@ use crate::replication::log::OriginIndex;
 /// The cluster as the arbiter sees it.
 #[derive(Clone, Copy)]
 pub(super) struct Cluster<'a> {
-    /// The nodes that answer, the arbiter included, in ascending order. The leases of all others are written off.
+    /// The nodes that answer, the arbiter included, in ascending order. The unused leases of all others are written off.
     pub(super) reachable: &'a [OriginIndex],
-    /// Those of them that answer late. No request waits for their leases, which count as spent.
+    /// Those of them that answer late. No request waits for them, so their unused leases are written off too.
     pub(super) lagging: &'a [OriginIndex],
-    /// Returns whether a node states that it lags, and so keeps a smaller lease. Unlike `lagging`, it also covers the arbiter.
-    pub(super) states_lag: &'a dyn Fn(OriginIndex) -> bool,
-    /// The number of nodes that hold implicit leases, reachable or not.
+    /// The arbiter lags. So do the other nodes, or one of them would arbitrate.
+    pub(super) is_lagging: bool,
+    /// The number of nodes from which the implicit leases follow, reachable or not.
     pub(super) nodes: u64,
     /// The longest that a reachable node takes to answer.
     pub(super) timeout: Duration,
-    /// Returns the time after which a message to a node is sent again.
-    pub(super) retry_interval: &'a dyn Fn(OriginIndex) -> Duration,
+    /// The time after which a recall is sent again.
+    pub(super) retry_interval: Duration,
+}
+
+impl Cluster<'_> {
+    /// Returns whether requests wait for the answers of `node`.
+    pub(super) fn is_prompt(self, node: OriginIndex) -> bool {
+        self.reachable.binary_search(&node).is_ok() && !self.lagging.contains(&node)
+    }
+
+    /// Returns how long a request waits for a recall: long enough for a silent holder to be suspected first.
+    fn patience(self) -> Duration {
+        2 * self.timeout
+    }
 }
 
 /// The messages to send.
@@ -44,14 +56,12 @@ pub(super) struct Ledger {
     queue: SmallVec<[(OriginIndex, Duration); 1]>,
     /// Sorted by node.
     recalls: Vec<Recall>,
-    /// The lagging nodes have been asked to return their leases.
-    has_recalled_lagging: bool,
     /// As in the latest request.
     room: u64,
 }
 
 /// A node that has reported.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Entry {
     node: OriginIndex,
     report: LWWReg<Report, u64>,
@@ -61,17 +71,12 @@ struct Entry {
     covered: u64,
     /// Until then `covered` counts as spent. Afterwards it has been replicated, or the clients have gone.
     is_spent_until: Duration,
-    /// The room when it began to wait, or last received hits. The room of a sliding window grows meanwhile.
-    initial_room: u64,
-    /// It was unreachable, and may have obtained a lease from another arbiter.
-    is_stale: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Recall {
     node: OriginIndex,
     keep: u64,
-    attempts: u32,
     retry_at: Duration,
 }
 
@@ -82,8 +87,6 @@ struct Balance {
     leased: u64,
     /// Admitted, or certain to be.
     spent: u64,
-    /// Also those of requests that another limit may still deny.
-    claimed: u64,
 }
 
 impl Ledger {
@@ -102,7 +105,13 @@ impl Ledger {
     ) {
         self.merge_count(node, report.count);
         let at = self.position(node).unwrap_or_else(|at| {
-            self.entries.insert(at, Entry::new(node));
+            self.entries.insert(
+                at,
+                Entry {
+                    node,
+                    ..Entry::default()
+                },
+            );
             at
         });
         let entry = &mut self.entries[at];
@@ -117,12 +126,10 @@ impl Ledger {
         let is_kept = !is_new_term || now < entry.is_spent_until && !report.is_conditional;
         let granted = if is_kept { entry.covered } else { 0 };
         entry.covered = report.covered;
-        entry.covered += entry.retained(granted.saturating_sub(report.covered));
+        entry.covered += entry.usable(granted.saturating_sub(report.covered));
         if is_new_term {
             entry.lease = entry.covered;
         }
-        // The report includes any lease from another arbiter.
-        entry.is_stale = false;
         entry.lease = entry.lease.max(report.lease).max(entry.covered);
         entry.is_spent_until = now + timeout;
         if !report.is_request {
@@ -132,27 +139,7 @@ impl Ledger {
         self.room = report.room;
         if self.queue.iter().all(|(queued, _)| *queued != node) {
             self.queue.push((node, now));
-            entry.initial_room = report.room;
         }
-    }
-
-    /// `node` is reachable again.
-    pub(super) fn distrust(&mut self, node: OriginIndex) {
-        if let Ok(at) = self.position(node) {
-            self.entries[at].is_stale = true;
-        }
-    }
-
-    /// Repeats a pending recall of `node`, and gives it the whole time to answer.
-    pub(super) fn restart_recall(&mut self, node: OriginIndex, now: Duration) {
-        if self.recalls.extract_if(.., |recall| recall.node == node).count() > 0 {
-            self.queue.iter_mut().for_each(|(_, since)| *since = now);
-        }
-    }
-
-    /// Any node may have obtained a lease from another arbiter.
-    pub(super) fn distrust_all(&mut self) {
-        self.entries.iter_mut().for_each(|entry| entry.is_stale = true);
     }
 
     /// `node` is gone, and its index may be reused.
@@ -163,7 +150,7 @@ impl Ledger {
 
     /// Returns when [`Ledger::allocate`] must run again; `None` if no node waits.
     pub(super) fn poll_timeout(&self, cluster: Cluster<'_>) -> Option<Duration> {
-        let overdue = self.queue.iter().map(|(_, since)| *since + patience(cluster));
+        let overdue = self.queue.iter().map(|(_, since)| *since + cluster.patience());
         overdue
             .chain(self.recalls.iter().map(|recall| recall.retry_at))
             .min()
@@ -175,37 +162,24 @@ impl Ledger {
         let mut queue = std::mem::take(&mut self.queue);
         queue.sort_by_key(|(node, _)| self.entry(*node).and_then(Entry::priority));
         let mut progress = SmallVec::<[bool; 8]>::new();
-        let mut is_pool_reserved = false;
         for (node, since) in &mut queue {
-            // A costly request can need the leases of several nodes, so those that it has preempted must not take them back.
-            let has_gained = self.change(*node, &mut total, cluster, now, |entry, most| {
-                !(is_pool_reserved && entry.priority().is_some()) && entry.cover(most)
-            });
-            let free = self.room.saturating_sub(total.spent);
-            is_pool_reserved |= self
-                .entry(*node)
-                .is_some_and(|entry| entry.unmet() > 0 && (2..=free).contains(&entry.report.val.next_cost));
-            // Without any claim, only late answers to recalls are in the way. The node's own timeout admits its first request.
-            if has_gained && cluster.lagging.is_empty() || total.claimed == 0 {
+            let has_gained = self.change(*node, &mut total, cluster, now, Entry::cover);
+            if has_gained {
                 *since = now;
             }
             progress.push(has_gained);
         }
         let free = self.room.saturating_sub(total.spent);
-        let entries = || queue.iter().filter_map(|(node, _)| self.entry(*node));
-        let unmet =
-            entries().filter(|entry| entry.report.val.next_cost <= free && !entry.must_report_again());
+        let entries = queue.iter().filter_map(|(node, _)| self.entry(*node));
+        let unmet = entries.filter(|entry| entry.report.val.next_cost <= free && !entry.must_report_again());
         let unmet = unmet.fold(0, |sum: u64, entry| sum.saturating_add(entry.unmet()));
-        // These nodes ask again in a round trip. A recall that starts now has returned the hits by then.
-        let repeating = entries().filter(|entry| entry.must_report_again());
-        let expected = repeating.fold(0, |sum: u64, entry| sum.saturating_add(entry.unmet()));
         // After a recall, at least half of the free hits that nobody waits for are in the pool.
-        let keep = free.saturating_sub(unmet).saturating_sub(expected) / (4 * cluster.nodes);
+        let keep = free.saturating_sub(unmet) / (4 * cluster.nodes);
         let is_renewing = |node| unmet == 0 && queue.iter().any(|(queued, _)| *queued == node);
         let mut holders = self.holders(2 * keep, cluster, now);
         holders.retain(|node| !is_renewing(*node));
         for ((node, since), has_gained) in queue.into_iter().zip(progress) {
-            let may_wait = now < since + patience(cluster);
+            let may_wait = now < since + cluster.patience();
             let outlook = Outlook {
                 has_gained,
                 has_spare: unmet == 0,
@@ -220,8 +194,7 @@ impl Ledger {
                 grants.push((node, self.grant(node, verdict, total, cluster, now)));
             }
         }
-        self.recall_lagging(total, cluster, now, grants);
-        if self.queue.is_empty() && expected == 0 {
+        if self.queue.is_empty() {
             holders.clear();
         }
         let waiting = self.queue.iter().filter_map(|(node, _)| self.entry(*node));
@@ -238,25 +211,6 @@ impl Ledger {
                 self.grant(node, Verdict::Recall { keep, preempts }, total, cluster, now),
             ));
         }
-    }
-
-    /// After the first denial, asks the lagging nodes for their leases, which can then serve later requests.
-    fn recall_lagging(&mut self, total: Balance, cluster: Cluster<'_>, now: Duration, grants: &mut Grants) {
-        let is_denial = |(_, grant): &(_, LeaseGrant)| matches!(grant.verdict, Verdict::Exhausted { .. });
-        if cluster.lagging.is_empty() || self.has_recalled_lagging || !grants.iter().any(is_denial) {
-            return;
-        }
-        self.has_recalled_lagging = true;
-        let recall = Verdict::Recall {
-            keep: 0,
-            preempts: false,
-        };
-        grants.extend(
-            cluster
-                .lagging
-                .iter()
-                .map(|node| (*node, self.grant(*node, recall, total, cluster, now))),
-        );
     }
 
     /// Decides the request of `node` after all waiting requests have taken their part of the pool.
@@ -277,13 +231,10 @@ impl Ledger {
         }
         if entry.unmet() > 0 {
             let others = total.spent - self.balance(node, cluster, now).spent;
-            let exceeds = |hits: u64, room| hits.saturating_add(report.next_cost) > room;
-            // Its room has been spent, and other requests take the growth. In a fixed order of nodes, it could wait indefinitely.
-            let is_overtaken = exceeds(total.spent, entry.initial_room) && exceeds(total.claimed, room);
-            return if exceeds(total.spent, room) {
+            return if total.spent.saturating_add(report.next_cost) > room {
                 let most = room.saturating_sub(others).max(entry.covered);
                 Verdict::Exhausted { most }
-            } else if outlook.may_wait && !is_overtaken {
+            } else if outlook.may_wait {
                 Verdict::Partial
             } else {
                 // Reachable nodes hold the rest for requests that wait for other limits.
@@ -294,14 +245,11 @@ impl Ledger {
             + report
                 .wanted
                 .saturating_sub(self.balance(node, cluster, now).spent);
-        let is_lagging = (cluster.states_lag)(node);
-        let spare = lease::spare(report.wanted, spent, room, cluster.nodes, is_lagging);
+        // Hits in advance could not be recalled in time from a lagging node.
+        let is_prompt = cluster.is_prompt(node) && !cluster.is_lagging;
+        let spare = lease::spare(report.wanted, spent, room, cluster.nodes) * u64::from(is_prompt);
         if outlook.has_spare {
-            // Only waiting requests get the implicit leases of silent nodes, which use them again when they return.
-            let silent = cluster.nodes.saturating_sub(cluster.reachable.len() as u64);
-            let reserved = silent * lease::implicit(room, cluster.nodes);
             self.change(node, total, cluster, now, |entry, most| {
-                let most = most.saturating_sub(reserved);
                 entry.lease = entry.lease.max(most.min(report.wanted + spare));
                 false
             });
@@ -334,12 +282,11 @@ impl Ledger {
         let entry = &mut self.entries[at];
         let has_gained = change(entry, most);
         if has_gained {
-            (entry.is_spent_until, entry.initial_room) = (now + cluster.timeout, self.room);
+            entry.is_spent_until = now + cluster.timeout;
         }
         let after = self.balance(node, cluster, now);
         total.leased += after.leased - before.leased;
         total.spent += after.spent - before.spent;
-        total.claimed += after.claimed - before.claimed;
         has_gained
     }
 
@@ -371,13 +318,10 @@ impl Ledger {
             self.recalls
                 .push(sent.filter(|recall| now < recall.retry_at).unwrap_or_else(|| {
                     due.push((node, sent.is_some()));
-                    let attempts = sent.map_or(0, |recall| recall.attempts + 1);
-                    let retry_at = now + super::backoff((cluster.retry_interval)(node), attempts);
                     Recall {
                         node,
                         keep,
-                        attempts,
-                        retry_at,
+                        retry_at: now + cluster.retry_interval,
                     }
                 }));
         }
@@ -423,41 +367,21 @@ impl Ledger {
         balances.fold(Balance::default(), |total, one| Balance {
             leased: total.leased + one.leased,
             spent: total.spent + one.spent,
-            claimed: total.claimed + one.claimed,
         })
     }
 
     fn balance(&self, node: OriginIndex, cluster: Cluster<'_>, now: Duration) -> Balance {
         let count = self.counts.get(&node);
         let entry = self.entry(node);
-        let spent = count.max(entry.map_or(0, |entry| entry.spent(now)));
-        let assumed = || lease::upper_bound(count, self.room, cluster.nodes, (cluster.states_lag)(node));
-        let leased = match entry {
-            // The lease of a node that has just asked is not written off, or it could be granted again and again.
-            Some(entry) if cluster.reachable.binary_search(&node).is_err() => {
-                if now < entry.is_spent_until {
-                    entry.lease
-                } else {
-                    0
-                }
-            }
-            None if cluster.reachable.binary_search(&node).is_err() => 0,
-            Some(entry) if entry.is_stale => entry.lease.max(assumed()),
-            Some(entry) => entry.lease,
-            None => assumed(),
-        };
-        let leased = leased.max(spent);
-        let spent = if cluster.lagging.contains(&node) {
-            leased
-        } else {
-            spent
-        };
-        let claimed = spent.max(entry.map_or(0, |entry| entry.claimed(now)));
-        Balance {
-            leased,
-            spent,
-            claimed,
+        if !cluster.is_prompt(node) {
+            // It may read its grants at any time.
+            let spent = count.max(entry.map_or(0, |entry| entry.covered));
+            return Balance { leased: spent, spent };
         }
+        let spent = count.max(entry.map_or(0, |entry| entry.spent(now)));
+        let assumed = || lease::upper_bound(count, self.room, cluster.nodes);
+        let leased = entry.map_or_else(assumed, |entry| entry.lease).max(spent);
+        Balance { leased, spent }
     }
 
     fn position(&self, node: OriginIndex) -> Result<usize, usize> {
@@ -481,32 +405,12 @@ struct Outlook {
 }
 
 impl Entry {
-    fn new(node: OriginIndex) -> Self {
-        Self {
-            node,
-            report: LWWReg::default(),
-            lease: 0,
-            covered: 0,
-            is_spent_until: Duration::ZERO,
-            initial_room: 0,
-            is_stale: false,
-        }
-    }
-
     fn unmet(&self) -> u64 {
         self.report.val.wanted - self.covered
     }
 
     fn spent(&self, now: Duration) -> u64 {
-        if self.report.val.is_conditional {
-            0
-        } else {
-            self.claimed(now)
-        }
-    }
-
-    fn claimed(&self, now: Duration) -> u64 {
-        if now < self.is_spent_until {
+        if now < self.is_spent_until && !self.report.val.is_conditional {
             self.covered
         } else {
             0
@@ -533,25 +437,12 @@ impl Entry {
         }
     }
 
-    /// Returns the part of the hits `in_transit` that stays covered after a new report. They were granted for whole requests, which
-    /// the node serves first, so later requests with other costs do not change it.
-    fn retained(&self, in_transit: u64) -> u64 {
-        match self.usable(in_transit) {
-            1.. if self.report.val.has_mixed_costs => in_transit.min(self.unmet()),
-            usable => usable,
-        }
-    }
-
     /// Covers as many waiting requests as a lease of `most` allows. Returns whether that is more than before.
     fn cover(&mut self, most: u64) -> bool {
         let most = most.max(self.lease);
         let gained = self.usable(most - self.covered);
         self.covered += gained;
         self.lease = self.lease.max(self.covered);
-        if gained > 0 && self.must_report_again() {
-            // The node knows the costs. It spends the hits that fit, and returns the rest with its next request.
-            self.lease = self.lease.max(most.min(self.report.val.wanted));
-        }
         gained > 0
     }
 
@@ -565,15 +456,5 @@ impl Entry {
     /// lacks. Unconditional requests come first.
     fn priority(&self) -> Option<OriginIndex> {
         self.report.val.is_conditional.then_some(self.node)
-    }
-}
-
-/// Returns how long a request waits for a recall: long enough for a silent holder to be suspected first. While a node lags,
-/// the holders' requests can wait for other limits that it blocks. The wait is then shorter, and progress does not extend it.
-fn patience(cluster: Cluster<'_>) -> Duration {
-    if cluster.lagging.is_empty() {
-        cluster.timeout * 3 / 2
-    } else {
-        cluster.timeout
     }
 }

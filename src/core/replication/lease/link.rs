@@ -1,12 +1,10 @@
-//! The path to one peer: round-trip time, reachability and datagram size as probes measure them, the peer's condition, and
-//! the bounds on retransmissions and background reports. Pure.
+//! The path to one peer: round-trip time, reachability and datagram size as probes measure them, and the peer's condition. Pure.
 
 use std::time::Duration;
 
 use crate::limit::UnixMillis;
 use crate::limit::lease::peer_timeout;
 use crate::replication::codec::{Condition, Layout};
-use crate::replication::pacing::Pacer;
 
 /// Assumed until the first echo: between two continents.
 const ROUND_TRIP_UNKNOWN: Duration = Duration::from_millis(100);
@@ -18,23 +16,15 @@ const RETRY_MARGIN: Duration = Duration::from_millis(10);
 const PROBES_PER_TIMEOUT: u32 = 8;
 /// The least probes before suspicion. This node may have been the one that stalled.
 const PROBES_MIN: u32 = 5;
-/// A lagging peer may be silent for this much longer: after a pause, it reads its socket for up to 500 ms before it sends again.
-const LAGGING_SILENCE_EXTRA: Duration = Duration::from_secs(1);
-/// A suspect is probed this often, so that it is back in use soon after an outage.
-const SUSPECT_INTERVAL: Duration = Duration::from_millis(250);
 /// This many full-size probes are lost in a row once in 400 times at 20% packet loss.
 const LARGE_LOSSES_MAX: u32 = 6;
 /// A frame that was sent longer before the newest one comes from a clock that was set back.
 const REORDERING_MAX: Duration = Duration::from_secs(1);
-/// A peer gets one retransmission for two requests, of which this many are saved up, and 500 per second besides.
-const REQUESTS_PER_RETRY: u32 = 2;
-const REQUESTS_SAVED_MAX: u32 = 2_048;
-const RETRY_PACE: Duration = Duration::from_millis(2);
-const RETRY_BURST: u32 = 64;
-/// The background reports that may be unread by a peer, and so delay a waiting request: about ten datagrams, and more for each
-/// millisecond that the path itself takes.
-const BACKGROUND_WINDOW: u32 = 128;
-const BACKGROUND_PER_MILLISECOND: u32 = 16;
+
+/// Returns the time after which a request is sent again. One that needs a recall takes two round trips.
+pub(super) fn retry_interval(round_trip: Duration) -> Duration {
+    2 * round_trip + RETRY_MARGIN
+}
 
 /// See the module.
 #[derive(Clone, Copy, Debug, Default)]
@@ -45,7 +35,8 @@ pub(super) struct Link {
     is_suspected: bool,
     /// Full-size probes since the last one that was answered.
     large_unanswered: u32,
-    fastest: Option<Duration>,
+    /// When a frame last arrived while one of the nodes was not ready.
+    slow_at: Option<Duration>,
     condition: Condition,
     layout: Layout,
     stated_at: UnixMillis,
@@ -53,11 +44,6 @@ pub(super) struct Link {
     is_legacy: bool,
     /// The time of a change of this node's condition or layout, until an echo shows that the peer knows of it.
     unconfirmed_since: Option<Duration>,
-    requests_saved: u32,
-    retries: Option<Pacer>,
-    /// Background reports that no echo has followed, and the time of the last.
-    background: u32,
-    background_at: Duration,
 }
 
 /// The time since the first probe without an echo.
@@ -69,25 +55,12 @@ struct Silence {
 }
 
 impl Link {
-    /// Returns the link to a new peer, whose `condition` is assumed until its first frame.
-    pub(super) fn new(condition: Condition) -> Self {
-        Self {
-            condition,
-            ..Self::default()
-        }
-    }
-
     pub(super) fn round_trip(&self) -> Option<Duration> {
         self.round_trip
     }
 
     pub(super) fn expected_round_trip(&self) -> Duration {
         self.round_trip.unwrap_or(ROUND_TRIP_UNKNOWN)
-    }
-
-    /// Returns the time after which a request is sent again. One that needs a recall takes two round trips.
-    pub(super) fn retry_interval(&self) -> Duration {
-        2 * self.expected_round_trip() + RETRY_MARGIN
     }
 
     pub(super) fn is_suspected(&self) -> bool {
@@ -123,11 +96,6 @@ impl Link {
         }
     }
 
-    /// Returns to the shortest round trip. A peer answers late before it states that it lags, which would extend its timeout.
-    pub(super) fn discard_late_samples(&mut self) {
-        self.round_trip = self.fastest;
-    }
-
     /// The condition or the layout of this node has changed.
     pub(super) fn await_confirmation(&mut self, now: Duration) {
         self.unconfirmed_since = Some(now);
@@ -139,35 +107,22 @@ impl Link {
 
     /// Returns whether it needs an echo that no outstanding probe will bring.
     pub(super) fn needs_probe(&self) -> bool {
-        self.silence.is_none() && (self.unconfirmed_since.is_some() || !self.has_background_room())
-    }
-
-    pub(super) fn note_request(&mut self) {
-        self.requests_saved = (self.requests_saved + 1).min(REQUESTS_SAVED_MAX);
-    }
-
-    /// Returns whether a request may be retransmitted now, and counts it.
-    pub(super) fn take_retry(&mut self, now: Duration) -> bool {
-        // The retransmission itself is noted as a request.
-        let saved = self.requests_saved.checked_sub(REQUESTS_PER_RETRY + 1);
-        self.requests_saved = saved.unwrap_or(self.requests_saved);
-        let pacer = self.retries.get_or_insert(Pacer::new(RETRY_PACE, RETRY_BURST));
-        saved.is_some() || pacer.take(now)
-    }
-
-    pub(super) fn has_background_room(&self) -> bool {
-        let millis = u32::try_from(self.fastest.unwrap_or_default().as_millis()).unwrap_or(0);
-        self.background < BACKGROUND_WINDOW + BACKGROUND_PER_MILLISECOND * millis
-    }
-
-    pub(super) fn note_background(&mut self, now: Duration) {
-        (self.background, self.background_at) = (self.background.saturating_add(1), now);
+        self.silence.is_none() && (self.unconfirmed_since.is_some() || self.round_trip.is_none())
     }
 
     /// Returns for how long a suspect has not answered.
     pub(super) fn suspected_for(&self, now: Duration) -> Option<Duration> {
         let silence = self.silence.filter(|_| self.is_suspected)?;
         Some(now.saturating_sub(silence.since))
+    }
+
+    /// A frame has arrived while one of the nodes is not ready. Lost probes then say nothing about the path.
+    pub(super) fn note_slow(&mut self, now: Duration) {
+        (self.slow_at, self.large_unanswered) = (Some(now), 0);
+    }
+
+    pub(super) fn slow_at(&self) -> Option<Duration> {
+        self.slow_at
     }
 
     /// Returns whether the last full-size probe had no echo, although small ones have.
@@ -204,11 +159,8 @@ impl Link {
     pub(super) fn handle_echo(&mut self, stamp: u64, is_late: bool, now: Duration) {
         let sent = Duration::from_micros(stamp & !1);
         // The timestamp is rounded down.
-        let follows = |at: Duration| at < sent + Duration::from_micros(2);
-        self.unconfirmed_since.take_if(|since| follows(*since));
-        if follows(self.background_at) {
-            self.background = 0;
-        }
+        self.unconfirmed_since
+            .take_if(|since| *since < sent + Duration::from_micros(2));
         // One sample per round trip: a peer that resumes answers all its probes at once.
         if !is_late && (self.sampled_at..=now).contains(&sent) {
             let sample = (now - sent).min(SAMPLE_MAX);
@@ -218,7 +170,6 @@ impl Link {
             } else {
                 (3 * known + sample) / 4
             });
-            self.fastest = Some(self.fastest.map_or(sample, |fastest| fastest.min(sample)));
             self.sampled_at = now;
         }
         if stamp & 1 == 1 {
@@ -227,23 +178,21 @@ impl Link {
         (self.silence, self.is_suspected) = (None, false);
     }
 
-    /// Returns whether another probe is due. A node that `is_behind` with its socket suspects no peer. If it `can_wait`, because
-    /// no request depends on the answers of a lagging peer, it keeps that peer's leases for longer.
-    pub(super) fn handle_timeout(&mut self, can_wait: bool, is_behind: bool, now: Duration) -> bool {
+    /// Returns whether another probe is due. A node that `is_behind` with its socket suspects no peer.
+    pub(super) fn handle_timeout(&mut self, is_behind: bool, now: Duration) -> bool {
         let timeout = peer_timeout(self.expected_round_trip());
-        let is_patient = can_wait && self.condition == Condition::Lagging;
-        let silence_max = timeout + LAGGING_SILENCE_EXTRA * u32::from(is_patient);
         let Some(silence) = self.silence.as_mut().filter(|silence| silence.probe_at <= now) else {
             return false;
         };
-        self.is_suspected |= !is_behind && silence.probes >= PROBES_MIN && now >= silence.since + silence_max;
+        self.is_suspected |= !is_behind && silence.probes >= PROBES_MIN && now >= silence.since + timeout;
         silence.probes = silence.probes.saturating_add(1);
-        silence.probe_at = now
-            + if self.is_suspected {
-                SUSPECT_INTERVAL
-            } else {
-                timeout / PROBES_PER_TIMEOUT
-            };
+        // A suspect is back in use soon after an outage, however long its path.
+        let interval = if self.is_suspected {
+            peer_timeout(Duration::ZERO)
+        } else {
+            timeout / PROBES_PER_TIMEOUT
+        };
+        silence.probe_at = now + interval;
         true
     }
 }
@@ -262,11 +211,11 @@ mod tests {
     }
 
     /// Probes without an echo from `now` on, and returns the time until suspicion.
-    fn suspected_after(link: &mut Link, can_wait: bool, now: Duration) -> Duration {
+    fn suspected_after(link: &mut Link, now: Duration) -> Duration {
         link.probe(false, now);
         loop {
             let at = link.poll_timeout().unwrap();
-            assert!(link.handle_timeout(can_wait, false, at));
+            assert!(link.handle_timeout(false, at));
             if link.is_suspected() {
                 return at - now;
             }
@@ -277,7 +226,7 @@ mod tests {
     fn the_timeout_follows_the_round_trip_time() {
         for round_trip in [MS / 10, 20 * MS, 160 * MS] {
             let (timeout, mut link) = (peer_timeout(round_trip), measured(round_trip));
-            let took = suspected_after(&mut link, true, 1_000 * MS);
+            let took = suspected_after(&mut link, 1_000 * MS);
             assert!(
                 (timeout..timeout * 5 / 4).contains(&took),
                 "{took:?} at {round_trip:?}"
@@ -289,23 +238,10 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_can_wait_suspects_a_lagging_peer_a_second_later() {
-        for (can_wait, expected) in [(true, 1_200), (false, 200)] {
-            let mut link = measured(MS);
-            link.handle_condition(Some(Condition::Lagging), Layout::default(), UnixMillis(1));
-            let took = suspected_after(&mut link, can_wait, 1_000 * MS);
-            assert!(
-                (expected * MS..(expected + 50) * MS).contains(&took),
-                "{can_wait}: {took:?}"
-            );
-        }
-    }
-
-    #[test]
     fn a_node_that_was_paused_does_not_suspect_its_peers() {
         let mut link = measured(MS);
         link.probe(false, 10 * MS);
-        assert!(link.handle_timeout(true, false, 5_000 * MS));
+        assert!(link.handle_timeout(false, 5_000 * MS));
         assert!(!link.is_suspected());
     }
 
@@ -317,31 +253,6 @@ mod tests {
             link.handle_echo(stamp, false, 5_000 * MS);
         }
         assert_eq!(link.round_trip(), Some((3 * MS + SAMPLE_MAX) / 4));
-    }
-
-    #[test]
-    fn retransmissions_add_at_most_half_to_the_requests() {
-        let (mut link, mut retries) = (measured(MS), 0);
-        for _ in 0..10_000 {
-            link.note_request();
-            while link.take_retry(MS) {
-                link.note_request();
-                retries += 1;
-            }
-        }
-        assert!((5_000..5_000 + 2 * RETRY_BURST).contains(&retries), "{retries}");
-    }
-
-    #[test]
-    fn background_reports_wait_for_an_echo_that_follows_them() {
-        let mut link = measured(MS / 2);
-        let earlier = link.probe(false, 9 * MS);
-        (0..BACKGROUND_WINDOW).for_each(|_| link.note_background(10 * MS));
-        link.handle_echo(earlier, false, 11 * MS);
-        assert!(!link.has_background_room() && link.needs_probe());
-        let later = link.probe(false, 12 * MS);
-        link.handle_echo(later, false, 13 * MS);
-        assert!(link.has_background_room());
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //!
 //! In reading order: `account` and `ledger` (the rules of a holder and of an arbiter, which `model` checks), `holder`
 //! (accounts applied to rows and waiting requests), `link`, `peers` and `arbiters` (probes, batching and arbiters),
-//! `monitor` and `handover` (stalls, and changes of arbiters), `health` (reports for operators), `pools`, `pool_holder`, `pool_ledger`,
+//! `stall` and `handover` (stalls, and changes of arbiters), `health` (reports for operators), `pools`, `pool_holder`, `pool_ledger`,
 //! `pool_entry` and `standby` (token buckets and concurrency limits, which `pool_model` checks).
 //! The sizes of leases are in `limit/lease.rs`.
 
@@ -17,7 +17,6 @@ mod ledger;
 mod link;
 #[cfg(test)]
 mod model;
-mod monitor;
 mod peers;
 mod pool_entry;
 mod pool_holder;
@@ -25,6 +24,7 @@ mod pool_ledger;
 #[cfg(test)]
 mod pool_model;
 mod pools;
+mod stall;
 mod standby;
 mod table;
 
@@ -32,23 +32,23 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::limit::pool::PoolKey;
-use crate::limit::{Counters, Lead, Now, RowKey, RowRef, UnixMillis};
+use crate::limit::{Counters, Lead, Now, RowKey, RowRef};
 use crate::replica::ReplicaId;
 
 use self::account::Serials;
 use self::arbiters::Arbiters;
-pub use self::health::LeaseHealth;
+pub use self::health::{LeaseHealth, LeaseIncident, lease_incidents};
 use self::holder::{Holding, Trigger};
-use self::ledger::{Cluster, Ledger};
-use self::monitor::Monitor;
-use self::peers::{LinkChange, Peers};
+use self::ledger::Ledger;
+use self::peers::Peers;
 use self::pools::PoolLeases;
+pub(super) use self::stall::GossipStatus;
+use self::stall::StallDetector;
 use self::table::Table;
 use super::codec::{Condition, LeaseFrame, LeaseMessage};
 use super::log::OriginIndex;
 use super::origin::{INHERITED, OWN};
 use super::outbox::Outbox;
-use super::pacing::Pacer;
 use super::row::RowState;
 use super::transfer::Known;
 
@@ -56,9 +56,6 @@ use super::transfer::Known;
 const LEDGER_IDLE: Duration = Duration::from_secs(2);
 /// Above this many ledgers (about 25 MB), idle ones are dropped after one timeout instead.
 const LEDGERS_MAX: usize = 1 << 16;
-/// A node that requests more than 100 leases per second, after a burst of 16, sends small counts with the tick.
-const LOAD_INTERVAL: Duration = Duration::from_millis(10);
-const LOAD_BURST: u32 = 16;
 
 /// Exchanges between the holder and the arbiter in this node before frames from peers get their turn.
 const LOCAL_ROUNDS_MAX: usize = 8;
@@ -74,23 +71,24 @@ pub(super) enum Support {
 }
 
 /// The leases of one node, as a holder and as an arbiter.
+#[derive(Default)]
 pub(super) struct Leases {
     support: Support,
     /// The longest wait for a lease. With zero the requests of this node ignore leases, but it still serves its peers.
     wait_max: Duration,
     peers: Peers,
-    monitor: Monitor,
+    /// The smallest and the largest number of nodes of the last second. Nodes learn of a change at different times, so an arbiter
+    /// derives the implicit leases from the first, and a holder its own from the second.
+    sizes: (u64, u64),
+    stall: StallDetector,
     /// As of the last review.
     arbiters: Arbiters,
     are_counts_due: bool,
     handovers: u64,
-    foreign_report_at: Option<Duration>,
     /// Ledgers collect reports until then, and grant nothing.
     allocates_from: Duration,
     /// The last flush has left ledgers unallocated for that reason, or because of a stall.
     is_allocation_paused: bool,
-    /// The last flush has sent nothing, because this node was reading its socket after a stall.
-    was_reading: bool,
     serials: Serials,
     holdings: Table<RowRef, Holding>,
     ledgers: Table<RowKey, Ledger>,
@@ -99,52 +97,15 @@ pub(super) struct Leases {
     pools: PoolLeases,
     /// Messages between the holder and the arbiter in this node.
     local: Vec<(RowKey, LeaseMessage)>,
-    load: Pacer,
-    is_busy_until: Duration,
     /// The arbiters may have changed.
     needs_review: bool,
     has_legacy_peers: bool,
-    requests: u64,
-    recalls: u64,
-    stalls: u64,
-    last_stall: Option<UnixMillis>,
-    lags: u64,
-    last_lag: Option<UnixMillis>,
+    is_leaving: bool,
+    /// Without its links.
+    health: LeaseHealth,
 }
 
 impl Leases {
-    pub(super) fn new() -> Self {
-        Self {
-            support: Support::None,
-            wait_max: Duration::ZERO,
-            peers: Peers::default(),
-            monitor: Monitor::default(),
-            arbiters: Arbiters::default(),
-            are_counts_due: false,
-            handovers: 0,
-            foreign_report_at: None,
-            allocates_from: Duration::ZERO,
-            is_allocation_paused: false,
-            was_reading: false,
-            serials: Serials::default(),
-            holdings: Table::default(),
-            ledgers: Table::default(),
-            unallocated: BTreeSet::new(),
-            pools: PoolLeases::default(),
-            local: Vec::new(),
-            load: Pacer::new(LOAD_INTERVAL, LOAD_BURST),
-            is_busy_until: Duration::ZERO,
-            needs_review: false,
-            has_legacy_peers: false,
-            requests: 0,
-            recalls: 0,
-            stalls: 0,
-            last_stall: None,
-            lags: 0,
-            last_lag: None,
-        }
-    }
-
     pub(super) fn set_wait_max(&mut self, known: Known<'_>, wait_max: Duration) {
         self.wait_max = wait_max;
         self.handle_membership(known);
@@ -167,17 +128,25 @@ impl Leases {
             self.ledgers.values_mut().for_each(|ledger| ledger.forget(gone));
             self.pools.forget(gone);
         }
-        let me = known.origins.me();
-        let rank = members
-            .iter()
-            .filter(|peer| known.origins.get(**peer).is_some_and(|peer| peer.id() < me));
-        let small = |count| u16::try_from(count).unwrap_or(u16::MAX);
-        known.counters.set_lead(if self.wait_max.is_zero() {
-            Lead::FREE
-        } else {
-            Lead::new(small(rank.count()), small(members.len() + 1))
-        });
+        let nodes = self.peers.nodes();
+        self.set_sizes(known, (self.sizes.0.min(nodes), self.sizes.1.max(nodes)));
         self.needs_review = true;
+    }
+
+    fn set_sizes(&mut self, known: Known<'_>, (smallest, largest): (u64, u64)) {
+        self.sizes = (smallest.max(2), largest);
+        let older = known
+            .origins
+            .live()
+            .filter(|(peer, origin)| self.peers.link(*peer).is_some() && origin.id() < known.origins.me());
+        let small = |count| u16::try_from(count).unwrap_or(u16::MAX);
+        known
+            .counters
+            .set_lead(if self.wait_max.is_zero() || self.peers.nodes() < 2 {
+                Lead::FREE
+            } else {
+                Lead::new(small(older.count() as u64), small(largest))
+            });
     }
 
     /// Handles a frame of the live peer `sender`. The rows that it recalls must exist, if there is room for them.
@@ -192,42 +161,19 @@ impl Leases {
             return;
         }
         if frame.probe.is_some() {
-            self.monitor.handle_probe(sender, now.monotonic);
+            self.stall.handle_probe(now.monotonic);
         }
-        let is_behind = self.monitor.is_reading(now.monotonic)
-            || self.monitor.condition(now.monotonic) == Condition::Lagging;
-        let was_measured = self.peers.is_measured(sender);
-        let change = self
+        let is_behind =
+            self.stall.is_reading(now.monotonic) || self.stall.condition(now.monotonic) == Condition::Lagging;
+        if self
             .peers
-            .handle_header(sender, frame, is_behind, known.origins, now.monotonic);
-        if !was_measured && self.peers.is_measured(sender) {
-            self.restart_recalls(sender, now);
-        }
-        if change == Some(LinkChange::Returned) {
-            self.ledgers
-                .values_mut()
-                .for_each(|ledger| ledger.distrust(sender));
-            if frame.condition.is_none() {
-                // Version 0.3.0 keeps its leases through a stall, and does not report that.
-                known.counters.note_lease_timeout(now.wall);
-            }
-        }
-        if change.is_some() {
+            .handle_header(sender, frame, is_behind, known.origins, now.monotonic)
+        {
             // Grants in this frame are void if its sender has ceased to arbitrate.
             self.review_all(known.counters, now);
         }
         for (key, message) in &frame.messages {
             self.handle_message(known, sender, *key, *message, now);
-        }
-    }
-
-    /// A new peer has ignored the recalls that arrived before it knew this node.
-    fn restart_recalls(&mut self, peer: OriginIndex, now: Now) {
-        for key in self.ledgers.due(Duration::MAX) {
-            if let Some(ledger) = self.ledgers.get_mut(&key) {
-                ledger.restart_recall(peer, now.monotonic);
-            }
-            self.unallocated.insert(key);
         }
     }
 
@@ -264,7 +210,7 @@ impl Leases {
                 // As many ledgers as rows: beyond that the requests time out, and their node reports it.
                 let has_room = self.ledgers.len() < LEDGERS_MAX.max(known.counters.capacity() as usize);
                 let is_wanted = self.ledgers.get(&key).is_some() || report.is_request && has_room;
-                if is_wanted && self.accepts_report(key.key, now) {
+                if is_wanted && !self.peers.has_declined(key.key) {
                     let ledger = self.ledgers.touch(key, now.monotonic, Ledger::default);
                     ledger.handle_report(from, report, self.peers.timeout(), now.monotonic);
                     self.unallocated.insert(key);
@@ -284,14 +230,7 @@ impl Leases {
             }
         }
         ledger.merge_count(INHERITED, known.inherited(&key));
-        let cluster = Cluster {
-            reachable: self.peers.reachable(),
-            lagging: self.peers.lagging(),
-            states_lag: &|node| self.peers.states_lag(node),
-            nodes: self.peers.nodes(),
-            timeout: self.peers.timeout(),
-            retry_interval: &|node| self.peers.retry_interval(node),
-        };
+        let cluster = self.peers.cluster(self.sizes.0);
         let mut grants = Vec::new();
         ledger.allocate(cluster, now.monotonic, &mut grants);
         let timer = ledger.poll_timeout(cluster);
@@ -302,8 +241,8 @@ impl Leases {
     }
 
     fn send(&mut self, to: OriginIndex, key: RowKey, message: LeaseMessage, now: Now) {
-        self.requests += u64::from(message.is_request());
-        self.recalls += u64::from(message.is_recall());
+        self.health.requests += u64::from(message.is_request());
+        self.health.recalls += u64::from(message.is_recall());
         if to == OWN {
             self.local.push((key, message));
         } else {
@@ -313,12 +252,10 @@ impl Leases {
 
     /// Retransmits requests, recalls and probes.
     pub(super) fn handle_timeout(&mut self, known: Known<'_>, now: Now) {
-        let is_behind = self.monitor.is_behind(now.monotonic);
-        let has_new_suspect = self.peers.handle_timeout(is_behind, known.origins, now.monotonic);
-        self.needs_review |= has_new_suspect;
-        // Overloaded nodes suspect each other repeatedly, and their requests must not wait longer for that.
-        if has_new_suspect && self.monitor.condition(now.monotonic) != Condition::Lagging {
-            known.counters.note_suspect(now.wall);
+        let is_behind = self.stall.is_behind(now.monotonic);
+        if let Some(suspect) = self.peers.handle_timeout(is_behind, known.origins, now.monotonic) {
+            self.note_takeover(known.origins, suspect, now);
+            self.needs_review = true;
         }
         for row in self.holdings.due(now.monotonic) {
             self.retry(known.counters, row, now);
@@ -330,21 +267,21 @@ impl Leases {
     /// Probes peers and drops idle state.
     pub(super) fn handle_tick(&mut self, known: Known<'_>, now: Now) {
         self.peers.handle_tick(now.monotonic);
+        let nodes = self.peers.nodes();
+        if self.sizes != (nodes.max(2), nodes)
+            && !self.needs_review
+            && now.monotonic >= self.pools.implicit_from
+        {
+            self.set_sizes(known, (nodes, nodes));
+        }
         self.close_idle_accounts(known.counters, now);
         self.handle_pool_tick(known.counters, now);
         let timeout = self.peers.timeout();
-        let idle = |ledgers: usize| {
-            if ledgers > LEDGERS_MAX {
-                timeout
-            } else {
-                LEDGER_IDLE + timeout
-            }
+        let cutoff = |ledgers| {
+            now.monotonic
+                .saturating_sub(timeout + LEDGER_IDLE * u32::from(ledgers <= LEDGERS_MAX))
         };
-        while self
-            .ledgers
-            .pop_idle(now.monotonic.saturating_sub(idle(self.ledgers.len())))
-            .is_some()
-        {}
+        while self.ledgers.pop_idle(cutoff(self.ledgers.len())).is_some() {}
     }
 
     /// Returns whether every live node takes part in leases and is reachable.
@@ -354,21 +291,21 @@ impl Leases {
 
     pub(super) fn poll_timeout(&self) -> Option<Duration> {
         let allocation = if self.is_allocation_paused {
-            // After a stall the monitor sets the time.
-            self.monitor.is_running().then_some(self.allocates_from)
+            // After a stall the detector sets the time.
+            self.stall.is_running().then_some(self.allocates_from)
         } else {
-            [self.ledgers.poll_timeout(), self.pools.poll_ledger_timeout()]
+            [self.ledgers.poll_timeout(), self.pools.ledgers.poll_timeout()]
                 .into_iter()
                 .flatten()
                 .min()
         };
         let timers = [
             allocation,
-            self.monitor.poll_timeout(),
+            self.stall.poll_timeout(),
             (self.needs_review || !self.local.is_empty()).then_some(Duration::ZERO),
             self.holdings.poll_timeout(),
             self.peers.poll_timeout(),
-            self.pools.poll_holder_timeout(),
+            self.pools.holdings.poll_timeout(),
         ];
         timers.into_iter().flatten().min()
     }
@@ -377,9 +314,6 @@ impl Leases {
     fn review_all(&mut self, counters: &Counters, now: Now) {
         self.needs_review = false;
         let has_other_arbiters = self.review_arbiters(now);
-        if has_other_arbiters {
-            self.move_accounts(counters, now);
-        }
         for row in self.holdings.due(Duration::MAX) {
             self.review(counters, row, Trigger::Demand, now);
         }
@@ -389,23 +323,19 @@ impl Leases {
 
     /// Completes the work that the last events have caused, and queues the resulting frames.
     pub(super) fn flush(&mut self, known: Known<'_>, outbox: &mut Outbox, now: Now) {
-        if self.monitor.is_reading(now.monotonic) {
+        if self.stall.is_reading(now.monotonic) {
             // The first frame after a stall must state the resulting condition.
-            self.was_reading = true;
             return;
         }
         if self.needs_review {
             self.review_all(known.counters, now);
         }
-        if std::mem::take(&mut self.was_reading) {
-            self.renew_bucket_reports(known.counters, now);
-        }
-        self.resume_pools(known.counters, now);
+        self.apply_bucket_changes(known.counters, now);
         for _ in 0..LOCAL_ROUNDS_MAX {
             for (key, message) in std::mem::take(&mut self.local) {
                 self.handle_message(known, OWN, key, message, now);
             }
-            self.is_allocation_paused = now.monotonic < self.allocates_from || !self.monitor.is_running();
+            self.is_allocation_paused = now.monotonic < self.allocates_from || !self.stall.is_running();
             if self.is_allocation_paused {
                 break;
             }
@@ -419,17 +349,6 @@ impl Leases {
         }
         self.peers.flush(outbox, known.origins, now);
         known.counters.set_round_trip(self.peers.slowest());
-        known.counters.set_lagging_alone(self.peers.is_lagging_alone());
-        // Under a limit below the node count no node admits a hit without asking, so none needs the count at once.
-        let nodes = self.peers.nodes();
-        let all_ask = self.bind_all_nodes();
-        known
-            .counters
-            .batch_below(if all_ask && now.monotonic < self.is_busy_until {
-                nodes
-            } else {
-                0
-            });
     }
 }
 

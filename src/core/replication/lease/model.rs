@@ -23,8 +23,6 @@ enum Fault {
     None,
     /// The arbiter forgets its ledger once the counts are replicated and the accounts are closed.
     IdleLedger,
-    /// As [`Fault::IdleLedger`], and node 2 has begun to lag by then.
-    Lag,
     /// The arbiter crashes at any moment, and each survivor notices at its own time.
     Crash,
     /// Node 2 takes node 1 for the arbiter, and the others node 0.
@@ -63,8 +61,8 @@ struct Node {
 
 impl Node {
     /// Starts a term with the lease that an arbiter without a ledger assumes.
-    fn lower_lease(&mut self, me: usize, limit: u64, is_lagging: bool) {
-        let most = lease::upper_bound(self.counts[me], limit, NODES as u64, is_lagging);
+    fn lower_lease(&mut self, me: usize, limit: u64) {
+        let most = lease::upper_bound(self.counts[me], limit, NODES as u64);
         self.account = Account::open(self.account.lease().min(most), &mut self.serials);
     }
 }
@@ -115,15 +113,11 @@ impl Leasing {
     fn bound(&self, state: &State) -> u64 {
         self.limit
             + match self.fault {
-                Fault::None | Fault::IdleLedger | Fault::Lag => 0,
+                Fault::None | Fault::IdleLedger => 0,
                 Fault::Crash => state.unknown.unwrap_or(0),
                 Fault::TwoArbiters => self.limit,
                 Fault::UnknownJoiner => lease::implicit(self.limit, NODES as u64),
             }
-    }
-
-    fn lagging(&self, state: &State) -> Vec<OriginIndex> {
-        Vec::from_iter((self.fault == Fault::Lag && state.has_forgotten).then_some(index(2)))
     }
 
     fn usage(&self, node: &Node, me: usize) -> Usage {
@@ -152,7 +146,6 @@ impl Leasing {
     }
 
     fn deliver(&self, state: &mut State, from: usize, to: usize, message: LeaseMessage) {
-        let lagging = self.lagging(state);
         let node = &mut state.nodes[to];
         match message {
             LeaseMessage::PoolReport(_) | LeaseMessage::PoolGrant(_) | LeaseMessage::PoolRecall(_) => {
@@ -167,11 +160,11 @@ impl Leasing {
                 let reachable: Vec<_> = (0..NODES).filter(sees).map(index).collect();
                 let cluster = Cluster {
                     reachable: &reachable,
-                    lagging: &lagging,
-                    states_lag: &|node| lagging.contains(&node),
+                    lagging: &[],
+                    is_lagging: false,
                     nodes: self.nodes_at(to),
                     timeout: Duration::from_secs(1),
-                    retry_interval: &|_| Duration::from_secs(1),
+                    retry_interval: Duration::from_secs(1),
                 };
                 for (peer, count) in node.counts.into_iter().enumerate() {
                     node.ledger.merge_count(index(peer), count);
@@ -230,7 +223,7 @@ impl Leasing {
             grants.fold(state.nodes[peer].account.lease(), u64::max)
         };
         let known = state.nodes[1].counts;
-        let assumed = |peer: usize| lease::upper_bound(known[peer], self.limit, NODES as u64, false);
+        let assumed = |peer: usize| lease::upper_bound(known[peer], self.limit, NODES as u64);
         let of_survivors: u64 = (1..NODES)
             .map(|peer| granted(peer).saturating_sub(assumed(peer)))
             .sum();
@@ -296,9 +289,7 @@ impl Model for Leasing {
         let deliverable = state.network.iter().filter(|(_, to, _)| *to >= first_live);
         actions.extend(deliverable.map(|(from, to, message)| Action::Deliver(*from, *to, *message)));
         match self.fault {
-            Fault::IdleLedger | Fault::Lag
-                if !state.has_forgotten && state.nodes.iter().all(|node| node.waiting == 0) =>
-            {
+            Fault::IdleLedger if !state.has_forgotten && state.nodes.iter().all(|node| node.waiting == 0) => {
                 actions.push(Action::Forget);
             }
             Fault::Crash if first_live == 0 => actions.push(Action::Crash),
@@ -335,15 +326,14 @@ impl Model for Leasing {
                 state.network.clear();
                 for me in 0..NODES {
                     state.nodes[0].counts[me] = state.nodes[me].counts[me];
-                    let is_lagging = self.lagging(&state).contains(&index(me));
-                    state.nodes[me].lower_lease(me, self.limit, is_lagging);
+                    state.nodes[me].lower_lease(me, self.limit);
                 }
             }
             Action::Crash => state.unknown = Some(self.unknown_to_successor(&state)),
             Action::Suspect(me) => {
                 let node = &mut state.nodes[me];
                 node.arbiter = 1;
-                node.lower_lease(me, self.limit, false);
+                node.lower_lease(me, self.limit);
             }
         }
         (state != *before).then_some(state)
@@ -394,10 +384,6 @@ fn one_arbiter_never_leases_more_than_the_limit() {
 #[test]
 fn an_arbiter_can_forget_an_idle_ledger() {
     holds("idle ledger", &Leasing::new(12, 2, 4, Fault::IdleLedger));
-    holds(
-        "idle ledger and a lagging node",
-        &Leasing::new(12, 2, 4, Fault::Lag),
-    );
 }
 
 #[test]

@@ -12,35 +12,31 @@ use crate::replication::outbox::{LeaseBatch, Outbox};
 use crate::replication::pacing::Pacer;
 
 use super::arbiters::{Arbiters, Candidate, common_layout, layout_of};
-use super::link::Link;
+use super::ledger::Cluster;
+use super::link::{Link, retry_interval};
 
 /// One peer per interval gets a full-size probe, in turn.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// New peers that are probed per tick.
-const FIRST_PROBES_MAX: usize = 16;
+/// Bounds the probes to new peers, and the repeated ones.
+const PROBES_PER_TICK: usize = 16;
 /// Under sustained concurrent load a node sends its requests for leases once per interval, after a burst of so many.
 const BATCH_INTERVAL: Duration = Duration::from_millis(2);
 const BATCH_BURST: u32 = 16;
 /// Load counts as concurrent for this long after requests for two clients overlapped. Sequential requests, and those of
 /// one client, gain nothing by batching.
 const OVERLAP_LASTS: Duration = Duration::from_millis(100);
-/// A lagging node repeats its condition this often, so that no peer suspects it.
-const LAGGING_INTERVAL: Duration = Duration::from_millis(50);
-/// Added to the time in which counts settle, for the scheduling delays of the nodes.
-const SETTLING_MARGIN: Duration = Duration::from_millis(10);
 /// The slots of a silent node are written off after this time, even if other nodes still hear from it.
-pub(super) const WRITE_OFF_AFTER: Duration = Duration::from_secs(4);
+pub(super) const WRITE_OFF_AFTER: Duration = Duration::from_secs(3);
 
 /// See the module.
+#[derive(Default)]
 pub(super) struct Peers {
     links: BTreeMap<OriginIndex, Link>,
-    /// The replica hashes of former members, whose indexes may be reused.
-    departed: BTreeMap<OriginIndex, u64>,
     /// The links that await an echo.
     probed: BTreeSet<OriginIndex>,
     /// This node and the peers that are not suspected, in ascending order.
     reachable: Vec<OriginIndex>,
-    /// The peers that are lagging, in ascending order.
+    /// The peers that requests do not wait for. A lagging arbiter waits for all, because no node is faster.
     lagging: Vec<OriginIndex>,
     arbiters: Arbiters,
     /// The arbiters that peers would choose without this node.
@@ -50,65 +46,18 @@ pub(super) struct Peers {
     /// By this node's members, and whether peers have yet to be told.
     layout: Layout,
     is_layout_new: bool,
-    announced_at: Duration,
     changed_at: UnixMillis,
-    /// This node has recovered, and has waited since then for the echoes of its peers.
-    returning_since: Option<Duration>,
     /// Some peer does not know conditions.
     has_legacy: bool,
     slowest: Duration,
     outgoing: BTreeMap<OriginIndex, LeaseBatch>,
     /// Something in `outgoing` cannot wait for a batch.
     is_urgent: bool,
-    batches: Pacer,
+    batches: Option<Pacer>,
     last_requested: Option<KeyHash>,
     overlaps_until: Duration,
     next_probe: (Duration, OriginIndex),
     surveyed_at: Option<Duration>,
-}
-
-/// The effect of a frame on the view of its sender.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LinkChange {
-    /// It was suspected, and no longer is.
-    Returned,
-    /// It states another condition or layout.
-    Condition,
-}
-
-/// Returns whether so many peers are `lagging` that a poll for slots waits for them. A single one is normally the previous
-/// arbiter, whose standby knows its slots.
-pub(super) fn are_several(lagging: &[OriginIndex]) -> bool {
-    lagging.len() > 1
-}
-
-impl Default for Peers {
-    fn default() -> Self {
-        Self {
-            links: BTreeMap::new(),
-            departed: BTreeMap::new(),
-            probed: BTreeSet::new(),
-            reachable: vec![OWN],
-            lagging: Vec::new(),
-            arbiters: Arbiters::default(),
-            standbys: Arbiters::default(),
-            condition: Condition::Ready,
-            layout: Layout::default(),
-            is_layout_new: false,
-            announced_at: Duration::ZERO,
-            changed_at: UnixMillis(0),
-            returning_since: None,
-            has_legacy: false,
-            slowest: Duration::ZERO,
-            outgoing: BTreeMap::new(),
-            is_urgent: false,
-            batches: Pacer::new(BATCH_INTERVAL, BATCH_BURST),
-            last_requested: None,
-            overlaps_until: Duration::ZERO,
-            next_probe: (Duration::ZERO, OWN),
-            surveyed_at: None,
-        }
-    }
 }
 
 impl Peers {
@@ -120,36 +69,13 @@ impl Peers {
     ) -> Vec<OriginIndex> {
         let gone = self.links.extract_if(.., |peer, _| !members.contains(peer));
         let gone = Vec::from_iter(gone.map(|(peer, _)| peer));
-        let hash_of = |peer: &OriginIndex| origins.get(*peer).map(Origin::hash);
-        self.departed
-            .extend(gone.iter().filter_map(|peer| Some((*peer, hash_of(peer)?))));
         self.probed.retain(|peer| members.contains(peer));
         self.outgoing.retain(|peer, _| members.contains(peer));
         for peer in members {
-            if !self.links.contains_key(peer) {
-                let former = self.departed.remove(peer);
-                self.add_link(*peer, former.is_some() && former == hash_of(peer));
-            }
+            self.links.entry(*peer).or_default();
         }
         self.choose_arbiters(origins);
         gone
-    }
-
-    /// A peer that `has_returned` after membership declared it dead has probably stalled, so it counts as recovering until it
-    /// states its condition. Otherwise its keys would move to it and back.
-    fn add_link(&mut self, peer: OriginIndex, has_returned: bool) {
-        let mut link = Link::new(if has_returned {
-            Condition::Recovering
-        } else {
-            Condition::Ready
-        });
-        if has_returned || self.condition != Condition::Ready {
-            link.await_confirmation(Duration::ZERO);
-        }
-        self.links.insert(peer, link);
-        if has_returned {
-            self.probe(peer, false);
-        }
     }
 
     /// The oldest ready nodes arbitrate, so a node that joins displaces none and an arbiter has caught up long ago.
@@ -175,17 +101,16 @@ impl Peers {
         self.is_layout_new |= std::mem::replace(&mut self.layout, own) != own;
         let stated = self.reachable.iter().filter_map(|node| self.link(*node));
         let layout = common_layout(own, stated.map(Link::layout));
-        self.arbiters = Arbiters::choose(&candidates, layout, 0);
+        self.arbiters = Arbiters::choose(&candidates, layout);
         candidates.retain(|candidate| candidate.node != OWN);
-        self.standbys = Arbiters::choose(&candidates, layout, 0);
-        let lagging = self
-            .links
-            .iter()
-            .filter(|(_, link)| link.condition() == Condition::Lagging);
-        self.lagging = lagging
-            .filter(|(_, link)| !link.is_suspected())
-            .map(|(peer, _)| *peer)
-            .collect();
+        self.standbys = Arbiters::choose(&candidates, layout);
+        let lags = |node: &OriginIndex| {
+            !self.is_lagging()
+                && self
+                    .link(*node)
+                    .is_some_and(|link| link.condition() == Condition::Lagging)
+        };
+        self.lagging = self.reachable.iter().copied().filter(lags).collect();
         self.find_slowest();
     }
 
@@ -209,24 +134,6 @@ impl Peers {
         self.condition != Condition::Ready && self.arbiter(key) != OWN
     }
 
-    /// Returns the condition to announce. A node that has recovered takes its keys back only when all peers answer, because
-    /// it could not learn the slots of one that stalls.
-    pub(super) fn delay_return(&mut self, condition: Condition, now: Duration) -> Condition {
-        if condition != Condition::Ready || self.condition == Condition::Ready {
-            self.returning_since = None;
-            return condition;
-        }
-        if self.returning_since.is_none() {
-            self.await_confirmations(now);
-        }
-        let since = *self.returning_since.get_or_insert(now);
-        if self.have_confirmed() || now >= since + WRITE_OFF_AFTER {
-            Condition::Ready
-        } else {
-            Condition::Recovering
-        }
-    }
-
     /// Announces the condition of this node. Returns whether it has changed.
     pub(super) fn set_condition(&mut self, condition: Condition, origins: &Origins, now: Now) -> bool {
         // All nodes must choose the same arbiter.
@@ -239,91 +146,51 @@ impl Peers {
         if has_changed {
             self.choose_arbiters(origins);
             self.announce_change(now);
-        } else if condition == Condition::Lagging && now.monotonic >= self.announced_at + LAGGING_INTERVAL {
-            self.announce(now.monotonic);
         }
         has_changed
     }
 
     /// Tells all peers of a new condition or layout, until each has confirmed it.
-    fn announce_change(&mut self, now: Now) {
+    pub(super) fn announce_change(&mut self, now: Now) {
         self.changed_at = now.wall;
-        self.await_confirmations(now.monotonic);
-        self.announce(now.monotonic);
-    }
-
-    fn announce(&mut self, now: Duration) {
-        self.announced_at = now;
-        for peer in Vec::from_iter(self.links.keys().copied()) {
-            self.probe(peer, false);
+        for (peer, link) in &mut self.links {
+            link.await_confirmation(now.monotonic);
+            self.outgoing.entry(*peer).or_default().wants_echo = true;
         }
+        self.is_urgent = true;
     }
 
-    /// Probes each peer until it echoes a frame that was sent after `now`.
-    pub(super) fn await_confirmations(&mut self, now: Duration) {
-        self.links
-            .values_mut()
-            .for_each(|link| link.await_confirmation(now));
-    }
-
-    /// Returns whether all peers have done so.
     pub(super) fn have_confirmed(&self) -> bool {
         self.links.values().all(Link::has_confirmed)
     }
 
-    /// Returns the peers that requests do not wait for. A lagging arbiter waits for all, because no node is faster.
-    pub(super) fn lagging(&self) -> &[OriginIndex] {
-        if self.condition == Condition::Lagging {
-            &[]
-        } else {
-            &self.lagging
-        }
+    /// Returns whether this node states that it lags.
+    pub(super) fn is_lagging(&self) -> bool {
+        self.condition == Condition::Lagging
     }
 
-    /// Returns whether `node`, which can be this one, has announced that it lags.
-    pub(super) fn states_lag(&self, node: OriginIndex) -> bool {
-        if node == OWN {
-            self.condition == Condition::Lagging
-        } else {
-            self.lagging.binary_search(&node).is_ok()
+    /// Returns the view of an arbiter that derives the implicit leases from this many `nodes`.
+    pub(super) fn cluster(&self, nodes: u64) -> Cluster<'_> {
+        Cluster {
+            reachable: &self.reachable,
+            lagging: &self.lagging,
+            is_lagging: self.is_lagging(),
+            nodes,
+            timeout: self.timeout(),
+            retry_interval: retry_interval(self.slowest),
         }
-    }
-
-    /// Returns whether this node is lagging, and its arbiters are not.
-    pub(super) fn is_lagging_alone(&self) -> bool {
-        let is_prompt = |node| {
-            self.link(node)
-                .is_some_and(|link| link.condition() != Condition::Lagging)
-        };
-        self.condition == Condition::Lagging && self.arbiters.nodes().all(is_prompt)
     }
 
     /// Returns the time in which a change of this node reaches the others, and the counts that they admit until then return.
     pub(super) fn settling_time(&self) -> Duration {
-        let is_prompt = |link: &&Link| link.condition() == Condition::Ready && !link.is_suspected();
+        let is_ready = |link: &&Link| link.condition() == Condition::Ready && !link.is_suspected();
         let slowest = self
             .links
             .values()
-            .filter(is_prompt)
+            .filter(is_ready)
             .filter_map(Link::round_trip)
             .max();
-        2 * slowest.unwrap_or_default() + SETTLING_MARGIN
-    }
-
-    /// Returns whether a request to `node` may be retransmitted now, and counts it.
-    pub(super) fn take_retry(&mut self, node: OriginIndex, now: Duration) -> bool {
-        self.links.get_mut(&node).is_none_or(|link| link.take_retry(now))
-    }
-
-    /// Returns whether `node` has read enough of the earlier background reports to get another.
-    pub(super) fn has_background_room(&self, node: OriginIndex) -> bool {
-        self.link(node).is_none_or(Link::has_background_room)
-    }
-
-    pub(super) fn note_background(&mut self, node: OriginIndex, now: Duration) {
-        if let Some(link) = self.links.get_mut(&node) {
-            link.note_background(now);
-        }
+        retry_interval(slowest.unwrap_or_default())
     }
 
     /// Returns the number of nodes that take part, this one included.
@@ -357,11 +224,6 @@ impl Peers {
         self.links.get(&peer)
     }
 
-    /// Returns whether `peer` has answered a probe in time to measure the path.
-    pub(super) fn is_measured(&self, peer: OriginIndex) -> bool {
-        self.link(peer).and_then(Link::round_trip).is_some()
-    }
-
     /// Returns the round-trip time of the slowest reachable peer.
     pub(super) fn slowest(&self) -> Duration {
         self.slowest
@@ -374,7 +236,8 @@ impl Peers {
     /// Returns the time after which a message to `node` is sent again. Messages to this node are not lost.
     pub(super) fn retry_interval(&self, node: OriginIndex) -> Duration {
         let local = || BATCH_INTERVAL + 2 * self.slowest;
-        self.link(node).map_or_else(local, Link::retry_interval)
+        self.link(node)
+            .map_or_else(local, |link| retry_interval(link.expected_round_trip()))
     }
 
     /// Queues a message for `peer`.
@@ -382,9 +245,6 @@ impl Peers {
         let is_urgent = !message.is_request();
         let batch = self.outgoing.entry(peer).or_default();
         if !is_urgent {
-            if let Some(link) = self.links.get_mut(&peer) {
-                link.note_request();
-            }
             let is_other_client = self.last_requested.replace(row.key) != Some(row.key);
             if is_other_client && (!batch.messages.is_empty() || self.probed.contains(&peer)) {
                 self.overlaps_until = now + OVERLAP_LASTS;
@@ -395,17 +255,7 @@ impl Peers {
         self.is_urgent |= is_urgent;
     }
 
-    /// Removes the queued messages that are outdated, and returns their rows.
-    pub(super) fn withdraw(&mut self, is_outdated: impl Fn(&LeaseMessage) -> bool) -> BTreeSet<RowKey> {
-        let mut rows = BTreeSet::new();
-        for batch in self.outgoing.values_mut() {
-            let outdated = batch.messages.extract_if(.., |(_, message)| is_outdated(message));
-            rows.extend(outdated.map(|(row, _)| row));
-        }
-        rows
-    }
-
-    pub(super) fn probe(&mut self, peer: OriginIndex, is_large: bool) {
+    fn probe(&mut self, peer: OriginIndex, is_large: bool) {
         let batch = self.outgoing.entry(peer).or_default();
         batch.wants_echo = true;
         batch.is_padded |= is_large;
@@ -413,6 +263,7 @@ impl Peers {
     }
 
     /// Handles the timestamps, the condition and the layout in a frame. If this node `is_behind`, the frame has waited in its socket.
+    /// Returns whether the arbiters may have changed.
     pub(super) fn handle_header(
         &mut self,
         peer: OriginIndex,
@@ -420,84 +271,79 @@ impl Peers {
         is_behind: bool,
         origins: &Origins,
         now: Duration,
-    ) -> Option<LinkChange> {
+    ) -> bool {
         if frame.probe.is_some() {
             self.outgoing.entry(peer).or_default().echo = frame.probe;
             self.is_urgent = true;
         }
-        let link = self.links.get_mut(&peer)?;
-        let stated = |link: &Link| (link.condition(), link.layout(), link.is_legacy());
+        let Some(link) = self.links.get_mut(&peer) else {
+            return false;
+        };
+        let stated = |link: &Link| {
+            (
+                link.condition(),
+                link.layout(),
+                link.is_legacy(),
+                link.is_suspected(),
+            )
+        };
         let (was_suspected, before) = (link.is_suspected(), stated(link));
         link.handle_condition(frame.condition, frame.layout, frame.sent_at);
-        if link.condition() == Condition::Lagging && !is_behind {
-            link.discard_late_samples();
+        if link.condition() != Condition::Ready || self.condition != Condition::Ready {
+            link.note_slow(now);
         }
         if let Some(stamp) = frame.echo {
-            let is_late = match link.condition() {
-                Condition::Ready => is_behind,
-                Condition::Recovering => is_behind || before.0 != Condition::Recovering || was_suspected,
-                Condition::Lagging => true,
-            };
+            let is_late = is_behind || was_suspected || link.condition() == Condition::Lagging;
             link.handle_echo(stamp, is_late, now);
             self.slowest = self.slowest.max(link.expected_round_trip());
         }
         if link.poll_timeout().is_none() {
             self.probed.remove(&peer);
         }
-        let change = if was_suspected && !link.is_suspected() {
-            LinkChange::Returned
-        } else if before != stated(link) {
-            LinkChange::Condition
-        } else {
-            return None;
-        };
-        self.choose_arbiters(origins);
-        Some(change)
+        let has_changed = before != stated(link);
+        if has_changed {
+            self.choose_arbiters(origins);
+        }
+        has_changed
     }
 
-    /// Probes silent peers again. Returns whether one of them has become a suspect.
-    pub(super) fn handle_timeout(&mut self, is_behind: bool, origins: &Origins, now: Duration) -> bool {
-        let (mut due, mut has_new_suspect) = (Vec::new(), false);
-        // Requests wait for lagging peers on a node that is not ready, and in a poll for slots if several peers lag.
-        let can_wait = self.condition == Condition::Ready && !are_several(&self.lagging);
+    /// Probes silent peers again. Returns one that has become a suspect.
+    pub(super) fn handle_timeout(
+        &mut self,
+        is_behind: bool,
+        origins: &Origins,
+        now: Duration,
+    ) -> Option<OriginIndex> {
+        let (mut due, mut suspect) = (Vec::new(), None);
         for peer in &self.probed {
             let Some(link) = self.links.get_mut(peer) else {
                 continue;
             };
             let was_suspected = link.is_suspected();
-            if link.handle_timeout(can_wait, is_behind, now) {
+            if link.handle_timeout(is_behind, now) {
                 due.push(*peer);
-                has_new_suspect |= link.is_suspected() && !was_suspected;
+                suspect = suspect.or((link.is_suspected() && !was_suspected).then_some(*peer));
             }
         }
         // In a partition the next arbiters are silent too. Probing all peers finds them within one more timeout.
-        if has_new_suspect && self.surveyed_at.is_none_or(|at| at + PROBE_INTERVAL <= now) {
+        if suspect.is_some() && self.surveyed_at.is_none_or(|at| at + PROBE_INTERVAL <= now) {
             self.surveyed_at = Some(now);
             due.extend(self.links.keys());
         }
         for peer in due {
             self.probe(peer, false);
         }
-        if has_new_suspect {
+        if suspect.is_some() {
             self.choose_arbiters(origins);
         }
-        has_new_suspect
+        suspect
     }
 
     /// Measures new peers, and checks the others in turn.
     pub(super) fn handle_tick(&mut self, now: Duration) {
         self.find_slowest();
-        let is_new =
-            |(peer, link): &(&OriginIndex, &Link)| link.round_trip().is_none() && !self.probed.contains(peer);
-        let new: Vec<_> = self
-            .links
-            .iter()
-            .filter(is_new)
-            .take(FIRST_PROBES_MAX)
-            .map(|(peer, _)| *peer)
-            .collect();
         let awaited = self.links.iter().filter(|(_, link)| link.needs_probe());
-        for peer in awaited.map(|(peer, _)| *peer).chain(new).collect::<Vec<_>>() {
+        for peer in Vec::from_iter(awaited.take(PROBES_PER_TICK).map(|(peer, _)| *peer)) {
             self.probe(peer, false);
         }
         let (due_at, last) = self.next_probe;
@@ -516,7 +362,7 @@ impl Peers {
             .iter()
             .filter(|(_, link)| link.doubts_large())
             .map(|(peer, _)| *peer);
-        for peer in doubted.take(FIRST_PROBES_MAX).chain(next).collect::<Vec<_>>() {
+        for peer in doubted.take(PROBES_PER_TICK).chain(next).collect::<Vec<_>>() {
             self.probe(peer, true);
         }
     }
@@ -526,10 +372,9 @@ impl Peers {
             .probed
             .iter()
             .filter_map(|peer| self.links.get(peer)?.poll_timeout());
-        let batch = (!self.outgoing.is_empty()).then(|| self.batches.ready_at());
-        let announcement =
-            (self.condition == Condition::Lagging).then(|| self.announced_at + LAGGING_INTERVAL);
-        probes.chain(batch).chain(announcement).min()
+        let batch = (!self.outgoing.is_empty())
+            .then(|| self.batches.map_or(Duration::ZERO, |pacer| pacer.ready_at()));
+        probes.chain(batch).min()
     }
 
     /// Moves the queued messages into frames, unless they wait for a batch.
@@ -538,7 +383,10 @@ impl Peers {
             self.announce_change(now);
         }
         let is_batching = !self.is_urgent && now.monotonic < self.overlaps_until;
-        if self.outgoing.is_empty() || is_batching && !self.batches.take(now.monotonic) {
+        let batches = self
+            .batches
+            .get_or_insert(Pacer::new(BATCH_INTERVAL, BATCH_BURST));
+        if self.outgoing.is_empty() || is_batching && !batches.take(now.monotonic) {
             return;
         }
         self.is_urgent = false;
@@ -560,45 +408,6 @@ impl Peers {
                 ..batch
             };
             outbox.send_leases(batch, probe, address, now);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::replica::{Generation, ReplicaId};
-    use crate::replication::ReplicationConfig;
-
-    /// Returns when a node in `condition` suspects a silent one of its `lagging` peers.
-    fn suspects_after(condition: Condition, lagging: u16) -> Duration {
-        let me = ReplicaId {
-            node: "a".parse().unwrap(),
-            generation: Generation(1),
-        };
-        let origins = Origins::new(me, &ReplicationConfig::default());
-        let mut peers = Peers {
-            condition,
-            ..Peers::default()
-        };
-        let links = (1..=lagging).map(|peer| (OriginIndex(100 + peer), Link::new(Condition::Lagging)));
-        peers.links.extend(links);
-        peers.choose_arbiters(&origins);
-        let (peer, link) = peers.links.iter_mut().next().unwrap();
-        link.probe(false, Duration::ZERO);
-        peers.probed.insert(*peer);
-        let mut times = (0..10_000).map(Duration::from_millis);
-        times
-            .find(|now| peers.handle_timeout(false, &origins, *now))
-            .unwrap()
-    }
-
-    #[test]
-    fn only_a_ready_node_with_one_lagging_peer_waits_longer_for_it() {
-        let usual = suspects_after(Condition::Ready, 2);
-        assert!(suspects_after(Condition::Ready, 1) > usual + Duration::from_millis(900));
-        for condition in [Condition::Lagging, Condition::Recovering] {
-            assert_eq!(suspects_after(condition, 1), usual);
         }
     }
 }

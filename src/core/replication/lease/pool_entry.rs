@@ -9,7 +9,7 @@ use crate::limit::pool::{Balance, PoolReport, Shape};
 use crate::replication::log::OriginIndex;
 
 /// See the module.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Entry {
     pub(super) node: OriginIndex,
     pub(super) report: PoolReport,
@@ -39,20 +39,8 @@ impl Entry {
     pub(super) fn new(node: OriginIndex) -> Self {
         Self {
             node,
-            report: PoolReport::default(),
-            granted: 0,
-            charged: 0,
-            holds: 0,
-            refunded: 0,
-            spent_at: UnixMillis(0),
-            overdue: 0,
-            overdue_serial: 0,
-            denied_before: 0,
-            needs_answer: false,
-            is_closed: false,
             is_stale: true,
-            reported_at: Duration::ZERO,
-            is_quiet: false,
+            ..Self::default()
         }
     }
 
@@ -85,6 +73,8 @@ impl Entry {
         let ended = spent.saturating_add(refunds.refunded.saturating_sub(self.refunded));
         balance.hold(shape, holds.saturating_add(ended).saturating_sub(self.holds));
         balance.commit(shape, spent);
+        // A successor charges late. A node that did not learn of it would report the same costs to the next ledger.
+        self.needs_answer |= uncharged != 0 && self.report.term > 0;
         balance.charge(shape, uncharged.min(0));
         (self.charged, self.holds, self.refunded) = (self.report.spent(), holds, refunds.refunded);
     }

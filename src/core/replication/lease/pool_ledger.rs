@@ -18,7 +18,6 @@ use crate::replication::log::OriginIndex;
 
 use self::rounds::Round;
 use super::ledger::Cluster;
-use super::peers::are_several;
 use super::pool_entry::Entry;
 
 /// Nodes return unused slots and tokens for this long after a request last had to wait for them. A node that has not reported
@@ -31,7 +30,7 @@ const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) type Messages = Vec<(OriginIndex, LeaseMessage)>;
 
 /// See the module.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct PoolLedger {
     /// Of a bucket, by the arbiter's own limits if it has that bucket. Otherwise by the last report.
     shape: Shape,
@@ -68,16 +67,8 @@ impl PoolLedger {
     pub(super) fn new(shape: Shape, is_successor: bool) -> Self {
         Self {
             shape,
-            balance: Balance::default(),
-            pushed: UnixMillis(0),
-            entries: Vec::new(),
-            queue: VecDeque::new(),
-            queued: 0,
             is_successor,
-            round: None,
-            next_round_at: Duration::ZERO,
-            contended_until: Duration::ZERO,
-            has_recalled: false,
+            ..Self::default()
         }
     }
 
@@ -134,11 +125,6 @@ impl PoolLedger {
         }
     }
 
-    /// Returns whether this ledger must wait for the `lagging` nodes, because one may hold slots from another arbiter.
-    pub(super) fn must_poll(&self, lagging: &[OriginIndex]) -> bool {
-        !self.shape.is_bucket() && are_several(lagging) && lagging.iter().any(|node| self.is_unknown(*node))
-    }
-
     pub(super) fn handle_report(&mut self, node: OriginIndex, report: &PoolReport, now: Now) {
         let at = self.position(node).unwrap_or_else(|at| {
             self.entries.insert(at, Entry::new(node));
@@ -171,10 +157,15 @@ impl PoolLedger {
     /// Grants, recalls and denies. Returns when it must run again.
     pub(super) fn allocate(
         &mut self,
-        view: PoolCluster<'_>,
+        mut view: PoolCluster<'_>,
         now: Now,
         messages: &mut Messages,
     ) -> Option<Duration> {
+        // A single lagging node is normally the previous arbiter, whose standby knows its slots. Several must be polled.
+        let lagging = view.cluster.lagging;
+        if !self.shape.is_bucket() && lagging.len() > 1 && lagging.iter().any(|node| self.is_unknown(*node)) {
+            view.cluster.lagging = &[];
+        }
         self.account(view.cluster, now.wall);
         self.mark_quiet_nodes(view.cluster, now.monotonic);
         let is_round_over = self.continue_round(view.cluster, now.monotonic, messages);
@@ -227,7 +218,7 @@ impl PoolLedger {
             return;
         }
         for entry in &mut self.entries {
-            entry.is_quiet = now >= entry.reported_at + CONTENTION_LASTS && is_prompt(cluster, entry.node);
+            entry.is_quiet = now >= entry.reported_at + CONTENTION_LASTS && cluster.is_prompt(entry.node);
         }
     }
 
@@ -261,26 +252,28 @@ impl PoolLedger {
     }
 
     fn leased(&self, view: PoolCluster<'_>) -> u64 {
-        let is_bucket = self.shape.is_bucket();
-        let lease = |node: &OriginIndex| {
-            let inherited = self.is_unknown(*node).then(|| (view.standby_slots)(*node));
-            self.lease_of(*node, view.cluster).max(inherited.unwrap_or(0))
-        };
-        // A silent node stops using its leased tokens, but its requests keep their slots and holds.
-        let kept = |node: &OriginIndex| {
-            if is_bucket {
-                (view.standby_slots)(*node)
+        let (cluster, implicit) = (
+            view.cluster,
+            lease::implicit(self.shape.capacity, view.cluster.nodes),
+        );
+        let lease = |&node: &OriginIndex| {
+            let has_no_report =
+                self.is_unknown(node) || self.shape.is_bucket() && view.suspects.contains(&node);
+            // The requests of a slow or silent node keep their slots and holds, but its implicit lease is written off.
+            let written_off =
+                self.unused_of(node, cluster).min(implicit) * u64::from(!cluster.is_prompt(node));
+            (self.lease_of(node, cluster) - written_off).max(if has_no_report {
+                (view.standby_slots)(node)
             } else {
-                lease(node)
-            }
+                0
+            })
         };
-        let leases = view
-            .cluster
+        cluster
             .reachable
             .iter()
+            .chain(view.suspects)
             .map(lease)
-            .chain(view.suspects.iter().map(kept));
-        leases.fold(0, u64::saturating_add)
+            .fold(0, u64::saturating_add)
     }
 
     /// Returns whether `node` may hold any number of slots from another arbiter, or know a lower level of the bucket that
@@ -353,7 +346,8 @@ impl PoolLedger {
             if !self.entries[at].needs_answer {
                 continue;
             }
-            let ahead = self.queued_ahead(&self.entries[at]);
+            // During a round, the queues include the requests that the recalled tokens will serve.
+            let ahead = self.queued_ahead(&self.entries[at]) * u64::from(self.round.is_none());
             let entry = &mut self.entries[at];
             let lacking = implicit.saturating_sub(entry.unused());
             if may_keep && lacking <= free {
@@ -430,8 +424,4 @@ fn prompt(cluster: Cluster<'_>) -> impl Iterator<Item = OriginIndex> {
         .iter()
         .copied()
         .filter(move |node| !cluster.lagging.contains(node))
-}
-
-fn is_prompt(cluster: Cluster<'_>, node: OriginIndex) -> bool {
-    cluster.reachable.binary_search(&node).is_ok() && !cluster.lagging.contains(&node)
 }

@@ -127,10 +127,10 @@ impl Pooling {
                     cluster: Cluster {
                         reachable: &reachable,
                         lagging: &[],
-                        states_lag: &|_| false,
+                        is_lagging: false,
                         nodes: self.nodes as u64,
                         timeout: Duration::from_secs(1),
-                        retry_interval: &|_| Duration::from_secs(1),
+                        retry_interval: Duration::from_secs(1),
                     },
                     suspects: &[index(0)][..to],
                     standby_slots: &|node| standby.filter(|_| node == index(0)).unwrap_or(0),

@@ -14,9 +14,8 @@ use crate::replication::origin::OWN;
 
 use super::Leases;
 use super::arbiters::Arbiters;
-use super::ledger::Cluster;
 use super::peers::WRITE_OFF_AFTER;
-use super::pool_holder::{PoolHolder, Trigger};
+use super::pool_holder::{Holding, Trigger};
 use super::pool_ledger::{PoolCluster, PoolLedger};
 use super::standby::Standby;
 use super::table::Table;
@@ -35,8 +34,8 @@ const WINDOW: Window = Window {
 /// The state of [`Leases`] for pools.
 #[derive(Default)]
 pub(super) struct PoolLeases {
-    pub(super) holder: PoolHolder,
-    ledgers: Table<PoolKey, PoolLedger>,
+    pub(super) holdings: Table<PoolKey, Holding>,
+    pub(super) ledgers: Table<PoolKey, PoolLedger>,
     /// The limits that the registers and the ledgers have been converted to.
     pub(super) shapes: BucketShapes,
     /// Ledgers that have changed since their last allocation.
@@ -45,24 +44,14 @@ pub(super) struct PoolLeases {
     /// As of the last review.
     nodes: u64,
     standbys: Arbiters,
-    implicit_from: Duration,
+    pub(super) implicit_from: Duration,
     /// When keys may last have come from another ledger.
     succeeded_at: Option<Duration>,
-    /// This node is leaving, so every level must be in its register.
-    is_leaving: bool,
     /// A level has been saved that peers need before the next tick.
     has_urgent_level: bool,
 }
 
 impl PoolLeases {
-    pub(super) fn poll_holder_timeout(&self) -> Option<Duration> {
-        self.holder.poll_timeout()
-    }
-
-    pub(super) fn poll_ledger_timeout(&self) -> Option<Duration> {
-        self.ledgers.poll_timeout()
-    }
-
     /// `node` is gone, and its index may be reused.
     pub(super) fn forget(&mut self, node: OriginIndex) {
         self.ledgers.values_mut().for_each(|ledger| ledger.forget(node));
@@ -103,7 +92,7 @@ impl Leases {
             self.pools.pause_implicit(counters, now);
         }
         if is_succession || has_other_standbys {
-            self.review_holdings(counters, now);
+            self.review_each(counters, self.pools.holdings.keys(), Trigger::Change, now);
         }
         self.pools
             .unallocated
@@ -118,8 +107,7 @@ impl Leases {
         counters.pools().restart_all();
     }
 
-    /// Applies changed buckets, and sends the reports that have waited.
-    pub(super) fn resume_pools(&mut self, counters: &Counters, now: Now) {
+    pub(super) fn apply_bucket_changes(&mut self, counters: &Counters, now: Now) {
         if let Some(shapes) = self.pools.shapes.successor(counters, now.wall) {
             let arbitrates = |key| self.peers.arbiter(key) == OWN;
             shapes.convert_levels(&self.pools.shapes, counters, arbitrates, now.wall);
@@ -137,19 +125,23 @@ impl Leases {
             }
             self.pools.shapes = shapes;
         }
-        self.send_deferred(counters, now);
     }
 
     /// Reports the costs of this node, and records its levels, before it leaves.
     pub(in crate::replication) fn handle_leave(&mut self, counters: &Counters, now: Now) {
-        self.pools.is_leaving = true;
+        self.is_leaving = true;
         self.pools.unallocated.extend(self.pools.ledgers.keys());
         self.handle_pool_changes(counters, now);
         self.handle_pool_tick(counters, now);
     }
 
     pub(super) fn handle_pool_timeout(&mut self, counters: &Counters, now: Now) {
-        self.repeat_pool_reports(counters, now);
+        self.review_each(
+            counters,
+            self.pools.holdings.due(now.monotonic),
+            Trigger::Timer,
+            now,
+        );
         self.pools
             .unallocated
             .extend(self.pools.ledgers.due(now.monotonic));
@@ -160,9 +152,12 @@ impl Leases {
         counters
             .pools()
             .set_sharing(self.pools.nodes, now.monotonic >= self.pools.implicit_from);
-        for key in counters.pools().take_unreported(true) {
-            self.review_pool(counters, key, Trigger::Tick, now);
-        }
+        self.review_each(
+            counters,
+            counters.pools().take_unreported(true),
+            Trigger::Tick,
+            now,
+        );
         let cutoff = now.monotonic.saturating_sub(SAVED_FROM + self.peers.timeout());
         while self.pools.ledgers.pop_idle(cutoff).is_some() {}
     }
@@ -179,7 +174,7 @@ impl Leases {
             let keys_max = counters.pools().capacity();
             return self.pools.standby.handle_report(from, key, report, keys_max);
         }
-        if !self.accepts_report(key.key, now) {
+        if self.peers.has_declined(key.key) {
             return;
         }
         let ledgers = &self.pools.ledgers;
@@ -230,17 +225,8 @@ impl Leases {
         let Some(ledger) = self.pools.ledgers.get_mut(&key) else {
             return;
         };
-        let lagging = self.peers.lagging();
-        let cluster = Cluster {
-            reachable: self.peers.reachable(),
-            lagging: if ledger.must_poll(lagging) { &[] } else { lagging },
-            states_lag: &|node| self.peers.states_lag(node),
-            nodes: self.peers.nodes(),
-            timeout: self.peers.timeout(),
-            retry_interval: &|node| self.peers.retry_interval(node),
-        };
         let view = PoolCluster {
-            cluster,
+            cluster: self.peers.cluster(self.sizes.0),
             suspects,
             standby_slots: &|node| self.pools.standby.slots_of(node, key),
         };
@@ -250,7 +236,7 @@ impl Leases {
         let is_urgent = ledger.take_urgent_level(self.peers.timeout(), now.wall);
         ledger.save(
             registers,
-            SAVED_FROM * u32::from(!is_urgent && !self.pools.is_leaving),
+            SAVED_FROM * u32::from(!is_urgent && !self.is_leaving),
             now.wall,
         );
         self.pools.has_urgent_level |= is_urgent;
@@ -272,16 +258,8 @@ impl Leases {
         message: LeaseMessage,
         now: Now,
     ) {
-        self.send(
-            to,
-            RowKey {
-                rule,
-                window: WINDOW,
-                key,
-            },
-            message,
-            now,
-        );
+        let window = WINDOW;
+        self.send(to, RowKey { rule, window, key }, message, now);
     }
 }
 

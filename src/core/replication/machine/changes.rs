@@ -2,11 +2,12 @@
 
 use weir_rules::Companion;
 
-use crate::limit::{Now, RowRef, RowView, SyncMode, UnixMillis, lease};
+use crate::limit::push::{Change, Urgency};
+use crate::limit::{Now, RowRef, RowView, SyncMode, UnixMillis};
 
 use crate::replication::push_load::UNBATCHED_NODES_MAX;
 use crate::replication::row::RowState;
-use crate::replication::unsent::{LONG_WINDOW, Stakes, Urgency};
+use crate::replication::unsent::{LONG_WINDOW, Stakes};
 
 use super::Replication;
 
@@ -106,21 +107,19 @@ impl Replication {
             has_peers: self.origins.has_peers(),
             has_granted: view.bounded && self.transfers.has_granted(row),
         };
-        let is_batched = |limit| {
-            !view.slides()
-                && self
-                    .counters
-                    .is_batched(view.own, limit, || self.counters.lease(row))
-        };
-        // Denied hits count under some rules. Peers that already deny the key can wait for those.
-        let known_to_peers = stakes.total.saturating_sub(view.own - view.published);
-        let can_wait = |limit| {
-            is_batched(limit) || known_to_peers >= limit && self.counters.is_refundable(view.key.rule)
-        };
         let urgency = match self.unsent.urgency(view, stakes, now.wall) {
-            Urgency::Due if !self.leaving && view.limit.is_some_and(can_wait) => Urgency::Dirty,
-            Urgency::Due if !self.leaving && self.is_batched_under_load(row, view, stakes.total, now) => {
-                Urgency::Dirty
+            urgency @ (Urgency::Due | Urgency::Batchable) => {
+                let is_loaded = !self.leaving && self.note_push(view, now);
+                let is_leased = || {
+                    let row = self.counters.leased_row(row, now.wall);
+                    self.counters.is_leased(view.key.rule)
+                        && row.is_some_and(|row| view.own <= row.lease.ceiling)
+                };
+                if is_loaded && urgency == Urgency::Batchable && is_leased() {
+                    Urgency::Dirty
+                } else {
+                    Urgency::Due
+                }
             }
             Urgency::Held if view.until > view.key.window.end && self.counters.is_reported(view.key.rule) => {
                 Urgency::Dirty
@@ -135,22 +134,14 @@ impl Replication {
         self.unsent.list(row, urgency, &mut self.rows);
     }
 
-    /// Counts a due `row` toward the load, and returns whether it waits for the tick: its lease covers it, and `total`
-    /// is in the first half of its limit.
-    fn is_batched_under_load(&mut self, row: RowRef, view: &RowView, total: u64, now: Now) -> bool {
-        let nodes = self.counters.lead().of();
-        let Some(limit) = view.limit.filter(|_| nodes > UNBATCHED_NODES_MAX) else {
+    /// Counts a due row toward the load, and returns whether pushes are batched.
+    fn note_push(&mut self, view: &RowView, now: Now) -> bool {
+        if view.limit.is_none() || self.counters.lead().of() <= UNBATCHED_NODES_MAX {
             return false;
-        };
+        }
         self.push_load.note_due(view.key.key, now.monotonic);
         self.update_batching(now);
-        let ceiling = || {
-            let room = self.counters.room(&view.key, limit);
-            lease::ceiling(self.counters.lease(row), view.peers, room, nodes)
-        };
-        self.counters.is_batched_at(limit.saturating_sub(total), limit)
-            && self.counters.is_leased(view.key.rule)
-            && view.own <= ceiling()
+        self.counters.is_batching()
     }
 
     /// Tells request threads whether pushes are batched.
@@ -166,13 +157,9 @@ impl Replication {
             let parent = self.counters.find(&self.counters.parent(&view.key)?)?;
             let parent = self.counters.view(parent)?;
             let unsent = view.own - view.published;
-            let used = self.counters.weight(&parent, now.wall).saturating_add(unsent);
-            let remaining = parent.limit?.saturating_sub(used);
-            Some(
-                self.config
-                    .significance
-                    .is_due(unsent, remaining, self.replicas()),
-            )
+            let used = self.counters.weight(&parent, now.wall);
+            let change = Change::of_refunds(unsent, used, parent.limit?, self.replicas());
+            Some(change.urgency(self.config.significance) == Urgency::Due)
         };
         let is_due = match kind {
             Companion::Refunds => is_significant().unwrap_or(false),

@@ -47,7 +47,7 @@ impl Replication {
     /// of one again.
     #[must_use]
     pub fn is_in_touch(&self) -> bool {
-        self.watch.is_in_touch() && self.leases.are_usable()
+        self.leases.are_usable()
     }
 
     /// Whether this node has held, since joining, all that its first peers claimed and anybody could still give;

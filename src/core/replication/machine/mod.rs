@@ -32,7 +32,7 @@ use crate::replication::config::ReplicationConfig;
 use crate::replication::confirmations::Confirmations;
 use crate::replication::digest::Digests;
 use crate::replication::held_log::HeldLogs;
-use crate::replication::lease::{Leases, Support};
+use crate::replication::lease::{GossipStatus, Leases, Support};
 use crate::replication::log::OriginIndex;
 use crate::replication::origin::Origins;
 use crate::replication::outbox::{Outbox, Transmit};
@@ -103,7 +103,7 @@ impl Replication {
             push_load: PushLoad::new(),
             catch_up: CatchUp::default(),
             transfers: Transfers::new(),
-            leases: Leases::new(),
+            leases: Leases::default(),
             confirmations: Confirmations::default(),
             restored: Restored::default(),
             abandoned: abandoned::Search::default(),
@@ -182,6 +182,8 @@ impl Replication {
         if sender == self.me() {
             return Err(FrameError::Bounds("sent by ourselves"));
         }
+        // A frame that has waited in the socket would make the sender's clock seem slow.
+        let sent_at = (!self.leases.is_behind(now)).then_some(sent_at);
         Ok(self.origins.hear_from(sender, sent_at, now))
     }
 
@@ -201,22 +203,27 @@ impl Replication {
     /// until it has heard of a peer again. Returns what is worth a line in the log.
     pub fn handle_turn(&mut self, heard_all: bool, now: Now) -> Vec<TimeNotice> {
         let has_peers = self.origins.has_peers();
-        let seen = (has_peers, heard_all, self.catch_up.is_done());
-        let turn = self.watch.turn(seen, self.config.grace, now);
-        if turn.asks_anew {
-            self.catch_up = CatchUp::after_standstill(now.monotonic);
-            self.next_tick = now.monotonic;
-        }
+        let mut turn = self.watch.turn(self.config.grace, now);
         if let Some(ends) = turn.skipped {
             self.counters.keep_ended(ends);
         }
+        let status = GossipStatus {
+            has_peers,
+            is_socket_empty: heard_all,
+            is_caught_up: self.catch_up.is_done(),
+        };
         let (leases, known) = self.leases_and_known();
-        leases.handle_turn(known, heard_all, now);
-        match (turn.is_good && self.leases.are_usable(), has_peers) {
+        let reaction = leases.handle_turn(known, status, now);
+        if reaction.must_catch_up {
+            self.catch_up = CatchUp::after_standstill(now.monotonic);
+            self.next_tick = now.monotonic;
+        }
+        match (self.is_in_touch(), has_peers) {
             (true, true) => self.counters.pulse().beat(now.wall),
             (true, false) => self.counters.pulse().rest(),
             (false, _) => {}
         }
+        turn.notices.extend(reaction.notice);
         turn.notices
     }
 
@@ -285,7 +292,6 @@ impl Replication {
             (self.backlog || self.counters.waiting().has_announced() || self.counters.pools().has_urgent())
                 .then_some(Duration::ZERO),
             self.transfers.poll_timeout(),
-            self.watch.poll_timeout(),
             self.leases.poll_timeout(),
         ];
         sooner.into_iter().flatten().fold(self.next_tick, Duration::min)

@@ -12,7 +12,7 @@ use crate::limit::pool::message::{Delivery, PoolGrant, PoolReport};
 const CLOSE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// An explicit lease.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Account {
     /// The serial number of its first report; zero before that.
     term: u64,
@@ -30,14 +30,9 @@ pub(super) struct Account {
 impl Account {
     pub(super) fn new(unused: u64) -> Self {
         Self {
-            term: 0,
             unused,
-            granted: 0,
             may_keep: true,
-            is_local: false,
-            round: 0,
-            sent: 0,
-            acknowledged: 0,
+            ..Self::default()
         }
     }
 
@@ -75,19 +70,10 @@ impl Pool {
         self.waiters.len() > 0 || !self.is_acknowledged()
     }
 
-    /// Returns whether the arbiter knows all waiting requests, and all of them are in the rule's queue.
+    /// Returns whether no decision depends on its report: the arbiter knows its queued requests, or none waits or has a slot.
     pub(crate) fn is_parked(&self) -> bool {
-        self.is_acknowledged() && self.waiters.queued() == self.waiters.len()
-    }
-
-    /// Returns whether no request on any node depends on its next report.
-    pub(crate) fn is_background(&self) -> bool {
-        self.waiters.len() == 0 && self.held() == 0 && self.account.as_ref().is_some_and(Account::may_keep)
-    }
-
-    /// The gossip thread sends the report that is due at a later time.
-    pub(crate) fn defer_report(&mut self) {
-        self.unreported = Urgency::Never;
+        let is_idle = !self.is_in_use() && self.account.as_ref().is_some_and(Account::may_keep);
+        is_idle || self.is_acknowledged() && self.waiters.queued() == self.waiters.len()
     }
 
     /// Returns the slots that this node may be using, or the tokens that its running requests hold, if they exceed the implicit lease.
@@ -231,11 +217,15 @@ impl Pool {
         self.unreported = unreported;
         let mut has_denied = self.waiters.deny(grant.denied_before, grant.available);
         if is_bucket && is_newest {
+            // The holds can include costs that the arbiter has not charged yet, and a partial grant that this node returns.
+            let returned = self.waiters.cost() * u64::from(self.waiters.has_mixed_costs());
+            let uncharged = self.spent().wrapping_sub(self.charged).max(0).cast_unsigned() + returned;
+            let others = grant.others.saturating_sub(self.shape.refill_nanos(uncharged));
             self.balance
-                .replace(self.shape, [grant.nanos_to_full, grant.others], now);
+                .replace(self.shape, [grant.nanos_to_full, others], now);
             self.balance
                 .charge(self.shape, self.spent().wrapping_sub(self.charged));
-            has_denied |= self.deny_hopeless(Duration::from_nanos(grant.others), now);
+            has_denied |= self.deny_hopeless(Duration::from_nanos(others), now);
         }
         if is_bucket {
             self.keep_unused(kept_max);

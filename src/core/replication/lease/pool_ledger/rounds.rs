@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{Messages, PoolLedger, is_prompt, prompt};
+use super::{Messages, PoolLedger, prompt};
 use crate::limit::pool::PoolRecall;
 use crate::replication::codec::LeaseMessage;
 use crate::replication::lease::backoff;
@@ -107,7 +107,7 @@ impl PoolLedger {
             let has_answered = self
                 .entry(*node)
                 .is_some_and(|entry| entry.report.round == round.id);
-            !has_answered && is_prompt(cluster, *node)
+            !has_answered && cluster.is_prompt(*node)
         });
         let is_over = round.pending.is_empty();
         if !is_over {
@@ -121,8 +121,7 @@ impl PoolLedger {
         let Some(round) = &mut self.round else {
             return;
         };
-        let intervals = round.pending.iter().map(|node| (cluster.retry_interval)(*node));
-        let retry_at = now + backoff(intervals.max().unwrap_or_default(), round.attempts);
+        let retry_at = now + backoff(cluster.retry_interval, round.attempts);
         if now < round.retry_at {
             // A node that has just joined ignores recalls until it knows this one, and has a long interval until it is measured.
             round.retry_at = round.retry_at.min(retry_at);

@@ -54,10 +54,10 @@ impl Pair {
         let cluster = Cluster {
             reachable: &[HOLDER],
             lagging: &[HOLDER],
-            states_lag: &|_| true,
+            is_lagging: false,
             nodes: SHARING.nodes,
             timeout: Duration::from_secs(1),
-            retry_interval: &|_| Duration::from_millis(10),
+            retry_interval: Duration::from_millis(10),
         };
         let view = PoolCluster {
             cluster,

@@ -1,0 +1,66 @@
+//! When the unsent hits of a row are pushed to peers (docs/internals/protocol.md, §4). Pure.
+//!
+//! Request threads use the result to decide whether to wake the gossip thread, which uses it to list the row.
+
+use weir_rules::Significance;
+
+/// When a change is sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    /// Now.
+    Due,
+    /// Now, unless the node is loaded and a lease covers the hits.
+    Batchable,
+    /// With the next tick.
+    Dirty,
+    /// When it starts to matter.
+    Held,
+}
+
+/// A row with hits that peers do not know of.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Change {
+    pub(crate) unsent: u64,
+    /// The count of this node; `None` for refunds, which are never held back.
+    pub(crate) own: Option<u64>,
+    /// All that counts against the limit, including the unsent hits.
+    pub(crate) used: u64,
+    pub(crate) limit: u64,
+    pub(crate) replicas: u32,
+}
+
+impl Change {
+    /// Returns the change for `unsent` refunds, after which `used` hits count. Peers still count the refunded hits.
+    pub(crate) fn of_refunds(unsent: u64, used: u64, limit: u64, replicas: u32) -> Self {
+        Self {
+            unsent,
+            own: None,
+            used: used.saturating_add(unsent).min(limit),
+            limit,
+            replicas,
+        }
+    }
+
+    #[inline]
+    pub(crate) fn urgency(self, significance: Significance) -> Urgency {
+        let Self {
+            unsent,
+            own,
+            used,
+            limit,
+            replicas,
+        } = self;
+        let remaining = limit.saturating_sub(used);
+        // Denied hits count under some rules. Peers that already deny the key can wait for those.
+        let is_denied = used.saturating_sub(unsent) >= limit;
+        if own.is_some_and(|own| significance.is_held_back(own, used, limit, replicas)) {
+            Urgency::Held
+        } else if is_denied || !significance.is_due(unsent, remaining, replicas) {
+            Urgency::Dirty
+        } else if own.is_some() && remaining > limit / 2 {
+            Urgency::Batchable
+        } else {
+            Urgency::Due
+        }
+    }
+}
