@@ -63,6 +63,8 @@ pub enum Problem {
     Stalled,
     /// This node has recently read its peers' datagrams late.
     Lagging,
+    /// This node has recently continued without a `peer` that did not answer.
+    Takeover { peer: String },
     /// These peers run version 0.3.0, whose leases do not keep the limit through a fault or a change of the number of arbiters.
     PeersHaveOldLeases { peers: String },
     /// An embedded node or the rate limit service uses rules with a concurrency limit.
@@ -265,6 +267,14 @@ impl Problem {
                     "bursts can exceed limits: {nodes} fell behind the gossip traffic within the last minute"
                 ),
                 "raise or remove the CPU limit",
+            ),
+            Self::Takeover { peer } => Finding::new(
+                Note,
+                "burst-protection-takeover",
+                format!(
+                    "limits may have been exceeded: {nodes} continued without {peer} within the last minute, because it did not answer"
+                ),
+                "if that node has not crashed or stalled, check the network between the nodes",
             ),
             Self::PeersHaveOldLeases { peers } => Finding::new(
                 Note,

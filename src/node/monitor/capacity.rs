@@ -93,7 +93,7 @@ pub(super) fn detect(
 ) -> Option<Problem> {
     let counters = limiter.counters();
     let total = |loss| counters.losses().total(loss);
-    let without_room = total(CapacityLoss::CounterEvicted) + total(CapacityLoss::CounterRefused);
+    let without_room = counters.losses().counters();
     let largest_rule = (without_room > 0).then(|| limiter.largest_rule(now)).flatten();
     let table_full = Problem::TableFull {
         largest_rule: largest_rule.clone(),

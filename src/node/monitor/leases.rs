@@ -6,12 +6,9 @@ use std::time::Duration;
 
 use weir_core::limit::{Limiter, SyncMode, UnixMillis};
 use weir_core::replica::ReplicaId;
-use weir_core::replication::{LeaseHealth, LinkState};
+use weir_core::replication::{LeaseHealth, LeaseIncident, LinkState, lease_incidents};
 use weir_io::metrics::{Metric, counter, gauge};
 use weir_io::problem::{Degradation, Problem, listed};
-
-/// A lease timeout, a stall or a lag stays in `weir status` for this long.
-const NOTICE: Duration = Duration::from_secs(60);
 
 /// One reading of the state of burst protection.
 pub struct LeaseReading {
@@ -100,22 +97,22 @@ impl LeaseReading {
             };
             Some((reason, link.peer.node.to_string()))
         });
-        let timeouts = Problem::BurstProtectionDegraded {
-            reason: Degradation::Timeouts,
-            peers: String::new(),
-        };
-        let events = [
-            (timeouts, limiter.counters().last_lease_timeout()),
-            (Problem::Stalled, health.last_stall().filter(|_| uses_leases)),
-            (Problem::Lagging, health.last_lag().filter(|_| uses_leases)),
-        ];
-        let events = events
-            .into_iter()
-            .filter(|(_, at)| at.is_some_and(|at| now.since(at) < NOTICE));
+        let incidents = lease_incidents(&health, limiter.counters(), now).into_iter();
+        let events = incidents.filter(|_| uses_leases).map(|incident| match incident {
+            LeaseIncident::Timeout => Problem::BurstProtectionDegraded {
+                reason: Degradation::Timeouts,
+                peers: String::new(),
+            },
+            LeaseIncident::Stall => Problem::Stalled,
+            LeaseIncident::Lag => Problem::Lagging,
+            LeaseIncident::Takeover(peer) => Problem::Takeover {
+                peer: peer.to_string(),
+            },
+        });
         Self {
             degraded: degraded.collect(),
             outdated: outdated.map(|link| link.peer.node.to_string()).collect(),
-            events: events.map(|(event, _)| event).collect(),
+            events: events.collect(),
             health,
         }
     }
@@ -130,11 +127,12 @@ impl LeaseReading {
             reason,
             peers: listed(peers.into_iter()),
         };
-        let mut problems = if by_reason.is_empty() {
-            self.events
-        } else {
-            by_reason.into_iter().map(problem).collect()
-        };
+        let mut events = self.events;
+        if !by_reason.is_empty() {
+            // A degraded link explains timeouts and takeovers.
+            events.retain(|event| matches!(event, Problem::Stalled | Problem::Lagging));
+        }
+        let mut problems: Vec<_> = by_reason.into_iter().map(problem).chain(events).collect();
         if !self.outdated.is_empty() {
             let peers = listed(self.outdated.into_iter());
             problems.push(Problem::PeersHaveOldLeases { peers });

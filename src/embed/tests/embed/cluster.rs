@@ -184,7 +184,11 @@ async fn in_bounded_mode_one_node_can_spend_the_tokens_of_its_peer() {
 /// Returns the problems of `limiter` without lease timeouts, which a busy machine can cause at any time.
 fn lasting_problems(limiter: &RateLimiter) -> Vec<Problem> {
     let mut problems = limiter.problems();
-    let of_busy_machine = ["burst-protection-timeouts", "burst-protection-stalled"];
+    let of_busy_machine = [
+        "burst-protection-timeouts",
+        "burst-protection-stalled",
+        "burst-protection-takeover",
+    ];
     problems.retain(|problem| !of_busy_machine.contains(&problem.code()));
     problems
 }
