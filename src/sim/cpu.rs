@@ -12,6 +12,8 @@ use super::world::{Event, World, describe};
 pub(super) const QUOTA_PERIOD: Duration = Duration::from_millis(100);
 /// Twice the default of `net.core.rmem_max` on Linux.
 const SOCKET_BYTES: usize = 416 << 10;
+/// A socket holds no more than this much work. A scenario with few, expensive datagrams then has the delays of a real crowd.
+const SOCKET_TIME: Duration = Duration::from_millis(130);
 const DATAGRAMS_PER_TURN_MAX: usize = 64;
 /// The CPU time of a full turn on a real node.
 const TURN_TIME_MAX: Duration = Duration::from_millis(2);
@@ -63,7 +65,7 @@ impl Cpu {
 
     /// Puts a datagram into the socket. Returns false if that is full.
     pub(super) fn receive(&mut self, frame: Vec<u8>, now: Duration) -> bool {
-        let has_room = self.socket_bytes < SOCKET_BYTES;
+        let has_room = self.socket_bytes < SOCKET_BYTES && self.cost(0, self.socket_bytes, now) < SOCKET_TIME;
         if has_room {
             self.socket_bytes += frame.len() + DATAGRAM_OVERHEAD;
             self.socket.push_back((frame, now));
@@ -121,7 +123,7 @@ impl World {
 
     pub(super) fn take_turn(&mut self, node: usize) {
         let now = self.nodes[node].now(self.now);
-        let Some(mut cpu) = self.nodes[node].cpu.take() else {
+        let Some(mut cpu) = self.nodes[node].cpu.take().filter(|_| self.nodes[node].alive) else {
             return;
         };
         let mut cost = Duration::ZERO;

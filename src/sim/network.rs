@@ -56,8 +56,6 @@ pub struct Network {
     default: Link,
     mtu: usize,
     cuts: BTreeMap<(usize, usize), u32>,
-    /// The one-way delays that differ from the default.
-    delays: BTreeMap<(usize, usize), Duration>,
     last_arrival: BTreeMap<(usize, usize), Duration>,
     /// What happened so far.
     pub traffic: Traffic,
@@ -71,7 +69,6 @@ impl Network {
             default: link,
             mtu,
             cuts: BTreeMap::new(),
-            delays: BTreeMap::new(),
             last_arrival: BTreeMap::new(),
             traffic: Traffic::default(),
         }
@@ -80,12 +77,6 @@ impl Network {
     /// Changes every link.
     pub fn set_link(&mut self, link: Link) {
         self.default = link;
-    }
-
-    /// Sets the one-way delay between two nodes, in both directions.
-    #[cfg(test)]
-    pub(super) fn set_delay(&mut self, one: usize, other: usize, delay: Duration) {
-        self.delays.extend([((one, other), delay), ((other, one), delay)]);
     }
 
     /// Cuts (or mends) the direction from one node to another. Cuts nest.
@@ -151,8 +142,7 @@ impl Network {
 
     fn arrival(&mut self, from: usize, to: usize, now: Duration, rng: &mut SmallRng) -> Duration {
         let exponential = -(1.0 - rng.random::<f64>()).ln();
-        let delay = self.delays.get(&(from, to)).unwrap_or(&self.default.delay);
-        let at = now + *delay + self.default.jitter.mul_f64(exponential);
+        let at = now + self.default.delay + self.default.jitter.mul_f64(exponential);
         let last = self.last_arrival.entry((from, to)).or_default();
         if at < *last {
             self.traffic.reordered += 1;

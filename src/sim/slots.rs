@@ -23,10 +23,15 @@ struct Held {
     client: KeyHash,
     permit: Permit,
     reservation: Option<Reservation>,
-    fails: bool,
+    cost: u64,
 }
 
 impl Slots {
+    #[cfg(test)]
+    pub(super) fn has_requests(&self, node: usize) -> bool {
+        self.held.values().any(|held| held.node == node)
+    }
+
     /// Ends the exchanges of a node that has stopped.
     pub(super) fn abandon(&mut self, node: usize) {
         for (_, held) in self.held.extract_if(.., |_, held| held.node == node) {
@@ -70,7 +75,7 @@ impl World {
             client: charge.key,
             permit,
             reservation,
-            fails: exchange.fails,
+            cost: exchange.cost,
         };
         let holder = slots.serial;
         slots.held.insert(holder, held);
@@ -89,11 +94,9 @@ impl World {
         let in_flight = self.waits.slots.in_flight.entry(held.client);
         in_flight.and_modify(|count| *count -= 1);
         let limiter = &self.nodes[held.node].limiter;
-        let due = held.reservation.map(|reservation| {
-            limiter.settle(reservation, &mut [], |_, hits| {
-                if held.fails { hits.get().into() } else { 0 }
-            })
-        });
+        let due = held
+            .reservation
+            .map(|reservation| limiter.settle(reservation, &mut [], |_, _| held.cost));
         if held.permit.release() || due.is_some_and(|due| due.is_due()) {
             self.announce(held.node, &[])
         } else {

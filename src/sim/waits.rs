@@ -94,8 +94,8 @@ pub(super) struct Exchange {
     pub(super) id: Option<usize>,
     /// How long it keeps its concurrency slots and its holds.
     pub(super) lasts: Duration,
-    /// Its response has a status that rules count.
-    pub(super) fails: bool,
+    /// The cost that its response implies, for the rules that count responses.
+    pub(super) cost: u64,
 }
 
 /// A request that waits.
@@ -149,6 +149,12 @@ impl Waits {
         self.serial += 1;
         self.waiters.insert(self.serial, waiter);
         self.serial
+    }
+
+    /// Returns whether requests wait at `node`, or have its slots or holds.
+    #[cfg(test)]
+    pub(super) fn has_requests(&self, node: usize) -> bool {
+        self.waiters.values().any(|waiter| waiter.node == node) || self.slots.has_requests(node)
     }
 
     /// Drops all who wait at `node`.

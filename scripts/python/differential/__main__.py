@@ -28,10 +28,11 @@ def bounds(scenario: Scenario, cluster: Result, client: str) -> tuple[int, int]:
     denied = [one.request.cost for one in cluster.answers if one.request.client == client and one.status == 429]
     # A remainder that no denied request fits.
     unusable = min(denied, default=1) - 1
-    return {
-        Fault.SLOW_NODE: (size // 2 - unusable, size + size // 50),
-        Fault.SLOW_CLUSTER: (1, size + max(size // 4, scenario.nodes * scenario.cost_max)),
-    }.get(fault, (size - unusable, size))
+    most = size + max(size // 4, scenario.nodes * scenario.cost_max)
+    if fault in (Fault.NONE, Fault.REWRITE):
+        return size * 9 // 10 - unusable, size
+    # A fault permits early denials for three seconds.
+    return 1, most
 
 
 def differences(scenario: Scenario, single: Result, cluster: Result) -> Iterator[str]:

@@ -18,7 +18,7 @@ class Fault(Enum):
     STALL = "one node stalls"
     SLOW_NODE = "one node is throttled in a crowd"
     SLOW_CLUSTER = "all nodes are throttled in a crowd"
-    REWRITE = "the rate is rewritten in other units"
+    REWRITE = "the rate is changed"
 
 
 class Kind(Enum):
@@ -56,7 +56,7 @@ class Scenario:
     def rules(self, *, is_rewritten: bool = False) -> list[dict[str, Any]]:
         limits: dict[Kind, dict[str, Any]] = {
             Kind.WINDOW: {"windows": f"{self.size}/year"},
-            Kind.BUCKET: {"rate": "240/day" if is_rewritten else "10/hour", "burst": self.size},
+            Kind.BUCKET: {"rate": "11/hour" if is_rewritten else "10/hour", "burst": self.size},
             Kind.CONCURRENCY: {"concurrent": self.size},
             Kind.FAILED_LOGINS: {"windows": f"{self.size}/year", "hits": {"statuses": [401]}},
         }

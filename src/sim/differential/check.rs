@@ -1,508 +1,430 @@
-//! Compares the answers of a cluster with those of one node, within the bounds that each fault permits.
-//!
-//! The excess is computed from the admitted requests and the text of the rules alone.
+//! Checks a run against the fault table of docs/reliability.md. Every allowance below is in that table.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
+use std::fmt;
+use std::ops::Range;
 use std::time::Duration;
 
-use weir_core::limit::{CountBy, LimitKind, Rule, WindowLimit, WindowState};
+use super::model::{Kind, Use};
+use super::run::{Answer, Run, Verdict};
+use super::scenario::{Counting, DENIALS_PER_BAN, MS, Row, Rule, SECOND, Scenario, Situation, TICK};
 
-use super::run::{Answer, Run};
-use super::scenario::{Fault, MS, Role, SECOND, Scenario};
-use crate::cpu::{DEAD_AFTER, QUOTA_PERIOD};
+/// The longest that a client is denied early, and that the effects of a fault outlast it.
+const GRACE: Duration = Duration::from_secs(3);
+/// The longest round trip on a local network.
+const LOCAL: Duration = Duration::from_millis(1);
+/// Absorbs the rounding of floating-point sums.
+const EPSILON: f64 = 1e-6;
 
-/// Limits are exact again this long after a fault.
-const RECOVERY: Duration = Duration::from_secs(2);
-/// A node sends its counts within a tick.
-const UNSENT_FOR: Duration = Duration::from_millis(110);
-/// The shortest wait for an arbiter.
-pub(super) const LEASE_WAIT: Duration = Duration::from_millis(600);
-/// A node that has recovered takes its keys back, which delays the requests that wait.
-const HANDOVER: Duration = Duration::from_millis(200);
-/// A queue catches up on this much of its rate after a delay.
-const CATCH_UP: Duration = Duration::from_millis(50);
+/// The first violation of each kind.
+pub(super) type Violations = BTreeMap<&'static str, String>;
 
-/// The first difference of each kind.
-pub(super) type Findings = BTreeMap<&'static str, String>;
-
-struct Checker<'s> {
-    scenario: &'s Scenario,
-    /// When a node of the cluster changed its arbiters or its rules.
-    changes: &'s [Duration],
-    /// One node bans the heavy client, and the shared limit is sized accordingly. In a cluster, round trips can spread its
-    /// requests so that they stay within its limits, and fill a shared window.
-    is_heavy_banned: bool,
-    findings: Findings,
+/// The distance of some runs from a single node. The gain of a special case is a difference in these figures.
+#[derive(Default)]
+pub(super) struct Figures {
+    /// The largest excess of each run as a part of the limit: their sum, and their maximum.
+    excess: (f64, f64),
+    early_denials: u64,
+    /// The hits of clients over their limits: in the cluster, and on one node.
+    hits: (u64, u64),
+    /// On nodes without a fault, under rules without a queue.
+    waits: Vec<Duration>,
+    datagrams: u64,
+    runs: u32,
 }
 
-pub(super) fn compare(scenario: &Scenario, single: &Run, cluster: &Run) -> Findings {
+struct Checker<'a> {
+    scenario: &'a Scenario,
+    run: &'a Run,
+    row: Row,
+    /// Empty without a fault.
+    fault: Range<Duration>,
+    violations: Violations,
+    /// The first decision that the first row would not permit.
+    deviation: Option<String>,
+    excess: f64,
+    figures: &'a mut Figures,
+}
+
+pub(super) fn check(scenario: &Scenario, run: &Run, figures: &mut Figures) -> Violations {
+    let (row, Range { start, end }) = (scenario.situation.row(), scenario.during.clone());
     let mut checker = Checker {
         scenario,
-        changes: &cluster.changes,
-        is_heavy_banned: single.answers.iter().any(|answer| {
-            answer.request.role == Role::Heavy && answer.denier.is_some_and(|state| state.is_ban())
-        }),
-        findings: Findings::new(),
+        run,
+        row,
+        fault: match row {
+            Row::NoFault => Duration::MAX..Duration::MAX,
+            // The table stays full.
+            Row::FullTable => start..Duration::MAX,
+            Row::FaultyNode | Row::Partition => start..end + GRACE,
+        },
+        violations: Violations::new(),
+        deviation: None,
+        excess: 0.0,
+        figures,
     };
-    for (run, is_cluster) in [(single, false), (cluster, true)] {
-        checker.check_excess(run, is_cluster);
-        checker.check_innocents(run, is_cluster);
+    let mut clients: BTreeMap<u64, Vec<Answer>> = BTreeMap::new();
+    for answer in &run.answers {
+        clients.entry(answer.request.client).or_default().push(*answer);
     }
-    checker.check_throughput(single, cluster);
-    checker.check_waits(cluster);
-    checker.findings
+    for answers in clients.values() {
+        for (place, _) in scenario.own_rules() {
+            checker.check_admitted(place, answers);
+        }
+        checker.check_denials(answers, run);
+        checker.check_ban(answers);
+        checker.check_throughput(answers);
+    }
+    if let Some(place) = scenario.rules.iter().position(|rule| rule.is_shared) {
+        checker.check_admitted(place, &run.answers);
+    }
+    checker.check_findings(run);
+    checker.record(run);
+    checker.violations
+}
+
+impl Answer {
+    fn is_admitted(&self) -> bool {
+        self.verdict == Verdict::Admitted
+    }
 }
 
 impl Checker<'_> {
-    fn report(&mut self, kind: &'static str, detail: String) {
-        self.findings.entry(kind).or_insert(detail);
+    fn violate(&mut self, kind: &'static str, detail: String) {
+        self.violations.entry(kind).or_insert(detail);
     }
 
-    /// Returns the fault that can have affected `answer`.
-    fn fault_of(&self, answer: &Answer) -> Fault {
-        let Scenario { fault, during, .. } = self.scenario;
-        let has_ended = answer.request.at >= during.end + RECOVERY && *fault != Fault::FullTable;
-        if answer.at < during.start || has_ended {
-            Fault::None
+    /// Records a difference from one node, which is a violation unless a fault `permits` it.
+    fn deviate(&mut self, kind: &'static str, permits: bool, detail: String) {
+        if permits {
+            self.deviation.get_or_insert(format!("{kind}: {detail}"));
         } else {
-            *fault
+            self.violate(kind, detail);
         }
     }
 
-    /// Returns whether the arbiters or the rules changed during `span`, or while a message about it was in transit. A stalled
-    /// arbiter has no messages in transit when it is replaced. Once it is declared dead, keys can move between running arbiters.
-    fn meets_change(&self, span: RangeInclusive<Duration>) -> bool {
-        let Scenario {
-            fault,
-            during,
-            round_trip,
-            ..
-        } = self.scenario;
-        self.changes.iter().any(|at| {
-            let is_throttled =
-                matches!(fault, Fault::SlowNode | Fault::SlowCluster) && *at < during.end + RECOVERY;
-            let transit = *round_trip
-                + 2 * MS
-                + if is_throttled {
-                    QUOTA_PERIOD
-                } else {
-                    Duration::ZERO
-                };
-            let is_stalled = *fault == Fault::Stall && during.contains(at) && *at < during.start + DEAD_AFTER;
-            !is_stalled && (*span.start() - transit..=*span.end() + transit).contains(at)
-        })
+    fn meets_fault(&self, answer: &Answer) -> bool {
+        answer.at >= self.fault.start && answer.request.at < self.fault.end
     }
 
-    fn is_late_on_slow_node(&self, answer: &Answer) -> bool {
-        answer.request.node == self.scenario.faulty_node && answer.at >= answer.request.at + LEASE_WAIT
+    fn is_affected(&self, answer: &Answer) -> bool {
+        self.scenario.affected.contains(&answer.request.node)
     }
 
-    /// Returns whether a stalled node has denied a request that it could not read before it resumed.
-    fn is_denied_after_stall(&self, answer: &Answer) -> bool {
-        let (scenario, request) = (self.scenario, answer.request);
-        let is_unread = request.node == scenario.faulty_node && scenario.during.contains(&request.at);
-        scenario.fault == Fault::Stall && is_unread && !answer.is_admitted()
+    fn is_faulty(&self, answer: &Answer) -> bool {
+        self.row == Row::FaultyNode && self.is_affected(answer)
     }
 
-    /// Returns whether a bucket can have counted tokens of `client` twice, or missed their refund.
-    fn may_have_lost_tokens(&self, run: &Run, client: u64) -> bool {
-        let has_holds = self
-            .scenario
-            .rules
-            .iter()
-            .any(|rule| rule.options.hits.is_known_later());
-        let is_in_transit = |answer: &Answer| {
-            let held = if has_holds {
-                answer.request.lasts
+    /// Returns the use of the rule at `place` by an answered request.
+    fn usage(&self, place: usize, answer: &Answer) -> Use {
+        let (scenario, rule) = (self.scenario, &self.scenario.rules[place]);
+        let mut usage = answer.request.under(rule, answer.at);
+        usage.sent = answer.request.at;
+        usage.settled += scenario.replication();
+        let is_cut_off = self.is_faulty(answer) || self.row == Row::Partition;
+        // A request counts as in flight until the news of its response can arrive.
+        if is_cut_off && self.fault.contains(&usage.settled) {
+            usage.settled = self.fault.end;
+        }
+        if is_cut_off && scenario.situation == Situation::Crash && usage.settled >= self.fault.start {
+            (usage.ended, usage.settled) = (usage.ended.min(self.fault.start), Duration::MAX);
+        }
+        usage
+    }
+
+    /// Returns whether the fault can have hidden the `earlier` request from the node of `answer`.
+    fn is_hidden(&self, rule: &Rule, earlier: &Answer, answer: &Answer, has_met_fault: bool) -> bool {
+        // The holds of a crashed node are refunded.
+        let is_unsent = || self.fault.start <= earlier.request.under(rule, earlier.at).counted + 2 * TICK;
+        let is_lost = |since| {
+            self.is_affected(earlier) && earlier.at <= self.fault.start && since <= answer.at && is_unsent()
+        };
+        match self.scenario.situation {
+            Situation::Partition => has_met_fault && self.is_affected(earlier) != self.is_affected(answer),
+            Situation::Crash => is_lost(self.fault.start),
+            // A node that is silent for this long counts as crashed.
+            Situation::Stall if self.fault.start + GRACE < self.scenario.during.end => {
+                is_lost(self.fault.start + GRACE)
+            }
+            _ => false,
+        }
+    }
+
+    /// The column "Admitted", for the `answers` of one key.
+    fn check_admitted(&mut self, place: usize, answers: &[Answer]) {
+        let admitted = answers.iter().filter(|answer| answer.is_admitted());
+        let admitted = Vec::from_iter(admitted.map(|answer| (answer, self.usage(place, answer))));
+        let (rule, model) = (
+            &self.scenario.rules[place],
+            self.scenario.model(place, answers[0].request.client),
+        );
+        let is_bucket = matches!(rule.limit.kind, Kind::Bucket(_));
+        let request_max = match rule.limit.kind {
+            Kind::Slots => 1,
+            _ => admitted
+                .iter()
+                .map(|(_, usage)| usage.hold.max(usage.cost))
+                .max()
+                .unwrap_or(0),
+        };
+        let is_older = answers[0].request.at < self.fault.end;
+        for (index, (answer, request)) in admitted.iter().enumerate() {
+            // A bucket does not repay an excess.
+            let has_met_fault =
+                self.meets_fault(answer) || is_bucket && is_older && answer.at >= self.fault.start;
+            let (earlier, size) = (admitted[..index].iter(), model.largest_size(request));
+            let per_node = (self.scenario.nodes as u64 * request_max) as f64;
+            // The time of the last hit lowers the weight of a sliding window by up to one request.
+            let discount = if rule.limit.kind == Kind::Sliding {
+                request_max as f64
             } else {
-                Duration::ZERO
+                0.0
             };
-            answer.request.client == client
-                && !self.is_denied_after_stall(answer)
-                && self.meets_change(answer.request.at..=answer.at + held)
-        };
-        self.scenario.has(is_bucket) && run.answers.iter().any(is_in_transit)
-    }
-
-    fn check_excess(&mut self, run: &Run, is_cluster: bool) {
-        for (place, rule) in self.scenario.rules.iter().enumerate() {
-            let counts = |answer: &&Answer| {
-                let is_free = rule.options.hits.is_known_later() && !answer.request.fails;
-                answer.is_admitted() && answer.request.role.is_under(rule) && !is_free
-            };
-            let key = |answer: &Answer| (rule.count_by != CountBy::All).then_some(answer.request.client);
-            for (client, admitted) in grouped(run.answers.iter().filter(counts), key) {
-                let Some((excess, size)) = self.excess(place, rule, &admitted) else {
-                    continue;
-                };
-                let permitted = if is_cluster {
-                    let is_in_transit = |answer: &&&Answer| {
-                        is_bucket(rule.windows[0].kind()) && self.meets_change(answer.at..=answer.at)
-                    };
-                    let in_transit = hits(admitted.iter().filter(is_in_transit).copied());
-                    self.permitted_excess(rule, size, &admitted)
-                        .saturating_add(in_transit.min(size))
-                } else {
-                    0
-                };
-                let times = admitted
-                    .iter()
-                    .map(|answer| (answer.request.node, answer.request.at, answer.at));
-                let (role, times) = (admitted[0].request.role, Vec::from_iter(times.take(24)));
-                let detail = format!(
-                    "{excess} over {size}, {permitted} permitted, for {role:?} {client:?}: {times:.3?}"
-                );
-                if excess > permitted {
-                    self.report(
-                        if is_cluster {
-                            "excess"
-                        } else {
-                            "excess on one node"
-                        },
-                        detail,
-                    );
-                } else if !run.is_reported {
-                    self.report("unreported excess", detail);
-                }
+            // A response that costs more than its hold revokes no leases. These are at most half of the limit.
+            let overruns = earlier
+                .clone()
+                .map(|(_, usage)| usage.cost.saturating_sub(usage.hold));
+            let overruns = (overruns.sum::<u64>() as f64).min(size / 2.0);
+            let excess = |usage: f64| usage - discount - overruns - size - EPSILON;
+            let total = excess(model.least_usage(earlier.clone().map(|(_, usage)| *usage), request));
+            if total <= 0.0 {
+                continue;
             }
+            let visible =
+                earlier.filter(|(earlier, _)| !self.is_hidden(rule, earlier, answer, has_met_fault));
+            let visible = excess(model.least_usage(visible.map(|(_, usage)| *usage), request));
+            let permitted = match self.row {
+                Row::FaultyNode if has_met_fault => {
+                    per_node.max(size / 4.0 * self.scenario.affected.len() as f64)
+                }
+                // Once the network has healed, a node can use the rest of the other side's limit.
+                Row::Partition if has_met_fault && answer.at >= self.scenario.during.end => size,
+                // One node forgets the buckets and holds of an evicted key.
+                Row::FullTable if has_met_fault && (is_bucket || rule.counting != Counting::Requests) => {
+                    f64::MAX
+                }
+                _ => 0.0,
+            };
+            self.excess = self.excess.max(visible / size);
+            let detail = format!("{visible:.1} over {size} of rule {place}: {answer:?}");
+            self.deviate("excess", visible <= permitted, detail);
         }
     }
 
-    /// Returns by how much the `admitted` requests of one key exceed `rule`, and the size of its limit.
-    fn excess(&self, place: usize, rule: &Rule, admitted: &[&Answer]) -> Option<(u64, u64)> {
-        let limit = rule.windows[0];
-        let (peak, size) = match limit.kind() {
-            LimitKind::Bucket { burst } => {
-                let is_queued = rule.windows.iter().any(|limit| limit.kind() == LimitKind::Queue);
-                let slack = self.scenario.round_trip + if is_queued { CATCH_UP } else { MS };
-                (deepest_level(limit, admitted, slack), burst)
-            }
-            LimitKind::Concurrency => (most_in_flight(admitted), limit.limit.hits()),
-            _ => (fullest_window(place, admitted), limit.limit.hits()),
-        };
-        (peak > size).then(|| (peak - size, size))
+    /// A bucket can charge a request late and twice if it is in transit when an arbiter changes, or on a faulty node. Returns how late.
+    fn charged_again_by(&self, place: usize, answer: &Answer) -> Option<Duration> {
+        let (usage, replication) = (self.usage(place, answer), self.scenario.replication());
+        let fault = self.is_faulty(answer).then_some(&self.scenario.during);
+        let events = self.run.handovers.iter().chain(fault);
+        let met =
+            events.filter(|event| usage.settled >= event.start && usage.sent <= event.end + replication);
+        let is_bucket = matches!(self.scenario.rules[place].limit.kind, Kind::Bucket(_));
+        met.map(|event| event.end + replication)
+            .max()
+            .filter(|_| is_bucket)
     }
 
-    /// The fault table of docs/reliability.md.
-    fn permitted_excess(&self, rule: &Rule, size: u64, admitted: &[&Answer]) -> u64 {
-        let Scenario {
-            nodes,
-            during,
-            faulty_node,
-            ..
-        } = self.scenario;
-        let fault = admitted.iter().map(|answer| self.fault_of(answer)).max();
-        let cost = admitted.iter().map(|answer| u64::from(answer.request.cost)).max();
-        match fault.unwrap_or(Fault::None) {
-            // Bucket levels and holds are companion rows, which are evicted without a trace.
-            Fault::FullTable
-                if rule.options.hits.is_known_later()
-                    || rule.windows[0].kind() != LimitKind::Concurrency && !rule.windows[0].is_window() =>
+    /// Returns whether the rule at `place` has room for `answer` even if all `others` are admitted.
+    fn has_room<'a>(&self, place: usize, answer: &Answer, others: impl Iterator<Item = &'a Answer>) -> bool {
+        let model = self.scenario.model(place, answer.request.client);
+        let others = others.filter(|other| !std::ptr::eq(*other, answer)).map(|other| {
+            let mut usage = self.usage(place, other);
+            // A request waits for the holds of failed logins, unless a fault delays their end.
+            let ends_in_time = usage.settled < self.fault.end;
+            if self.scenario.rules[place].counting == Counting::Failures && ends_in_time {
+                usage.hold = usage.cost;
+            }
+            if let Some(end) = self.charged_again_by(place, other) {
+                (usage.hold, usage.cost) = (2 * usage.hold, 2 * usage.cost);
+                (usage.decided, usage.ended) = (usage.decided.max(end), usage.ended.max(end));
+            }
+            usage
+        });
+        let request = self.usage(place, answer);
+        model.most_usage(others, &request) <= model.smallest_size(&request) + EPSILON
+    }
+
+    /// The column "Early denials", for the `answers` of one client.
+    fn check_denials(&mut self, answers: &[Answer], run: &Run) {
+        let mut first = None;
+        for answer in answers {
+            let Verdict::Denied(denier) = answer.verdict else {
+                continue;
+            };
+            let mut own_rules = self.scenario.own_rules();
+            let admitted = run.answers.iter().filter(|other| other.is_admitted());
+            if !own_rules.all(|(place, _)| self.has_room(place, answer, answers.iter()))
+                || self.scenario.rules[denier].is_shared && !self.has_room(denier, answer, admitted)
             {
-                u64::MAX
-            }
-            // A node can evict its count of a new key before the tick that sends it.
-            Fault::FullTable if rule.windows[0].is_window() => {
-                let in_crowd = admitted
-                    .iter()
-                    .copied()
-                    .filter(|answer| during.contains(&answer.at));
-                let by_node = grouped(in_crowd, |answer| answer.request.node);
-                hits(by_node.into_values().map(|answers| answers[0])).min(size / 2)
-            }
-            Fault::None
-            | Fault::Rewrite
-            | Fault::LowerRate
-            | Fault::FullTable
-            | Fault::Join
-            | Fault::Leave => 0,
-            Fault::Stall if during.start + DEAD_AFTER < during.end => size,
-            Fault::Stall => {
-                let unsent = during.start - UNSENT_FOR..during.start;
-                let is_unsent =
-                    |answer: &&&Answer| answer.request.node == *faulty_node && unsent.contains(&answer.at);
-                hits(admitted.iter().filter(is_unsent).copied())
-            }
-            Fault::SlowNode => {
-                // Without an implicit lease, the slow node admits a key's first request after a timeout.
-                let is_late = |answer: &&&Answer| self.is_late_on_slow_node(answer);
-                let on_slow_node = admitted
-                    .iter()
-                    .filter(|answer| answer.request.node == *faulty_node);
-                // Each window has a first request, and so has each period without requests in flight.
-                let candidates = if is_bucket(rule.windows[0].kind()) {
-                    1
-                } else {
-                    usize::MAX
-                };
-                let late = on_slow_node.take(candidates).filter(is_late);
-                let first = late
-                    .map(|answer| u64::from(answer.request.cost))
-                    .max()
-                    .unwrap_or(0);
-                // Until it reports its condition, it is like a node that stalls.
-                let replaced_at = self.changes.iter().find(|at| **at >= during.start);
-                let onset = during.start - UNSENT_FOR..*replaced_at.unwrap_or(&during.start);
-                // A request keeps its tokens while it waits for the next limit.
-                let has_taken = |answer: &&&Answer| {
-                    let may_hold = is_bucket(rule.windows[0].kind()) && onset.contains(&answer.request.at);
-                    answer.request.node == *faulty_node && (may_hold || onset.contains(&answer.at))
-                };
-                first + hits(admitted.iter().filter(has_taken).copied())
-            }
-            Fault::SlowCluster => (size / 4).max(*nodes as u64 * cost.unwrap_or(1)),
-        }
-    }
-
-    /// Clients within their own limits, and those that wait for `Retry-After`, are not denied.
-    fn check_innocents(&mut self, run: &Run, is_cluster: bool) {
-        for answer in &run.answers {
-            let Some(denier) = answer.denier else { continue };
-            let is_shared = self.scenario.rules[denier.rule].count_by == CountBy::All;
-            let has_holds = self.scenario.rules[denier.rule].options.hits.is_known_later();
-            let is_excused = match self.fault_of(answer) {
-                // A new ledger can miss the refunds that a slow arbiter has received.
-                Fault::Stall | Fault::SlowNode if is_cluster && has_holds && denier.is_bucket() => true,
-                Fault::FullTable | Fault::SlowCluster => is_cluster,
-                // A slow node drops grants, whose tokens are then lost.
-                Fault::SlowNode if is_cluster && denier.is_bucket() && self.is_late_on_slow_node(answer) => {
-                    true
-                }
-                // Delayed requests arrive together, and a slow node's lease stays unused.
-                Fault::Stall | Fault::SlowNode => is_cluster && (is_shared || answer.is_retry),
-                // A lower rate outdates `Retry-After`.
-                _ => answer.is_retry && self.scenario.fault == Fault::LowerRate,
-            };
-            let kind = match answer.request.role {
-                _ if is_excused => continue,
-                Role::Innocent | Role::Crowd => "false denial",
-                Role::Polite if answer.is_retry && !(is_cluster && self.has_overtaken_count(run, answer)) => {
-                    "denial after Retry-After"
-                }
-                _ => continue,
-            };
-            if is_cluster && denier.is_bucket() && self.may_have_lost_tokens(run, answer.request.client) {
                 continue;
             }
-            if is_cluster && is_shared && self.is_heavy_banned && is_window_full(run, answer, denier) {
-                continue;
-            }
-            let (request, at, rule) = (answer.request, answer.at, denier.rule);
-            self.report(
-                kind,
-                format!("{request:?} at {at:?} by rule {rule}, cluster: {is_cluster}"),
+            self.figures.early_denials += 1;
+            // On one node, a new key can inherit the count of an evicted one.
+            let is_permitted = self.row == Row::FullTable
+                || self.is_faulty(answer)
+                || answer.request.at <= *first.get_or_insert(answer.at) + GRACE;
+            self.deviate(
+                "early denial",
+                self.meets_fault(answer) && is_permitted,
+                format!("{answer:?}"),
             );
         }
     }
 
-    /// Returns whether the request before `retry` was denied while the count of the one before that was still in transit, or
-    /// unread in the socket of an overloaded node, or dropped by that socket.
-    fn has_overtaken_count(&self, run: &Run, retry: &Answer) -> bool {
-        let own = run
-            .answers
+    /// A ban follows the denials of the rule, applies on all nodes, and ends in time.
+    fn check_ban(&mut self, answers: &[Answer]) {
+        let Some(lasts) = self.scenario.rules[0].ban else {
+            return;
+        };
+        let denials = answers
             .iter()
-            .filter(|answer| answer.request.client == retry.request.client);
-        let mut earlier = own.rev().filter(|answer| answer.at < retry.request.at);
-        let Some((denied, last)) = earlier.next().zip(earlier.next()) else {
-            return false;
-        };
-        let has_backlog = match self.fault_of(denied) {
-            Fault::SlowNode => denied.request.node == self.scenario.faulty_node,
-            fault => fault == Fault::SlowCluster,
-        };
-        let arrives_at = last.at + self.scenario.round_trip / 2;
-        let is_unread = denied.at < arrives_at + if has_backlog { LEASE_WAIT } else { MS };
-        let in_transit = last.request.at..=arrives_at + MS;
-        let is_dropped = has_backlog && run.drops.iter().any(|at| in_transit.contains(at));
-        last.is_admitted() && (is_unread || is_dropped)
-    }
-
-    /// Clients over their limits still get them.
-    fn check_throughput(&mut self, single: &Run, cluster: &Run) {
-        let client = |answer: &Answer| answer.request.client;
-        let expected = grouped(
-            single.answers.iter().filter(|answer| answer.is_admitted()),
-            client,
-        );
-        let has_ban = self.scenario.has(|kind| matches!(kind, LimitKind::Ban { .. }));
-        for (client, answers) in grouped(cluster.answers.iter(), client) {
-            let request = answers[0].request;
-            let on_one_node = expected.get(&client).map_or(0, Vec::len) as u64;
-            let whole = on_one_node.min(self.scenario.allowance(request.cost));
-            let fault = answers.iter().map(|answer| self.fault_of(answer)).max();
-            let least = match (request.role, fault.unwrap_or(Fault::None)) {
-                // A ban can overtake requests that wait.
-                (_, Fault::FullTable) => 0,
-                _ if has_ban => 0,
-                (Role::Burst, Fault::SlowCluster) => whole.min(1),
-                (Role::Burst, Fault::SlowNode) => {
-                    // The slow node may never read the lease for its requests.
-                    let is_on_slow_node =
-                        |answer: &&&Answer| answer.request.node == self.scenario.faulty_node;
-                    let unread = answers.iter().filter(is_on_slow_node).count() as u64;
-                    (whole / 2).min(whole.saturating_sub(unread)).max(whole.min(1))
-                }
-                (Role::Burst, Fault::Stall | Fault::Leave) => whole.saturating_sub(self.implicit_slots()),
-                (Role::Burst, _) => whole,
-                (Role::Heavy, Fault::None | Fault::Rewrite | Fault::LowerRate) => {
-                    self.least_under_overload(on_one_node, request.lasts)
-                }
-                _ => 0,
-            };
-            let admitted = answers.iter().filter(|answer| answer.is_admitted()).count() as u64;
-            if admitted < least && !self.may_have_lost_tokens(cluster, client) {
-                self.report(
-                    "shortfall",
-                    format!("{admitted} admitted, {on_one_node} on one node: {request:?}"),
-                );
+            .filter(|answer| answer.verdict == Verdict::Denied(0));
+        let (denials, replication) = (Vec::from_iter(denials), self.scenario.replication());
+        // Simultaneous denials on several nodes do not know of each other.
+        let earliest = denials.get(DENIALS_PER_BAN - 1);
+        let latest = earliest.and_then(|_| {
+            let known_at = denials[DENIALS_PER_BAN - 2].at + replication;
+            denials.iter().find(|denial| denial.at >= known_at)
+        });
+        for answer in answers {
+            let is_in_ban =
+                |denial: &&Answer| denial.at <= answer.at && answer.request.at <= denial.at + lasts + MS;
+            if answer.verdict == Verdict::Banned && !denials.iter().skip(DENIALS_PER_BAN - 1).any(is_in_ban) {
+                self.violate("early ban", format!("{answer:?}"));
+            }
+            if let Some((earliest, latest)) = earliest.zip(latest)
+                && answer.is_admitted()
+                && answer.request.at >= latest.at + replication
+                && answer.at + MS < earliest.at + lasts
+            {
+                let is_delayed = answer.at >= self.fault.start && earliest.at < self.fault.end;
+                let has_ended = answer.request.at >= self.fault.end && latest.at >= self.fault.end;
+                self.deviate("missed ban", is_delayed && !has_ended, format!("{answer:?}"));
             }
         }
     }
 
-    /// Returns the fewest admitted requests of a heavy client: half of those on one node, or fewer if its slots are idle for longer
-    /// than an exchange `lasts`. A slot is idle for one round trip per rule, and half of one more covers the start of the run.
-    fn least_under_overload(&self, on_one_node: u64, lasts: Duration) -> u64 {
-        let stages = u32::try_from(self.scenario.rules.len()).unwrap();
-        let idle = self.scenario.round_trip * (2 * stages + 1) / 2;
-        let has_slots = self.scenario.has(|kind| kind == LimitKind::Concurrency);
-        let cycle = lasts + if has_slots { idle.max(lasts) } else { lasts };
-        u64::try_from(u128::from(on_one_node) * lasts.as_micros() / cycle.as_micros()).unwrap()
-    }
-
-    /// Returns the slots of a client that each node holds without asking. They stay taken while it stalls.
-    fn implicit_slots(&self) -> u64 {
-        let own = self
-            .scenario
-            .rules
-            .iter()
-            .filter(|rule| rule.count_by != CountBy::All);
-        let slots = own
-            .flat_map(|rule| &rule.windows)
-            .filter(|limit| limit.kind() == LimitKind::Concurrency);
-        let sizes = slots.map(|limit| limit.limit.hits());
-        sizes
-            .min()
-            .map_or(0, |size| (size / (2 * self.scenario.nodes as u64)).max(1))
-    }
-
-    fn check_waits(&mut self, cluster: &Run) {
-        let Scenario {
-            rules,
-            round_trip,
-            during,
-            faulty_node,
-            arbiter_stall,
-            ..
-        } = self.scenario;
-        if rules.iter().any(|rule| rule.options.hits.is_known_later()) {
-            // Requests wait for the responses to others.
+    /// On a local network without a fault, a client gets 90% of the hits that one node gives it.
+    fn check_throughput(&mut self, answers: &[Answer]) {
+        let (scenario, client) = (self.scenario, answers[0].request.client);
+        let model = scenario.model(0, client);
+        let event = model.reset.or(model.change.map(|(during, _)| during));
+        let meets_event = |answer: &Answer| {
+            event.as_ref().is_some_and(|event| {
+                answer.request.at < event.end && event.start <= answer.at + answer.request.lasts
+            })
+        };
+        // One node has no single answer for a request that coincides with a reset or a change.
+        if answers.iter().all(Answer::is_admitted) || answers.iter().any(meets_event) {
             return;
         }
-        let limits = rules.iter().flat_map(|rule| &rule.windows);
-        let queues = limits.filter(|limit| limit.kind() == LimitKind::Queue);
-        let queued: Duration = queues.map(|queue| queue.period.nominal() + 4 * *round_trip).sum();
-        let stages = u32::try_from(rules.len()).unwrap();
-        let healthy = queued + stages * (6 * *round_trip + 30 * MS);
-        let timeouts = stages * 3 * (200 * MS + 3 * *round_trip);
-        for answer in &cluster.answers {
-            let (request, waited) = (answer.request, answer.at - answer.request.at);
-            let longest = match self.fault_of(answer) {
-                _ if request.node == 0
-                    && arbiter_stall.start <= answer.at
-                    && request.at < arbiter_stall.end =>
-                {
-                    continue;
-                }
-                Fault::None if self.scenario.fault == Fault::None => healthy,
-                // The nodes of a cluster recover one after the other.
-                Fault::None if self.meets_change(request.at..=answer.at) => healthy + timeouts,
-                // A lease can be held for a request that waits for another limit on a recovering node.
-                Fault::None if self.scenario.fault == Fault::SlowCluster && stages > 1 => {
-                    healthy + LEASE_WAIT
-                }
-                Fault::None | Fault::Rewrite | Fault::LowerRate => healthy + HANDOVER,
-                Fault::Stall | Fault::SlowNode if request.node == *faulty_node => continue,
-                // A second slow node that stalls costs the wait of a stall.
-                Fault::SlowNode if request.at >= during.start + SECOND && !self.scenario.is_arbiter_slow => {
-                    healthy.max(300 * MS + *round_trip) + queued
-                }
-                // This node and the next arbiter can each find two silent nodes in turn.
-                Fault::Stall if during.start < arbiter_stall.end => healthy + timeouts * 4 / 3,
-                Fault::Stall | Fault::SlowNode | Fault::FullTable | Fault::Join | Fault::Leave => {
-                    healthy + timeouts
-                }
-                Fault::SlowCluster => healthy + stages * 4 * SECOND,
-            };
-            if waited > longest {
-                self.report(
-                    "long wait",
-                    format!("{waited:?}, {longest:?} permitted: {request:?}"),
-                );
+        // A queue denies the requests that only a future event would admit.
+        let queue = scenario.rules[0].queue.filter(|_| event.is_none());
+        let is_slots = scenario
+            .own_rules()
+            .all(|(_, rule)| rule.limit.kind == Kind::Slots);
+        let hits = |answer: &Answer| {
+            if is_slots {
+                1
+            } else {
+                u64::from(answer.request.hits)
             }
+        };
+        let on_one_node = |time: fn(&Answer) -> Duration, patience: Duration| {
+            let mut offered =
+                Vec::from_iter(answers.iter().filter(|answer| answer.verdict != Verdict::Banned));
+            offered.sort_by_key(|answer| time(answer));
+            let mut one_node = scenario.one_node(client, patience.saturating_sub(scenario.replication()));
+            let admitted = offered.into_iter().filter(|answer| {
+                let under = |place: usize, at| {
+                    let rule = &scenario.rules[place];
+                    let mut usage = answer.request.under(rule, at);
+                    // A hold that the refill has paid for returns nothing.
+                    if matches!(rule.limit.kind, Kind::Bucket(_)) && rule.limit.period <= SECOND {
+                        usage.cost = usage.cost.max(usage.hold);
+                    }
+                    usage
+                };
+                one_node.admit(time(answer), under).is_some()
+            });
+            admitted.map(hits).sum::<u64>()
+        };
+        // Without a queue, the single node decides each request when it arrives, or when the cluster does.
+        let on_arrival = on_one_node(|answer| answer.request.at, queue.unwrap_or_default());
+        let expected = queue.map_or_else(
+            || on_arrival.min(on_one_node(|answer| answer.at, Duration::ZERO)),
+            |_| on_arrival,
+        );
+        let got: u64 = answers
+            .iter()
+            .filter(|answer| answer.is_admitted())
+            .map(hits)
+            .sum();
+        self.figures.hits = (
+            self.figures.hits.0 + got.min(expected),
+            self.figures.hits.1 + expected,
+        );
+        // Requests are indivisible.
+        let rounding = answers.iter().map(hits).max().unwrap_or(1) - 1;
+        let is_charged_again = |answer: &&Answer| {
+            answer.is_admitted()
+                && scenario
+                    .own_rules()
+                    .any(|(place, _)| self.charged_again_by(place, answer).is_some())
+        };
+        let lost: u64 = answers.iter().filter(is_charged_again).map(hits).sum();
+        if self.row == Row::NoFault
+            && scenario.round_trip <= LOCAL
+            && got + rounding + lost < expected * 9 / 10
+        {
+            self.violate(
+                "shortfall",
+                format!("client {client} got {got} hits, and {expected} on one node"),
+            );
         }
+    }
+
+    /// The column "Reported".
+    fn check_findings(&mut self, run: &Run) {
+        let takeover = (!run.handovers.is_empty()).then(|| "a takeover".to_owned());
+        match (self.row, self.deviation.take().or(takeover)) {
+            (Row::NoFault, _) if run.findings.is_empty() => {}
+            (Row::NoFault, _) => self.violate("false alarm", format!("{:?}", run.findings)),
+            (_, Some(cause)) if run.findings.is_empty() => self.violate("unreported", cause),
+            _ => {}
+        }
+    }
+
+    fn record(&mut self, run: &Run) {
+        let rule = &self.scenario.rules[0];
+        let can_queue = rule.queue.is_some() || rule.counting == Counting::Failures;
+        let prompt = run
+            .answers
+            .iter()
+            .filter(|answer| !can_queue && !self.is_faulty(answer));
+        let waits = Vec::from_iter(prompt.map(|answer| answer.at - answer.request.at));
+        let figures = &mut *self.figures;
+        figures.waits.extend(waits);
+        figures.excess = (figures.excess.0 + self.excess, figures.excess.1.max(self.excess));
+        (figures.datagrams, figures.runs) = (figures.datagrams + run.datagrams, figures.runs + 1);
     }
 }
 
-fn is_bucket(kind: LimitKind) -> bool {
-    matches!(kind, LimitKind::Bucket { .. })
-}
-
-fn grouped<'a, K: Ord>(
-    answers: impl Iterator<Item = &'a Answer>,
-    key: impl Fn(&Answer) -> K,
-) -> BTreeMap<K, Vec<&'a Answer>> {
-    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    answers.for_each(|answer| groups.entry(key(answer)).or_default().push(answer));
-    groups
-}
-
-fn hits<'a>(answers: impl Iterator<Item = &'a Answer>) -> u64 {
-    answers.map(|answer| u64::from(answer.request.cost)).sum()
-}
-
-fn fullest_window(place: usize, admitted: &[&Answer]) -> u64 {
-    let window = |answer: &Answer| {
-        let state = answer.states.iter().find(|state| state.rule == place);
-        state.map(|state| state.window)
-    };
-    let windows = grouped(admitted.iter().copied(), window).into_values();
-    windows
-        .map(|answers| hits(answers.into_iter()))
-        .max()
-        .unwrap_or(0)
-}
-
-/// Returns whether the admitted requests leave no room for the `denied` one in the window of a shared limit.
-fn is_window_full(run: &Run, denied: &Answer, denier: WindowState) -> bool {
-    let is_same = |state: &WindowState| (state.rule, state.window) == (denier.rule, denier.window);
-    let is_counted = |answer: &&Answer| answer.is_admitted() && answer.states.iter().any(is_same);
-    denier.is_window() && hits(run.answers.iter().filter(is_counted).chain([denied])) > denier.limit
-}
-
-fn most_in_flight(admitted: &[&Answer]) -> u64 {
-    let at_start_of = |one: &&Answer| {
-        let is_running = |other: &&&Answer| (other.at..other.at + other.request.lasts).contains(&one.at);
-        admitted.iter().filter(is_running).count() as u64
-    };
-    admitted.iter().map(at_start_of).max().unwrap_or(0)
-}
-
-/// Returns the most tokens that the requests of any interval took beyond its refill. A request takes its tokens at some time
-/// between its arrival and its answer.
-fn deepest_level(bucket: WindowLimit, admitted: &[&Answer], slack: Duration) -> u64 {
-    let (rate, period) = (
-        u128::from(bucket.limit.hits()),
-        bucket.period.nominal().as_micros(),
-    );
-    let mut deepest = 0;
-    for from in admitted.iter().map(|answer| answer.request.at) {
-        let mut taken = 0_u64;
-        for answer in admitted.iter().filter(|answer| answer.request.at >= from) {
-            taken += u64::from(answer.request.cost);
-            let refill = (answer.at - from + slack).as_micros() * rate / period;
-            deepest = deepest.max(taken.saturating_sub(u64::try_from(refill).unwrap()));
-        }
+impl fmt::Display for Figures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (mut waits, runs) = (self.waits.clone(), f64::from(self.runs));
+        waits.sort_unstable();
+        let mean = waits.iter().sum::<Duration>().div_f64(waits.len().max(1) as f64);
+        write!(
+            f,
+            "excess {:.1}% (worst {:.0}%), throughput {:.1}%, {:.2} early denials, wait {:.1} ms (p99 {} ms), {:.0} datagrams",
+            100.0 * self.excess.0 / runs,
+            100.0 * self.excess.1,
+            100.0 * self.hits.0 as f64 / self.hits.1 as f64,
+            self.early_denials as f64 / runs,
+            1_000.0 * mean.as_secs_f64(),
+            waits.get(waits.len() * 99 / 100).map_or(0, Duration::as_millis),
+            self.datagrams as f64 / runs,
+        )
     }
-    deepest
 }

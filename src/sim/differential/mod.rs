@@ -1,189 +1,117 @@
-//! The differential test: generated scenarios run on a cluster and on one node, and the results are compared.
+//! The oracle: generated scenarios run on a cluster, and must keep the contract in the fault table of docs/reliability.md.
 //!
-//! `scenario` generates rules, requests and a fault from a seed, and `directed` builds rare conditions. `run` plays them.
-//! `check` has the bounds of the fault table in docs/reliability.md. `WEIR_SCENARIOS=FROM..TO` selects the seeds, and
-//! `WEIR_SCENARIO_CLIENT=N` prints the decisions and lease messages of one client.
+//! `scenario` generates rules, requests and a situation from a seed, and `run` plays them. `check` has the table, and `model`
+//! the rules as the manual defines them. `WEIR_SCENARIOS=FROM..TO` selects the seeds, and `WEIR_SCENARIO_CLIENT=N` prints the
+//! decisions and lease messages of one client. With `--nocapture`, each test prints its distance from a single node.
+//!
+//! If a seed fails, fix the cause or change the table. The checks have no tolerances of their own.
 
 mod check;
-mod costs;
-mod directed;
-mod refunds;
+mod model;
 mod run;
 mod scenario;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-use self::run::{Answer, Run};
-use self::scenario::{Fault, MS, SECOND, Scenario};
-use crate::tests::seed_count;
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
+use weir_core::replication::LinkState;
 
-/// The number of consecutive seeds, unless `WEIR_SCENARIOS` selects others.
-const SEEDS: u64 = 56;
-/// Further seeds, for faults that are rare.
-const RARE_SEEDS: [u64; 28] = [
-    1_290,   // late grants on a slow node
-    2_088,   // a timeout in a new window
-    11_154,  // partial grants
-    20_700,  // a backlog after a short stall
-    30_032,  // a grant that a slow node drops
-    30_549,  // a node that returns after it was declared dead
-    40_312,  // eviction of the rows that requests wait for
-    40_898,  // requests that wait at the end of a window
-    50_488,  // a refund before a change of units
-    62_028,  // tokens spent under a stalled arbiter
-    62_191,  // slots on one of several lagging nodes
-    74_384,  // a previous arbiter's lease for a request that waits for another limit
-    111_273, // a request that others overtake in a sliding window
-    406_674, // the lease that an arbiter assumes for a lagging node
-    621_147, // a late grant on a node that does not lag yet
-    642_324, // unreported tokens at a change of units
-    671_700, // keys that move when a stalled arbiter is declared dead
-    693_296, // leases of requests that wait for the slots of a lagging node
-    775_141, // a first request whose recalls no overloaded node answers in time
-    784_520, // a lagging node that falls silent after it has used its lease
-    810_580, // keys that move to a returning node before it states its condition
-    843_301, // the order of a request's pools on nodes with different units
-    850_105, // a lease that the ledger of another ID restores
-    890_478, // a successor that notices the stall of an arbiter last
-    893_835, // a client that is banned only on a single node
-    912_676, // a bucket level that the socket of a slow node drops
-    921_526, // a queue of requests with different costs
-    930_113, // a grant that a lagging node drops, and then spends on a later request
-];
+use self::check::Figures;
+use self::run::{Player, Verdict};
+use self::scenario::{Row, SECOND, Scenario, Situation};
+
+const SEEDS: u64 = 600;
 
 fn seeds() -> Range<u64> {
-    seeds_or(SEEDS)
-}
-
-/// Like [`seeds`], with a larger `default` for short scenarios whose faults are rare.
-fn seeds_or(default: u64) -> Range<u64> {
-    std::env::var("WEIR_SCENARIOS").map_or(0..seed_count(default), |text| {
+    std::env::var("WEIR_SCENARIOS").map_or(0..SEEDS, |text| {
         let (from, to) = text.split_once("..").expect("WEIR_SCENARIOS is FROM..TO");
         from.parse().unwrap()..to.parse().unwrap()
     })
 }
 
-/// Plays the `scenarios`, and fails after the last one if any differs from one node.
-fn assert_like_one_node(scenarios: impl Iterator<Item = Scenario>) {
-    assert_like_one_node_and(scenarios, |_, _| {});
-}
-
-/// Also hands each run of a cluster to `check`.
-fn assert_like_one_node_and(scenarios: impl Iterator<Item = Scenario>, check: impl Fn(&Scenario, &Run)) {
-    let mut failed = Vec::new();
-    for scenario in scenarios {
-        let (single, cluster) = (run::play(&scenario, 1), run::play(&scenario, scenario.nodes));
-        let (seed, findings) = (scenario.seed, check::compare(&scenario, &single, &cluster));
-        for (kind, first) in &findings {
+/// Plays the seeds of `row`, and fails if any breaks the contract. With the default seeds, it stops at the first.
+fn assert_contract(row: Row) {
+    let (mut failed, mut figures) = (Vec::new(), BTreeMap::<_, Figures>::new());
+    for seed in seeds().filter(|seed| Situation::of(*seed).row() == row) {
+        let scenario = Scenario::generate(seed);
+        let figures = figures.entry(scenario.situation).or_default();
+        let violations = check::check(&scenario, &run::play(&scenario), figures);
+        for (kind, first) in &violations {
             println!("seed {seed}: {kind}: {first}\n    {scenario}");
         }
-        check(&scenario, &cluster);
-        failed.extend((!findings.is_empty()).then_some(seed));
+        failed.extend((!violations.is_empty()).then_some(seed));
+        if !failed.is_empty() && seeds() == (0..SEEDS) {
+            break;
+        }
     }
-    assert!(failed.is_empty(), "seeds {failed:?} differ from one node");
+    for (situation, figures) in figures {
+        println!("{situation:?}: {figures}");
+    }
+    assert!(failed.is_empty(), "seeds {failed:?} break the contract");
 }
 
 #[test]
-fn a_cluster_limits_like_one_node() {
-    let mut faults = BTreeSet::new();
-    let is_default = seeds() == (0..seed_count(SEEDS));
-    let all = seeds().chain(RARE_SEEDS.into_iter().filter(|_| is_default));
-    assert_like_one_node(all.map(Scenario::generate).inspect(|scenario| {
-        faults.insert(scenario.fault);
-    }));
-    assert!(seeds() != (0..SEEDS) || faults.len() == scenario::FAULTS.len());
+fn without_a_fault_a_cluster_limits_like_one_node() {
+    assert_contract(Row::NoFault);
 }
 
 #[test]
-fn nodes_that_replace_a_stalled_arbiter_at_different_times_charge_each_token_once() {
-    assert_like_one_node(
-        seeds().map(|seed| Scenario::of_arbiter(seed, Fault::Stall, "10/hour burst 20", &[50 * MS])),
-    );
+fn a_slow_stalled_or_crashed_node_has_a_bounded_cost() {
+    assert_contract(Row::FaultyNode);
 }
 
 #[test]
-fn a_throttled_arbiter_is_replaced_even_if_it_keeps_up_with_its_messages() {
-    let bursts = [10, 1_010, 1_330, 1_660].map(|millis| millis * MS);
-    let scenarios = seeds().map(|seed| Scenario::of_arbiter(seed, Fault::SlowNode, "12 concurrent", &bursts));
-    assert_like_one_node_and(scenarios, |scenario, cluster| {
-        let first_second = scenario.during.start..scenario.during.start + SECOND;
-        let is_replaced = cluster.changes.iter().any(|at| first_second.contains(at));
-        assert!(is_replaced && cluster.is_reported, "{scenario}");
-    });
+fn each_side_of_a_partition_keeps_the_limit() {
+    assert_contract(Row::Partition);
 }
 
 #[test]
-fn requests_outlast_the_replacement_of_a_stalled_arbiter_by_an_idle_node() {
-    assert_like_one_node(seeds().map(Scenario::of_idle_successor));
+fn a_full_table_costs_as_much_as_on_one_node() {
+    assert_contract(Row::FullTable);
 }
 
 #[test]
-fn a_recovered_arbiter_does_not_grant_the_slots_of_a_stalled_node() {
-    assert_like_one_node(seeds().map(Scenario::of_returning_arbiter));
+fn a_silent_peer_causes_no_denial_by_a_shared_limit_with_twice_the_room() {
+    let is_silent = |seed: &u64| matches!(Situation::of(*seed), Situation::Stall | Situation::Crash);
+    let scenarios = (0..240).filter(is_silent).map(Scenario::generate);
+    for scenario in scenarios.filter(|scenario| scenario.rules.iter().any(|rule| rule.is_shared)) {
+        let by_shared_limit = Verdict::Denied(scenario.rules.len() - 1);
+        for answer in run::play(&scenario).answers {
+            assert_ne!(
+                answer.verdict, by_shared_limit,
+                "seed {}: {scenario}",
+                scenario.seed
+            );
+        }
+    }
 }
 
 #[test]
-fn a_lagging_node_withholds_at_most_a_quarter_of_its_hits_from_a_client() {
-    assert_like_one_node_and(seeds().map(Scenario::of_idle_lease), |scenario, cluster| {
-        assert!((90..=100).contains(&cluster.admitted()), "{scenario}");
-    });
-}
-
-#[test]
-fn a_lagging_node_that_stalls_briefly_keeps_its_lease() {
-    assert_like_one_node(seeds().map(Scenario::of_silent_lagging_node));
-}
-
-#[test]
-fn a_poll_for_slots_does_not_time_out_if_one_of_two_lagging_nodes_stalls() {
-    assert_like_one_node_and(
-        // With seed 2037, the throttle has inflated the measured round trip to the node that stalls.
-        seeds().chain([2_037]).map(Scenario::of_two_lagging_nodes),
-        |scenario, cluster| {
-            let in_stall = |answer: &&Answer| scenario.arbiter_stall.contains(&answer.request.at);
-            let answers = cluster.answers.iter().filter(in_stall);
-            let waits = answers.map(|answer| answer.at - answer.request.at);
-            assert!(waits.max().unwrap() < check::LEASE_WAIT, "{scenario}");
-        },
-    );
-}
-
-#[test]
-fn the_slots_of_a_stalled_node_stay_taken_if_the_arbiter_stalls_too() {
-    assert_like_one_node(seeds().map(Scenario::of_two_stalls));
-}
-
-#[test]
-fn standbys_know_the_slots_of_long_requests() {
-    assert_like_one_node((0..6).map(Scenario::of_long_requests));
-}
-
-#[test]
-fn a_bucket_that_is_rewritten_in_other_units_keeps_its_unreported_tokens() {
-    assert_like_one_node(seeds().map(Scenario::of_rewritten_bucket));
-}
-
-#[test]
-fn all_nodes_change_the_number_of_arbiters_together() {
-    // With the last seeds, the new node learns of an arbiter only after two of its recalls.
-    assert_like_one_node(
-        seeds()
-            .chain([2_000_055, 2_100_003])
-            .map(Scenario::of_resized_cluster),
-    );
-}
-
-#[test]
-fn an_arbiter_that_rewrites_a_bucket_last_keeps_the_tokens_that_it_has_charged_in_the_new_units() {
-    assert_like_one_node_and(seeds().map(Scenario::of_late_arbiter), |scenario, cluster| {
-        assert!(cluster.admitted() <= 60, "{} {scenario}", cluster.admitted());
-    });
-}
-
-#[test]
-fn a_node_that_stalls_before_it_reads_a_grant_is_charged_once() {
-    assert_like_one_node_and(seeds().map(Scenario::of_unread_grant), |scenario, cluster| {
-        assert_eq!(cluster.admitted(), 20, "{scenario}");
-    });
+fn a_starved_node_is_not_mistaken_for_a_fault_of_the_network_or_a_clock() {
+    let seeds = (0..144).filter(|seed| Situation::of(*seed) == Situation::SlowNode);
+    for mut scenario in seeds.map(Scenario::generate) {
+        let start = scenario.during.start;
+        scenario.during.end = start + 25 * SECOND;
+        scenario.add_crowd(&mut SmallRng::seed_from_u64(scenario.seed), 2_500);
+        let mut player = Player::new(&scenario);
+        for second in 1..25 {
+            player.play_until(start + second * SECOND);
+            for node in &player.world.nodes {
+                let now = node.now(player.world.now());
+                for link in node.replication.lease_health(now).links {
+                    assert_eq!(link.state, LinkState::Healthy, "{scenario}");
+                }
+                for offset in node
+                    .replication
+                    .peers(now)
+                    .iter()
+                    .filter_map(|peer| peer.clock_offset_ms)
+                {
+                    assert!(offset.abs() < 500, "{offset} ms: {scenario}");
+                }
+            }
+        }
+    }
 }

@@ -1,309 +1,434 @@
-//! Plays a scenario on a number of nodes, and records the answer to every request.
+//! Plays a scenario on a simulated cluster, and records the answer to every request.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::time::Duration;
 
-use weir_core::limit::{Charge, CountBy, Hits, KeyHash, SyncMode, WaitLimits, WindowState};
+use weir_core::limit::clients::{ClientId, OverrideKind, family_id};
+use weir_core::limit::{self, Algorithm, Charge, CountBy, Hits, KeyHash, SyncMode, WaitLimits};
+use weir_core::replication::lease_incidents;
 
-use super::scenario::{Arrival, Fault, MS, Role, SECOND, Scenario};
+use super::model::{Kind, Limit};
+use super::scenario::{Arrival, Counting, DENIALS_PER_BAN, MS, Rule, SECOND, Scenario, Situation, TICK};
+use crate::Fault;
 use crate::cpu::{Cpu, DEAD_AFTER};
 use crate::network::Link;
 use crate::waits::{Exchange, Request};
 use crate::world::{World, WorldConfig};
 
-/// The CPU time per byte of a datagram, in a crowd and otherwise. A crowd is a tenth of the size that overloads real nodes,
-/// and each of its messages costs ten times as much.
-const PER_BYTE_IN_CROWD: Duration = Duration::from_nanos(300);
+/// The CPU time per byte of a datagram.
 const PER_BYTE: Duration = Duration::from_nanos(30);
-/// As in `weir_io::admission`.
-const IN_TOUCH_MAX: Duration = Duration::from_secs(4);
-/// The polite client gives up rather than wait for longer.
-const RETRY_MAX: Duration = Duration::from_secs(5);
+/// The same on a slow node, in nanoseconds. Expensive messages stand for a crowd of other clients.
+const PER_BYTE_WHEN_SLOW: [u64; 3] = [300, 3_000, 10_000];
+/// Membership spreads a change within this time.
+const DETECTION: (Duration, Duration) = (Duration::ZERO, Duration::from_millis(300));
+/// After a stall, the proxy waits at most this long for its node to catch up.
+const CATCH_UP_MAX: Duration = Duration::from_secs(4);
+/// A node that has started is not ready before this time.
+const READY_AFTER: Duration = Duration::from_millis(500);
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Admitted,
+    /// By the rule at this place.
+    Denied(usize),
+    Banned,
+}
+
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Answer {
     pub(super) request: Arrival,
     pub(super) at: Duration,
-    pub(super) states: Vec<WindowState>,
-    pub(super) denier: Option<WindowState>,
-    /// The client had waited for the `Retry-After` of its previous request.
-    pub(super) is_retry: bool,
+    pub(super) verdict: Verdict,
 }
 
 pub(super) struct Run {
-    /// In the order of the decisions.
+    /// In the order of the decisions. The requests that waited on a node when it crashed have none.
     pub(super) answers: Vec<Answer>,
-    /// `weir status` on some node has reported that limits may have been exceeded.
-    pub(super) is_reported: bool,
-    /// When a node changed its arbiters or its rules.
-    pub(super) changes: Vec<Duration>,
-    /// When the full socket of a node dropped datagrams.
-    pub(super) drops: Vec<Duration>,
+    /// The causes of the findings that `weir status` shows at the end.
+    pub(super) findings: Vec<String>,
+    /// The times in which a node changed its arbiters, from the start of the situation on.
+    pub(super) handovers: Vec<Range<Duration>>,
+    pub(super) datagrams: u64,
 }
 
 enum Step {
     Request(usize),
-    ChangeRules(usize),
+    Begin,
+    Change(usize),
     Membership,
-    Inject(crate::Fault),
+    Operate,
 }
 
-struct Player<'s> {
+/// A step of a restart or of scaling. Each waits for the one before.
+#[derive(Clone, Copy)]
+enum Operation {
+    Drain(usize),
+    Leave(usize),
+    Start(usize),
+    Serve(usize),
+}
+
+pub(super) struct Player<'s> {
     scenario: &'s Scenario,
-    world: World,
+    pub(super) world: World,
     agenda: BTreeMap<(Duration, usize), Step>,
     serial: usize,
-    /// Each with whether it is a retry.
-    requests: Vec<(Arrival, bool)>,
-    answers: Vec<Answer>,
-    ends_at: Duration,
-    handovers: u64,
-    changes: Vec<Duration>,
-    drops: Vec<Duration>,
+    requests: Vec<Arrival>,
+    /// The nodes that get requests.
+    serving: Vec<usize>,
+    operations: VecDeque<Operation>,
+    handovers: Vec<Range<Duration>>,
+    /// The key whose decisions and lease messages are printed.
+    traced: Option<String>,
 }
 
-impl Answer {
-    pub(super) fn is_admitted(&self) -> bool {
-        self.denier.is_none()
-    }
-}
-
-impl Run {
-    pub(super) fn admitted(&self) -> usize {
-        self.answers.iter().filter(|answer| answer.is_admitted()).count()
-    }
-}
-
-/// A single node suffers no fault other than a change of the rules.
-pub(super) fn play(scenario: &Scenario, nodes: usize) -> Run {
-    let traced = std::env::var("WEIR_SCENARIO_CLIENT").ok().filter(|_| nodes > 1);
-    let traced = traced.map(|client| format!("{:x?}", key_of(client.parse().unwrap())));
-    let mut player = Player {
-        scenario,
-        world: world(scenario, nodes, traced.is_some()),
-        agenda: BTreeMap::new(),
-        serial: 0,
-        requests: Vec::new(),
-        answers: Vec::new(),
-        handovers: 0,
-        changes: Vec::new(),
-        drops: Vec::new(),
-        ends_at: scenario.arrivals.iter().map(|arrival| arrival.at).max().unwrap(),
-    };
-    for arrival in &scenario.arrivals {
-        player.add_request(*arrival, false);
-    }
-    player.plan_fault();
-    while player.answers.len() < player.requests.len() {
-        player.advance();
-        if let Some(key) = &traced {
-            print_trace(&mut player.world, key);
-        }
-    }
-    let is_reported = player.world.nodes.iter().any(|node| {
-        let health = node.replication.lease_health(node.now(player.world.now()));
-        let timeout = node.limiter.counters().last_lease_timeout();
-        timeout.or(health.last_stall()).or(health.last_lag()).is_some() || node.refusals() != (0, 0)
-    });
-    Run {
-        is_reported,
-        answers: player.answers,
-        changes: player.changes,
-        drops: player.drops,
-    }
+pub(super) fn play(scenario: &Scenario) -> Run {
+    let mut player = Player::new(scenario);
+    player.play_until(Duration::MAX);
+    player.finish()
 }
 
 fn key_of(client: u64) -> KeyHash {
     KeyHash((u128::from(client) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835))
 }
 
-/// Prints the decisions and the lease messages that mention `key`.
-fn print_trace(world: &mut World, key: &str) {
-    for entry in world.take_trace().filter(|entry| entry.contains(key)) {
-        let lines = entry.lines().enumerate();
-        let lines = lines.filter(|(at, line)| *at == 0 || line.contains(key));
-        println!(
-            "{}",
-            Vec::from_iter(lines.map(|(_, line)| line.replace(key, ""))).join("")
-        );
-    }
-}
-
-fn world(scenario: &Scenario, nodes: usize, trace: bool) -> World {
-    let config = WorldConfig {
-        link: Link {
-            delay: scenario.round_trip / 2,
-            jitter: scenario.round_trip / 50,
-            ..Link::default()
-        },
-        judge: false,
-        trace,
-        detection: (Duration::ZERO, 300 * MS),
-        max_keys: match scenario.fault {
-            Fault::FullTable if nodes > 1 => 512,
-            _ => 1 << 16,
-        },
-        ..WorldConfig::quiet(nodes, scenario.rules.clone(), SyncMode::Gossip)
+/// Returns the text of `rule` with this `limit`.
+pub(super) fn limits(rule: &Rule, Limit { kind, size, period }: Limit) -> Vec<String> {
+    let seconds = period.as_secs();
+    let limit = match kind {
+        Kind::Fixed | Kind::Sliding => format!("{size}/{seconds}s"),
+        Kind::Bucket(rate) => format!("{rate}/{seconds}s burst {size}"),
+        Kind::Slots => format!("{size} concurrent"),
     };
-    let mut world = World::new(config, scenario.seed);
-    world.set_confirmation_patience(WaitLimits::CAP);
-    for &(one, other, round_trip) in &scenario.shorter_links {
-        world.network.set_delay(one, other, round_trip / 2);
-    }
-    for (index, node) in world.nodes.iter_mut().enumerate().filter(|_| nodes > 1) {
-        let (cpu, during) = (node.cpu.insert(Cpu::default()), scenario.during.clone());
-        (cpu.per_byte, cpu.per_byte_in_throttle) = (PER_BYTE, PER_BYTE_IN_CROWD);
-        cpu.runs_timers_first = scenario.fault == Fault::Stall && scenario.seed / 14 % 2 == 1;
-        match scenario.fault {
-            Fault::Stall if index == scenario.faulty_node => cpu.stall = during,
-            Fault::SlowNode if index == scenario.faulty_node || index == 0 && scenario.is_arbiter_slow => {
-                (cpu.throttle, cpu.quota) = (during, 5 * MS);
-            }
-            Fault::SlowCluster => {
-                let phase = u32::try_from(index * 37 % 100).unwrap() * MS;
-                (cpu.throttle, cpu.quota) = (during.start + phase..during.end, 10 * MS);
-            }
-            _ => {}
-        }
-        if index == 0 && !scenario.arbiter_stall.is_empty() {
-            cpu.stall = scenario.arbiter_stall.clone();
-        }
-    }
-    world
+    let queue = rule
+        .queue
+        .map(|wait| format!("queue 1000 for {}ms", wait.as_millis()));
+    let ban = rule
+        .ban
+        .map(|lasts| format!("ban {}s after {DENIALS_PER_BAN}/hour", lasts.as_secs()));
+    [Some(limit), queue, ban].into_iter().flatten().collect()
 }
 
-impl Player<'_> {
+/// Returns the rules of `scenario`, with this `first` limit.
+fn rules(scenario: &Scenario, first: Limit) -> Vec<limit::Rule> {
+    let rule = |(place, text): (usize, &Rule)| {
+        let limits = limits(text, if place == 0 { first } else { text.limit });
+        // IDs are hashes of names.
+        let name = format!("r{}-{place}", scenario.seed);
+        let mut rule = limit::Rule::new(name, limits.iter().map(|limit| limit.parse().unwrap()));
+        if text.is_shared {
+            rule.count_by = CountBy::All;
+        }
+        if text.limit.kind == Kind::Sliding {
+            rule.options.algorithm = Algorithm::Sliding;
+        }
+        match text.counting {
+            Counting::Requests => {}
+            Counting::Failures => rule.options.hits.statuses = vec!["401".parse().unwrap()],
+            Counting::Responses => rule.options.hits.response_header = Some("x-cost".parse().unwrap()),
+        }
+        rule
+    };
+    scenario.rules.iter().enumerate().map(rule).collect()
+}
+
+fn cpu(scenario: &Scenario, node: usize) -> Cpu {
+    let (mut cpu, during, variant) = (Cpu::default(), scenario.during.clone(), scenario.seed / 12);
+    cpu.per_byte = PER_BYTE;
+    cpu.per_byte_in_throttle = Duration::from_nanos(PER_BYTE_WHEN_SLOW[(variant % 3) as usize]);
+    match scenario.situation {
+        _ if !scenario.affected.contains(&node) => {}
+        Situation::Stall => (cpu.stall, cpu.runs_timers_first) = (during, variant % 2 == 1),
+        Situation::SlowNode => (cpu.throttle, cpu.quota) = (during, 5 * MS),
+        Situation::SlowCluster => {
+            let phase = u32::try_from(node * 37 % 100).unwrap() * MS;
+            (cpu.throttle, cpu.quota) = (during.start + phase..during.end, 10 * MS);
+        }
+        _ => {}
+    }
+    cpu
+}
+
+impl<'s> Player<'s> {
+    pub(super) fn new(scenario: &'s Scenario) -> Self {
+        let traced = std::env::var("WEIR_SCENARIO_CLIENT").ok();
+        let is_lossy = scenario.situation == Situation::Loss;
+        let config = WorldConfig {
+            link: Link {
+                delay: scenario.round_trip / 2,
+                jitter: scenario.round_trip / 50,
+                loss: if is_lossy { 0.05 } else { 0.0 },
+                duplication: if is_lossy { 0.05 } else { 0.0 },
+            },
+            judge: false,
+            trace: traced.is_some(),
+            detection: DETECTION,
+            max_keys: match scenario.situation {
+                Situation::FullTable => 256,
+                _ => u32::try_from(4 * scenario.arrivals.len()).unwrap(),
+            },
+            ..WorldConfig::quiet(
+                scenario.nodes,
+                rules(scenario, scenario.rules[0].limit),
+                SyncMode::Gossip,
+            )
+        };
+        let mut world = World::new(config, scenario.seed);
+        world.set_confirmation_patience(WaitLimits::CAP);
+        for (index, node) in world.nodes.iter_mut().enumerate() {
+            node.cpu = Some(cpu(scenario, index));
+        }
+        let mut player = Self {
+            scenario,
+            world,
+            agenda: BTreeMap::new(),
+            serial: 0,
+            requests: scenario.arrivals.clone(),
+            serving: (0..scenario.nodes).collect(),
+            operations: VecDeque::new(),
+            handovers: Vec::new(),
+            traced: traced.map(|client| format!("{:x?}", key_of(client.parse().unwrap()))),
+        };
+        player.plan(scenario.during.start, Step::Begin);
+        for (id, arrival) in scenario.arrivals.iter().enumerate() {
+            player.plan(arrival.at, Step::Request(id));
+        }
+        player
+    }
+
+    /// Plays the steps that are due by `end`.
+    pub(super) fn play_until(&mut self, end: Duration) {
+        while let Some(entry) = self.agenda.first_entry().filter(|entry| entry.key().0 <= end) {
+            let ((at, _), step) = entry.remove_entry();
+            self.run_until(at);
+            match step {
+                Step::Request(id) => self.send(id),
+                Step::Begin => self.begin(),
+                Step::Change(node) => self.change(node),
+                Step::Membership => self.world.membership_changed(),
+                Step::Operate => self.operate(),
+            }
+        }
+    }
+
+    fn finish(mut self) -> Run {
+        let deadline = self.world.now() + 30 * SECOND;
+        while self.world.waiting() > 0 {
+            let seed = self.scenario.seed;
+            assert!(
+                self.world.now() < deadline,
+                "seed {seed}: a request is never decided"
+            );
+            self.run_until(self.world.now() + TICK);
+        }
+        let answers = self.world.waits.answers.iter().map(|(id, at, decision)| Answer {
+            request: self.requests[*id],
+            at: *at,
+            verdict: match decision.denier() {
+                None => Verdict::Admitted,
+                Some(state) if state.is_ban() => Verdict::Banned,
+                Some(state) => Verdict::Denied(state.rule),
+            },
+        });
+        // Membership reports a peer that has died without leaving.
+        let mut findings = Vec::from_iter((self.world.faults.crashes > 0).then(|| "NodeSilent".to_owned()));
+        for node in self.world.nodes.iter().filter(|node| node.alive) {
+            let (now, counters) = (node.now(self.world.now()), node.limiter.counters());
+            let incidents = lease_incidents(&node.replication.lease_health(now), counters, now.wall);
+            findings.extend(incidents.iter().map(|incident| format!("{incident:?}")));
+            findings.extend((counters.losses().counters() > 0).then(|| "TableFull".to_owned()));
+        }
+        Run {
+            answers: answers.collect(),
+            findings,
+            handovers: self.handovers,
+            datagrams: self.world.datagrams_sent(),
+        }
+    }
+
+    fn run_until(&mut self, at: Duration) {
+        loop {
+            let (from, before) = (self.world.now(), self.count_handovers());
+            self.world.run_until(at.min(from + TICK)).unwrap();
+            if from >= self.scenario.during.start && self.count_handovers() != before {
+                self.handovers.push(from..self.world.now());
+            }
+            if self.world.now() >= at {
+                break;
+            }
+        }
+        let Some(key) = &self.traced else { return };
+        for entry in self.world.take_trace().filter(|entry| entry.contains(key)) {
+            let lines = entry.lines().enumerate();
+            let lines = lines.filter(|(at, line)| *at == 0 || line.contains(key));
+            println!(
+                "{}",
+                String::from_iter(lines.map(|(_, line)| line.replace(key, "")))
+            );
+        }
+    }
+
     fn plan(&mut self, at: Duration, step: Step) {
         self.serial += 1;
         self.agenda.insert((at, self.serial), step);
     }
 
-    fn add_request(&mut self, arrival: Arrival, is_retry: bool) {
-        let node = arrival.node % self.world.nodes.len();
-        self.plan(arrival.at, Step::Request(self.requests.len()));
-        self.requests.push((Arrival { node, ..arrival }, is_retry));
-    }
-
-    fn plan_fault(&mut self) {
-        let during = self.scenario.during.clone();
-        match self.scenario.fault {
-            Fault::Rewrite | Fault::LowerRate => {
-                for node in 0..self.world.nodes.len() {
-                    let at = [during.start, during.end][(node + self.scenario.faulty_node) % 2];
-                    self.plan(at, Step::ChangeRules(node));
-                }
-            }
-            Fault::Stall if during.start + DEAD_AFTER < during.end => {
-                self.plan(during.start + DEAD_AFTER, Step::Membership);
-                self.plan(during.end, Step::Membership);
-            }
-            _ if self.world.nodes.len() == 1 => {}
-            Fault::Join => self.plan(during.start, Step::Inject(crate::Fault::Join)),
-            Fault::Leave => {
-                let node = self.scenario.faulty_node;
-                self.plan(during.start, Step::Inject(crate::Fault::Crash { node }));
-            }
-            _ => {}
-        }
-    }
-
-    /// Runs until the next step, for at most a millisecond.
-    fn advance(&mut self) {
-        let soon = self.world.now() + MS;
-        assert!(soon < self.ends_at + 60 * SECOND, "a request is never decided");
-        let next = self.agenda.first_entry().filter(|entry| entry.key().0 <= soon);
-        let next = next.map(|entry| (entry.key().0, entry.remove()));
-        let lost = self.world.faults.lost;
+    fn count_handovers(&self) -> u64 {
         self.world
-            .run_until(next.as_ref().map_or(soon, |(at, _)| *at))
-            .unwrap();
-        if self.world.faults.lost > lost {
-            self.drops.push(self.world.now());
-        }
-        let handovers = self
-            .world
             .nodes
             .iter()
             .map(|node| node.replication.handovers())
-            .sum();
-        if std::mem::replace(&mut self.handovers, handovers) != handovers {
-            self.changes.push(self.world.now());
-        }
-        match next.map(|(_, step)| step) {
-            Some(Step::Request(id)) => self.send(id),
-            Some(Step::ChangeRules(node)) => {
-                self.changes.push(self.world.now());
-                let at = &self.world.nodes[node];
-                at.limiter
-                    .set_rules(self.scenario.changed_rules(), at.now(self.world.now()).wall);
-                self.world.announce(node, &[]).unwrap();
-                self.world.serve().unwrap();
-            }
-            Some(Step::Membership) => self.world.membership_changed(),
-            Some(Step::Inject(fault)) => self.world.inject(&fault),
-            None => {}
-        }
-        for (id, at, decision) in std::mem::take(&mut self.world.waits.answers) {
-            let (request, is_retry) = self.requests[id];
-            let denier = decision.denier().copied();
-            if request.role == Role::Polite {
-                self.continue_politely(request, at, denier);
-            }
-            self.answers.push(Answer {
-                request,
-                at,
-                states: decision.windows.to_vec(),
-                denier,
-                is_retry,
-            });
-        }
+            .sum()
     }
 
-    fn continue_politely(&mut self, last: Arrival, now: Duration, denier: Option<WindowState>) {
-        let pause = denier.map_or(15 * MS, |state| Duration::from_secs(state.reset_seconds));
-        let (at, node) = (now + pause, last.node + 1);
-        if pause <= RETRY_MAX && now < self.ends_at {
-            self.add_request(Arrival { at, node, ..last }, denier.is_some());
+    fn begin(&mut self) {
+        use Operation::{Drain, Leave, Serve, Start};
+        let (scenario, during) = (self.scenario, self.scenario.during.clone());
+        let (nodes, first) = (scenario.nodes, scenario.affected[0]);
+        match scenario.situation {
+            Situation::Restarts => {
+                let restart = |node| [Drain(node), Leave(node), Start(node), Serve(node)];
+                self.operations.extend((0..nodes.min(3)).flat_map(restart));
+            }
+            Situation::Scaling => {
+                let leaving = (first..).take(nodes.saturating_sub(scenario.final_nodes));
+                let (leaving, joining) = (leaving.map(|node| node % nodes), nodes..scenario.final_nodes);
+                self.operations
+                    .extend(leaving.clone().map(Drain).chain(leaving.map(Leave)));
+                self.operations
+                    .extend(joining.clone().map(Start).chain(joining.map(Serve)));
+            }
+            Situation::Reset => {
+                let (node, wall) = (
+                    &self.world.nodes[first],
+                    self.world.nodes[first].now(during.start).wall,
+                );
+                for (place, _) in scenario.own_rules() {
+                    for client in self.even_clients() {
+                        node.limiter.reset(place, key_of(client), wall).unwrap();
+                    }
+                }
+                self.world.announce(first, &[]).unwrap();
+            }
+            Situation::Change => {
+                for node in 0..nodes {
+                    self.plan([during.start, during.end][(node + first) % 2], Step::Change(node));
+                }
+            }
+            Situation::Stall if during.start + DEAD_AFTER < during.end => {
+                self.plan(during.start + DEAD_AFTER, Step::Membership);
+                self.plan(during.end, Step::Membership);
+            }
+            Situation::Crash => {
+                self.serving.retain(|node| *node != first);
+                self.inject_silently(&Fault::Crash { node: first });
+            }
+            Situation::Partition => self.inject_silently(&Fault::Partition {
+                side: scenario.affected.clone(),
+                one_way: false,
+                lasts: during.end - during.start,
+            }),
+            _ => {}
+        }
+        self.operate();
+    }
+
+    /// Injects a `fault` that membership notices only by the silence of a node.
+    fn inject_silently(&mut self, fault: &Fault) {
+        self.world.config.detection = (DEAD_AFTER, DEAD_AFTER + DETECTION.1);
+        self.world.inject(fault);
+        self.world.config.detection = DETECTION;
+    }
+
+    fn even_clients(&self) -> impl Iterator<Item = u64> + use<> {
+        let last = self.requests.iter().map(|request| request.client).max();
+        (0..=last.unwrap()).step_by(2)
+    }
+
+    fn change(&mut self, node: usize) {
+        let ((limit, is_for_all), at) = (self.scenario.change, &self.world.nodes[node]);
+        let (rules, wall) = (rules(self.scenario, limit), at.now(self.world.now()).wall);
+        if is_for_all {
+            at.limiter.set_rules(rules, wall);
+        } else {
+            for client in self.even_clients() {
+                let client = (ClientId::new(family_id(&rules[0]), key_of(client)), String::new());
+                let (limits, until) = (vec![rules[0].windows[0]], wall.plus(600 * SECOND));
+                let written = at
+                    .limiter
+                    .clients()
+                    .write(OverrideKind::Limits, client, limits, until, wall);
+                written.unwrap();
+            }
+        }
+        self.world.announce(node, &[]).unwrap();
+        self.world.serve().unwrap();
+    }
+
+    fn operate(&mut self) {
+        while let Some(&operation) = self.operations.front() {
+            let (world, now) = (&self.world, self.world.now());
+            match operation {
+                Operation::Drain(node) => self.serving.retain(|serving| *serving != node),
+                Operation::Leave(node) if !world.waits.has_requests(node) => {
+                    self.world.inject(&Fault::Leave { node })
+                }
+                Operation::Start(node) if world.nodes.get(node).is_none_or(|node| !node.alive) => {
+                    let is_new = node == world.nodes.len();
+                    self.world.inject(&if is_new {
+                        Fault::Join
+                    } else {
+                        Fault::Restart { node }
+                    });
+                    self.world.nodes[node].cpu = Some(cpu(self.scenario, node));
+                }
+                Operation::Serve(node)
+                    if now >= world.nodes[node].started() + READY_AFTER
+                        && world.replication(node).is_caught_up() =>
+                {
+                    self.serving.push(node);
+                }
+                _ => return self.plan(now + 20 * MS, Step::Operate),
+            }
+            self.operations.pop_front();
         }
     }
 
     fn send(&mut self, id: usize) {
-        let (arrival, now) = (self.requests[id].0, self.world.now());
+        let (request, now) = (&mut self.requests[id], self.world.now());
+        if !self.serving.contains(&request.node) {
+            request.node = self.serving[id % self.serving.len()];
+        }
+        let arrival = *request;
         if let Some(at) = self.world.resumes_at(arrival.node) {
             return self.plan(at, Step::Request(id));
         }
-        let rules = self.scenario.rules.iter().enumerate();
-        let charges = rules
-            .filter(|(_, rule)| arrival.role.is_under(rule))
-            .map(|(place, rule)| {
-                let client = if rule.count_by == CountBy::All {
-                    u64::MAX
-                } else {
-                    arrival.client
-                };
-                Charge {
-                    rule: place,
-                    key: key_of(client),
-                    hits: Hits::try_new(arrival.cost).unwrap(),
-                }
+        let node = &self.world.nodes[arrival.node];
+        let is_behind = !node.limiter.is_in_touch(node.now(now).wall);
+        if is_behind && now < arrival.at.max(self.scenario.during.end) + CATCH_UP_MAX {
+            self.world.announce(arrival.node, &[]).unwrap();
+            return self.plan(now + 5 * MS, Step::Request(id));
+        }
+        let charges = self
+            .scenario
+            .rules
+            .iter()
+            .enumerate()
+            .map(|(place, rule)| Charge {
+                rule: place,
+                key: key_of(if rule.is_shared { u64::MAX } else { arrival.client }),
+                hits: Hits::try_new(arrival.hits).unwrap(),
             });
         let request = Request {
             charges: charges.collect(),
             wait: Duration::ZERO,
             stays: Duration::MAX,
         };
-        let node = &self.world.nodes[arrival.node];
-        let wall = node.now(now).wall;
-        let is_behind =
-            !node.limiter.is_in_touch(wall) && node.limiter.relies_on_peers(&request.charges, wall);
-        if is_behind && now < arrival.at.max(self.scenario.during.end) + IN_TOUCH_MAX {
-            self.world.announce(arrival.node, &[]).unwrap();
-            return self.plan(now + MS, Step::Request(id));
-        }
         let exchange = Exchange {
             id: Some(id),
             lasts: arrival.lasts,
-            fails: arrival.fails,
+            cost: arrival.cost,
         };
         self.world.begin(arrival.node, request, exchange).unwrap();
     }

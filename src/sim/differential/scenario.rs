@@ -1,311 +1,408 @@
-//! Generates a scenario from a seed: rules, requests and one fault.
+//! Generates a scenario from a seed: rules, requests, and one situation of the fault table.
 
 use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
 use rand::rngs::SmallRng;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
-use weir_core::limit::{Algorithm, CountBy, LimitKind, Rule, WindowLimit};
-
-use super::run;
+use super::model::{Kind, Limit, Model, OneNode, Use};
 
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);
+const HOUR: Duration = Duration::from_secs(3_600);
 /// The cluster has formed by then.
-pub(super) const START: Duration = Duration::from_secs(6);
+const START: Duration = Duration::from_secs(6);
+/// The default of `sync.tick`, with its jitter. A node sends its counts within this time.
+pub(super) const TICK: Duration = Duration::from_millis(110);
+/// A node denies by the last answer of an arbiter for this long, and so can miss a reset or a change.
+const ANSWER_LASTS: Duration = Duration::from_millis(250);
+/// A ban follows this many denials.
+pub(super) const DENIALS_PER_BAN: usize = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Fault {
-    None,
-    /// One node does not run.
+pub(super) enum Situation {
+    Healthy,
+    Loss,
+    /// The nodes restart in order, one after the other.
+    Restarts,
+    /// Nodes join, or leave in order. One may remain.
+    Scaling,
+    /// An operator resets the clients with even numbers.
+    Reset,
+    /// The first rule gets another limit, for all clients or for those with even numbers.
+    Change,
     Stall,
-    /// One node has 5% of a CPU during a crowd of new clients.
+    Crash,
+    /// One node has 5% of a CPU.
     SlowNode,
-    /// All nodes have 10% of a CPU during a crowd.
+    /// All nodes have 10% of a CPU.
     SlowCluster,
-    /// The rules are reloaded with the same rates in other units.
-    Rewrite,
-    /// The rates of buckets are halved.
-    LowerRate,
-    /// A crowd overflows the counter table.
+    Partition,
+    /// A crowd of new clients overflows the counter table.
     FullTable,
-    /// A node joins. Only directed scenarios have this and the next.
-    Join,
-    /// The faulty node, which has no requests, stops.
-    Leave,
 }
 
-pub(super) const FAULTS: [Fault; 7] = [
-    Fault::None,
-    Fault::Stall,
-    Fault::SlowNode,
-    Fault::SlowCluster,
-    Fault::Rewrite,
-    Fault::LowerRate,
-    Fault::FullTable,
-];
-
-/// The behavior of a client.
+/// A row of the fault table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
-    /// Exceeds its own limits all the time.
-    Heavy,
-    /// Stays within its own limits.
-    Innocent,
-    /// Sends one request, in a crowd.
-    Crowd,
-    /// Sends three times its limit at once.
-    Burst,
-    /// Uses its limit on one node, and tries again on all nodes later.
-    Returning,
-    /// Sends requests in sequence, and waits for `Retry-After` when it is denied.
-    Polite,
+pub(super) enum Row {
+    NoFault,
+    FaultyNode,
+    Partition,
+    FullTable,
+}
+
+impl Situation {
+    const ALL: [Self; 12] = [
+        Self::Healthy,
+        Self::Loss,
+        Self::Restarts,
+        Self::Scaling,
+        Self::Reset,
+        Self::Change,
+        Self::Stall,
+        Self::Crash,
+        Self::SlowNode,
+        Self::SlowCluster,
+        Self::Partition,
+        Self::FullTable,
+    ];
+
+    pub(super) fn of(seed: u64) -> Self {
+        Self::ALL[usize::try_from(seed).unwrap() % Self::ALL.len()]
+    }
+
+    pub(super) fn row(self) -> Row {
+        match self {
+            Self::Stall | Self::Crash | Self::SlowNode | Self::SlowCluster => Row::FaultyNode,
+            Self::Partition => Row::Partition,
+            Self::FullTable => Row::FullTable,
+            _ => Row::NoFault,
+        }
+    }
+}
+
+/// The source of a rule's hits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Counting {
+    Requests,
+    /// Only responses with status 401 count.
+    Failures,
+    /// The response states the cost.
+    Responses,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Rule {
+    pub(super) limit: Limit,
+    pub(super) counting: Counting,
+    /// It counts all clients together.
+    pub(super) is_shared: bool,
+    pub(super) queue: Option<Duration>,
+    pub(super) ban: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Arrival {
     pub(super) at: Duration,
+    /// Another node gets it if this one does not serve.
     pub(super) node: usize,
     pub(super) client: u64,
-    pub(super) role: Role,
-    pub(super) cost: u32,
-    /// The duration of the exchange.
+    pub(super) hits: u32,
+    /// The duration of the exchange, and the cost that its response implies.
     pub(super) lasts: Duration,
-    /// The response is a 401.
-    pub(super) fails: bool,
+    pub(super) cost: u64,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Scenario {
     pub(super) seed: u64,
-    pub(super) nodes: usize,
-    pub(super) round_trip: Duration,
-    /// The pairs of nodes with a shorter round trip.
-    pub(super) shorter_links: Vec<(usize, usize, Duration)>,
-    pub(super) rules: Vec<Rule>,
-    pub(super) arrivals: Vec<Arrival>,
-    pub(super) fault: Fault,
-    pub(super) faulty_node: usize,
+    pub(super) situation: Situation,
     pub(super) during: Range<Duration>,
-    /// A stall of node 0, in addition to the fault.
-    pub(super) arbiter_stall: Range<Duration>,
-    /// [`Fault::SlowNode`] throttles node 0 as well.
-    pub(super) is_arbiter_slow: bool,
+    /// At the start, and after [`Situation::Scaling`].
+    pub(super) nodes: usize,
+    pub(super) final_nodes: usize,
+    pub(super) round_trip: Duration,
+    /// The faulty nodes, or one side of the partition.
+    pub(super) affected: Vec<usize>,
+    /// A shared rule is the last.
+    pub(super) rules: Vec<Rule>,
+    /// The limit after [`Situation::Change`], and whether it is for all clients.
+    pub(super) change: (Limit, bool),
+    /// In the order of their times.
+    pub(super) arrivals: Vec<Arrival>,
 }
 
-impl Role {
-    /// Returns whether `rule` applies to its requests. Only the heavy and the innocent clients share a limit.
-    pub(super) fn is_under(self, rule: &Rule) -> bool {
-        rule.count_by != CountBy::All || matches!(self, Self::Heavy | Self::Innocent)
+impl Arrival {
+    /// Returns its use of `rule` on a single node that admits it `at` that time.
+    pub(super) fn under(&self, rule: &Rule, at: Duration) -> Use {
+        let hold = self.hits.into();
+        Use {
+            sent: at,
+            decided: at,
+            counted: if rule.counting == Counting::Requests {
+                at
+            } else {
+                at + self.lasts
+            },
+            ended: at + self.lasts,
+            settled: at + self.lasts,
+            hold,
+            cost: if rule.counting == Counting::Requests {
+                hold
+            } else {
+                self.cost
+            },
+        }
     }
 }
 
 impl Scenario {
     pub(super) fn generate(seed: u64) -> Self {
-        Self::generate_with(seed, |_| {})
-    }
-
-    /// Like [`Scenario::generate`], but each request of the heavy client has its own cost.
-    pub(super) fn generate_with_mixed_costs(seed: u64) -> Self {
-        Self::generate_with(seed, |scenario| {
-            let rng = &mut SmallRng::seed_from_u64(!seed);
-            let most = u32::try_from(scenario.allowance(1).min(pick(rng, &[2, 3, 5, 10]))).unwrap();
-            let is_heavy = |arrival: &&mut Arrival| arrival.role == Role::Heavy;
-            for arrival in scenario.arrivals.iter_mut().filter(is_heavy) {
-                arrival.cost = rng.random_range(1..=most);
-            }
-        })
-    }
-
-    /// Calls `adjust` before it sizes the shared limit.
-    fn generate_with(seed: u64, adjust: impl FnOnce(&mut Self)) -> Self {
-        let rng = &mut SmallRng::seed_from_u64(seed);
-        let fault = FAULTS[usize::try_from(seed).unwrap() % FAULTS.len()];
-        let nodes = pick(rng, &[3, 3, 3, 4, 4, 5, 5, 8, 10, 10, 17, 40]);
-        let from = START + rng.random_range(1_000..2_000) * MS;
-        let lasts = match fault {
-            Fault::None | Fault::Join | Fault::Leave => 0,
-            Fault::Stall => pick(rng, &[100, 190, 250, 400, 600, 1_500, 2_800, 5_000]),
-            // The nodes apply a change at different times.
-            Fault::Rewrite => pick(
-                rng,
-                &[0, [20, 20, 400, 3_000][usize::try_from(seed / 7 % 4).unwrap()]],
-            ),
-            Fault::LowerRate => pick(rng, &[0, 20]),
-            Fault::SlowNode | Fault::SlowCluster | Fault::FullTable => 3_000,
+        let (rng, situation) = (&mut SmallRng::seed_from_u64(seed), Situation::of(seed));
+        // Above 16 nodes, a cluster has several arbiters.
+        let nodes = match rng.random_range(0..24) {
+            0 => pick(rng, &[16, 17]),
+            _ if situation == Situation::Scaling => pick(rng, &[1, 2, 3, 4, 5]),
+            _ => pick(rng, &[2, 3, 3, 3, 4, 5, 5, 8]),
         };
-        let own_rules = 1 + usize::from(rng.random_bool(0.3));
+        let lasts = match situation {
+            Situation::Stall => pick(rng, &[100, 190, 250, 400, 600, 1_500, 2_800, 5_000]),
+            Situation::Partition => pick(rng, &[150, 400, 1_500, 2_800, 5_000]),
+            Situation::SlowNode | Situation::SlowCluster => pick(rng, &[2_000, 5_000]),
+            Situation::Crash | Situation::Restarts | Situation::FullTable => 3_000,
+            Situation::Change => pick(rng, &[0, 20, 400]),
+            _ => 0,
+        };
+        let from = START + rng.random_range(1_000..2_000) * MS;
+        let rules = own_rules(rng, situation);
         let mut scenario = Self {
             seed,
-            nodes,
-            round_trip: pick(rng, &[1, 1, 4, 10, 40]) * MS,
-            rules: (0..own_rules).map(|_| own_rule(rng)).collect(),
-            shorter_links: Vec::new(),
-            arrivals: Vec::new(),
-            fault,
-            // Node 0 is an arbiter.
-            faulty_node: pick(rng, &[0, 0, 1, nodes - 1]),
+            situation,
             during: from..from + lasts * MS,
-            arbiter_stall: Range::default(),
-            is_arbiter_slow: false,
+            nodes,
+            final_nodes: match nodes {
+                _ if situation != Situation::Scaling => nodes,
+                1 | 16 => nodes + 1,
+                17 => 16,
+                _ => pick(rng, &[1, nodes - 1, nodes + 1, nodes + 2]),
+            },
+            round_trip: pick(rng, &[1, 1, 1, 4, 10, 40]) * MS,
+            affected: affected(rng, situation, nodes),
+            change: changed(rng, &rules[0]),
+            rules,
+            arrivals: Vec::new(),
         };
         scenario.add_clients(rng);
-        adjust(&mut scenario);
-        if fault == Fault::Stall {
-            scenario.stagger(&mut SmallRng::seed_from_u64(!seed));
-        }
-        if rng.random_bool(0.5) {
+        if situation == Situation::FullTable {
+            scenario.add_crowd(rng, 400);
+        } else if rng.random_bool(0.3) {
             scenario.add_shared_rule(rng);
         }
         scenario
     }
 
-    /// Returns the rules after [`Fault::Rewrite`] or [`Fault::LowerRate`].
-    pub(super) fn changed_rules(&self) -> Vec<Rule> {
-        let mut rules = self.rules.clone();
-        for limit in rules.iter_mut().flat_map(|rule| &mut rule.windows) {
-            if let LimitKind::Bucket { burst } = limit.kind() {
-                let (hits, period) = (limit.limit.hits(), limit.period);
-                let rate = match self.fault {
-                    Fault::Rewrite => format!("{}/{}s", 3 * hits, 3 * period.nominal().as_secs()),
-                    _ => format!("{}/{period}", hits / 2),
-                };
-                *limit = format!("{rate} burst {burst}").parse().unwrap();
-            }
+    /// Returns the time in which a count, a ban or a reset reaches all nodes. A lost one needs some rounds of repair.
+    pub(super) fn replication(&self) -> Duration {
+        let rounds = if self.situation == Situation::Loss { 4 } else { 1 };
+        rounds * (TICK + self.round_trip)
+    }
+
+    /// Returns the model of the rule at `place` for `client`.
+    pub(super) fn model(&self, place: usize, client: u64) -> Model {
+        let (rule, is_even) = (&self.rules[place], client.is_multiple_of(2));
+        let during = self.during.start..self.during.end + ANSWER_LASTS + self.round_trip;
+        let is_changed = self.situation == Situation::Change && place == 0 && (self.change.1 || is_even);
+        let is_reset = self.situation == Situation::Reset && is_even && !rule.is_shared;
+        // Queued requests catch up on 50 ms of the rate.
+        let catch_up = rule.queue.map_or(MS, |_| 50 * MS);
+        Model {
+            limit: rule.limit,
+            change: is_changed.then(|| (during.clone(), self.change.0)),
+            reset: is_reset.then_some(during),
+            replication: self.replication(),
+            precision: self.round_trip + catch_up,
         }
-        rules
     }
 
-    /// Returns the most requests of this cost that a new client can have admitted at once.
-    pub(super) fn allowance(&self, cost: u32) -> u64 {
-        let own = self.rules.iter().filter(|rule| rule.count_by != CountBy::All);
-        let requests = |limit: &WindowLimit| match limit.kind() {
-            LimitKind::Concurrency => Some(limit.limit.hits()),
-            _ => Some(limit.cost_max()? / u64::from(cost)),
-        };
-        own.flat_map(|rule| &rule.windows)
-            .filter_map(requests)
-            .min()
-            .unwrap()
+    pub(super) fn own_rules(&self) -> impl Iterator<Item = (usize, &Rule)> {
+        self.rules.iter().enumerate().filter(|(_, rule)| !rule.is_shared)
     }
 
-    pub(super) fn has(&self, is_kind: impl Fn(LimitKind) -> bool) -> bool {
-        let mut limits = self.rules.iter().flat_map(|rule| &rule.windows);
-        limits.any(|limit| is_kind(limit.kind()))
+    pub(super) fn one_node(&self, client: u64, patience: Duration) -> OneNode {
+        let models = self.own_rules().map(|(place, _)| self.model(place, client));
+        OneNode::new(models.map(|model| model.on_one_node()), patience)
     }
 
     fn add_clients(&mut self, rng: &mut SmallRng) {
-        let end = self.during.end.max(START + 3 * SECOND) + 3 * SECOND;
-        let every = |period: Duration| {
-            (0..)
-                .map(move |at| START + at * period)
-                .take_while(move |at| *at < end)
+        let size = self.rules.iter().map(|rule| rule.limit.size).min().unwrap();
+        let counting = self.rules[0].counting;
+        let hits_max = match counting {
+            Counting::Failures => 1,
+            _ => pick(rng, &[1, 1, 1, 2, 5]).min(u32::try_from(size / 2).unwrap()),
         };
-        let cost = pick(rng, &[1, 1, 1, 2]);
-        let allowance = self.allowance(cost);
+        // Nodes without requests notice a fault late.
+        let mut nodes = Vec::from_iter(0..self.nodes.max(self.final_nodes));
+        nodes.shuffle(rng);
+        nodes.truncate(pick(rng, &[2, 20, 20, 20]));
         let mut clients = 0..;
-        let mut client = |role, lasts| Arrival {
-            at: START,
-            node: 0,
-            client: clients.next().unwrap(),
-            role,
-            cost,
-            lasts,
-            fails: role != Role::Innocent,
+        let mut client = |rng: &mut SmallRng, lasts: &[u32]| Client {
+            id: clients.next().unwrap(),
+            nodes: nodes.clone(),
+            hits: pick(rng, &[1, hits_max])..hits_max + 1,
+            lasts: pick(rng, lasts) * MS,
+            cost_halves: match counting {
+                Counting::Responses => pick(rng, &[0, 1, 2, 4]),
+                _ => 2,
+            },
         };
-        let (heavy, (period, volley)) = (client(Role::Heavy, 100 * MS), pick(rng, &[(10, 1), (200, 60)]));
+        let (Range { start, end }, size) = (self.during.clone(), usize::try_from(size).unwrap());
+        let every = |period: Duration| {
+            let times = (0..).map(move |step| START + step * period);
+            times.take_while(move |at| *at < end + 4 * SECOND)
+        };
+        let long: &[u32] = if counting == Counting::Failures {
+            &[50]
+        } else {
+            &[50, 800, 2_500]
+        };
+
+        let (heavy, (period, volley)) = (
+            client(rng, &long[..long.len().min(2)]),
+            pick(rng, &[(37, 1), (530, 14)]),
+        );
         for at in every(period * MS) {
-            let cost = rng.random_range(1..=cost);
-            self.add(rng, Arrival { at, cost, ..heavy }, volley, None);
+            self.arrivals.extend(heavy.send(rng, at, volley));
         }
-        // A browser's parallel requests fit a rule that counts only failures.
-        let counts_failures = |rule: &Rule| rule.options.hits.is_known_later();
-        let is_page = self.rules.iter().all(counts_failures);
-        for at in every(if is_page { 403 * MS } else { 101 * MS }) {
-            let innocent = client(Role::Innocent, 50 * MS);
-            self.add(
-                rng,
-                Arrival { at, ..innocent },
-                if is_page { 20 } else { 1 },
-                None,
-            );
+        // A steady client sends only what fits its limits.
+        let steady = client(rng, long);
+        let mut one_node = self.one_node(steady.id, Duration::ZERO);
+        for at in every(pick(rng, &[110, 290]) * MS) {
+            let request = steady.send(rng, at, 1)[0];
+            let admitted = one_node.admit(at, |place, at| request.under(&self.rules[place], at));
+            self.arrivals.extend(admitted.map(|_| request));
         }
-        let around_fault = [10, 150, 260].map(|millis| self.during.start + millis * MS);
-        for at in every(370 * MS).chain(around_fault) {
-            let burst = client(Role::Burst, 2 * SECOND);
-            self.add(rng, Arrival { at, ..burst }, 3 * allowance, None);
+        // Bursts of the limit or of more: around the event, and when a recovered node takes its keys back.
+        for (base, spread) in [
+            (start - 50 * MS, 100),
+            (start, 400),
+            (start, 3_000),
+            (end, 800),
+            (end + 4_900 * MS, 300),
+        ] {
+            let (burst, at) = (client(rng, long), base + rng.random_range(0..spread) * MS);
+            let requests = pick(rng, &[size / hits_max as usize, 2 * size + 2]);
+            self.arrivals.extend(burst.send(rng, at, requests));
         }
-        for first_node in [self.faulty_node, (self.faulty_node + 1) % self.nodes] {
-            let (returning, at) = (client(Role::Returning, 6 * SECOND), START + 300 * MS);
-            self.add(rng, Arrival { at, ..returning }, allowance, Some(first_node));
-            for at in [self.during.start + 30 * MS, self.during.end + SECOND] {
-                self.add(rng, Arrival { at, ..returning }, 2 * allowance, None);
+        // These use a part of their limit before the event, on one node or on all, and return later.
+        for first_nodes in [vec![self.affected[0]], nodes.clone()] {
+            let returning = client(rng, long);
+            let at = start - rng.random_range(0..600) * MS;
+            let requests = pick(rng, &[size / 2, size]) / hits_max as usize;
+            let first = Client {
+                nodes: first_nodes,
+                ..returning.clone()
+            };
+            self.arrivals.extend(first.send(rng, at, requests));
+            for base in [start, end + 3 * SECOND] {
+                let (at, requests) = (base + rng.random_range(0..700) * MS, pick(rng, &[size / 2, size]));
+                self.arrivals.extend(returning.send(rng, at, requests));
             }
         }
-        self.add(rng, client(Role::Polite, Duration::ZERO), 1, None);
-        let crowd = match self.fault {
-            Fault::SlowNode | Fault::SlowCluster => 4_500,
-            Fault::FullTable => 1_500,
-            _ => 0,
-        };
-        for index in 0..crowd {
-            let at = self.during.start + (self.during.end - self.during.start) * index / crowd;
-            let node = (self.faulty_node + rng.random_range(1..self.nodes)) % self.nodes;
-            let one = client(Role::Crowd, MS);
-            self.add(rng, Arrival { at, ..one }, 1, Some(node));
-        }
-    }
-
-    /// Delays the requests of each node by its own amount, in half of the scenarios. Nodes then probe a stalled arbiter, and
-    /// replace it, at different times.
-    pub(super) fn stagger(&mut self, rng: &mut SmallRng) {
-        let most = pick(rng, &[0, 0, 30, 100]);
-        let delays = Vec::from_iter((0..self.nodes).map(|_| rng.random_range(0..=most) * MS));
-        for arrival in &mut self.arrivals {
-            arrival.at += delays[arrival.node];
-        }
-    }
-
-    /// Adds `copies` of a request, on `node` or on random nodes.
-    pub(super) fn add(&mut self, rng: &mut SmallRng, arrival: Arrival, copies: u64, node: Option<usize>) {
-        for _ in 0..copies {
-            let node = node.unwrap_or_else(|| rng.random_range(0..self.nodes));
-            self.arrivals.push(Arrival { node, ..arrival });
-        }
-    }
-
-    /// Adds a limit for all clients together, with three times the room that one node needs for them.
-    fn add_shared_rule(&mut self, rng: &mut SmallRng) {
-        let answers = run::play(self, 1).answers;
-        let is_shared = |role| matches!(role, Role::Heavy | Role::Innocent);
-        let admitted = answers
-            .iter()
-            .filter(|answer| answer.is_admitted() && is_shared(answer.request.role));
-        let admitted: Vec<_> = admitted.map(|answer| (answer.at, answer.request.cost)).collect();
-        let peak = |span: Duration| {
-            let within = |from| {
-                admitted
-                    .iter()
-                    .filter(move |(at, _)| (from..from + span).contains(at))
+        if counting == Counting::Failures {
+            // A browser's parallel requests succeed.
+            let valid = Client {
+                cost_halves: 0,
+                ..client(rng, &[50])
             };
-            let hits = admitted
-                .iter()
-                .map(|(from, _)| within(*from).map(|(_, cost)| cost).sum::<u32>());
-            3 * hits.max().unwrap_or(1)
+            for at in every(1_700 * MS) {
+                self.arrivals.extend(valid.send(rng, at, size + 3));
+            }
+        }
+        self.arrivals.sort_by_key(|arrival| arrival.at);
+    }
+
+    /// Adds this many `clients` with one request each.
+    pub(super) fn add_crowd(&mut self, rng: &mut SmallRng, clients: u32) {
+        let Range { start, end } = self.during;
+        self.arrivals.extend((0..clients).map(|index| Arrival {
+            at: start + (end - start) * index / clients,
+            node: rng.random_range(0..self.nodes),
+            client: 100 + u64::from(index),
+            hits: 1,
+            lasts: MS,
+            cost: 1,
+        }));
+        self.arrivals.sort_by_key(|arrival| arrival.at);
+    }
+
+    /// Adds a limit for all clients together, with twice the room that they need on one node.
+    fn add_shared_rule(&mut self, rng: &mut SmallRng) {
+        let mut admitted = Vec::new();
+        for client in 0..=self.arrivals.iter().map(|arrival| arrival.client).max().unwrap() {
+            let mut one_node = self.one_node(client, self.rules[0].queue.unwrap_or_default());
+            for request in self.arrivals.iter().filter(|arrival| arrival.client == client) {
+                let at = one_node.admit(request.at, |place, at| request.under(&self.rules[place], at));
+                admitted.extend(at.map(|at| (at..at + request.lasts.max(SECOND), u64::from(request.hits))));
+            }
+        }
+        let within = |at| admitted.iter().filter(move |(span, _)| span.contains(at));
+        let peaks = admitted
+            .iter()
+            .map(|(span, _)| within(&span.start).map(|(_, hits)| hits).sum());
+        let size = 2 * peaks.max().unwrap_or(1_u64);
+        let kind = pick(rng, &[Kind::Fixed, Kind::Bucket(size), Kind::Slots]);
+        self.rules.push(Rule {
+            is_shared: true,
+            ..Rule::new(Limit {
+                kind,
+                size,
+                period: SECOND,
+            })
+        });
+    }
+}
+
+#[derive(Clone)]
+struct Client {
+    id: u64,
+    nodes: Vec<usize>,
+    hits: Range<u32>,
+    lasts: Duration,
+    /// The cost of a response, in halves of the request's hits.
+    cost_halves: u64,
+}
+
+impl Client {
+    /// Returns this many `requests`, at once or within a few milliseconds.
+    fn send(&self, rng: &mut SmallRng, at: Duration, requests: usize) -> Vec<Arrival> {
+        let spread = pick(rng, &[0, 1, 10]) * MS;
+        let request = |_| {
+            let hits = rng.random_range(self.hits.clone());
+            Arrival {
+                at: at + spread.mul_f64(rng.random()),
+                node: pick(rng, &self.nodes),
+                client: self.id,
+                hits,
+                lasts: self.lasts,
+                cost: u64::from(hits) * self.cost_halves / 2,
+            }
         };
-        let limit = match rng.random_range(0..3) {
-            0 => format!("{} concurrent", peak(150 * MS)),
-            1 => format!("{}/second burst {}", 2 * peak(SECOND), peak(150 * MS)),
-            _ => format!("{}/second", peak(SECOND)),
-        };
-        let shared = Rule {
-            count_by: CountBy::All,
-            ..named(rng, &[limit])
-        };
-        self.rules.insert(rng.random_range(0..=self.rules.len()), shared);
+        (0..requests).map(request).collect()
+    }
+}
+
+impl Rule {
+    pub(super) fn new(limit: Limit) -> Self {
+        Self {
+            limit,
+            counting: Counting::Requests,
+            is_shared: false,
+            queue: None,
+            ban: None,
+        }
     }
 }
 
@@ -313,57 +410,79 @@ pub(super) fn pick<T: Copy>(rng: &mut SmallRng, values: &[T]) -> T {
     *values.choose(rng).unwrap()
 }
 
-/// Returns a rule with a random name, because IDs are hashes of names.
-pub(super) fn named(rng: &mut SmallRng, limits: &[String]) -> Rule {
-    let limits = limits.iter().map(|text| text.parse().unwrap());
-    Rule::new(format!("r{}", rng.random::<u32>()), limits)
+fn limit(rng: &mut SmallRng) -> Limit {
+    let (kind, period) = match rng.random_range(0..8) {
+        0 | 1 => (Kind::Fixed, pick(rng, &[SECOND, 2 * SECOND, HOUR])),
+        2 => (Kind::Sliding, pick(rng, &[SECOND, 2 * SECOND])),
+        3 => (Kind::Bucket(10), HOUR),
+        4 | 5 => (Kind::Bucket(pick(rng, &[2, 6, 20])), SECOND),
+        _ => (Kind::Slots, SECOND),
+    };
+    let size = pick(rng, &[3, 5, 12, 12, 20, 40]);
+    Limit { kind, size, period }
 }
 
-fn own_rule(rng: &mut SmallRng) -> Rule {
-    let (kind, size) = (rng.random_range(0..9), pick(rng, &[3, 5, 12, 20, 60]));
-    let mut limits = vec![match kind {
-        0 | 1 => format!("{size}/{}", pick(rng, &["second", "2s", "hour"])),
-        2..=4 => {
-            let rate = pick(rng, &["10/hour", "30/minute", "4/second", "50/second"]);
-            format!("{rate} burst {size}")
-        }
-        5 | 6 => format!("{size} concurrent"),
-        7 => "5/15m".to_owned(),
-        _ => "6/15m burst 5".to_owned(),
-    }];
-    match rng.random_range(0..5) {
-        0 => limits.push("queue 50 for 300ms".to_owned()),
-        1 => limits.push(format!("ban {} after 5/hour", pick(rng, &["1s", "1h"]))),
+fn own_rules(rng: &mut SmallRng, situation: Situation) -> Vec<Rule> {
+    let mut first = Rule::new(limit(rng));
+    let has_costs = first.limit.kind != Kind::Slots;
+    match rng.random_range(0..8) {
+        0 => first.queue = Some(pick(rng, &[300, 1_500]) * MS),
+        // A reset also lifts a ban.
+        1 if situation != Situation::Reset => first.ban = Some(pick(rng, &[2 * SECOND, HOUR])),
+        2 if has_costs => first.counting = Counting::Failures,
+        3 if has_costs => first.counting = Counting::Responses,
+        4 | 5 => return vec![first, Rule::new(limit(rng))],
         _ => {}
     }
-    let mut rule = named(rng, &limits);
-    match kind {
-        1 => rule.options.algorithm = Algorithm::Sliding,
-        7 | 8 => rule.options.hits.statuses = vec!["401".parse().unwrap()],
-        _ => {}
-    }
-    rule
+    vec![first]
+}
+
+fn changed(rng: &mut SmallRng, rule: &Rule) -> (Limit, bool) {
+    let size = pick(rng, &[rule.limit.size.div_ceil(2), 2 * rule.limit.size]);
+    let limit = match rule.limit.kind {
+        Kind::Bucket(rate) if rng.random_bool(0.5) => Limit {
+            kind: Kind::Bucket(pick(rng, &[rate / 2, 2 * rate])),
+            ..rule.limit
+        },
+        _ => Limit { size, ..rule.limit },
+    };
+    (limit, rng.random_bool(0.7))
+}
+
+fn affected(rng: &mut SmallRng, situation: Situation, nodes: usize) -> Vec<usize> {
+    // Node 0 is an arbiter, and node 1 its successor.
+    let first = pick(rng, &[0, 0, 1, nodes - 1]) % nodes;
+    let count = match situation {
+        Situation::SlowCluster => nodes,
+        Situation::Partition => rng.random_range(1..=nodes / 2),
+        _ => 1,
+    };
+    (first..first + count).map(|node| node % nodes).collect()
 }
 
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (nodes, fault, node, during) = (self.nodes, self.fault, self.faulty_node, &self.during);
+        let (nodes, situation, affected, during) = (self.nodes, self.situation, &self.affected, &self.during);
         write!(
             f,
-            "{nodes} nodes {:?} apart, {fault:?} on {node} at {during:?}",
+            "{nodes} nodes {:?} apart, {situation:?} of {affected:?} at {during:?}",
             self.round_trip
         )?;
+        match situation {
+            Situation::Scaling => write!(f, " to {} nodes", self.final_nodes)?,
+            Situation::Change => write!(f, " to {:?}", self.change)?,
+            _ => {}
+        }
         for rule in &self.rules {
-            let limits: Vec<_> = rule.windows.iter().map(ToString::to_string).collect();
-            write!(
-                f,
-                "; by {}, {}: {}",
-                rule.count_by,
-                rule.options.algorithm,
-                limits.join(", ")
-            )?;
-            if rule.options.hits.is_known_later() {
-                f.write_str(", failures only")?;
+            write!(f, "; {}", super::run::limits(rule, rule.limit).join(", "))?;
+            f.write_str(if rule.limit.kind == Kind::Sliding {
+                ", sliding"
+            } else {
+                ""
+            })?;
+            f.write_str(if rule.is_shared { ", shared" } else { "" })?;
+            if rule.counting != Counting::Requests {
+                write!(f, ", {:?}", rule.counting)?;
             }
         }
         Ok(())

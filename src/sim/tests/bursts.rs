@@ -492,7 +492,7 @@ fn a_new_client_gets_the_limit_of_one_or_both_sides_while_a_partition_heals() {
             lasts: 6_000 * MS,
         });
         cluster.run(5_900 * MS);
-        // After the rest of the outage and the detection, a node may still suspect its arbiter, which it probes every 250 ms.
+        // After the rest of the outage and the detection, a node may still suspect its arbiter, which it probes every 200 ms.
         let exact_from = cluster.world.now() + (100 + 1_800 + 300) * MS;
         for client in 1..=220 {
             let most = if cluster.world.now() < exact_from { 120 } else { 60 };

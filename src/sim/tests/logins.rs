@@ -21,7 +21,7 @@ impl Cluster {
         let exchange = Exchange {
             id: Some(0),
             lasts,
-            fails,
+            cost: fails.into(),
         };
         self.world.begin(node, request, exchange).unwrap();
     }

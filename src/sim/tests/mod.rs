@@ -1,4 +1,4 @@
-//! The limiter and its replication in simulated clusters. `differential` has the scenarios that compare a cluster with one node.
+//! The limiter and its replication in simulated clusters. `differential` checks generated scenarios against the fault table.
 
 mod algorithms;
 mod bounded;
