@@ -1,0 +1,178 @@
+"""Deliberate faults in the limiter, each with the default test that must catch it. See scripts/mutations."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+
+SWITCH = """
+#[doc(hidden)]
+pub fn is_mutated(name: &str) -> bool {
+    static NAME: std::sync::OnceLock<String> = std::sync::OnceLock::new();
+    NAME.get_or_init(|| std::env::var("WEIR_MUTATION").unwrap_or_default()) == name
+}
+"""
+
+NO_FAULT = "differential::without_a_fault"
+FAULTY_NODE = "differential::a_slow_stalled"
+PARTITION = "differential::each_side"
+FULL_TABLE = "differential::a_full_table"
+STARVED = "differential::a_starved_node"
+
+
+@dataclass(frozen=True)
+class Mutation:
+    name: str
+    # Below src/core.
+    file: str
+    # Occurs once in the file.
+    text: str
+    # `$` stands for the text, and `ON` for the switch.
+    replacement: str
+    test: str
+
+
+def skip(name: str, file: str, function: str, result: str, test: str) -> Mutation:
+    """Returns the fault in which `function` does nothing, and returns `result`."""
+    return Mutation(name, file, f"fn {function}(", f"if ON {{ return {result}; }}", test)
+
+
+LEASE = "replication/lease"
+MUTATIONS = [
+    # Rules that only a cluster breaks.
+    skip("no-bans", "limit/limiter/gates.rs", "count_denial", "", NO_FAULT),
+    Mutation(
+        "no-sliding",
+        "limit/sliding.rs",
+        "let weighted = scale_up(previous.hits, left, length);",
+        "$ if ON { return 0; }",
+        NO_FAULT,
+    ),
+    skip("no-queues", "limit/admission/gated.rs", "queue_of", "None", NO_FAULT),
+    skip("no-response-queue", "limit/admission/gated.rs", "response_queue_of", "None", NO_FAULT),
+    skip("reset-keeps-bucket", "limit/limiter/gates.rs", "reset_gate", "", NO_FAULT),
+    Mutation(
+        "silent-peer-blocks-pools",
+        f"{LEASE}/pool_ledger.rs",
+        "let free = if self.has_unknown(view.cluster)",
+        "$ || ON && !view.suspects.is_empty()",
+        "differential::a_silent_peer",
+    ),
+    # Leases of windows.
+    Mutation("double-implicit-lease", "limit/lease.rs", "(room / (2 * nodes.max(1))).max(1)", "$ * if ON { 3 } else { 1 }", NO_FAULT),
+    Mutation("unreported-nodes-hold-nothing", f"{LEASE}/ledger.rs", "lease::upper_bound(count, self.room, cluster.nodes)", "if ON { 0 } else { $ }", NO_FAULT),
+    skip("no-recalls", f"{LEASE}/ledger.rs", "holders", "Vec::new()", NO_FAULT),
+    Mutation("grants-of-any-term", f"{LEASE}/account.rs", "grant.term != self.term", "$ && !ON", "tests::bursts::loss"),
+    Mutation("no-preemption", f"{LEASE}/ledger.rs", "let preempts = is_repeated", "$ && !ON", "tests::bursts::requests_that_each"),
+    Mutation("no-recall-for-renewals", f"{LEASE}/ledger.rs", "if is_renewal && is_short", "$ && !ON", "tests::bursts::no_request_waits"),
+    skip("leases-outlive-their-ledger", f"{LEASE}/holder.rs", "ceiling_without_ledger", "1 << 20", NO_FAULT),
+    # Buckets and slots.
+    Mutation("tokens-charged-twice", f"{LEASE}/pool_ledger.rs", "report.nanos_to_full, uncharged,", "report.nanos_to_full, if ON { 0 } else { uncharged },", "tests::levels"),
+    Mutation("polled-tokens-charged-twice", "limit/pool/state/account.rs", "self.charged.wrapping_sub(self.spent()).min(0)", "if ON { 0 } else { $ }", FAULTY_NODE),
+    Mutation("own-costs-count-as-holds", "limit/pool/state/account.rs", "self.shape.refill_nanos(uncharged)", "if ON { 0 } else { $ }", NO_FAULT),
+    Mutation("no-backdating", f"{LEASE}/pool_ledger.rs", "entry.spent_at.min(now)", "if ON { now } else { $ }", "tests::levels::tokens_that_are"),
+    Mutation("grants-survive-stalls", f"{LEASE}/pool_holder.rs", "() if self.stall.is_reading(now.monotonic)", "$ && !ON", "tests::levels::a_grant_that"),
+    Mutation("late-grants-serve-all", f"{LEASE}/pool_holder.rs", "() if self.peers.is_lagging()", "$ && !ON", FAULTY_NODE),
+    skip("own-costs-wait", "limit/pool/state/account.rs", "set_local", "", FAULTY_NODE),
+    skip("refunds-are-lost", "limit/pool/balance.rs", "keep_holds", "", NO_FAULT),
+    skip("no-poll-by-successors", f"{LEASE}/pool_ledger.rs", "is_unknown", "false", NO_FAULT),
+    Mutation("no-poll-of-slow-nodes", f"{LEASE}/pool_ledger.rs", "lagging.len() > 1", "$ && !ON", FAULTY_NODE),
+    skip("no-standby", f"{LEASE}/standby.rs", "slots_of", "0", FAULTY_NODE),
+    skip("no-urgent-levels", f"{LEASE}/pool_ledger.rs", "take_urgent_level", "false", FAULTY_NODE),
+    skip("no-quiet-nodes", f"{LEASE}/pool_ledger.rs", "mark_quiet_nodes", "", "tests::pools::a_node_that_returns"),
+    Mutation("first-round-denies-slots", f"{LEASE}/pool_ledger/rounds.rs", "(self.has_recalled ||", "(ON || self.has_recalled ||", "tests::pools::a_client_with_exactly"),
+    Mutation("no-implicit-pause", f"{LEASE}/pools.rs", "now.monotonic + IMPLICIT_PAUSE", "if ON { now.monotonic } else { $ }", NO_FAULT),
+    # Faults and their reports.
+    skip("no-pauses", f"{LEASE}/stall.rs", "count_pauses", "", FAULTY_NODE),
+    Mutation("no-rejoin", f"{LEASE}/handover.rs", "self.peers.have_confirmed()", "(ON || $)", FAULTY_NODE),
+    Mutation("one-cluster-size", f"{LEASE}/mod.rs", "self.sizes = (smallest.max(2), largest);", "let (smallest, largest) = if ON { (self.peers.nodes(), self.peers.nodes()) } else { (smallest, largest) }; $", NO_FAULT),
+    Mutation("no-common-layout", f"{LEASE}/arbiters.rs", "if own.is_legacy()", "$ || ON", NO_FAULT),
+    Mutation("no-batches", f"{LEASE}/peers.rs", "let is_batching = !self.is_urgent", "$ && !ON", "tests::bursts::a_flood_of_new"),
+    Mutation("always-batches", f"{LEASE}/peers.rs", "now.monotonic < self.overlaps_until", "(ON || $)", "tests::pools::a_queue_with_a_burst"),
+    Mutation("new-term-drops-grants", f"{LEASE}/ledger.rs", "!is_new_term || ", "$ !ON && ", "tests::bursts::loss"),
+    Mutation("no-settling", f"{LEASE}/handover.rs", "now.monotonic + self.peers.settling_time()", "if ON { now.monotonic } else { $ }", FAULTY_NODE),
+    skip("leases-survive-stalls", f"{LEASE}/handover.rs", "give_up_leases", "", FAULTY_NODE),
+    skip("no-lag", f"{LEASE}/stall.rs", "lag", "", FAULTY_NODE),
+    Mutation("slow-nodes-keep-no-grants", f"{LEASE}/ledger.rs", "count.max(entry.map_or(0, |entry| entry.covered))", "if ON { count } else { $ }", FAULTY_NODE),
+    Mutation("leaving-is-silent", f"{LEASE}/handover.rs", "if self.is_leaving", "$ && !ON", NO_FAULT),
+    Mutation("no-survey", f"{LEASE}/peers.rs", "if suspect.is_some() && self.surveyed_at", "if !ON && suspect.is_some() && self.surveyed_at", PARTITION),
+    skip("takeovers-unreported", f"{LEASE}/health.rs", "note_takeover", "", PARTITION),
+    skip("full-table-unreported", "limit/counters/losses.rs", "counters", "0", FULL_TABLE),
+    skip("starvation-blames-network", f"{LEASE}/link.rs", "note_slow", "", STARVED),
+    skip("starvation-blames-clock", f"{LEASE}/handover.rs", "is_behind", "false", STARVED),
+]
+
+
+def apply(mutation: Mutation, core: Path) -> None:
+    path = core / mutation.file
+    source, text = path.read_text(), mutation.text
+    if source.count(text) != 1:
+        sys.exit(f"FAILED: {mutation.name}: `{text}` no longer occurs once in {mutation.file}")
+    replacement = mutation.replacement.replace("ON", f'crate::is_mutated("{mutation.name}")')
+    if text.startswith("fn "):
+        body = source.index("{\n", source.index(text)) + 2
+        path.write_text(source[:body] + replacement + source[body:])
+    else:
+        path.write_text(source.replace(text, replacement.replace("$", text)))
+
+
+def build(work: Path) -> str:
+    """Returns the simulator's test binary with all mutations."""
+    files = subprocess.run(["git", "ls-files", "-z"], check=True, capture_output=True, text=True).stdout
+    for file in filter(os.path.isfile, files.split("\0")):
+        (work / file).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy2(file, work / file)
+    for mutation in MUTATIONS:
+        apply(mutation, work / "src/core")
+    with (work / "src/core/lib.rs").open("a") as lib:
+        lib.write(SWITCH)
+    # Another profile keeps these artifacts apart from those of the real code, whose dependencies they share.
+    profile = [f"--config=profile.test.package.weir-core.{key}=false" for key in ("debug", "incremental")]
+    target = Path(os.environ.get("CARGO_TARGET_DIR", "target")).resolve()
+    command = ["cargo", "test", "--package=weir-sim", "--lib", "--no-run", "--message-format=json-render-diagnostics"]
+    built = subprocess.run([*command, f"--target-dir={target}", *profile], cwd=work, check=True, stdout=subprocess.PIPE)
+    executables = (json.loads(line).get("executable") for line in built.stdout.splitlines())
+    return str(next(filter(None, executables)))
+
+
+def run(binary: str, mutation: str, *tests: str, **variables: str) -> subprocess.CompletedProcess[str]:
+    environment = {**os.environ, "WEIR_MUTATION": mutation, "PROPTEST_MAX_SHRINK_ITERS": "0", **variables}
+    with tempfile.TemporaryDirectory() as folder:
+        command = [binary, "--nocapture", *tests]
+        return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="scripts/mutations")
+    parser.add_argument("--figures", action="store_true")
+    parser.add_argument("names", nargs="*", metavar="NAME")
+    args = parser.parse_args()
+    if unknown := set(args.names) - {mutation.name for mutation in MUTATIONS}:
+        parser.error(f"unknown mutations: {', '.join(sorted(unknown))}")
+    selected = [mutation for mutation in MUTATIONS if mutation.name in args.names or not args.names]
+    with tempfile.TemporaryDirectory() as work:
+        binary = build(Path(work))
+    unchanged = run(binary, "", *{mutation.test for mutation in selected})
+    if unchanged.returncode != 0:
+        sys.exit(f"FAILED: the tests fail without a mutation\n{unchanged.stdout}{unchanged.stderr}")
+    survivors = 0
+    for mutation in selected:
+        is_caught = "test result: FAILED" in run(binary, mutation.name, mutation.test).stdout
+        print(f"{'caught' if is_caught else 'SURVIVED'}: {mutation.name} ({mutation.test})", flush=True)
+        survivors += not is_caught
+        if args.figures:
+            lines = run(binary, mutation.name, "differential", WEIR_SCENARIOS="0..1200").stdout.splitlines()
+            print(*(f"    {line}" for line in lines if "throughput" in line), sep="\n")
+    print(f"mutations: {len(selected) - survivors} caught, {survivors} survived")
+    return int(survivors > 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
