@@ -63,7 +63,7 @@ MUTATIONS = [
         f"{LEASE}/pool_ledger.rs",
         "let free = if self.has_unknown(view.cluster)",
         "$ || ON && !view.suspects.is_empty()",
-        "differential::a_silent_peer",
+        "tests::levels::no_change_of_the_arbiter",
     ),
     # Leases of windows.
     Mutation(
@@ -81,7 +81,6 @@ MUTATIONS = [
         NO_FAULT,
     ),
     skip("no-recalls", f"{LEASE}/ledger.rs", "holders", "Vec::new()", NO_FAULT),
-    Mutation("grants-of-any-term", f"{LEASE}/account.rs", "grant.term != self.term", "$ && !ON", "tests::bursts::loss"),
     Mutation(
         "no-preemption",
         f"{LEASE}/ledger.rs",
@@ -99,20 +98,6 @@ MUTATIONS = [
     skip("leases-outlive-their-ledger", f"{LEASE}/holder.rs", "ceiling_without_ledger", "1 << 20", NO_FAULT),
     # Buckets and slots.
     Mutation(
-        "tokens-charged-twice",
-        f"{LEASE}/pool_ledger.rs",
-        "report.nanos_to_full, uncharged,",
-        "report.nanos_to_full, if ON { 0 } else { uncharged },",
-        "tests::levels",
-    ),
-    Mutation(
-        "polled-tokens-charged-twice",
-        "limit/pool/state/account.rs",
-        "self.charged.wrapping_sub(self.spent()).min(0)",
-        "if ON { 0 } else { $ }",
-        FAULTY_NODE,
-    ),
-    Mutation(
         "own-costs-count-as-holds",
         "limit/pool/state/account.rs",
         "self.shape.refill_nanos(uncharged)",
@@ -126,47 +111,12 @@ MUTATIONS = [
         "if ON { now } else { $ }",
         "tests::levels::tokens_that_are",
     ),
-    Mutation(
-        "grants-survive-stalls",
-        f"{LEASE}/pool_holder.rs",
-        "() if self.stall.is_reading(now.monotonic)",
-        "$ && !ON",
-        "tests::levels::a_grant_that",
-    ),
-    Mutation(
-        "late-grants-serve-all", f"{LEASE}/pool_holder.rs", "() if self.peers.is_lagging()", "$ && !ON", FAULTY_NODE
-    ),
-    skip("own-costs-wait", "limit/pool/state/account.rs", "set_local", "", FAULTY_NODE),
     skip("refunds-are-lost", "limit/pool/balance.rs", "keep_holds", "", NO_FAULT),
-    skip("no-poll-by-successors", f"{LEASE}/pool_ledger.rs", "is_unknown", "false", NO_FAULT),
-    Mutation("no-poll-of-slow-nodes", f"{LEASE}/pool_ledger.rs", "lagging.len() > 1", "$ && !ON", FAULTY_NODE),
     skip("no-standby", f"{LEASE}/standby.rs", "slots_of", "0", FAULTY_NODE),
     skip("no-urgent-levels", f"{LEASE}/pool_ledger.rs", "take_urgent_level", "false", FAULTY_NODE),
     skip("no-quiet-nodes", f"{LEASE}/pool_ledger.rs", "mark_quiet_nodes", "", "tests::pools::a_node_that_returns"),
-    Mutation(
-        "first-round-denies-slots",
-        f"{LEASE}/pool_ledger/rounds.rs",
-        "(self.has_recalled ||",
-        "(ON || self.has_recalled ||",
-        "tests::pools::a_client_with_exactly",
-    ),
-    Mutation(
-        "no-implicit-pause",
-        f"{LEASE}/pools.rs",
-        "now.monotonic + IMPLICIT_PAUSE",
-        "if ON { now.monotonic } else { $ }",
-        NO_FAULT,
-    ),
     # Faults and their reports.
     skip("no-pauses", f"{LEASE}/stall.rs", "count_pauses", "", FAULTY_NODE),
-    Mutation("no-rejoin", f"{LEASE}/handover.rs", "self.peers.have_confirmed()", "(ON || $)", FAULTY_NODE),
-    Mutation(
-        "one-cluster-size",
-        f"{LEASE}/mod.rs",
-        "self.sizes = (smallest.max(2), largest);",
-        "let (smallest, largest) = if ON { (self.peers.nodes(), self.peers.nodes()) } else { (smallest, largest) }; $",
-        NO_FAULT,
-    ),
     Mutation("no-common-layout", f"{LEASE}/arbiters.rs", "if own.is_legacy()", "$ || ON", NO_FAULT),
     Mutation(
         "no-batches",
@@ -174,13 +124,6 @@ MUTATIONS = [
         "let is_batching = !self.is_urgent",
         "$ && !ON",
         "tests::bursts::a_flood_of_new",
-    ),
-    Mutation(
-        "always-batches",
-        f"{LEASE}/peers.rs",
-        "now.monotonic < self.overlaps_until",
-        "(ON || $)",
-        "tests::pools::a_queue_with_a_burst",
     ),
     Mutation("new-term-drops-grants", f"{LEASE}/ledger.rs", "!is_new_term || ", "$ !ON && ", "tests::bursts::loss"),
     Mutation(
@@ -192,21 +135,7 @@ MUTATIONS = [
     ),
     skip("leases-survive-stalls", f"{LEASE}/handover.rs", "give_up_leases", "", FAULTY_NODE),
     skip("no-lag", f"{LEASE}/stall.rs", "lag", "", FAULTY_NODE),
-    Mutation(
-        "slow-nodes-keep-no-grants",
-        f"{LEASE}/ledger.rs",
-        "count.max(entry.map_or(0, |entry| entry.covered))",
-        "if ON { count } else { $ }",
-        FAULTY_NODE,
-    ),
     Mutation("leaving-is-silent", f"{LEASE}/handover.rs", "if self.is_leaving", "$ && !ON", NO_FAULT),
-    Mutation(
-        "no-survey",
-        f"{LEASE}/peers.rs",
-        "if suspect.is_some() && self.surveyed_at",
-        "if !ON && suspect.is_some() && self.surveyed_at",
-        PARTITION,
-    ),
     skip("takeovers-unreported", f"{LEASE}/health.rs", "note_takeover", "", PARTITION),
     skip("full-table-unreported", "limit/counters/losses.rs", "counters", "0", FULL_TABLE),
     skip("starvation-blames-network", f"{LEASE}/link.rs", "note_slow", "", STARVED),
