@@ -42,10 +42,8 @@ spec:
                           for: {description: 'Length of a ban.', type: string}
                         type: object
                       burst:
-                        description: 'Size of the token bucket: at most the tokens of 31 days.'
-                        maximum: 2000000000
-                        minimum: 1
-                        type: integer
+                        description: 'Size of the token bucket: at most the tokens of 31 days. Values: 1 to 2,000,000,000 or dollars, such as `$0.05`, with `usage: cost`.'
+                        x-kubernetes-preserve-unknown-fields: true
                       by:
                         description: 'Rate limit key; `all` uses one shared counter.'
                         type: string
@@ -75,13 +73,13 @@ spec:
                             type: integer
                         type: object
                       deny:
-                        description: 'Clients rejected with 403 where the rule applies. Values: list of IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`.'
+                        description: 'Clients rejected with 403 where the rule applies. Values: list of IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`.'
                         x-kubernetes-preserve-unknown-fields: true
                       exempt:
-                        description: 'Clients exempt from this rule. Values: list of IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`.'
+                        description: 'Clients exempt from this rule. Values: list of IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`.'
                         x-kubernetes-preserve-unknown-fields: true
                       for:
-                        description: 'Restrict to these clients. Values: list of IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`.'
+                        description: 'Restrict to these clients. Values: list of IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`.'
                         x-kubernetes-preserve-unknown-fields: true
                       headers:
                         description: 'Rate limit header style override.'
@@ -133,10 +131,8 @@ spec:
                                 for: {description: 'Length of a ban.', type: string}
                               type: object
                             burst:
-                              description: 'Size of the token bucket: at most the tokens of 31 days.'
-                              maximum: 2000000000
-                              minimum: 1
-                              type: integer
+                              description: 'Size of the token bucket: at most the tokens of 31 days. Values: 1 to 2,000,000,000 or dollars, such as `$0.05`, with `usage: cost`.'
+                              x-kubernetes-preserve-unknown-fields: true
                             concurrent:
                               description: 'Requests, streams and WebSockets in flight per key. Not in bounded mode.'
                               maximum: 100000000
@@ -147,7 +143,7 @@ spec:
                               enum: [separate, shared]
                               type: string
                             for:
-                              description: 'Matching clients. Values: list of IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`.'
+                              description: 'Matching clients. Values: list of IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`.'
                               x-kubernetes-preserve-unknown-fields: true
                             name:
                               description: 'Unique within the rule. The tier is named `RULE/NAME`.'
@@ -184,8 +180,8 @@ spec:
                         description: 'Refill rate of a token bucket. Not in bounded mode.'
                         type: string
                       report:
-                        description: 'Replicate every count and client name, and keep the previous window, for usage reports.'
-                        type: boolean
+                        description: 'Keep usage reports: for the periods of the rule''s and its tiers'' windows, or for this period. Values: `true`, `false` or a period, such as `month`.'
+                        x-kubernetes-preserve-unknown-fields: true
                       shadow:
                         description: 'Shadow mode (dry run): count without denying.'
                         type: boolean
