@@ -7,7 +7,9 @@ mod reference;
 
 use libfuzzer_sys::fuzz_target;
 use weir_fuzz::{Counting, live_bytes};
-use weir_proxy::usage::{Call, CallError, Field, Iteration, Observed, Position, Scanner, ShortText, UsageFilter};
+use weir_proxy::usage::{
+    Call, CallError, Field, Iteration, Observed, Position, Scanner, ShortText, UsageFilter,
+};
 
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;

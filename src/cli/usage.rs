@@ -39,7 +39,7 @@ pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
             }
             UsageFormat::Json => print_json(json_lines(rows, at == 0, at + 1 == pages)?)?,
             UsageFormat::Table if at == 0 => {
-                print(as_table(&usage, &Units::of(&mut args.node.client()?).await?))?
+                print(as_table(&usage, &Units::of(&mut args.node.client()?).await?))?;
             }
             UsageFormat::Table => {}
         }

@@ -144,7 +144,7 @@ impl GossipThread {
         let (snapshot, now) = (load(""), wall_clock());
         match &snapshot {
             Some((_, found)) => {
-                self.limits = LimitChanges::from_text(&found.head().limits).unwrap_or_default()
+                self.limits = LimitChanges::from_text(&found.head().limits).unwrap_or_default();
             }
             None => info!("starting without a snapshot"),
         }

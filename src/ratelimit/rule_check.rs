@@ -55,7 +55,7 @@ impl Judge {
             CountBy::Ip => facts.address = text.and_then(|text| text.parse::<IpAddr>().ok()),
             CountBy::Consumer => facts.consumer = text,
             CountBy::Header(header) if !client.is_ambiguous => {
-                facts.header = Some((header, key.unwrap_or_default()))
+                facts.header = Some((header, key.unwrap_or_default()));
             }
             _ => {}
         }

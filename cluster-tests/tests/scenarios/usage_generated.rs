@@ -344,7 +344,7 @@ async fn run(seed: u64) {
     println!(
         "seed {seed}: {complete} complete exports, {finished} of finished windows, {marked} marked; served {served:?}"
     );
-    assert!(finished > 0 && (marked > 0 || seed % 2 == 0) && served.iter().all(|count| *count > 0));
+    assert!(finished > 0 && (marked > 0 || seed.is_multiple_of(2)) && served.iter().all(|count| *count > 0));
 }
 
 #[tokio::test]

@@ -372,7 +372,7 @@ impl<'s> Player<'s> {
             match operation {
                 Operation::Drain(node) => self.serving.retain(|serving| *serving != node),
                 Operation::Leave(node) if !world.waits.has_requests(node) => {
-                    self.world.inject(&Fault::Leave { node })
+                    self.world.inject(&Fault::Leave { node });
                 }
                 Operation::Start(node) if world.nodes.get(node).is_none_or(|node| !node.alive) => {
                     let is_new = node == world.nodes.len();

@@ -95,7 +95,7 @@ impl PoolRef {
     pub(in crate::limit) fn reset(self, counters: &Counters, now: UnixMillis) {
         // More than any debt, and far from wrapping around.
         self.update(counters, now, |entry, sharing| {
-            entry.pool.charge(-(1 << 56), sharing)
+            entry.pool.charge(-(1 << 56), sharing);
         });
     }
 
