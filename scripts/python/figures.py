@@ -8,7 +8,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-PAGE = Path("docs/modes.md")
+PAGE = Path("docs/internals/modes.md")
 PICTURES = Path("docs/figures")
 
 # What `weir compare --json` says, of one mode or in all.
@@ -94,7 +94,7 @@ def main() -> None:
         result, page = compare(weir, flags)
         runs = result["runs"]
         (PICTURES / f"{name}.svg").write_text(picture(page, runs, "--fault" in flags))
-        figures = f"![Admitted requests per mode](figures/{name}.svg)\n\n{table(runs)}\n    {result['command']}"
+        figures = f"![Admitted requests per mode](../figures/{name}.svg)\n\n{table(runs)}\n    {result['command']}"
         before, rest = PAGE.read_text().split(f"<!-- {name} -->\n", 1)
         _, after = rest.split("<!-- end -->", 1)
         text = f"{before}<!-- {name} -->\n{figures}\n<!-- end -->{after}"
