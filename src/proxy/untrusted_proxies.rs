@@ -29,7 +29,8 @@ pub(crate) struct UntrustedProxies(Mutex<State>);
 struct State {
     /// The most recent sender, and whether it is certainly a proxy.
     suspect: Option<(IpAddr, bool)>,
-    start: UnixMillis,
+    /// The first window starts at the first check, and includes the traffic before it.
+    start: Option<UnixMillis>,
     at_start: Traffic,
 }
 
@@ -53,8 +54,9 @@ impl UntrustedProxies {
         let found = state
             .suspect
             .filter(|(_, is_certain)| forwarded >= FORWARDED_MIN && (*is_certain || forwarded >= direct));
-        if found.is_some() || now.0.abs_diff(state.start.0) >= WINDOW_MILLIS {
-            (state.start, state.at_start) = (now, totals);
+        let start = *state.start.get_or_insert(now);
+        if found.is_some() || now.0.abs_diff(start.0) >= WINDOW_MILLIS {
+            (state.start, state.at_start) = (Some(now), totals);
         }
         found.map(|(address, _)| address)
     }
@@ -92,8 +94,17 @@ mod tests {
         let proxies = UntrustedProxies::default();
         proxies.record(address.parse().ok(), &Config::from_yaml("test", &yaml).unwrap());
         let totals = Traffic { forwarded, direct };
-        let found = proxies.detect(totals, UnixMillis(1));
-        assert_eq!(proxies.detect(totals, UnixMillis(2)), None);
+        // The first check can come after some of the requests.
+        let (early, now) = (
+            Traffic {
+                forwarded: 2,
+                direct: 0,
+            },
+            UnixMillis(1_800_000_000_000),
+        );
+        assert_eq!(proxies.detect(early, now), None);
+        let found = proxies.detect(totals, now);
+        assert_eq!(proxies.detect(totals, now), None);
         found.is_some()
     }
 
