@@ -50,7 +50,19 @@ async fn remaining_counts_down_across_nodes_that_ask_for_every_hit() {
     let _alone = ALONE.lock().await;
     let cluster = Cluster::with_limit(5).nodes(7).wired(1).workers(1).start().await;
     set_round_trip(&cluster, Duration::from_millis(20)).await;
-    let before = cluster.metric("weir_lease_recalls_total", "").await;
+    // Shortly after nodes join, arbiters still recall the implicit leases of the smaller cluster.
+    let mut burst = Burst::connect(&cluster.addresses(), cluster.nodes.len()).await;
+    let mut round = 0;
+    let before = wait_until("all arbiters assume seven nodes", DEADLINE, async || {
+        let before = cluster.metric("weir_lease_recalls_total", "").await;
+        round += 1;
+        burst.flood(42, |number| format!("probe {round} {number}")).await;
+        match cluster.metric("weir_lease_recalls_total", "").await {
+            after if after == before => Ok(after),
+            after => Err(format!("{} recalls", after - before)),
+        }
+    })
+    .await;
     let mut client = Client::new("sequential");
     let mut answers = Vec::new();
     for node in cluster.nodes.iter().rev() {
