@@ -8,7 +8,7 @@ use weir_rules::{Companion, KeyHash, LimitKind, Period, RuleId, RuleIds, SyncMod
 
 use super::clients::{ClientId, OverrideKind};
 use super::counters::Counters;
-use super::pool::{PoolKey, Shape};
+use super::pool::{PoolKey, Shape, Sharing};
 use super::register::Registers;
 
 /// Changed limits of clients are collected for this long, because each update reads all of them.
@@ -126,7 +126,7 @@ impl BucketShapes {
                 && arbitrates(key.key)
             {
                 let registers = Registers::of_pool(counters, key, SyncMode::Gossip);
-                convert_level((registers, from), (registers, to), now);
+                convert_level((registers, from), (registers, to), true, now);
             }
         }
     }
@@ -157,26 +157,42 @@ impl Bucket {
         } else if previous.shape == self.shape || self.is_shared(counters) {
             return;
         }
-        for key in previous.saved_keys(counters) {
+        // The levels that remain from an earlier use of this ID are times at a rate that no longer applies.
+        let is_obsolete = previous.id == self.id || counters.pools().replace_id(previous.id, self.id);
+        let mut keys = previous.saved_keys(counters);
+        if is_obsolete && previous.id != self.id {
+            keys.extend(self.saved_keys(counters));
+        }
+        for key in keys {
             let [from, to] = [previous, self].map(|bucket| {
                 let registers = Registers::of_pool(counters, PoolKey { rule: bucket.id, key }, self.mode);
                 (registers, bucket.shape_of(counters, key, now))
             });
-            convert_level(from, to, now);
+            convert_level(from, to, is_obsolete, now);
+            if previous.id != self.id && !self.is_shared(counters) {
+                // Without an arbiter, a later limit of the client converts only its pool.
+                let (registers, shape) = to;
+                let pool = PoolKey { rule: self.id, key };
+                counters.pools().with(pool, Some((shape, now)), |pool, _| {
+                    pool.update(shape, now);
+                    pool.load(registers, Sharing::default(), now);
+                });
+            }
         }
     }
 }
 
 /// Gives the bucket in `target` the missing tokens of the one in `source`. Under another ID, nodes that changed earlier may
-/// have used it already, so its level only falls unless it has missed an epoch.
+/// have used it already, so its level only falls unless it `is_obsolete` or has missed an epoch.
 fn convert_level(
     (source, from): (Registers<'_>, Shape),
     (target, to): (Registers<'_>, Shape),
+    is_obsolete: bool,
     now: UnixMillis,
 ) {
     let (mut balance, saved) = (source.balance(from, now), target.level(now));
     balance.resize(from, to);
-    balance.needs_epoch = source.rule == target.rule || balance.saved.epoch > saved.epoch;
+    balance.needs_epoch = is_obsolete || balance.saved.epoch > saved.epoch;
     balance.saved = saved;
     target.save(&mut balance, to, Duration::ZERO, now);
 }

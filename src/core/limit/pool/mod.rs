@@ -10,7 +10,7 @@ mod message;
 mod state;
 mod waiters;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -68,6 +68,8 @@ pub(crate) struct Pools {
     lazy: SegQueue<PoolKey>,
     levels_dropped: AtomicU64,
     buckets: ArcSwap<Buckets>,
+    /// The IDs that buckets had before a change of their period. Only the operator adds to them.
+    former_ids: Mutex<BTreeSet<RuleId>>,
 }
 
 #[derive(Default)]
@@ -100,6 +102,7 @@ impl Pools {
             lazy: SegQueue::new(),
             levels_dropped: AtomicU64::new(0),
             buckets: ArcSwap::default(),
+            former_ids: Mutex::default(),
         }
     }
 
@@ -184,6 +187,13 @@ impl Pools {
     pub(super) fn buckets_after(&self, known: &Arc<Buckets>) -> Option<Arc<Buckets>> {
         let buckets = self.buckets.load();
         (!Arc::ptr_eq(&buckets, known)).then(|| Arc::clone(&buckets))
+    }
+
+    /// Records that a bucket moves from one ID to another. Returns whether it has had the new one before.
+    pub(super) fn replace_id(&self, from: RuleId, to: RuleId) -> bool {
+        let mut former_ids = self.former_ids.lock().unwrap_or_else(PoisonError::into_inner);
+        former_ids.insert(from);
+        former_ids.remove(&to)
     }
 
     /// Records all levels of `bucket` in its registers, however soon they refill.
