@@ -1,6 +1,6 @@
 //! `/v1/check`: the same questions over plain HTTP, for nginx's `auth_request` and for programs. The reading is pure.
 //!
-//! What a client can write stands in `X-Weir-Key` or in the body, never beside the parameters of the query: a value with
+//! Text from a client belongs in `X-Weir-Key` or in the body, never among the query parameters: a value with
 //! `&hits=0` in it must not become a parameter, and a header that a client sends must not change what is asked.
 
 use std::str::FromStr;
@@ -70,10 +70,10 @@ pub enum Malformed {
     /// Entries without a value, and no header, or several.
     #[error("`entry={0}` requires exactly one `X-Weir-Key` header with a UTF-8 value")]
     NoValue(String),
-    /// What is no number.
+    /// `hits` is not a number.
     #[error("`hits` must be a non-negative integer")]
     Hits,
-    /// What is no status of a denial.
+    /// `denied_status` is not a 4xx status.
     #[error("`denied_status` must be between 400 and 499")]
     DeniedStatus,
     /// A body that cannot be read.

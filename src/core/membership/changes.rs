@@ -1,4 +1,4 @@
-//! What operators changed of limits for the whole cluster: for each rule a last-writer-wins register.
+//! Runtime changes of limits for the whole cluster: one last-writer-wins register per rule.
 //!
 //! Pure. Every node publishes all that it knows, so a change outlives the node that it was made on.
 
@@ -29,7 +29,7 @@ const TAKEN_BACK: Duration = Duration::from_secs(7 * 24 * 3600);
 /// prefer the higher version. An expiry only counts, so it replaces its own change and no later one.
 const COUNTS: u64 = 1_000;
 
-/// What was set of one rule last.
+/// The latest change of one rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LimitChange {
     /// Orders the changes of the rule by the time at which they were made; the highest wins.
@@ -118,7 +118,7 @@ impl LimitChange {
 }
 
 impl LimitChanges {
-    /// What was set of `rule`.
+    /// Returns the latest change of `rule`.
     #[must_use]
     pub fn get(&self, rule: &str) -> Option<&LimitChange> {
         self.0.get(rule)
@@ -280,7 +280,7 @@ impl LimitChanges {
         is_news
     }
 
-    /// What the limiter is to go by from `now` on.
+    /// Returns the changes that the limiter applies from `now` on.
     #[must_use]
     pub fn amendments(&self, now: UnixMillis) -> BTreeMap<String, Amendment> {
         let amendment = |(rule, change): (&String, &LimitChange)| {

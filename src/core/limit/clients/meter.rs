@@ -120,7 +120,7 @@ impl Clients<'_> {
                 window: state.map_or_else(|| it.period.window_at(now), |state| state.window),
                 key: charge.key,
             };
-            // Nobody exports a finished second.
+            // A finished window of one second is not worth exporting.
             if it.period.nominal() > Duration::from_secs(1) {
                 self.describe(meter, it, &row, now);
             }

@@ -24,11 +24,11 @@ const NAME_BYTES_MAX: usize = 253;
 /// One address that clients connect to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenerConfig {
-    /// What routes call it; unique.
+    /// The unique name by which routes refer to it.
     pub name: Option<String>,
     /// The address; port 0 lets the system choose.
     pub address: SocketAddr,
-    /// What secures connections; without it they are plain.
+    /// The TLS settings; without them, connections are plaintext.
     pub tls: Option<TlsConfig>,
     /// Whether every connection begins with a PROXY protocol header, which names the client. Only trusted proxies may
     /// connect then.
@@ -66,7 +66,7 @@ pub enum TlsVersion {
     Tls13,
 }
 
-/// How clients prove who they are.
+/// The verification of client certificates.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ClientAuthConfig {
     /// The same of the authorities whose certificates are accepted.
@@ -197,8 +197,8 @@ static CERTIFICATE: Settings = section(
     ],
 );
 
-/// Reads `listen`: addresses, and sections that say more than an address. Notes the names of listeners among `names`. There may
-/// be none where nobody wrote the list, but a program: one whose [`Origin`] is `Nowhere`. Also returns the indices of
+/// Reads `listen`: addresses, and sections that say more than an address. Notes the names of listeners among `names`. The list
+/// may be empty if a program generated it, so that its [`Origin`] is `Nowhere`. Also returns the indices of
 /// those with `forward_auth`.
 pub(in crate::config) fn read(
     root: &mut Section<'_>,
