@@ -1,4 +1,10 @@
-//! Checks a run against the fault table of docs/reliability.md. Every allowance below is in that table.
+//! Checks a run against the fault table of docs/reliability.md.
+//!
+//! It also has allowances that the table does not state, or not with a figure:
+//! - Excess: one request under a sliding window; up to half the limit for costs above their holds; another limit just after a
+//!   partition heals; and any excess of buckets and holds while the table is full.
+//! - Throughput: rounding to whole requests, and no check for a client whose requests meet a reset or a change.
+//! - Reports: any finding counts, not only those of the row.
 
 use std::collections::BTreeMap;
 use std::fmt;
