@@ -5,8 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use cluster_tests::wire::Weather;
-use cluster_tests::{Answer, Burst, Client, Cluster, ClusterBuilder, Node};
+use cluster_tests::cluster::builder::ClusterBuilder;
+use cluster_tests::gossip::proxy::Weather;
+use cluster_tests::{Answer, Burst, Client, Cluster, Node};
 use hyper::StatusCode;
 use tokio::time::{Instant, sleep, sleep_until};
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use hyper::StatusCode;
 use serde_json::Value;
 
-use crate::client::fetch;
+use crate::clients::keep_alive::fetch;
 
 /// A JSON document of the admin API.
 ///

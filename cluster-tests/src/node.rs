@@ -11,10 +11,12 @@ use jiff::Timestamp;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::client::{ADMIN_TOKEN, fetch};
-use crate::network::Host;
-use crate::process::Process;
-use crate::{DEADLINE, Window, admin, binary, clock, ports, wait_until};
+use crate::clients::keep_alive::{ADMIN_TOKEN, fetch};
+use crate::host::clock::Window;
+use crate::host::network::Host;
+use crate::host::process::Process;
+use crate::host::{clock, ports};
+use crate::{DEADLINE, admin, binary, wait_until};
 
 /// Ports of a node that has a host to itself.
 const LISTEN: u16 = 8000;

@@ -13,8 +13,8 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, thread};
 
-use crate::clock::faketime_library;
-use crate::namespace::PATH;
+use crate::host::clock::faketime_library;
+use crate::host::namespace::PATH;
 
 const SKIPPED_TESTS: &str = "WEIR_SKIPPED_TESTS";
 
@@ -36,9 +36,9 @@ macro_rules! require {
 /// A privilege or program that a test needs in addition to the `weir` binary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Prerequisite {
-    /// Network and mount namespaces, for [`Network`](crate::Network).
+    /// Network and mount namespaces, for [`Network`](crate::host::network::Network).
     Namespaces,
-    /// Knot DNS, for [`NameServer`](crate::dns::NameServer) and [`Pods`](crate::Pods).
+    /// Knot DNS, for [`NameServer`](crate::discovery::dns_server::NameServer) and [`Pods`](crate::discovery::pods::Pods).
     DnsServer,
     /// libfaketime, for nodes with a skewed clock.
     FakeTime,

@@ -17,8 +17,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
-use crate::client::CLIENT_HEADER;
-use crate::clock::now;
+use crate::clients::keep_alive::CLIENT_HEADER;
+use crate::host::clock::now;
 
 /// The request header that numbers requests, for [`Upstream::arrivals`].
 pub const NUMBER_HEADER: &str = "x-number";

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use cluster_tests::connection::Connection;
-use cluster_tests::{Cluster, DEADLINE, probes};
+use cluster_tests::clients::probes;
+use cluster_tests::clients::raw_connection::Connection;
+use cluster_tests::{Cluster, DEADLINE};
 use futures_util::future::{join, join_all};
 use tokio::time::{Instant, sleep};
 

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use cluster_tests::Cluster;
-use cluster_tests::connection::Connection;
+use cluster_tests::clients::raw_connection::Connection;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use rand::rngs::StdRng;

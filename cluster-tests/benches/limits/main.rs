@@ -8,9 +8,10 @@ mod slots;
 
 use std::time::Duration;
 
+use cluster_tests::Cluster;
+use cluster_tests::clients::probes;
+use cluster_tests::gossip::proxy::Weather;
 use cluster_tests::upstream::DELAY_HEADER;
-use cluster_tests::wire::Weather;
-use cluster_tests::{Cluster, probes};
 use futures_util::future::join_all;
 use tokio::time::sleep;
 

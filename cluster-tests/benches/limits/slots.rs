@@ -6,8 +6,8 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use cluster_tests::connection::{Connection, WEBSOCKET};
-use cluster_tests::probes::{take_exactly, take_slots};
+use cluster_tests::clients::probes::{take_exactly, take_slots};
+use cluster_tests::clients::raw_connection::{Connection, WEBSOCKET};
 use cluster_tests::upstream::DELAY_HEADER;
 use cluster_tests::{Cluster, DEADLINE, wait_until, while_rising};
 use futures_util::future::join_all;

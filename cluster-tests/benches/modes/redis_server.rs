@@ -4,7 +4,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use cluster_tests::{Process, ports, wait_until};
+use cluster_tests::host::ports;
+use cluster_tests::{Process, wait_until};
 use redis::aio::MultiplexedConnection;
 use tempfile::TempDir;
 

@@ -13,11 +13,11 @@ use hyper::{Request, StatusCode};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use super::judge::Stall;
-use super::ledger::{Admission, Ledger, Place};
-use super::subject::Subject;
-use crate::client::{Answer, CLIENT_HEADER, connect, fetch, read};
-use crate::clock::now;
+use super::history::{Admission, Ledger, Place};
+use super::oracle::Stall;
+use super::rules::Subject;
+use crate::clients::keep_alive::{Answer, CLIENT_HEADER, connect, fetch, read};
+use crate::host::clock::now;
 use crate::upstream::{Arrivals, NUMBER_HEADER};
 use crate::{Node, Upstream};
 

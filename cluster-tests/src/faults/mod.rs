@@ -1,6 +1,6 @@
 //! Random faults, and the judge of what a cluster makes of them.
 //!
-//! A [`Run`] starts nodes on hosts of their own, each with its own clock and disk, and a [`Wire`](crate::Wire) between
+//! A [`Run`] starts nodes on hosts of their own, each with its own clock and disk, and a [`Wire`](crate::gossip::proxy::Wire) between
 //! them; asks them without a break; and breaks what the plan says. In reading order:
 //!
 //! - [`plan`]: what goes wrong, and when. Pure.
@@ -14,18 +14,18 @@
 //! - [`run`]: the order of all this.
 //! - [`report`]: what came out.
 
-pub mod injury;
-pub mod judge;
-mod kinds;
-pub mod ledger;
+pub mod history;
+pub mod injection;
+mod limit_kinds;
 pub mod load;
+pub mod oracle;
 pub mod plan;
 pub mod recovery;
 pub mod report;
+pub mod rules;
 pub mod run;
-pub mod subject;
 
 pub use plan::{Kind, Plan, Round};
 pub use report::Report;
+pub use rules::Subject;
 pub use run::Run;
-pub use subject::Subject;

@@ -7,10 +7,10 @@ use hyper::StatusCode;
 use serde_json::Value;
 use tokio::time::sleep;
 
-use super::subject::Subject;
-use crate::client::fetch;
-use crate::clock::now;
-use crate::{Cluster, Window};
+use super::rules::Subject;
+use crate::Cluster;
+use crate::clients::keep_alive::fetch;
+use crate::host::clock::{Window, now};
 
 /// Longest that nodes may need. Bounded mode needs some windows.
 const DEADLINE: u64 = 40_000;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
-use super::judge::{Promise, Verdict, promise};
+use super::oracle::{Promise, Verdict, promise};
 use super::plan::Kind;
 use super::recovery::Recovery;
-use super::subject::Subject;
+use super::rules::Subject;
 
 /// The modes, in the order of their columns.
 const MODES: [Subject; 3] = [Subject::Local, Subject::Gossip, Subject::Bounded];

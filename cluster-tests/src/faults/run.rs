@@ -11,18 +11,19 @@ use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-use super::injury::Injuries;
-use super::judge::{Spell, Stall, judge};
-use super::kinds::{self, Clients};
-use super::ledger::{Admission, Place};
+use super::history::{Admission, Place};
+use super::injection::Injuries;
+use super::limit_kinds;
+use super::limit_kinds::Clients;
 use super::load::Load;
+use super::oracle::{Spell, Stall, judge};
 use super::plan::{Kind, Round, letter};
 use super::recovery::{Recovery, agree, recover};
 use super::report::Report;
-use super::subject::Subject;
+use super::rules::Subject;
 use crate::admin::{json, metric};
-use crate::builder::DISK_PLACE;
-use crate::clock::{at, now};
+use crate::cluster::builder::DISK_PLACE;
+use crate::host::clock::{at, now};
 use crate::{Cluster, binary};
 
 /// As many as the figures of the documentation are about.
@@ -342,7 +343,7 @@ async fn listen(admin: SocketAddr, told: Arc<Mutex<BTreeMap<u64, f64>>>) {
 
 fn configuration() -> String {
     let windows = Subject::ALL.into_iter().map(Subject::yaml);
-    let (routes, rules): (String, String) = windows.chain(kinds::yaml()).unzip();
+    let (routes, rules): (String, String) = windows.chain(limit_kinds::yaml()).unzip();
     format!(
         "bounded: {{skew: 500ms, retire_on_restart: true}}\n\
          limits: {{snapshot: {{path: {DISK_PLACE}/counts, interval: 1s}}}}\n\

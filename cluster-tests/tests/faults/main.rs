@@ -7,7 +7,7 @@
     reason = "it runs real processes for some time, each time with another seed"
 )]
 
-mod judge;
+mod oracle;
 
 use std::env;
 use std::io::Write as _;

@@ -1,41 +1,18 @@
-//! What clusters of real processes do: by conditions with generous deadlines, never by how fast this machine is. So any number
-//! of scenarios may run at once. They are one program, since each program would be linked with everything by itself.
+//! Scenarios on clusters of real processes. They wait for conditions with generous deadlines and never depend on the speed of the
+//! machine, so any number can run at once. They form one binary to save link time.
+//!
+//! - `limits`: one limit across a cluster.
+//! - `bounded`: bounded mode.
+//! - `gossip`: membership and transport.
+//! - `lifecycle`: shutdown, restarts and snapshots.
+//! - `configuration`: configuration files and reloads.
+//! - `admin`: the admin API and its commands.
+//! - `kubernetes`: DNS discovery, scaling and the controller.
 
-mod audit;
-mod bounded_clocks;
-mod bounded_faults;
-mod bounded_operations;
-mod bounded_rolling;
-mod bounded_traffic;
-mod burst_protection;
-mod consumers;
-mod customers;
-mod datagrams;
-mod dns;
-mod entry_points;
-mod kong;
+mod admin;
+mod bounded;
+mod configuration;
+mod gossip;
 mod kubernetes;
-mod limit;
-mod limit_kinds;
-mod listeners;
-mod live_limits;
-mod membership;
-mod mode;
-mod partition;
-mod released_snapshot;
-mod reload;
-mod replays;
-mod restarts;
-mod rolling;
-mod rotation;
-mod scaling;
-mod secrets;
-mod shutdown;
-mod signing_keys;
-mod snapshot;
-mod status;
-mod time;
-mod usage;
-mod usage_generated;
-mod versions;
-mod wire;
+mod lifecycle;
+mod limits;

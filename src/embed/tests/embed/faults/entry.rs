@@ -6,7 +6,8 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use cluster_tests::{DEADLINE, Upstream, Wire, admin, binary, ports, wait_until};
+use cluster_tests::host::ports;
+use cluster_tests::{DEADLINE, Upstream, Wire, admin, binary, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use tempfile::TempDir;

@@ -6,8 +6,9 @@ mod entry;
 
 use std::time::Duration;
 
-use cluster_tests::wire::Weather;
-use cluster_tests::{DEADLINE, Wire, ports, wait_until};
+use cluster_tests::gossip::proxy::Weather;
+use cluster_tests::host::ports;
+use cluster_tests::{DEADLINE, Wire, wait_until};
 use futures_util::future::join_all;
 
 use self::entry::{Entry, Member, Spec};

@@ -1,0 +1,79 @@
+//! Requests that arrive on many nodes at the same moment, and floods of many clients.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use hyper::StatusCode;
+use tokio::task::JoinSet;
+
+use super::keep_alive::{Answer, Client};
+
+/// Connections that are opened in advance, so that a burst costs no handshakes.
+#[derive(Debug)]
+pub struct Burst {
+    connections: Vec<(Client, SocketAddr)>,
+}
+
+impl Burst {
+    /// Opens `connections` to `nodes` in turn.
+    ///
+    /// # Panics
+    /// A node does not listen.
+    pub async fn connect(nodes: &[SocketAddr], connections: usize) -> Self {
+        let mut burst = Self {
+            connections: Vec::new(),
+        };
+        for &node in nodes.iter().cycle().take(connections) {
+            let mut client = Client::new("");
+            client.connect(node).await.expect("the node listens");
+            burst.connections.push((client, node));
+        }
+        burst
+    }
+
+    /// Sends one request of `identity` over every connection at once, and returns each response with its latency.
+    ///
+    /// # Panics
+    /// A response is missing, or is neither 200 nor 429.
+    pub async fn send(&mut self, identity: &str) -> Vec<(Answer, Duration)> {
+        self.run(|_| vec![identity.to_owned()]).await
+    }
+
+    /// Sends `requests` in all, each connection one after the other. `identity` names the client of each by its number.
+    ///
+    /// # Panics
+    /// As [`Burst::send`].
+    pub async fn flood(
+        &mut self,
+        requests: usize,
+        identity: impl Fn(usize) -> String,
+    ) -> Vec<(Answer, Duration)> {
+        let connections = self.connections.len();
+        self.run(|first| (first..requests).step_by(connections).map(&identity).collect())
+            .await
+    }
+
+    async fn run(&mut self, identities: impl Fn(usize) -> Vec<String>) -> Vec<(Answer, Duration)> {
+        let mut tasks = JoinSet::new();
+        for (number, (mut client, node)) in self.connections.drain(..).enumerate() {
+            let identities = identities(number);
+            tasks.spawn(async move {
+                let mut answers = Vec::new();
+                for identity in identities {
+                    client.set_identity(identity);
+                    let sent = Instant::now();
+                    let answer = client.try_get(node).await.expect("every request gets a response");
+                    assert!(
+                        matches!(answer.status, StatusCode::OK | StatusCode::TOO_MANY_REQUESTS),
+                        "{answer:?}"
+                    );
+                    answers.push((answer, sent.elapsed()));
+                }
+                ((client, node), answers)
+            });
+        }
+        let (connections, answers): (Vec<_>, Vec<_>) = tasks.join_all().await.into_iter().unzip();
+        self.connections = connections;
+        answers.concat()
+    }
+}

@@ -1,0 +1,121 @@
+//! Observes concurrency slots and bans through requests alone.
+
+use std::net::SocketAddr;
+
+use tokio::time::timeout;
+
+use super::raw_connection::{Connection, WEBSOCKET};
+use crate::DEADLINE;
+
+/// The keys of a rule for [`ban`]. It denies a request without a cost only by a ban, so [`is_banned`] cannot cause one.
+pub const BAN_RULE: &str =
+    "windows: 1000000/year, hits: {request_header: x-cost}, ban: {after: 1/year, for: 24h}";
+
+/// Returns a configuration with a route and a rule by client for each name and its further keys.
+#[must_use]
+pub fn configuration(rules: &[(&str, &str)]) -> String {
+    let (routes, rules): (String, String) = rules.iter().map(|(name, keys)| yaml(name, keys)).unzip();
+    format!("routes:\n{routes}rules:\n{rules}")
+}
+
+/// Returns the list items of the route `/name` and of its rule.
+pub(crate) fn yaml(name: &str, keys: &str) -> (String, String) {
+    (
+        format!("- {{name: {name}, path_prefix: /{name}, upstream: default}}\n"),
+        format!("- {{name: {name}, by: 'header:x-client', route: {name}, {keys}}}\n"),
+    )
+}
+
+/// Sends one request on a new connection, and returns its status with the connection.
+///
+/// # Errors
+/// There is no response.
+pub async fn request(
+    node: SocketAddr,
+    route: &str,
+    identity: &str,
+    headers: &str,
+) -> Result<(u16, Connection), String> {
+    let exchange = async {
+        let mut connection = Connection::open(node).await?;
+        Ok((connection.get(route, identity, headers).await?, connection))
+    };
+    let result: std::io::Result<_> = timeout(DEADLINE, exchange)
+        .await
+        .unwrap_or_else(|late| Err(late.into()));
+    result.map_err(|error| format!("/{route} at {node}: {error}"))
+}
+
+/// Tries to open `attempts` WebSockets on `nodes` in turn, and returns those that were admitted.
+///
+/// # Errors
+/// A request is neither upgraded nor denied.
+pub async fn take_slots(
+    nodes: &[SocketAddr],
+    route: &str,
+    identity: &str,
+    attempts: usize,
+) -> Result<Vec<Connection>, String> {
+    let mut sockets = Vec::new();
+    for &node in nodes.iter().cycle().take(attempts) {
+        match request(node, route, identity, WEBSOCKET).await? {
+            (101, socket) => sockets.push(socket),
+            (429, _) => {}
+            (status, _) => return Err(format!("/{route} at {node}: status {status}")),
+        }
+    }
+    Ok(sockets)
+}
+
+/// Takes all free slots, and returns them if there are exactly `expected`.
+///
+/// # Errors
+/// There are more or fewer.
+pub async fn take_exactly(
+    nodes: &[SocketAddr],
+    route: &str,
+    identity: &str,
+    expected: usize,
+) -> Result<Vec<Connection>, String> {
+    let sockets = take_slots(nodes, route, identity, expected + nodes.len()).await?;
+    if sockets.len() == expected {
+        Ok(sockets)
+    } else {
+        Err(format!("{} slots are free, not {expected}", sockets.len()))
+    }
+}
+
+/// Gets `identity` banned under [`BAN_RULE`]. It must have sent a request to `node` before.
+///
+/// # Errors
+/// The request that exceeds the limit is not denied.
+pub async fn ban(node: SocketAddr, route: &str, identity: &str) -> Result<(), String> {
+    match request(node, route, identity, "x-cost: 1000000\r\n").await? {
+        (429, _) => Ok(()),
+        (status, _) => Err(format!("/{route} at {node}: status {status} over the limit")),
+    }
+}
+
+/// Returns whether `node` has banned `identity` under [`BAN_RULE`].
+///
+/// # Errors
+/// The request is neither admitted nor denied.
+pub async fn is_banned(node: SocketAddr, route: &str, identity: &str) -> Result<bool, String> {
+    match request(node, route, identity, "").await? {
+        (status @ (200 | 429), _) => Ok(status == 429),
+        (status, _) => Err(format!("/{route} at {node}: status {status}")),
+    }
+}
+
+/// Checks that all `nodes` have banned `identity`.
+///
+/// # Errors
+/// One of them admits it.
+pub async fn banned_on_all(nodes: &[SocketAddr], route: &str, identity: &str) -> Result<(), String> {
+    for &node in nodes {
+        if !is_banned(node, route, identity).await? {
+            return Err(format!("{node} admits {identity}"));
+        }
+    }
+    Ok(())
+}

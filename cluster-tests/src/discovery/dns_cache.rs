@@ -1,0 +1,111 @@
+//! What stands between pods and the records of the moment: a cache that behaves as that of CoreDNS does with `cache 30`, which
+//! managed clusters have.
+//!
+//! It keeps what there is and what there is not, by the name in lower case, the type, and the flags DO and CD of the
+//! question. Datagrams only.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use tokio::net::UdpSocket;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use crate::gossip::sender::DATAGRAM_BYTES_MAX;
+
+/// How long an answer is kept, with records or without.
+const KEPT: Duration = Duration::from_secs(30);
+/// Longest wait for the name server behind it.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// Of a DNS message (RFC 1035, section 4.1.1).
+const HEADER_BYTES: usize = 12;
+
+/// A running cache. It ends with this.
+#[derive(Debug)]
+pub(crate) struct DnsCache {
+    task: JoinHandle<()>,
+}
+
+/// What a question is told from others by.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Key {
+    /// Name, type and class, as they are on the wire.
+    question: Vec<u8>,
+    dnssec_ok: bool,
+    checking_disabled: bool,
+}
+
+impl DnsCache {
+    /// Listens at `address`, and asks `server` what it does not know.
+    ///
+    /// # Panics
+    /// The address is taken.
+    pub(crate) async fn start(address: SocketAddr, server: SocketAddr) -> Self {
+        let socket = UdpSocket::bind(address).await.expect("the address is free");
+        let task = tokio::spawn(async move { serve(&socket, server).await });
+        Self { task }
+    }
+}
+
+impl Drop for DnsCache {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+async fn serve(socket: &UdpSocket, server: SocketAddr) {
+    let mut kept: HashMap<Key, (Instant, Vec<u8>)> = HashMap::new();
+    let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
+    loop {
+        // An error is the echo of an answer to a pod that is gone.
+        let Ok((length, client)) = socket.recv_from(&mut buffer).await else {
+            continue;
+        };
+        let query = &buffer[..length];
+        let Some(key) = Key::of(query) else { continue };
+        let fresh = kept.get(&key).filter(|(since, _)| since.elapsed() < KEPT);
+        let mut answer = match fresh {
+            Some((_, answer)) => answer.clone(),
+            None => match timeout(PATIENCE, ask(query, server)).await {
+                Ok(Ok(answer)) => {
+                    kept.insert(key, (Instant::now(), answer.clone()));
+                    answer
+                }
+                _ => continue,
+            },
+        };
+        answer[..2].copy_from_slice(&query[..2]);
+        let _ = socket.send_to(&answer, client).await;
+    }
+}
+
+async fn ask(query: &[u8], server: SocketAddr) -> std::io::Result<Vec<u8>> {
+    let socket = UdpSocket::bind((server.ip(), 0)).await?;
+    socket.send_to(query, server).await?;
+    let mut answer = vec![0; DATAGRAM_BYTES_MAX];
+    let length = socket.recv(&mut answer).await?;
+    answer.truncate(length);
+    Ok(answer)
+}
+
+impl Key {
+    /// Of a message with one question.
+    fn of(query: &[u8]) -> Option<Self> {
+        let (header, rest) = query.split_at_checked(HEADER_BYTES)?;
+        let mut name = 0;
+        while *rest.get(name)? != 0 {
+            name += 1 + usize::from(rest[name]);
+        }
+        let (question, others) = rest.split_at_checked(name + 5)?;
+        // What may follow is one record that belongs to the root and says what the client can do (RFC 6891, 6.1.2): a byte
+        // of name, two of type, two of class, two of codes, and the flags, of which DO is the first.
+        let dnssec_ok = others.get(7).is_some_and(|flags| flags & 0x80 != 0);
+        Some(Self {
+            question: question.to_ascii_lowercase(),
+            dnssec_ok,
+            checking_disabled: header[3] & 0x10 != 0,
+        })
+    }
+}

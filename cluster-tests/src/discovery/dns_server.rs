@@ -1,0 +1,261 @@
+//! A real DNS server, Knot, with one zone whose records change while it runs, as those of a headless Service do.
+//!
+//! It stands at the test's own address of a [`Network`]. Needs knotd and knsupdate (Debian: knot, knot-dnsutils).
+
+use std::fs;
+use std::io::Write as _;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+use tempfile::TempDir;
+
+use super::dns_cache::DnsCache;
+use crate::host::network::Network;
+use crate::prerequisite::Prerequisite;
+use crate::{DEADLINE, wait_until};
+
+/// Where the tools are, whatever the shell that runs the tests says.
+const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// The zone of the records: what Kubernetes calls the cluster domain.
+const ZONE: &str = "cluster.local";
+/// Seconds that answers hold, and that the lack of one does: longer than any test, so whoever keeps them for so long sees
+/// no change.
+const TTL: u32 = 3_600;
+
+/// Where the cache is.
+const CACHE: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 2);
+
+/// A running name server. It ends with this.
+#[derive(Debug)]
+pub struct NameServer {
+    process: Child,
+    address: IpAddr,
+    /// What hosts ask instead.
+    cache: Option<DnsCache>,
+    directory: TempDir,
+}
+
+impl NameServer {
+    /// The namespace of the pods, for the search domains.
+    pub const NAMESPACE: &str = "ns";
+
+    /// Starts it on `network`, with an empty zone, and waits until it answers.
+    ///
+    /// # Panics
+    /// Knot is not installed, or does not start.
+    pub async fn start(network: &Network) -> Self {
+        Prerequisite::DnsServer.assert_declared();
+        let directory = tempfile::tempdir().expect("the temporary directory is writable");
+        let config = directory.path().join("knot.conf");
+        fs::write(&config, configuration(directory.path(), network.test()))
+            .expect("the temporary directory is writable");
+        // With the root it also knows that no other name exists, as the servers know that CoreDNS asks.
+        for (file, origin) in [("cluster.zone", ZONE), ("root.zone", "")] {
+            fs::write(directory.path().join(file), zone(origin))
+                .expect("the temporary directory is writable");
+        }
+        let log =
+            fs::File::create(directory.path().join("log")).expect("the temporary directory is writable");
+        let process = Command::new("knotd")
+            .arg("--config")
+            .arg(&config)
+            .env("PATH", PATH)
+            .stdin(Stdio::null())
+            .stdout(log.try_clone().expect("a file handle can be cloned"))
+            .stderr(log)
+            .spawn()
+            .unwrap_or_else(|error| panic!("knotd: {error} ({INSTALL})"));
+        let mut server = Self {
+            process,
+            address: network.test(),
+            cache: None,
+            directory,
+        };
+        fs::create_dir(server.etc()).expect("the temporary directory is writable");
+        server.write_resolv_conf();
+        wait_until("the name server answers", DEADLINE, async || {
+            if let Ok(Some(status)) = server.process.try_wait() {
+                panic!("knotd ended with {status}:\n{}", server.log());
+            }
+            server.try_update("").map_err(|error| error.trim().to_owned())
+        })
+        .await;
+        server
+    }
+
+    /// Has the hosts ask a cache that keeps every answer for half a minute, as CoreDNS does in many clusters. The hosts have to
+    /// have IPv4 addresses.
+    pub async fn add_cache(&mut self, network: &Network) {
+        network.add_test_address(CACHE);
+        let (cache, server) = ((CACHE, 53).into(), (self.address, 53).into());
+        self.cache = Some(DnsCache::start(cache, server).await);
+        self.write_resolv_conf();
+    }
+
+    /// What is to be `/etc` on the hosts: it has nothing but the `resolv.conf` that Kubernetes gives to a pod.
+    #[must_use]
+    pub fn etc(&self) -> PathBuf {
+        self.directory.path().join("etc")
+    }
+
+    /// Has `resolv.conf` say on all hosts what Kubernetes says in a pod.
+    pub fn write_resolv_conf(&self) {
+        let server = self.cache.as_ref().map_or(self.address, |_| CACHE.into());
+        let namespace = Self::NAMESPACE;
+        self.replace_resolv_conf(Some(&format!(
+            "search {namespace}.svc.{ZONE} svc.{ZONE} {ZONE}\nnameserver {server}\noptions ndots:5\n"
+        )));
+    }
+
+    /// Has `resolv.conf` be `text` on all hosts, or be missing.
+    ///
+    /// # Panics
+    /// The temporary directory is not writable.
+    pub fn replace_resolv_conf(&self, text: Option<&str>) {
+        let file = self.etc().join("resolv.conf");
+        let replaced = match text {
+            Some(text) => fs::write(&file, text),
+            None => fs::remove_file(&file),
+        };
+        replaced.expect("the temporary directory is writable");
+    }
+
+    /// Has it answer nobody until [`NameServer::resume`].
+    ///
+    /// # Panics
+    /// It has ended.
+    pub fn pause(&self) {
+        self.signal(Signal::STOP);
+    }
+
+    /// Has it answer again, also what it was asked meanwhile.
+    ///
+    /// # Panics
+    /// It has ended.
+    pub fn resume(&self) {
+        self.signal(Signal::CONT);
+    }
+
+    fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.process), signal).expect("the name server runs");
+    }
+
+    /// Has `service` list exactly `addresses`; with none, the name does not exist.
+    ///
+    /// # Panics
+    /// The server refuses.
+    pub fn publish(&self, service: &str, addresses: &[IpAddr]) {
+        let name = full(service);
+        let mut commands = format!("del {name}\n");
+        for address in addresses {
+            let kind = if address.is_ipv4() { "A" } else { "AAAA" };
+            commands += &format!("add {name} {TTL} {kind} {address}\n");
+        }
+        self.update(&commands);
+    }
+
+    /// Has `service` list `targets` as SRV records, each a host name of its own with one address, and the addresses
+    /// beside them, as Kubernetes does where the port of the Service has a name.
+    ///
+    /// # Panics
+    /// The server refuses.
+    pub fn publish_targets(&self, service: &str, targets: &[SocketAddr]) {
+        let name = full(service);
+        let mut commands = format!("del {name}\n");
+        for (index, target) in targets.iter().enumerate() {
+            let host = format!("pod-{index}.{name}");
+            let kind = if target.is_ipv4() { "A" } else { "AAAA" };
+            commands += &format!("del {host}\nadd {host} {TTL} {kind} {}\n", target.ip());
+            commands += &format!("add {name} {TTL} SRV 0 100 {} {host}\n", target.port());
+            commands += &format!("add {name} {TTL} {kind} {}\n", target.ip());
+        }
+        self.update(&commands);
+    }
+
+    /// Has `service` exist without an address, as a Service with no pods does in some clusters.
+    ///
+    /// # Panics
+    /// The server refuses.
+    pub fn publish_nothing(&self, service: &str) {
+        let name = full(service);
+        self.update(&format!("del {name}\nadd {name} {TTL} TXT empty\n"));
+    }
+
+    fn update(&self, commands: &str) {
+        if let Err(error) = self.try_update(commands) {
+            panic!("knsupdate refused: {error}\n{commands}\n{}", self.log());
+        }
+    }
+
+    /// One transaction of RFC 2136.
+    fn try_update(&self, commands: &str) -> Result<(), String> {
+        let server = self.address;
+        let send = if commands.is_empty() {
+            // Only a question, so that a server that is starting can be told from one that refuses.
+            format!("add alive.{ZONE}. {TTL} TXT yes\nsend\n")
+        } else {
+            format!("{commands}send\n")
+        };
+        let mut update = Command::new("knsupdate")
+            .args(["-t", "2", "-r", "0"])
+            .env("PATH", PATH)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap_or_else(|error| panic!("knsupdate: {error} ({INSTALL})"));
+        let mut stdin = update.stdin.take().expect("a pipe was asked for");
+        let written = write!(stdin, "server {server}\nzone {ZONE}.\n{send}");
+        drop(stdin);
+        let output = update.wait_with_output().map_err(|error| error.to_string())?;
+        written.map_err(|error| error.to_string())?;
+        let said = [output.stdout, output.stderr].concat();
+        let said = String::from_utf8_lossy(&said).into_owned();
+        if output.status.success() && !said.contains("failed") {
+            Ok(())
+        } else {
+            Err(said)
+        }
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(self.directory.path().join("log")).unwrap_or_default()
+    }
+}
+
+impl Drop for NameServer {
+    fn drop(&mut self) {
+        // Both fail only if it has ended already.
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+const INSTALL: &str = "on Debian: apt-get install knot knot-dnsutils";
+
+fn full(service: &str) -> String {
+    format!("{service}.{}.svc.{ZONE}.", NameServer::NAMESPACE)
+}
+
+fn configuration(directory: &Path, server: IpAddr) -> String {
+    let directory = directory.display();
+    format!(
+        "server:\n    rundir: {directory}\n    listen: {server}@53\n    udp-workers: 1\n    tcp-workers: 1\n\
+         log:\n  - target: stderr\n    any: notice\n\
+         database:\n    storage: {directory}\n\
+         acl:\n  - id: test\n    address: {server}\n    action: update\n\
+         template:\n  - id: default\n    storage: {directory}\n    zonefile-sync: -1\n    journal-content: none\n\
+         zone:\n  - domain: {ZONE}\n    file: cluster.zone\n    acl: test\n  - domain: .\n    file: root.zone\n"
+    )
+}
+
+fn zone(origin: &str) -> String {
+    format!(
+        "$ORIGIN {origin}.\n$TTL {TTL}\n@ SOA ns.dns hostmaster 1 7200 1800 86400 {TTL}\n@ NS ns.dns\n\
+         ns.dns A {}\n",
+        Network::TEST
+    )
+}

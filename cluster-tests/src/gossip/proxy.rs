@@ -1,0 +1,350 @@
+//! A wire between the nodes that a scenario can watch, cut, and give bad weather, and that can repeat what it heard.
+//!
+//! Each node is told to advertise a socket of the wire, and the wire passes on what arrives there. A node
+//! is known by the address it sends from, and its datagrams leave from its own socket of the wire: so
+//! every node sees its peers at the addresses that they advertise, whichever way the answer takes.
+//!
+//! A thread of its own passes datagrams on, so that none waits for what the scenario does.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+use rand::seq::IteratorRandom as _;
+use rand::{Rng as _, SeedableRng as _};
+use tokio::net::UdpSocket;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
+
+use super::sender::DATAGRAM_BYTES_MAX;
+
+/// Datagrams that a tape holds, some megabytes of them.
+const TAPE_MAX: usize = 4_000;
+
+/// The wire of one cluster. Dropping it cuts it for good.
+#[derive(Debug)]
+pub struct Wire {
+    shared: Arc<Shared>,
+    address: IpAddr,
+    /// The runtime of its thread.
+    runtime: Handle,
+    /// Ends the thread when it is dropped.
+    _end: oneshot::Sender<()>,
+}
+
+/// What becomes of the datagrams that no cut stops.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Weather {
+    /// The share that is lost.
+    pub loss: f64,
+    /// The share that arrives twice.
+    pub duplication: f64,
+    /// How long each is on its way at least.
+    pub distance: Duration,
+    /// The longest that one takes beyond that. Each takes a part of it at random, so that they overtake each other.
+    pub delay: Duration,
+}
+
+/// What passed, and what did not.
+#[derive(Clone, Debug, Default)]
+pub struct Traffic {
+    /// Datagrams that went through.
+    pub passed: u64,
+    /// Datagrams that were lost at random.
+    pub lost: u64,
+    /// Datagrams that a cut stopped.
+    pub cut: u64,
+    /// Datagrams that were held up.
+    pub delayed: u64,
+    /// Datagrams that went through twice.
+    pub duplicated: u64,
+    /// Datagrams that were sent again from the tape.
+    pub replayed: u64,
+    /// Bytes of the largest datagram that any node sent.
+    pub largest: usize,
+    /// How many a cluster without a key sent of each channel: frames, whole messages, fragments.
+    pub channels: [u64; 3],
+}
+
+/// A datagram that was recorded.
+#[derive(Clone, Debug)]
+pub struct Recorded {
+    /// The node that sent it, by the address that it binds.
+    pub from: SocketAddr,
+    /// The node that it was sent to.
+    pub to: SocketAddr,
+    datagram: Vec<u8>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    rng: StdRng,
+    weather: Weather,
+    island: Vec<SocketAddr>,
+    blocked: Option<[SocketAddr; 2]>,
+    bytes_max: usize,
+    traffic: Traffic,
+    tape: Option<Tape>,
+    /// The socket of the wire that stands for the node which is bound to an address.
+    ends: BTreeMap<SocketAddr, Arc<UdpSocket>>,
+}
+
+/// Datagrams that passed: each as likely to be here as any other, however long ago it was.
+#[derive(Debug, Default)]
+struct Tape {
+    datagrams: Vec<Recorded>,
+    heard: usize,
+}
+
+/// How a datagram goes on.
+struct Passage {
+    sender: Arc<UdpSocket>,
+    /// How long each copy of it takes.
+    copies: Vec<Duration>,
+}
+
+impl Wire {
+    /// A wire on loopback on which nothing is lost, and whose choices follow from `seed`.
+    ///
+    /// # Panics
+    /// No thread can be started.
+    #[must_use]
+    pub fn new(seed: u64) -> Self {
+        Self::at(Ipv4Addr::LOCALHOST.into(), seed)
+    }
+
+    /// Such a wire that stands at `address`, in the network of the calling thread.
+    ///
+    /// # Panics
+    /// No thread can be started.
+    #[must_use]
+    pub fn at(address: IpAddr, seed: u64) -> Self {
+        let state = State {
+            rng: StdRng::seed_from_u64(seed),
+            weather: Weather::default(),
+            island: Vec::new(),
+            blocked: None,
+            bytes_max: usize::MAX,
+            traffic: Traffic::default(),
+            tape: None,
+            ends: BTreeMap::new(),
+        };
+        let runtime = Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.expect("a runtime needs some files");
+        let handle = runtime.handle().clone();
+        let (end, is_over) = oneshot::channel();
+        // The sender says nothing: it is dropped, and with it ends all that the runtime does.
+        std::thread::spawn(move || drop(runtime.block_on(is_over)));
+        Self {
+            shared: Arc::new(Shared {
+                state: Mutex::new(state),
+            }),
+            address,
+            runtime: handle,
+            _end: end,
+        }
+    }
+
+    /// Connects the node that binds `node`; gives the address that it has to advertise.
+    ///
+    /// # Panics
+    /// No port is free.
+    pub fn connect(&mut self, node: SocketAddr) -> SocketAddr {
+        let _inside = self.runtime.enter();
+        let socket = std::net::UdpSocket::bind((self.address, 0)).expect("a port is free");
+        socket
+            .set_nonblocking(true)
+            .expect("a socket can be non-blocking");
+        let socket = Arc::new(UdpSocket::from_std(socket).expect("the runtime of the wire is entered"));
+        let advertised = socket.local_addr().expect("a bound socket has an address");
+        self.shared.state().ends.insert(node, Arc::clone(&socket));
+        let shared = Arc::clone(&self.shared);
+        self.runtime
+            .spawn(async move { shared.pass_on(&socket, node).await });
+        advertised
+    }
+
+    /// Loses this share of all datagrams from now on.
+    pub fn lose(&self, share: f64) {
+        self.shared.state().weather.loss = share;
+    }
+
+    /// What becomes of datagrams from now on.
+    pub fn set_weather(&self, weather: Weather) {
+        self.shared.state().weather = weather;
+    }
+
+    /// Cuts the nodes that are bound to `island` off from all others, and mends every earlier cut.
+    pub fn cut_off(&self, island: &[SocketAddr]) {
+        self.shared.state().island = island.to_vec();
+    }
+
+    /// Drops the datagrams between the two nodes that are bound to `link`, or no longer.
+    pub fn block(&self, link: Option<[SocketAddr; 2]>) {
+        self.shared.state().blocked = link;
+    }
+
+    /// Drops datagrams of more than `bytes`.
+    pub fn limit_size(&self, bytes: usize) {
+        self.shared.state().bytes_max = bytes;
+    }
+
+    /// Keeps datagrams from now on, for [`Wire::replay`].
+    pub fn record(&self) {
+        self.shared.state().tape = Some(Tape::default());
+    }
+
+    /// Sends `count` of the recorded datagrams again, as if from the nodes that sent them: half of them to whom they were
+    /// sent, half to any node.
+    pub fn replay(&self, count: usize) {
+        let shared = Arc::clone(&self.shared);
+        self.runtime.spawn(async move {
+            let again = shared.state().rewind(count);
+            for (sender, taped) in again {
+                // What a node does not take in is lost, as on any network.
+                let _ = sender.send_to(&taped.datagram, taped.to).await;
+            }
+        });
+    }
+
+    /// Ends the recording, and gives what it holds.
+    #[must_use]
+    pub fn recorded(&self) -> Vec<Recorded> {
+        let tape = self.shared.state().tape.take();
+        tape.map_or_else(Vec::new, |tape| tape.datagrams)
+    }
+
+    /// Sends `recorded` again, each datagram from where it came to where it went. Some hundred at once are more than a
+    /// node takes in.
+    pub async fn repeat(&self, recorded: &[Recorded]) {
+        for Recorded { from, to, datagram } in recorded {
+            let sender = self.shared.state().ends.get(from).cloned();
+            if let Some(sender) = sender {
+                // What the node does not take in is lost, as on any network.
+                let _ = sender.send_to(datagram, to).await;
+            }
+        }
+    }
+
+    /// What passed so far.
+    #[must_use]
+    pub fn traffic(&self) -> Traffic {
+        self.shared.state().traffic.clone()
+    }
+}
+
+impl Shared {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no holder of this lock panics")
+    }
+
+    /// Passes on to `node` what arrives at `end`.
+    async fn pass_on(&self, end: &UdpSocket, node: SocketAddr) {
+        let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
+        loop {
+            // An error is the echo of an earlier datagram to a node that is down.
+            let Ok((length, from)) = end.recv_from(&mut buffer).await else {
+                continue;
+            };
+            let datagram = &buffer[..length];
+            let passage = self.state().judge(datagram, from, node);
+            let Some(Passage { sender, copies }) = passage else {
+                continue;
+            };
+            for delay in copies {
+                if delay.is_zero() {
+                    // What the node does not take in is lost, as on any network.
+                    let _ = sender.send_to(datagram, node).await;
+                } else {
+                    let (sender, datagram) = (Arc::clone(&sender), datagram.to_vec());
+                    tokio::spawn(async move {
+                        tokio::time::sleep(delay).await;
+                        let _ = sender.send_to(&datagram, node).await;
+                    });
+                }
+            }
+        }
+    }
+}
+
+impl State {
+    /// How a datagram goes on, if it does.
+    fn judge(&mut self, datagram: &[u8], from: SocketAddr, to: SocketAddr) -> Option<Passage> {
+        let sender = Arc::clone(self.ends.get(&from)?);
+        self.traffic.largest = self.traffic.largest.max(datagram.len());
+        // Behind the version, 0 for open, and 8 bytes of the cluster's name.
+        if let (Some(0), Some(&channel)) = (datagram.first(), datagram.get(9))
+            && let Some(count) = self.traffic.channels.get_mut(usize::from(channel))
+        {
+            *count += 1;
+        }
+        if let Some(tape) = &mut self.tape {
+            tape.hear(&mut self.rng, datagram, from, to);
+        }
+        let is_blocked = self
+            .blocked
+            .is_some_and(|link| link.contains(&from) && link.contains(&to));
+        if is_blocked
+            || datagram.len() > self.bytes_max
+            || self.island.contains(&from) != self.island.contains(&to)
+        {
+            self.traffic.cut += 1;
+            return None;
+        }
+        if self.rng.random_bool(self.weather.loss) {
+            self.traffic.lost += 1;
+            return None;
+        }
+        self.traffic.passed += 1;
+        let is_twice = self.rng.random_bool(self.weather.duplication);
+        self.traffic.duplicated += u64::from(is_twice);
+        let copies: Vec<_> = (0..1 + usize::from(is_twice))
+            .map(|_| self.weather.distance + self.weather.delay.mul_f64(self.rng.random()))
+            .collect();
+        self.traffic.delayed += u64::from(!copies[0].is_zero());
+        Some(Passage { sender, copies })
+    }
+
+    /// Some datagrams of the tape, each with the socket that it leaves from.
+    fn rewind(&mut self, count: usize) -> Vec<(Arc<UdpSocket>, Recorded)> {
+        let taped = self.tape.iter().flat_map(|tape| &tape.datagrams);
+        let mut again = taped.cloned().choose_multiple(&mut self.rng, count);
+        for taped in &mut again {
+            if self.rng.random()
+                && let Some(&anybody) = self.ends.keys().choose(&mut self.rng)
+            {
+                taped.to = anybody;
+            }
+        }
+        self.traffic.replayed += u64::try_from(again.len()).expect("few datagrams");
+        let sender = |taped: Recorded| Some((Arc::clone(self.ends.get(&taped.from)?), taped));
+        again.into_iter().filter_map(sender).collect()
+    }
+}
+
+impl Tape {
+    /// Keeps the datagram, perhaps in the place of another one: reservoir sampling (Vitter 1985, algorithm R).
+    fn hear(&mut self, rng: &mut StdRng, datagram: &[u8], from: SocketAddr, to: SocketAddr) {
+        self.heard += 1;
+        let place = match self.datagrams.len() {
+            fewer if fewer < TAPE_MAX => fewer,
+            _ => rng.random_range(0..self.heard),
+        };
+        if place >= TAPE_MAX {
+            return;
+        }
+        let datagram = datagram.to_vec();
+        let taped = Recorded { from, to, datagram };
+        match self.datagrams.get_mut(place) {
+            Some(former) => *former = taped,
+            None => self.datagrams.push(taped),
+        }
+    }
+}

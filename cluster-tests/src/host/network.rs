@@ -1,0 +1,279 @@
+//! Hosts on a network of their own: a network namespace for each, joined by a bridge in one more.
+//!
+//! The thread of the test moves into the namespace of the bridge, so that its client, its upstream and every
+//! process that it starts stand there. Nothing is left behind, and tests may use the same addresses at once.
+//!
+//! Needs root, iproute2 and iptables.
+
+use std::fs::File;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::os::fd::AsFd as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+
+use super::disk::Disk;
+use super::namespace::{Namespace, PATH};
+use crate::prerequisite::Prerequisite;
+
+const BRIDGE: &str = "bridge0";
+/// The address of the bridge beside [`Network::TEST`], where there is IPv6.
+const TEST_IPV6: Ipv6Addr = Ipv6Addr::new(0xfd00, 0x77, 0, 0, 0, 0, 0, 1);
+
+/// The network of one test, with the thread that made it inside. Dropping it moves the thread back out.
+#[derive(Debug)]
+pub struct Network {
+    hosts: Vec<Host>,
+    /// Where the hosts reach the test.
+    test: IpAddr,
+    /// Where the thread was before.
+    outside: File,
+    /// Holds the bridge.
+    _hub: Namespace,
+}
+
+/// One host: a namespace with an address on the bridge.
+#[derive(Debug)]
+pub struct Host {
+    namespace: Namespace,
+    address: IpAddr,
+    ipv6: Ipv6Addr,
+    /// What is `/etc` there, if not that of the machine.
+    etc: Option<PathBuf>,
+    /// What it has mounted for itself.
+    disk: Option<Disk>,
+}
+
+impl Network {
+    /// The address of the bridge: of the test itself.
+    pub const TEST: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
+
+    /// A network with `hosts` hosts. Moves the calling thread into it: call it from a runtime whose only thread
+    /// is that of the test.
+    ///
+    /// # Panics
+    /// The caller is not root, or a tool is missing: the message says which.
+    #[must_use]
+    pub fn with_hosts(hosts: usize) -> Self {
+        Prerequisite::Namespaces.assert_declared();
+        assert!(
+            rustix::process::geteuid().is_root(),
+            "scenarios with network namespaces need root: run scripts/test as root, in a container with \
+             CAP_SYS_ADMIN and CAP_NET_ADMIN if in any"
+        );
+        let outside = File::open("/proc/thread-self/ns/net").expect("/proc is mounted");
+        let hub = Namespace::with_network();
+        enter(&File::open(hub.path("net")).expect("the holder runs"));
+        ip(&["link", "set", "lo", "up"]);
+        ip(&["link", "add", BRIDGE, "type", "bridge"]);
+        ip(&["address", "add", &format!("{}/24", Self::TEST), "dev", BRIDGE]);
+        ip(&["link", "set", BRIDGE, "up"]);
+        Self {
+            hosts: (0..hosts).map(Host::join).collect(),
+            test: Self::TEST.into(),
+            outside,
+            _hub: hub,
+        }
+    }
+
+    /// Gives the test one more address where the hosts reach it.
+    pub(crate) fn add_test_address(&self, address: Ipv4Addr) {
+        ip(&["address", "add", &format!("{address}/24"), "dev", BRIDGE]);
+    }
+
+    /// The host number `index`.
+    #[must_use]
+    pub fn host(&self, index: usize) -> &Host {
+        &self.hosts[index]
+    }
+
+    /// Gives every host an IPv6 address, too.
+    pub fn add_ipv6(&self) {
+        let address = format!("{TEST_IPV6}/64");
+        ip(&["address", "add", &address, "dev", BRIDGE, "nodad"]);
+        for host in &self.hosts {
+            let address = format!("{}/64", host.ipv6);
+            host.ip(&["address", "add", &address, "dev", "eth0", "nodad"]);
+        }
+    }
+
+    /// Gives every host an IPv6 address in place of its IPv4 address.
+    pub fn change_to_ipv6(&mut self) {
+        self.add_ipv6();
+        self.test = TEST_IPV6.into();
+        for host in &mut self.hosts {
+            host.ip(&["-4", "address", "flush", "dev", "eth0"]);
+            host.address = host.ipv6.into();
+        }
+    }
+
+    /// Where the hosts reach the test.
+    #[must_use]
+    pub fn test(&self) -> IpAddr {
+        self.test
+    }
+
+    /// Has every process that is started on a host from now on look up names as the `resolv.conf` in the folder `etc` says,
+    /// which may change, and come and go.
+    pub fn resolve_by(&mut self, etc: &Path) {
+        for host in &mut self.hosts {
+            host.etc = Some(etc.to_owned());
+        }
+    }
+
+    /// Gives every host a disk of its own, of so many bytes, which every process that is started there from now on finds at
+    /// the folder `at`.
+    pub fn add_disks(&mut self, at: &Path, bytes: usize) {
+        for host in &mut self.hosts {
+            host.disk = Some(Disk::new(at, bytes));
+        }
+    }
+
+    /// Lets only hosts of the same island hear each other, and mends every earlier cut. The test still reaches
+    /// all hosts, and a host in no island hears everybody.
+    ///
+    /// # Panics
+    /// iptables refuses.
+    pub fn cut(&self, islands: &[&[usize]]) {
+        self.heal();
+        for (number, island) in islands.iter().enumerate() {
+            let others = islands.iter().enumerate().filter(|(other, _)| *other != number);
+            let others: Vec<usize> = others.flat_map(|(_, others)| others.iter().copied()).collect();
+            for (&here, &there) in island
+                .iter()
+                .flat_map(|here| others.iter().map(move |there| (here, there)))
+            {
+                let source = self.hosts[there].address.to_string();
+                // What is sent is lost on the way: the sender sees no error.
+                self.hosts[here].iptables(&["--append", "INPUT", "--source", &source, "--jump", "DROP"]);
+            }
+        }
+    }
+
+    /// Mends every cut.
+    ///
+    /// # Panics
+    /// iptables refuses.
+    pub fn heal(&self) {
+        self.hosts
+            .iter()
+            .for_each(|host| host.iptables(&["--flush", "INPUT"]));
+    }
+}
+
+impl Drop for Network {
+    fn drop(&mut self) {
+        enter(&self.outside);
+    }
+}
+
+impl Host {
+    /// Its address on the bridge.
+    #[must_use]
+    pub fn address(&self) -> IpAddr {
+        self.address
+    }
+
+    /// The address that [`Network::add_ipv6`] gives it.
+    #[must_use]
+    pub fn ipv6(&self) -> Ipv6Addr {
+        self.ipv6
+    }
+
+    /// The disk that [`Network::add_disks`] gave it.
+    ///
+    /// # Panics
+    /// It did not.
+    #[must_use]
+    pub fn disk(&self) -> &Disk {
+        self.disk.as_ref().expect("a host with a disk")
+    }
+
+    /// What starts a command line that is to run on this host. The process keeps its id.
+    pub(crate) fn enter_command(&self) -> Vec<String> {
+        let mut command = vec!["nsenter".to_owned(), self.net()];
+        command.extend(self.disk.as_ref().map(Disk::enter_flag));
+        command.push("--".to_owned());
+        if let Some(folder) = &self.etc {
+            let mount = r#"mount --bind "$0" /etc && exec "$@""#;
+            command.extend(["unshare", "--mount", "sh", "-c", mount].map(str::to_owned));
+            command.push(folder.display().to_string());
+        }
+        command
+    }
+
+    /// What `program` says that runs on this host.
+    ///
+    /// # Panics
+    /// It fails.
+    #[must_use]
+    pub fn output(&self, program: &str, args: &[&str]) -> String {
+        let command = self.enter_command();
+        let before: Vec<&str> = command[1..].iter().map(String::as_str).collect();
+        run(&command[0], &[&before[..], &[program], args].concat())
+    }
+
+    /// The host number `index`, whose other end of the cable is at the bridge of the calling thread.
+    fn join(index: usize) -> Self {
+        let namespace = Namespace::with_network();
+        let last = u8::try_from(index + 11).expect("few hosts");
+        let address = Ipv4Addr::new(10, 77, 0, last);
+        let (cable, holder) = (format!("host{index}"), namespace.id().to_string());
+        ip(&[
+            "link", "add", &cable, "type", "veth", "peer", "name", "eth0", "netns", &holder,
+        ]);
+        ip(&["link", "set", &cable, "master", BRIDGE, "up"]);
+        let host = Self {
+            namespace,
+            address: address.into(),
+            ipv6: Ipv6Addr::new(0xfd00, 0x77, 0, 0, 0, 0, 0, last.into()),
+            etc: None,
+            disk: None,
+        };
+        host.ip(&["address", "add", &format!("{address}/24"), "dev", "eth0"]);
+        host.ip(&["link", "set", "eth0", "up"]);
+        host.ip(&["link", "set", "lo", "up"]);
+        host
+    }
+
+    fn ip(&self, args: &[&str]) {
+        self.set_up("ip", args);
+    }
+
+    fn iptables(&self, args: &[&str]) {
+        self.set_up("iptables", &[&["--wait"], args].concat());
+    }
+
+    /// Runs a tool on its network, but with the machine's own `/etc`, by which Debian finds some.
+    fn set_up(&self, tool: &str, args: &[&str]) {
+        let _ = run("nsenter", &[&[&self.net(), "--", tool], args].concat());
+    }
+
+    fn net(&self) -> String {
+        format!("--net={}", self.namespace.path("net"))
+    }
+}
+
+fn enter(namespace: &File) {
+    move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))
+        .expect("root may enter a network namespace");
+}
+
+fn ip(args: &[&str]) {
+    let _ = run("ip", args);
+}
+
+fn run(program: &str, args: &[&str]) -> String {
+    let output = Command::new(program)
+        .args(args)
+        .env("PATH", PATH)
+        .output()
+        .unwrap_or_else(|error| panic!("{program}: {error} (on Debian: apt-get install iproute2 iptables)"));
+    assert!(
+        output.status.success(),
+        "{program} {args:?}: {} (on Debian: apt-get install iproute2 iptables)",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}

@@ -1,0 +1,17 @@
+//! The admin API and the commands that use it.
+//!
+//! - `status`: `weir status`.
+//! - `sync_mode`: switching the sync mode.
+//! - `runtime_limits`: changing and resetting limits.
+//! - `client_commands`: the commands about single clients.
+//! - `usage_reports`: usage reports.
+//! - `usage_reports_generated`: usage reports under generated schedules.
+//! - `redaction`: no secrets in any output.
+
+mod client_commands;
+mod redaction;
+mod runtime_limits;
+mod status;
+mod sync_mode;
+mod usage_reports;
+mod usage_reports_generated;

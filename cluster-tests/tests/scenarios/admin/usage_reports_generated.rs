@@ -1,0 +1,364 @@
+//! Every export equals the upstream's count or is marked incomplete, and only a crash or a stop of all nodes marks one.
+//!
+//! Each seed mixes plan edits, runtime changes, reloads, restarts and period ends under continuous traffic on three nodes. Odd seeds
+//! add crashes and stops of all nodes. `WEIR_SEED` and `WEIR_SCHEDULES` select the first seed and their number.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use cluster_tests::clients::raw_connection::Connection;
+use cluster_tests::host::clock;
+use cluster_tests::upstream::{Arrivals, NUMBER_HEADER};
+use cluster_tests::{Cluster, DEADLINE, Node, Window, binary, wait_until};
+use rand::rngs::StdRng;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
+use rand::{Rng as _, SeedableRng as _};
+use serde_json::Value;
+
+const PERIOD: Duration = Duration::from_secs(6);
+/// A report of the previous window is marked for this long.
+const SETTLING_MILLIS: u64 = 2_000;
+const CLIENTS: [&str; 5] = ["ann", "bob", "cy", "dee", "eve"];
+const PLANS: [&str; 3] = ["free", "pro", "top"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    EditPlans,
+    Reload,
+    ChangeRule,
+    ChangeClient,
+    Restart,
+    EndPeriod,
+    Crash,
+    StopAll,
+    CrashAll,
+}
+
+/// A request, with its times in Unix milliseconds. It is counted between `sent` and `arrived`.
+struct Request {
+    client: &'static str,
+    sent: u64,
+    /// At the upstream.
+    arrived: Option<u64>,
+    is_pending: bool,
+}
+
+type Requests = Arc<Mutex<Vec<Request>>>;
+
+/// Sends requests to one node for as long as it is polled.
+async fn traffic(address: SocketAddr, arrivals: Arrivals, requests: Requests, mut random: StdRng) {
+    static NUMBERS: AtomicU64 = AtomicU64::new(0);
+    loop {
+        tokio::time::sleep(Duration::from_millis(random.random_range(10..120))).await;
+        let (at, number) = (
+            random.random_range(0..CLIENTS.len()),
+            NUMBERS.fetch_add(1, Relaxed),
+        );
+        let plan = PLANS[(at + usize::from(random.random_bool(0.2))) % PLANS.len()];
+        let Ok(mut connection) = Connection::open(address).await else {
+            continue;
+        };
+        let index = {
+            let mut requests = requests.lock().expect("no holder panics");
+            let (client, sent) = (CLIENTS[at], clock::now());
+            requests.push(Request {
+                client,
+                sent,
+                arrived: None,
+                is_pending: true,
+            });
+            requests.len() - 1
+        };
+        let headers = format!("{NUMBER_HEADER}: {number}\r\nx-plan: {plan}\r\n");
+        let _ = connection.get("", CLIENTS[at], &headers).await;
+        let request = &mut requests.lock().expect("no holder panics")[index];
+        (request.arrived, request.is_pending) = (arrivals.take(number), false);
+    }
+}
+
+/// Returns a configuration whose rule has random limits and tiers.
+fn plans(random: &mut StdRng, has_snapshots: bool) -> String {
+    let mut tiers = Vec::new();
+    for plan in &PLANS[1..] {
+        let limit = random.random_range(5..60);
+        let limits = match random.random_range(0..6) {
+            0 => continue,
+            1 => format!("rate: {limit}/second"),
+            2 => format!("windows: {limit}/6s, counters: shared"),
+            3 => format!("windows: {limit}/second"),
+            _ => format!("windows: {limit}/6s"),
+        };
+        let suffix = ["", "-2"][random.random_range(0..2)];
+        tiers.push(format!(
+            "{{name: {plan}{suffix}, for: 'header:x-plan={plan}', {limits}}}"
+        ));
+    }
+    format!(
+        "rules: [{{name: plan, by: 'header:x-client', windows: {}/6s, report: true, shadow: {}{}}}]\n{}",
+        random.random_range(5..60),
+        random.random_bool(0.25),
+        if tiers.is_empty() {
+            String::new()
+        } else {
+            format!(", overrides: [{}]", tiers.join(", "))
+        },
+        if has_snapshots {
+            "limits: {snapshot: {interval: 2s}}\n"
+        } else {
+            ""
+        },
+    )
+}
+
+struct Run {
+    cluster: Cluster,
+    random: StdRng,
+    has_snapshots: bool,
+    requests: Requests,
+    /// Windows that began by this time may be marked.
+    disturbed_until: u64,
+    history: Vec<String>,
+    /// The exports that were complete, those among them of a finished window, and those that were marked.
+    tally: [u32; 3],
+}
+
+impl Run {
+    async fn apply(&mut self, step: Step) {
+        let (at, limit) = (self.random.random_range(0..3), self.random.random_range(3..80));
+        let client = CLIENTS[self.random.random_range(0..CLIENTS.len())];
+        self.history.push(format!("{} {step:?} on {at}", clock::now()));
+        match step {
+            Step::EditPlans => {
+                let plans = plans(&mut self.random, self.has_snapshots);
+                self.cluster.configure(&plans);
+                self.history.push(plans);
+                // The other nodes follow with their next reload or restart.
+                self.cluster.nodes[at].reload();
+            }
+            Step::Reload => self.cluster.nodes.iter().for_each(Node::reload),
+            Step::ChangeRule => {
+                let commands = [
+                    format!("set plan {limit}/6s"),
+                    format!("set plan {limit}/second --for 3s"),
+                    format!("set plan {limit}/minute"),
+                    "unset plan".to_owned(),
+                ];
+                self.change(at, &commands).await;
+            }
+            Step::ChangeClient => {
+                let commands = [
+                    format!("set plan {limit}/6s --client {client}"),
+                    format!("unset plan --client {client}"),
+                    format!("ban plan {client} --for 2s"),
+                    format!("reset plan {client}"),
+                ];
+                self.change(at, &commands).await;
+            }
+            Step::EndPeriod => {
+                clock::at(Window::in_progress(PERIOD).next().start + SETTLING_MILLIS).await;
+            }
+            Step::Restart => self.restart(&[at], false).await,
+            Step::Crash => self.restart(&[at], true).await,
+            Step::StopAll => self.restart(&[0, 1, 2], false).await,
+            Step::CrashAll => self.restart(&[0, 1, 2], true).await,
+        }
+        let is_fault = matches!(step, Step::Crash | Step::StopAll | Step::CrashAll);
+        if is_fault {
+            self.disturbed_until = u64::MAX;
+        }
+        for at in 0..3 {
+            self.check(at, "current").await;
+            self.check(at, "previous").await;
+        }
+        if is_fault {
+            self.disturbed_until = clock::now();
+        }
+    }
+
+    /// Runs one of `commands`. The current plans can make it invalid.
+    async fn change(&mut self, at: usize, commands: &[String]) {
+        let command = commands.choose(&mut self.random).expect("there are commands");
+        let args: Vec<_> = ["limits"].into_iter().chain(command.split(' ')).collect();
+        let output = binary::run_against(self.cluster.nodes[at].admin(), &args).await;
+        self.history.push(format!("{command}: {}", output.status));
+    }
+
+    async fn restart(&mut self, nodes: &[usize], is_crash: bool) {
+        for &at in nodes {
+            match is_crash {
+                true => self.cluster.nodes[at].kill(),
+                false => self.cluster.nodes[at].terminate(),
+            }
+        }
+        for &at in nodes.iter().filter(|_| !is_crash) {
+            assert!(self.cluster.nodes[at].exited().await.success());
+        }
+        nodes.iter().for_each(|&at| self.cluster.nodes[at].start());
+        self.cluster.formed().await;
+    }
+
+    /// Compares an export of the node `at` with the upstream's count.
+    async fn check(&mut self, at: usize, which: &str) {
+        let node = &self.cluster.nodes[at];
+        let (page, window, began) = wait_until("an export has the peers' counts", DEADLINE, async || {
+            let (began, mut window) = (clock::now(), Window::in_progress(PERIOD));
+            let page = node
+                .json(&format!("/v1/usage?rule=plan&period=6s&window={which}"))
+                .await?;
+            // The window must be known, and a busy machine can delay a peer's answer.
+            if window.left() == 0 || page["warnings"].to_string().contains("export again") {
+                return Err(page.to_string());
+            }
+            window.start -= if which == "previous" { window.length } else { 0 };
+            Ok((page, window, began))
+        })
+        .await;
+        let context = || {
+            format!(
+                "{which} window {window:?} on {at} at {began}: {page}\n{}",
+                self.history.join("\n")
+            )
+        };
+        if page["complete"] != true {
+            let is_settling = which == "previous" && began < window.next().start + SETTLING_MILLIS;
+            let is_explained = is_settling && page["warnings"].as_array().is_some_and(|all| all.len() == 1);
+            assert!(
+                is_explained || window.start <= self.disturbed_until,
+                "marked without a fault: {}",
+                context()
+            );
+            self.tally[2] += u32::from(!is_explained);
+            return;
+        }
+        let mut exported = BTreeMap::<&str, u64>::new();
+        for row in page["usage"].as_array().into_iter().flatten() {
+            *exported
+                .entry(row["client"].as_str().unwrap_or_default())
+                .or_default() += Value::as_u64(&row["used"]).unwrap_or_default();
+        }
+        for client in CLIENTS {
+            let (used, (least, most)) = (
+                exported.remove(client).unwrap_or(0),
+                self.served(client, window, began),
+            );
+            assert!(
+                (least..=most).contains(&used),
+                "{client} has {used}, but got {least} to {most}: {}",
+                context()
+            );
+        }
+        assert!(exported.is_empty(), "unknown clients: {}", context());
+        self.tally[0] += 1;
+        self.tally[1] += u32::from(which == "previous");
+    }
+
+    /// Returns the hits of `client` in `window` that an export must and may have. They differ only by the requests that were in
+    /// flight at a boundary of the window, or since the export `began`.
+    fn served(&self, client: &str, window: Window, began: u64) -> (u64, u64) {
+        let (start, end, mut counts) = (window.start, window.next().start, (0, 0));
+        let requests = self.requests.lock().expect("no holder panics");
+        for it in requests.iter().filter(|it| it.client == client && it.sent < end) {
+            counts.0 += u64::from(it.sent >= start && it.arrived.is_some_and(|at| at < end.min(began)));
+            counts.1 += u64::from(it.is_pending || it.arrived.is_some_and(|at| at >= start));
+        }
+        counts
+    }
+}
+
+async fn run(seed: u64) {
+    let (mut random, has_snapshots) = (StdRng::seed_from_u64(seed), seed % 4 < 2);
+    let (folder, key) = (
+        tempfile::tempdir().expect("a directory"),
+        binary::run(&["keygen"]).stdout,
+    );
+    let mut builder = Cluster::with_limit(1)
+        .unlimited()
+        .workers(1)
+        .config(&plans(&mut random, has_snapshots));
+    for at in 0..3 {
+        let key = (
+            "WEIR_GOSSIP_KEY".to_owned(),
+            String::from_utf8_lossy(&key).trim().to_owned(),
+        );
+        let snapshot = (
+            "WEIR_SNAPSHOT".to_owned(),
+            format!("{}/{at}", folder.path().display()),
+        );
+        builder = builder.environment(
+            at,
+            [key]
+                .into_iter()
+                .chain(has_snapshots.then_some(snapshot))
+                .collect(),
+        );
+    }
+    let (cluster, requests) = (builder.start().await, Requests::default());
+    let mut senders = tokio::task::JoinSet::new();
+    for address in cluster.addresses() {
+        let random = StdRng::seed_from_u64(random.random());
+        senders.spawn(traffic(
+            address,
+            cluster.upstream.arrivals(),
+            Arc::clone(&requests),
+            random,
+        ));
+    }
+    let mut steps = [
+        Step::EditPlans,
+        Step::Reload,
+        Step::ChangeRule,
+        Step::ChangeClient,
+        Step::Restart,
+    ]
+    .repeat(4);
+    steps.extend([Step::EndPeriod; 4]);
+    if seed % 2 == 1 {
+        steps.extend([
+            Step::Crash,
+            [Step::StopAll, Step::CrashAll][random.random_range(0..2)],
+        ]);
+    }
+    steps.shuffle(&mut random);
+    let mut run = Run {
+        cluster,
+        random,
+        has_snapshots,
+        requests,
+        // The first start cannot be told from a restart without snapshots.
+        disturbed_until: clock::now(),
+        history: vec![format!("WEIR_SEED={seed}")],
+        tally: [0; 3],
+    };
+    for step in [Step::EndPeriod]
+        .into_iter()
+        .chain(steps)
+        .chain([Step::EndPeriod; 2])
+    {
+        run.apply(step).await;
+    }
+    let [complete, finished, marked] = run.tally;
+    let served = CLIENTS.map(|client| run.cluster.upstream.count(client));
+    println!(
+        "seed {seed}: {complete} complete exports, {finished} of finished windows, {marked} marked; served {served:?}"
+    );
+    assert!(finished > 0 && (marked > 0 || seed.is_multiple_of(2)) && served.iter().all(|count| *count > 0));
+}
+
+#[tokio::test]
+async fn an_export_equals_the_upstreams_count_or_is_marked_incomplete() {
+    let variable = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
+    let count = if std::env::var_os("WEIR_ALL_SEEDS").is_some() {
+        8
+    } else {
+        1
+    };
+    let (first, count) = (variable("WEIR_SEED", 1), variable("WEIR_SCHEDULES", count));
+    // A run mostly waits for the clock, but its nodes stall if too many share the machine.
+    for seeds in Vec::from_iter(first..first + count).chunks(2) {
+        futures_util::future::join_all(seeds.iter().map(|seed| run(*seed))).await;
+    }
+}

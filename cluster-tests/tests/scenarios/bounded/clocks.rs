@@ -1,0 +1,109 @@
+//! Bounded mode and time: clocks that differ, and how soon a cold start serves.
+
+use std::time::Duration;
+
+use cluster_tests::cluster::bounded::{SKEW, WINDOWS_MAX, cluster, judge};
+use cluster_tests::host::clock::{ahead_by, at, now};
+use cluster_tests::{Client, Cluster, DEADLINE, Flood, Tally, Window, wait_until};
+use hyper::StatusCode;
+
+const WINDOW: Duration = Duration::from_secs(6);
+const LIMIT: u64 = 100;
+
+#[tokio::test]
+async fn clocks_that_differ_by_less_than_the_tolerated_skew_change_nothing() {
+    cluster_tests::require!(FakeTime);
+    let cluster = cluster(LIMIT, WINDOW)
+        .environment(1, ahead_by(0.2))
+        .environment(2, ahead_by(-0.2))
+        .start()
+        .await;
+    let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await;
+    let tally = flood_two_windows(&cluster, window).await;
+    let _ = judge(&cluster, "client", &tally, LIMIT, window);
+    let used = tally
+        .windows()
+        .values()
+        .filter(|count| count.admitted * 100 >= LIMIT * 99);
+    assert!(used.count() >= 1, "no window was used up: {tally:?}");
+    offset_is_seen(&cluster, "b", 100..=300).await;
+}
+
+/// The promise does not hold for such clocks; what must hold is that nothing fails, that an operator sees it, and that
+/// the excess is what the documentation says: one more limit at most.
+#[tokio::test]
+async fn a_clock_beyond_the_tolerated_skew_is_seen_and_breaks_no_node() {
+    cluster_tests::require!(FakeTime);
+    let mut cluster = cluster(LIMIT, WINDOW).environment(1, ahead_by(2.0)).start().await;
+    let window = Window::in_progress(WINDOW).next();
+    let tally = flood_two_windows(&cluster, window).await;
+    // A node that comes back with another clock is what the rule about starts protects from, up to the skew.
+    cluster.nodes[1].kill();
+    cluster.nodes[1].set_environment(ahead_by(-2.0));
+    cluster.nodes[1].start();
+    cluster.nodes[1].ready().await;
+    let after = flood_two_windows(&cluster, Window::in_progress(WINDOW).next()).await;
+    for (start, count) in tally.windows().iter().chain(after.windows()) {
+        assert!(
+            count.admitted <= 2 * LIMIT,
+            "{} in the window at {start}",
+            count.admitted
+        );
+    }
+    for node in &mut cluster.nodes {
+        assert!(node.is_running(), "node {} ended:\n{}", node.id(), node.log());
+    }
+    let skew = i64::try_from(SKEW.as_millis()).expect("a short time");
+    offset_is_seen(&cluster, "b", -3_000..=-skew).await;
+}
+
+/// Started half a second before a window in which nobody can have a share yet, so that nearly the whole of it and the
+/// start of the next are waited for: the worst instant to start at.
+#[tokio::test]
+async fn a_cold_start_of_three_serves_within_twelve_seconds_on_ten_second_windows() {
+    const WINDOW: Duration = Duration::from_secs(10);
+    let window = Window::in_progress(WINDOW).next();
+    let skew = u64::try_from(SKEW.as_millis()).expect("a short time");
+    at(window.start.saturating_sub(skew - 100)).await;
+    let started = now();
+    let cluster = cluster(LIMIT, WINDOW).launch().await;
+    let mut client = Client::new("client");
+    for node in &cluster.nodes {
+        let what = format!("node {} serves", node.id());
+        wait_until(&what, Duration::from_secs(12), async || {
+            match client.try_get(node.listen()).await {
+                Ok(answer) if answer.status == StatusCode::OK => Ok(()),
+                Ok(answer) => Err(answer.status.to_string()),
+                Err(error) => Err(format!("{error:#}")),
+            }
+        })
+        .await;
+    }
+    let took = now() - started;
+    println!("served after {took} ms");
+    assert!(took <= 12_000, "{took} ms");
+}
+
+/// Several times the limit in all windows that the nodes see during `window` and the one after it.
+async fn flood_two_windows(cluster: &Cluster, window: Window) -> Tally {
+    let both = Window {
+        length: 2 * window.length,
+        ..window
+    };
+    Flood::new("client", cluster.addresses(), both)
+        .pause(Duration::from_millis(16))
+        .run()
+        .await
+}
+
+async fn offset_is_seen(cluster: &Cluster, peer: &str, range: std::ops::RangeInclusive<i64>) {
+    let what = format!("node a sees the clock of {peer}");
+    wait_until(&what, DEADLINE, async || {
+        let offsets = cluster.nodes[0].clock_offsets().await?;
+        match offsets.iter().find(|(id, _)| id == peer) {
+            Some((_, offset)) if range.contains(offset) => Ok(()),
+            _ => Err(format!("{offsets:?}")),
+        }
+    })
+    .await;
+}

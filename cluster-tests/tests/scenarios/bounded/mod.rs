@@ -1,0 +1,13 @@
+//! Bounded mode never admits more than the limit.
+//!
+//! - `traffic`: a healthy cluster.
+//! - `clocks`: clock skew and cold starts.
+//! - `faults`: crashes and partitions.
+//! - `operations`: scaling, and the loss of a node.
+//! - `rolling_update`: replacing every node under load.
+
+mod clocks;
+mod faults;
+mod operations;
+mod rolling_update;
+mod traffic;

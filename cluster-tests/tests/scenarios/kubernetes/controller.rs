@@ -1,0 +1,334 @@
+//! Nodes that go by the objects of a Kubernetes, in front of a false API server.
+
+use std::net::{IpAddr, SocketAddr};
+
+use cluster_tests::api_server::Name;
+use cluster_tests::api_server::{Server, kubeconfig};
+use cluster_tests::clients::keep_alive::fetch;
+use cluster_tests::clients::load_balancer::Endpoints;
+use cluster_tests::clients::traffic::Traffic;
+use cluster_tests::host::clock;
+use cluster_tests::{Client, Cluster, DEADLINE, Network, Node, Upstream, wait_until};
+use hyper::StatusCode;
+use serde_json::{Value, json};
+
+/// The first port of the pods that a Gateway gets.
+const PORT: u16 = 10_000;
+
+/// Where the API server is.
+fn api_server() -> SocketAddr {
+    (Network::TEST, 6443).into()
+}
+
+/// Two nodes that go by its objects, each with a copy of its own.
+async fn launch(folder: &std::path::Path) -> Cluster {
+    let path = folder.join("kubeconfig");
+    std::fs::write(&path, kubeconfig(api_server()).to_string()).expect("the folder is writable");
+    let mut builder = Cluster::with_limit(1).unlimited().nodes(2).on_hosts(2);
+    builder = builder.args(&["--kubernetes"]);
+    for node in 0..2 {
+        let copy = folder.join(format!("copy-{node}")).display().to_string();
+        let variables = [
+            ("KUBECONFIG", path.display().to_string()),
+            ("WEIR_KUBERNETES_COPY", copy),
+        ];
+        let variables = variables.map(|(name, value)| (name.to_owned(), value));
+        builder = builder.environment(node, variables.to_vec());
+    }
+    builder.launch().await
+}
+
+/// A Gateway with a route to `upstream` that has a limit of five.
+fn furnish(server: &Server, upstream: SocketAddr) {
+    server.put_gateway();
+    stand_behind(server, &[upstream]);
+    server.put("HTTPRoute", "shop", "app", route("/"));
+    let target = json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "app"});
+    let rule = json!({"by": "header:x-client", "windows": "5/year"});
+    let limits = json!({"spec": {"targetRefs": [target], "rules": [rule]}});
+    server.put("LimitPolicy", "shop", "five", limits);
+}
+
+/// Has the Service lead to `pods`, each of which has a port of its own.
+fn stand_behind(server: &Server, pods: &[SocketAddr]) {
+    for place in 0..3 {
+        let endpoints: Vec<_> = pods.get(place).into_iter().collect();
+        let port = endpoints.first().map(|pod| json!({"port": pod.port()}));
+        let endpoint =
+            |pod: &&SocketAddr| json!({"addresses": [pod.ip().to_string()], "conditions": {"ready": true}});
+        let slice = json!({
+            "metadata": {"labels": {"kubernetes.io/service-name": "app"}},
+            "addressType": "IPv4",
+            "ports": port.into_iter().collect::<Vec<_>>(),
+            "endpoints": endpoints.iter().map(endpoint).collect::<Vec<_>>(),
+        });
+        server.put("EndpointSlice", "shop", &format!("app-{place}"), slice);
+    }
+}
+
+fn route(path: &str) -> Value {
+    let rule = json!({"matches": [{"path": {"value": path}}], "backendRefs": [{"name": "app", "port": 80}]});
+    json!({"spec": {"parentRefs": [{"name": "web"}], "rules": [rule]}})
+}
+
+async fn status(host: IpAddr, path: &str) -> Option<StatusCode> {
+    let answer = fetch((host, PORT).into(), path).await;
+    answer.ok().map(|answer| answer.status)
+}
+
+#[tokio::test]
+async fn one_limit_of_an_object_holds_over_all_nodes_and_outlives_the_api_server() {
+    cluster_tests::require!(Namespaces);
+    let folder = tempfile::tempdir().expect("the temporary directory is writable");
+    let mut cluster = launch(folder.path()).await;
+    let server = Server::start_at(api_server(), None).await;
+    furnish(&server, cluster.upstream.address());
+    cluster.formed().await;
+    let hosts = [0, 1].map(|node| cluster.network().host(node).address());
+
+    // Requests go to the two nodes in turn.
+    let mut client = Client::new("client");
+    let mut statuses = Vec::new();
+    for number in 0..10 {
+        let answer = client.try_get((hosts[number % 2], PORT).into()).await;
+        statuses.push(answer.expect("it is answered").status.as_u16());
+    }
+    assert_eq!(statuses, [200, 200, 200, 200, 200, 429, 429, 429, 429, 429]);
+    let policy = |server: &Server| {
+        server
+            .objects("limitpolicies")
+            .values()
+            .next()
+            .cloned()
+            .unwrap_or_default()
+    };
+    wait_until("the policy says that it is in force", DEADLINE, async || {
+        let policy = policy(&server);
+        let enforced = &policy["status"]["ancestors"][0]["conditions"][1]["status"];
+        if enforced == "True" {
+            Ok(())
+        } else {
+            Err(policy.to_string())
+        }
+    })
+    .await;
+
+    // What starts while it is away goes by what the one before knew.
+    server.set_away(true);
+    cluster.nodes[1].kill();
+    cluster.nodes[1].start();
+    cluster.formed().await;
+    let answer = client.try_get((hosts[1], PORT).into()).await;
+    assert_eq!(
+        answer.expect("it is answered").status,
+        StatusCode::TOO_MANY_REQUESTS
+    );
+
+    server.put("HTTPRoute", "shop", "app", route("/moved"));
+    server.set_away(false);
+    for host in hosts {
+        wait_until("the change is in force", DEADLINE, async || {
+            // Whoever asks often is limited.
+            let found = [status(host, "/").await, status(host, "/moved").await];
+            let is_missing = found.map(|status| status == Some(StatusCode::NOT_FOUND));
+            if is_missing == [true, false] {
+                Ok(())
+            } else {
+                Err(format!("{found:?}"))
+            }
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn pods_are_replaced_behind_a_route_without_a_request_that_fails() {
+    cluster_tests::require!(Namespaces);
+    let folder = tempfile::tempdir().expect("the temporary directory is writable");
+    let mut cluster = launch(folder.path()).await;
+    let server = Server::start_at(api_server(), None).await;
+    let mut pods = Vec::new();
+    for _ in 0..3 {
+        pods.push(Upstream::start_at(Network::TEST.into()).await);
+    }
+    let addresses = |pods: &[Upstream]| pods.iter().map(Upstream::address).collect::<Vec<_>>();
+    furnish(&server, pods[0].address());
+    stand_behind(&server, &addresses(&pods));
+    server.delete("LimitPolicy", &Name::new("shop", "five"));
+    cluster.formed().await;
+    let gateways = [0, 1].map(|node| (cluster.network().host(node).address(), PORT).into());
+    let mut traffic = Traffic::start(2, &Endpoints::fixed(&gateways));
+    traffic.goes_on(100).await;
+    for _ in 0..3 {
+        // The nodes hear of it when it is gone, as they do where the API server is busy.
+        drop(pods.remove(0));
+        traffic.goes_on(20).await;
+        pods.push(Upstream::start_at(Network::TEST.into()).await);
+        stand_behind(&server, &addresses(&pods));
+        traffic.goes_on(100).await;
+    }
+    traffic.stop().await;
+    let last = pods.iter().map(|pod| pod.count(Traffic::IDENTITY));
+    assert!(last.min() > Some(0), "one got no request");
+}
+
+#[tokio::test]
+async fn a_route_switches_between_services_without_a_failed_request() {
+    cluster_tests::require!(Namespaces);
+    let folder = tempfile::tempdir().expect("the temporary directory is writable");
+    let mut cluster = launch(folder.path()).await;
+    let server = Server::start_at(api_server(), None).await;
+    let (blue, green) = (
+        Upstream::start_at(Network::TEST.into()).await,
+        Upstream::start_at(Network::TEST.into()).await,
+    );
+    furnish(&server, blue.address());
+    server.delete("LimitPolicy", &Name::new("shop", "five"));
+    server.put(
+        "Service",
+        "shop",
+        "green",
+        json!({"spec": {"ports": [{"port": 80}]}}),
+    );
+    let slice = json!({
+        "metadata": {"labels": {"kubernetes.io/service-name": "green"}},
+        "ports": [{"port": green.address().port()}],
+        "endpoints": [{"addresses": [green.address().ip().to_string()]}],
+    });
+    server.put("EndpointSlice", "shop", "green", slice);
+    cluster.formed().await;
+    let gateway = (cluster.network().host(0).address(), PORT).into();
+    let mut traffic = Traffic::start(2, &Endpoints::fixed(&[gateway]));
+    for (service, pod) in [("green", &green), ("app", &blue)].repeat(3) {
+        let mut switched = route("/");
+        switched["spec"]["rules"][0]["backendRefs"][0]["name"] = json!(service);
+        let before = pod.count(Traffic::IDENTITY);
+        server.put("HTTPRoute", "shop", "app", switched);
+        wait_until("the switch takes effect", DEADLINE, async || {
+            let received = pod.count(Traffic::IDENTITY) - before;
+            if received > 10 {
+                Ok(())
+            } else {
+                Err(format!("{received} requests"))
+            }
+        })
+        .await;
+    }
+    traffic.goes_on(20).await;
+    traffic.stop().await;
+}
+
+#[tokio::test]
+async fn an_invalid_file_blocks_no_change_and_an_invalid_window_is_reported() {
+    cluster_tests::require!(Namespaces);
+    let folder = tempfile::tempdir().expect("the temporary directory is writable");
+    let path = folder.path().join("kubeconfig");
+    std::fs::write(&path, kubeconfig(api_server()).to_string()).expect("the folder is writable");
+    let builder = Cluster::with_limit(1).unlimited().nodes(1).on_hosts(1);
+    let builder = builder
+        .config("limits: {hide_headers: false}\n")
+        .args(&["--kubernetes"]);
+    let variables = vec![("KUBECONFIG".to_owned(), path.display().to_string())];
+    let mut cluster = builder.environment(0, variables).launch().await;
+    let server = Server::start_at(api_server(), None).await;
+    furnish(&server, cluster.upstream.address());
+    cluster.formed().await;
+    let node = &cluster.nodes[0];
+    let reports = async |code: &str| {
+        let status = node.json("/v1/status").await?.to_string();
+        if status.contains(code) {
+            Ok(())
+        } else {
+            Err(status)
+        }
+    };
+    cluster.configure("limits: {typo: true}\n");
+    node.reload();
+    wait_until("the file is refused", DEADLINE, async || {
+        reports("reload-refused").await
+    })
+    .await;
+
+    let rule = json!({"windows": ["1/year", "9/fortnight"]});
+    let limits = json!({"spec": {"targetRefs": [{"kind": "Service", "name": "app"}], "rules": [rule]}});
+    server.put("LimitPolicy", "shop", "five", limits);
+    let host = cluster.network().host(0).address();
+    wait_until("the valid window is enforced", DEADLINE, async || {
+        let limit = fetch((host, PORT).into(), "/")
+            .await
+            .map_err(|error| error.to_string())?
+            .headers;
+        if limit
+            .get("x-ratelimit-limit-year")
+            .is_some_and(|hits| hits == "1")
+        {
+            Ok(())
+        } else {
+            Err(format!("{limit:?}"))
+        }
+    })
+    .await;
+    for code in ["policy-not-enforced", "reload-refused"] {
+        wait_until(code, DEADLINE, async || reports(code).await).await;
+    }
+    assert_eq!(
+        node.metric("weir_kubernetes_unenforced", "limitpolicies").await,
+        Ok(1.0)
+    );
+}
+
+#[tokio::test]
+async fn the_previous_report_of_a_policy_outlives_a_stop_of_all_nodes() {
+    cluster_tests::require!(Namespaces, FakeTime);
+    let folder = tempfile::tempdir().expect("the temporary directory is writable");
+    let mut cluster = launch(folder.path()).await;
+    let server = Server::start_at(api_server(), None).await;
+    furnish(&server, cluster.upstream.address());
+    let target = json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "app"});
+    let rule = json!({"by": "header:x-client", "windows": "5/day", "report": true});
+    server.put(
+        "LimitPolicy",
+        "shop",
+        "five",
+        json!({"spec": {"targetRefs": [target], "rules": [rule]}}),
+    );
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    let until_noon = 43_200.0 - (clock::now() / 1_000 % 86_400) as f64;
+    for (day, window) in [(1.0, "current"), (2.0, "previous")] {
+        for node in &mut cluster.nodes {
+            let snapshot = (
+                "WEIR_SNAPSHOT".to_owned(),
+                folder.path().join(node.id()).display().to_string(),
+            );
+            for (name, value) in clock::ahead_by(day * 86_400.0 + until_noon)
+                .into_iter()
+                .chain([snapshot])
+            {
+                node.change_environment(&name, Some(value));
+            }
+            node.start();
+        }
+        cluster.formed().await;
+        for host in [0, 1, 0].map(|node| cluster.network().host(node).address()) {
+            if window == "current" {
+                Client::new("client")
+                    .try_get((host, PORT).into())
+                    .await
+                    .expect("it is answered");
+            }
+        }
+        for node in &cluster.nodes {
+            let limits = node.json("/v1/limits").await.unwrap();
+            let rule = limits["rules"][0]["name"].as_str().unwrap();
+            let page = node
+                .json(&format!("/v1/usage?rule={rule}&window={window}"))
+                .await
+                .unwrap();
+            assert_eq!(page["usage"][0]["used"], 3, "{window}: {page}");
+        }
+        cluster.nodes.iter().for_each(Node::terminate);
+        for node in &mut cluster.nodes {
+            node.exited().await;
+        }
+    }
+}

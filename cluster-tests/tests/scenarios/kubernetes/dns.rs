@@ -1,0 +1,437 @@
+//! Pods find each other by what a real DNS server lists, whenever and however it lists them.
+//!
+//! The figures that are printed are those of `benches/README.md`. What is asserted leaves a busy machine ten times as long.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "it says how long real processes take, so it reads the real clock"
+)]
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, Instant};
+
+use cluster_tests::clients::failover::total;
+use cluster_tests::clients::traffic::Traffic;
+use cluster_tests::discovery::dns_server::NameServer;
+use cluster_tests::discovery::pods::{Family, SERVICE, Settings};
+use cluster_tests::{Client, DEADLINE, Network, Node, Pods, Window, wait_until};
+use hyper::StatusCode;
+
+/// Longest that anything may take here; without a search of its own, chitchat needs a minute.
+const MOST: Duration = Duration::from_secs(20);
+
+/// Whom to ask is written after the start of some containers, and may change later.
+#[tokio::test]
+async fn the_name_of_an_upstream_is_found_once_resolv_conf_says_whom_to_ask() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let settings = Settings {
+        app: Some("app"),
+        ..Settings::default()
+    };
+    let mut pods = Pods::prepare(1, settings).await;
+    pods.names.publish("app", &[Network::TEST.into()]);
+    let nobody = "nameserver 10.77.0.99\noptions timeout:1 attempts:1\n";
+    for former in [None, Some(nobody)] {
+        pods.names.replace_resolv_conf(former);
+        pods.start(0..1);
+        pods.all[0].ready().await;
+        let mut client = Client::new(Traffic::IDENTITY);
+        let status = client.get(&pods.all[0]).await.status;
+        assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE, "{former:?}");
+        pods.names.write_resolv_conf();
+        wait_until("the upstream is found", DEADLINE, async || {
+            match client.get(&pods.all[0]).await.status {
+                StatusCode::OK => Ok(()),
+                status => Err(format!("{status} after {former:?}")),
+            }
+        })
+        .await;
+        pods.all[0].kill();
+    }
+}
+
+/// Whatever keeps pods from asking for each other, they serve, and meet once it is over.
+#[tokio::test]
+async fn pods_that_can_ask_no_name_server_serve_and_meet_once_they_can() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    type Change = fn(&NameServer);
+    let troubles: [(&str, Change, Change); 3] = [
+        (
+            "no resolv.conf",
+            |names| names.replace_resolv_conf(None),
+            NameServer::write_resolv_conf,
+        ),
+        (
+            "an empty resolv.conf",
+            |names| names.replace_resolv_conf(Some("")),
+            NameServer::write_resolv_conf,
+        ),
+        ("a silent name server", NameServer::pause, NameServer::resume),
+    ];
+    let mut pods = Pods::prepare(3, Settings::default()).await;
+    pods.publish(0..3);
+    for (trouble, begin, end) in troubles {
+        begin(&pods.names);
+        pods.start(0..3);
+        let mut client = Client::new(trouble);
+        for pod in &mut pods.all {
+            pod.ready().await;
+            assert_eq!(client.get(pod).await.status, StatusCode::OK, "{trouble}");
+            let failed = pod.metric("weir_discovery_lookups_total", "failed").await;
+            assert!(failed.as_ref().is_ok_and(|times| *times > 0.0), "{failed:?}");
+            assert_eq!(pod.peers("live").await, Ok(Vec::new()), "{trouble}");
+            assert_eq!(pod.metric("weir_discovery_name_failing", "").await, Ok(1.0));
+            let alone = pod.metric("weir_alone_seconds", "").await;
+            assert!(alone.as_ref().is_ok_and(|time| *time > 0.0), "{alone:?}");
+            let peers = pod.json("/v1/peers").await.expect("the admin API answers");
+            assert!(peers["names"][0]["error"].is_string(), "{trouble}: {peers}");
+        }
+        end(&pods.names);
+        let took = pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+        println!("FIGURE {trouble}: 3 pods see each other {took:.2?} after that is over");
+        pods.all.iter_mut().for_each(Node::kill);
+    }
+}
+
+/// The harness's proof that its answers are those of a pod.
+#[tokio::test]
+async fn a_host_sees_the_records_of_the_moment_through_its_search_domains() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let mut network = Network::with_hosts(1);
+    let server = NameServer::start(&network).await;
+    network.resolve_by(&server.etc());
+    let look_up = || {
+        let ask = format!("getent ahostsv4 {SERVICE} || true");
+        let output = network.host(0).output("sh", &["-c", &ask]);
+        let addresses = output.lines().filter_map(|line| line.split(' ').next());
+        let mut found: Vec<String> = addresses.map(str::to_owned).collect();
+        found.sort();
+        found.dedup();
+        found
+    };
+    let ip = |last| IpAddr::from([10, 77, 0, last]);
+    assert_eq!(look_up(), Vec::<String>::new());
+    server.publish(SERVICE, &[ip(11), ip(12)]);
+    assert_eq!(look_up(), ["10.77.0.11", "10.77.0.12"]);
+    server.publish(SERVICE, &[ip(12)]);
+    assert_eq!(look_up(), ["10.77.0.12"]);
+    server.publish_nothing(SERVICE);
+    assert_eq!(look_up(), Vec::<String>::new());
+}
+
+#[tokio::test]
+async fn pods_that_start_at_once_see_each_other_at_once() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    for count in [1, 3, 10] {
+        let mut pods = Pods::prepare(count, Settings::default()).await;
+        let all: Vec<usize> = (0..count).collect();
+        pods.publish(0..count);
+        let started = Instant::now();
+        pods.start(0..count);
+        let took = pods.see_each_other(&all, started).await;
+        println!("FIGURE {count} pods listed at boot: see each other {took:.2?} after the first was started");
+        assert!(took < MOST);
+        for pod in &mut pods.all {
+            pod.ready().await;
+        }
+        println!(
+            "FIGURE {count} pods listed at boot: all ready after {:.2?}",
+            started.elapsed()
+        );
+        if count > 1 {
+            let met = pods.met_after();
+            println!(
+                "FIGURE {count} pods listed at boot: see each other {met:.2?} after the last one listened"
+            );
+        }
+    }
+}
+
+/// Until the endpoints of a new Service are known, some servers say that the name does not exist, some that it has no
+/// address; and then a part of the pods may be listed first.
+#[tokio::test]
+async fn pods_whose_records_come_late_see_each_other_soon_after() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let mut pods = Pods::prepare(3, Settings::default()).await;
+    pods.start(0..3);
+    let looked = async |pods: &Pods, times: f64| {
+        for pod in &pods.all {
+            wait_until("it looks on", DEADLINE, async || {
+                let looks = pod.metric("weir_discovery_lookups_total", "nothing").await?;
+                if looks >= times {
+                    Ok(())
+                } else {
+                    Err(format!("{looks} times"))
+                }
+            })
+            .await;
+        }
+    };
+    // The fourth look is two seconds after the first.
+    looked(&pods, 4.0).await;
+    pods.names.publish_nothing(SERVICE);
+    looked(&pods, 6.0).await;
+    for pod in &mut pods.all {
+        pod.ready().await;
+    }
+    pods.publish(0..3);
+    let took = pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+    println!("FIGURE records late: 3 pods see each other {took:.2?} after their records appear");
+    assert!(took < MOST);
+}
+
+/// As in managed clusters, where CoreDNS keeps an answer for half a minute: also that there is nobody yet.
+#[tokio::test]
+async fn pods_have_one_limit_once_they_are_ready_though_a_cache_says_that_there_is_nobody() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let settings = Settings {
+        limit: 5,
+        ..Settings::default()
+    };
+    let mut pods = Pods::prepare(3, settings).await;
+    pods.names.add_cache(&pods.network).await;
+    pods.start(0..3);
+    for pod in &pods.all {
+        wait_until("it was told that there is nobody", DEADLINE, async || {
+            match pod.metric("weir_discovery_lookups_total", "nothing").await? {
+                0.0 => Err("it has not asked yet".to_owned()),
+                _ => Ok(()),
+            }
+        })
+        .await;
+    }
+    pods.publish(0..3);
+    let published = Instant::now();
+    for pod in &mut pods.all {
+        pod.ready().await;
+    }
+    println!(
+        "FIGURE behind a cache: 3 pods are ready {:.2?} after their records appear",
+        published.elapsed()
+    );
+    for pod in &pods.all {
+        let live = pod.peers("live").await;
+        assert!(
+            live.as_ref().is_ok_and(|live| !live.is_empty()),
+            "{} counts alone",
+            pod.id()
+        );
+    }
+    hold_a_limit_of_five(&pods).await;
+}
+
+/// Two clusters that began apart, each of which knows nothing of the other: only the search of those who have peers
+/// already brings them together.
+#[tokio::test]
+async fn islands_merge_once_dns_shows_both() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let mut pods = Pods::prepare(6, Settings::default()).await;
+    pods.network.cut(&[&[0, 1, 2], &[3, 4, 5]]);
+    for island in [0..3, 3..6] {
+        pods.publish(island.clone());
+        pods.start(island.clone());
+        pods.see_each_other(&island.collect::<Vec<_>>(), Instant::now())
+            .await;
+    }
+    let mut client = Client::new("client");
+    for pod in [0, 3] {
+        assert_eq!(client.get(&pods.all[pod]).await.status, StatusCode::OK);
+    }
+    pods.publish(0..6);
+    pods.network.heal();
+    let took = pods.see_each_other(&[0, 1, 2, 3, 4, 5], Instant::now()).await;
+    println!("FIGURE islands: two clusters of 3 are one {took:.2?} after DNS shows both");
+    assert!(took < MOST);
+    wait_until("the counts of both are one", DEADLINE, async || {
+        match client.get(&pods.all[5]).await.remaining() {
+            Some(remaining) if remaining < 1_000 - 3 => Ok(()),
+            remaining => Err(format!("{remaining:?} remain")),
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_pod_of_another_cluster_at_a_listed_address_stays_a_stranger() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let mut pods = Pods::prepare(4, Settings::default()).await;
+    pods.start(0..3);
+    pods.publish(0..3);
+    pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+    pods.stop(2..3).await;
+    // Its address is somebody else's now, and the record is stale. Nobody was ever at the other address.
+    pods.move_to_other_cluster(2);
+    pods.publish(0..4);
+    pods.start(2..3);
+    pods.all[2].ready().await;
+    for (pod, name) in [(2, "the stranger"), (0, "a member")] {
+        wait_until("both refuse each other", DEADLINE, async || {
+            let refused = pods.all[pod].metric("weir_gossip_dropped_total", "").await?;
+            if refused > 0.0 {
+                Ok(())
+            } else {
+                Err(format!("{name} refused nothing"))
+            }
+        })
+        .await;
+    }
+    pods.see_each_other(&[0, 1], Instant::now()).await;
+    pods.see_each_other(&[2], Instant::now()).await;
+}
+
+#[tokio::test]
+async fn the_example_of_a_headless_service_is_one_limit_for_all_pods() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let mut pods = Pods::prepare(3, Settings::default()).await;
+    let upstream = format!("http://{}", pods.upstream.address());
+    pods.follow_example("headless-service.yaml", &[("http://app:80", &upstream)]);
+    pods.publish(0..3);
+    pods.start(0..3);
+    pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+    for pod in &mut pods.all {
+        pod.ready().await;
+    }
+    let minute = Window::in_progress(Duration::from_secs(60));
+    if minute.left() < 15_000 {
+        minute.next().starts().await;
+    }
+    hold_a_limit_of_five(&pods).await;
+}
+
+/// Each of the three pods hears of every hit before the next one.
+async fn hold_a_limit_of_five(pods: &Pods) {
+    let mut client = Client::new("client");
+    for (hit, pod) in (1_u64..=7).zip((0..3).cycle()) {
+        let answer = client.get(&pods.all[pod]).await;
+        let is_admitted = answer.status == StatusCode::OK;
+        assert_eq!(is_admitted, hit <= 5, "hit {hit}: {}", answer.status);
+        for pod in &pods.all {
+            wait_until(
+                "each pod knows the hits of all",
+                DEADLINE,
+                async || match total(pod.admin()).await? {
+                    known if known == hit.min(5) => Ok(()),
+                    known => Err(format!("{} knows {known}", pod.id())),
+                },
+            )
+            .await;
+        }
+    }
+}
+
+/// So many records fit into no datagram, and most of them are of pods that are gone.
+#[tokio::test]
+async fn long_answers_come_over_tcp() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let mut pods = Pods::prepare(2, Settings::default()).await;
+    let gone = (1..=250).map(|last| IpAddr::from([10, 77, 1, last]));
+    let listed: Vec<IpAddr> = gone.chain(pods.addresses(&[0, 1])).collect();
+    pods.names.publish(SERVICE, &listed);
+    pods.start(0..2);
+    pods.see_each_other(&[0, 1], Instant::now()).await;
+    let addresses = pods.all[0].metric("weir_discovery_addresses", "").await;
+    assert_eq!(addresses, Ok(252.0));
+}
+
+/// So many pods of which DNS lists an IPv4 address and an IPv6 address, and the latter.
+async fn of_both_families(count: usize) -> (Pods, Vec<IpAddr>) {
+    let settings = Settings {
+        gossip: "[::]:7946",
+        ..Settings::default()
+    };
+    let pods = Pods::prepare(count, settings).await;
+    pods.network.add_ipv6();
+    let all: Vec<usize> = (0..count).collect();
+    let ipv6: Vec<IpAddr> = all
+        .iter()
+        .map(|pod| pods.network.host(*pod).ipv6().into())
+        .collect();
+    let listed = [pods.addresses(&all), ipv6.clone()].concat();
+    pods.names.publish(SERVICE, &listed);
+    (pods, ipv6)
+}
+
+/// Neither of its addresses may count as somebody to wait for.
+#[tokio::test]
+async fn a_lone_pod_of_both_address_families_waits_for_nobody() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let (mut pods, _) = of_both_families(1).await;
+    // Longer than the test waits: a pod that takes its other address for a peer is not ready in time.
+    pods.all[0].change_environment("WEIR_JOIN_GRACE", Some("5m".to_owned()));
+    pods.start(0..1);
+    pods.all[0].ready().await;
+}
+
+/// Only the SRV records know the port, and each target has to be looked up.
+#[tokio::test]
+async fn srv_records_bring_their_ports() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let settings = Settings {
+        port: 1,
+        ..Settings::default()
+    };
+    let mut pods = Pods::prepare(3, settings).await;
+    let targets: Vec<SocketAddr> = pods.all.iter().map(Node::gossip).collect();
+    pods.names.publish_targets(SERVICE, &targets);
+    pods.start(0..3);
+    pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+}
+
+/// One pod is told its IPv4 address, one its IPv6 address, and one finds out by itself; DNS lists both of each.
+#[tokio::test]
+async fn pods_of_both_address_families_are_one_cluster() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let (mut pods, ipv6) = of_both_families(3).await;
+    pods.tell_address(1, Some(ipv6[1]));
+    pods.tell_address(2, None);
+    pods.start(0..3);
+    pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+    let view = pods.all[0]
+        .json("/v1/peers")
+        .await
+        .expect("the admin API answers");
+    let addresses = view["peers"].as_array().expect("a list").iter();
+    let addresses: Vec<&str> = addresses
+        .filter_map(|peer| peer["gossip_address"].as_str())
+        .collect();
+    assert_eq!(addresses.len(), 2);
+    assert!(addresses.contains(&"[fd00:77::c]:7946"), "{addresses:?}");
+    let mut client = Client::new("client");
+    for pod in &pods.all {
+        assert_eq!(client.get(pod).await.status, StatusCode::OK);
+    }
+    for pod in &pods.all {
+        wait_until(
+            "each pod knows the hits of all",
+            DEADLINE,
+            async || match total(pod.admin()).await? {
+                3 => Ok(()),
+                known => Err(format!("{} knows {known}", pod.id())),
+            },
+        )
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn pods_that_have_ipv6_addresses_alone_are_one_cluster_with_one_limit() {
+    cluster_tests::require!(Namespaces, DnsServer);
+    let settings = Settings {
+        limit: 5,
+        gossip: "[::]:7946",
+        family: Family::Ipv6,
+        ..Settings::default()
+    };
+    let mut pods = Pods::prepare(3, settings).await;
+    for pod in 0..3 {
+        let routes = pods.network.host(pod).output("ip", &["-4", "route"]);
+        assert_eq!(routes, "", "no way leads to an IPv4 address");
+    }
+    pods.publish(0..3);
+    pods.start(0..3);
+    pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+    for pod in &mut pods.all {
+        pod.ready().await;
+    }
+    hold_a_limit_of_five(&pods).await;
+}

@@ -1,0 +1,103 @@
+//! Three processes are replaced one after the other while a client keeps calling.
+
+use cluster_tests::clients::failover::{Caller, is_ready, total};
+use cluster_tests::{Client, Cluster, DEADLINE, Node, wait_until};
+use hyper::StatusCode;
+use tokio::sync::watch;
+
+const LIMIT: u64 = 400;
+const IDENTITY: &str = "client";
+
+/// A quarter of the limit is kept for each replacement and for the time after the last, so that the
+/// limit is neither used up early nor still far at the end.
+#[tokio::test]
+async fn a_rolling_update_loses_no_count_and_no_request() {
+    // Nothing is held back, so that every node can be asked for the exact total at any time.
+    let mut cluster = Cluster::with_limit(LIMIT).args(&["--epsilon", "0"]).start().await;
+    let allowance = watch::Sender::new(LIMIT / 4);
+    let known = watch::Sender::new(0);
+    let mut caller = Caller::new(IDENTITY, &cluster.nodes);
+    let replace_all = async {
+        for (step, node) in (2..).zip(&mut cluster.nodes) {
+            node.terminate();
+            assert!(node.exited().await.success());
+            // The others carry on while it is away.
+            let used = *known.borrow();
+            allowance.send_modify(|allowed| *allowed += 10);
+            let mut progress = known.subscribe();
+            let more = progress.wait_for(|known| *known >= used + 10).await;
+            let known = *more.expect("the sender outlives the update");
+            node.start();
+            ready_with(node, known).await;
+            allowance.send_replace(step * LIMIT / 4);
+        }
+        // Whoever calls on after the last replacement is denied in the end.
+        allowance.send_replace(u64::MAX);
+    };
+    let call = caller.call_until_denied(3, &cluster.upstream, allowance.subscribe(), &known);
+    tokio::join!(replace_all, call);
+
+    println!(
+        "answers {:?}, turned away {} times",
+        caller.answers(),
+        caller.turned_away()
+    );
+    assert_eq!(caller.admitted(), LIMIT);
+    // A request that broke before its answer was never admitted either.
+    assert_eq!(cluster.upstream.count(IDENTITY), LIMIT);
+    assert!(
+        caller.turned_away() >= 9,
+        "each third of ten calls met a node that was away"
+    );
+    cluster.formed().await;
+    cluster.settled(IDENTITY).await;
+    let node_ids: Vec<&str> = caller.answers().keys().map(|(node, _)| node.as_str()).collect();
+    assert_eq!(
+        node_ids,
+        ["a", "a", "b", "b", "c", "c"],
+        "each admitted and denied some"
+    );
+}
+
+/// The peers are there and silent for as long as the scenario wants it.
+#[tokio::test]
+async fn a_restarted_node_is_not_ready_before_a_peer_has_told_it_the_counts() {
+    let mut cluster = Cluster::with_limit(20)
+        .args(&["--join-grace", "300s"])
+        .start()
+        .await;
+    let mut client = Client::new(IDENTITY);
+    let first = client.patient_round_robin(&cluster, &cluster.nodes, 20).await;
+    assert_eq!(first.admitted(), 20);
+
+    cluster.nodes[2].kill();
+    cluster.nodes[..2].iter().for_each(Node::pause);
+    cluster.nodes[2].start();
+    let node = &cluster.nodes[2];
+    wait_until("it calls its seeds again and again", DEADLINE, async || {
+        let sent = node
+            .metric("weir_gossip_datagrams_total", "direction=\"sent\"")
+            .await?;
+        if is_ready(node.admin()).await {
+            panic!("ready with {sent} datagrams sent and nothing heard");
+        }
+        if sent >= 8.0 {
+            Ok(())
+        } else {
+            Err(format!("{sent} datagrams"))
+        }
+    })
+    .await;
+
+    cluster.nodes[..2].iter().for_each(Node::resume);
+    ready_with(&mut cluster.nodes[2], 20).await;
+    let answer = client.get(&cluster.nodes[2]).await;
+    assert_eq!(answer.status, StatusCode::TOO_MANY_REQUESTS);
+}
+
+/// Waits until `node` is ready; it then knows at least `known` hits, at its very first "ready".
+async fn ready_with(node: &mut Node, known: u64) {
+    node.ready().await;
+    let total = total(node.admin()).await.expect("the admin API answers");
+    assert!(total >= known, "ready with {total} of {known} hits");
+}

@@ -1,0 +1,82 @@
+//! Nodes that stood still, and clocks that are set.
+
+use cluster_tests::host::clock::{SettableClock, at, now};
+use cluster_tests::{Client, Cluster, DEADLINE, wait_until};
+
+/// Milliseconds: long enough to be noticed.
+const PAUSE: u64 = 1_000;
+
+#[tokio::test]
+async fn a_node_that_stood_still_hears_what_its_peers_admitted_before_it_decides() {
+    let cluster = Cluster::with_limit(20).start().await;
+    let [paused, others @ ..] = &cluster.nodes[..] else {
+        unreachable!("three nodes");
+    };
+    let mut waiting: Vec<Client> = (0..10).map(|_| Client::new("client")).collect();
+    for client in &mut waiting {
+        client.connect(paused.listen()).await.unwrap();
+    }
+    paused.pause();
+    let goes_on_at = now() + PAUSE;
+    let mut client = Client::new("client");
+    let tally = client.round_robin(others, 60).await;
+    assert!(tally.admitted() >= 20);
+    // They lie in its sockets when it goes on, beside what the others counted.
+    let answers = waiting
+        .into_iter()
+        .map(|mut client| {
+            let address = paused.listen();
+            tokio::spawn(async move { client.try_get(address).await.unwrap() })
+        })
+        .collect::<Vec<_>>();
+    at(goes_on_at).await;
+    paused.resume();
+    for answer in answers {
+        assert_eq!(answer.await.unwrap().status, 429);
+    }
+}
+
+#[tokio::test]
+async fn a_node_reports_a_stall_after_which_its_peers_seem_dead() {
+    let cluster = Cluster::with_limit(20).start().await;
+    let stalled = &cluster.nodes[0];
+    stalled.pause();
+    // Longer than the silence that membership tolerates.
+    at(now() + 5 * PAUSE).await;
+    stalled.resume();
+    wait_until("the stall is counted", DEADLINE, async || {
+        let stalls = stalled.metric("weir_lease_stalls_total", "").await?;
+        (stalls > 0.0).then_some(()).ok_or_else(|| stalled.log())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_clock_that_is_set_wrong_and_right_again_forgets_no_count_and_is_told_of_once() {
+    cluster_tests::require!(FakeTime);
+    let folder = tempfile::tempdir().unwrap();
+    let clock = SettableClock::new(folder.path().join("clock"));
+    let cluster = Cluster::with_limit(5)
+        .nodes(2)
+        .environment(0, clock.environment())
+        .environment(1, clock.environment())
+        .start()
+        .await;
+    let mut client = Client::new("client");
+    let tally = client.patient_round_robin(&cluster, &cluster.nodes, 7).await;
+    assert_eq!(tally.admitted(), 5);
+    clock.set_ahead(400 * 86_400_000);
+    for node in &cluster.nodes {
+        node.logged("system clock jumped forward").await;
+    }
+    assert_eq!(client.get(&cluster.nodes[0]).await.status, 200, "another year");
+    clock.set_ahead(0);
+    for node in &cluster.nodes {
+        node.logged("system clock jumped backward").await;
+    }
+    let tally = client.round_robin(&cluster.nodes, 6).await;
+    assert_eq!(tally.admitted(), 0);
+    for node in &cluster.nodes {
+        assert_eq!(node.log().matches("system clock jumped").count(), 2);
+    }
+}
