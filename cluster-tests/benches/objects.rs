@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use cluster_tests::api_server::{Server, kubeconfig};
-use cluster_tests::clients::keep_alive::fetch;
+use cluster_tests::http_client::fetch;
 use cluster_tests::{Client, Cluster, Network};
 use http::Method;
 use hyper::StatusCode;

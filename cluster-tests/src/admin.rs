@@ -1,11 +1,11 @@
-//! What a node says of itself, to who knows only where its admin API is.
+//! Reads JSON documents and metrics from a node's admin API.
 
 use std::net::SocketAddr;
 
 use hyper::StatusCode;
 use serde_json::Value;
 
-use crate::clients::keep_alive::fetch;
+use crate::http_client::fetch;
 
 /// A JSON document of the admin API.
 ///

@@ -1,4 +1,4 @@
-//! Where the `weir` binary is.
+//! Locates and runs the `weir` binary.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! One `weir run` process: its addresses, its lives, its log, its admin API.
+//! One `weir run` process: its addresses, restarts, log and admin API.
 
 use std::fmt::Write as _;
 use std::fs::File;
@@ -11,11 +11,11 @@ use jiff::Timestamp;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::clients::keep_alive::{ADMIN_TOKEN, fetch};
 use crate::host::clock::Window;
 use crate::host::network::Host;
 use crate::host::process::Process;
 use crate::host::{clock, ports};
+use crate::http_client::{ADMIN_TOKEN, fetch};
 use crate::{DEADLINE, admin, binary, wait_until};
 
 /// Ports of a node that has a host to itself.

@@ -8,13 +8,10 @@
 
 use std::cell::RefCell;
 use std::fs::File;
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::path::Path;
 use std::process::Command;
 use std::{env, thread};
-
-use crate::host::clock::faketime_library;
-use crate::host::namespace::PATH;
 
 const SKIPPED_TESTS: &str = "WEIR_SKIPPED_TESTS";
 
@@ -130,3 +127,12 @@ fn is_installed(program: &str) -> bool {
 fn not_installed(name: &str, package: &str) -> String {
     format!("{name} is not installed (Debian: apt-get install {package})")
 }
+
+/// The path where Debian installs libfaketime.
+pub(crate) fn faketime_library() -> String {
+    let architecture = std::env::consts::ARCH;
+    format!("/usr/lib/{architecture}-linux-gnu/faketime/libfaketimeMT.so.1")
+}
+
+/// Where the tools are, whatever the shell that runs the tests says.
+pub(crate) const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";

@@ -1,4 +1,4 @@
-//! The upstream of the scenarios, and their oracle: what arrives here was admitted.
+//! The upstream server of the scenarios. It counts the requests that it receives, independently of Weir's own counts.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -17,8 +17,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
-use crate::clients::keep_alive::CLIENT_HEADER;
 use crate::host::clock::now;
+use crate::http_client::CLIENT_HEADER;
 
 /// The request header that numbers requests, for [`Upstream::arrivals`].
 pub const NUMBER_HEADER: &str = "x-number";

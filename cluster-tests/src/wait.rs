@@ -1,4 +1,4 @@
-//! Conditions with deadlines.
+//! Polls for a condition until a deadline.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;

@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use hyper::StatusCode;
 use tokio::task::JoinSet;
 
-use super::keep_alive::{Answer, Client};
+use super::keep_alive::Client;
+use crate::http_client::Answer;
 
 /// Connections that are opened in advance, so that a burst costs no handshakes.
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! One client behind a balancer, which calls on while nodes come and go.
+//! One client that sends requests to the ready nodes while nodes start and stop.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -6,7 +6,8 @@ use std::net::SocketAddr;
 use hyper::StatusCode;
 use tokio::sync::watch;
 
-use super::keep_alive::{Client, fetch};
+use super::keep_alive::Client;
+use crate::http_client::fetch;
 use crate::{DEADLINE, Node, Upstream, wait_until};
 
 #[derive(Clone, Copy, Debug)]

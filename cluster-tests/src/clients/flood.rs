@@ -1,4 +1,4 @@
-//! Many clients of one identity at once.
+//! Concurrent clients that share one identity.
 
 use std::net::SocketAddr;
 use std::time::Duration;

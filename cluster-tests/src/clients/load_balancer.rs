@@ -1,7 +1,7 @@
-//! What clients reach nodes through: something like a Kubernetes Service.
+//! A load balancer like a Kubernetes Service.
 //!
-//! A node is an endpoint for new connections while its `/readyz` says 200, as a readiness probe sees it. Connections that
-//! are open stay where they are, whatever becomes of the endpoint.
+//! A node is an endpoint for new connections while its `/readyz` returns 200 to a readiness probe. Open connections are not moved
+//! when an endpoint is removed.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use tokio::task::JoinSet;
 
-use super::keep_alive::fetch;
+use crate::http_client::fetch;
 use crate::{DEADLINE, Node, wait_until};
 
 /// How often each node is asked whether it is ready.

@@ -1,4 +1,14 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Clients and load generators.
+//!
+//! - [`keep_alive`]: one client that sends one request at a time.
+//! - [`tally`]: counts responses by window.
+//! - [`flood`]: concurrent clients with one identity.
+//! - [`burst`]: simultaneous requests to many nodes.
+//! - [`failover`]: one client that continues while nodes restart.
+//! - [`load_balancer`]: the ready nodes, as in a Kubernetes Service.
+//! - [`traffic`]: continuous traffic through that load balancer.
+//! - [`raw_connection`]: a connection that can be dropped or upgraded.
+//! - [`probes`]: measures free concurrency slots and active bans.
 
 pub mod burst;
 pub mod failover;

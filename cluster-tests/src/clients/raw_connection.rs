@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 
-use super::keep_alive::CLIENT_HEADER;
+use crate::http_client::CLIENT_HEADER;
 
 /// The header lines of a WebSocket handshake.
 pub const WEBSOCKET: &str = "connection: upgrade\r\nupgrade: websocket\r\n";

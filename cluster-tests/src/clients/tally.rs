@@ -1,13 +1,13 @@
-//! Answers, counted by the window that the node reported.
+//! Counts responses by the window that the node reported.
 //!
-//! A wall-clock second at the client may hold parts of two windows of the nodes; the window id that a
-//! node reports with each answer says which window the request was counted in.
+//! One second on the client's clock can overlap two windows of the nodes, so only the window ID in a response tells where the
+//! request was counted.
 
 use std::collections::BTreeMap;
 
 use hyper::StatusCode;
 
-use super::keep_alive::Answer;
+use crate::http_client::Answer;
 
 /// How the requests of one window ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

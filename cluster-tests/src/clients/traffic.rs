@@ -1,4 +1,4 @@
-//! Clients that send without a break, and never send again what may have been received.
+//! Clients that send requests continuously, and never retry one that may have been received.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,8 +15,8 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-use super::keep_alive::CLIENT_HEADER;
 use super::load_balancer::Endpoints;
+use crate::http_client::CLIENT_HEADER;
 
 /// Between two requests of a client: a load that leaves a debug build time for all else.
 const PAUSE: Duration = Duration::from_millis(5);

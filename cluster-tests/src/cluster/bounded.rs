@@ -1,4 +1,4 @@
-//! Clusters in bounded mode, and the judge of what they admit.
+//! Clusters in bounded mode, and the assertions on what they admit.
 
 use std::time::Duration;
 

@@ -1,13 +1,13 @@
-//! What a cluster is started with.
+//! Configures and starts a cluster.
 
 use std::collections::HashMap;
 use std::fs;
 use std::path::Path;
 use std::sync::Mutex;
 
-use crate::clients::keep_alive::CLIENT_HEADER;
 use crate::gossip::proxy::Wire;
 use crate::host::network::Network;
+use crate::http_client::CLIENT_HEADER;
 use crate::{Cluster, Node, Upstream};
 
 /// The configuration file, in the cluster's directory.

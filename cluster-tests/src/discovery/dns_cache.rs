@@ -1,8 +1,6 @@
-//! What stands between pods and the records of the moment: a cache that behaves as that of CoreDNS does with `cache 30`, which
-//! managed clusters have.
+//! A DNS cache that behaves like CoreDNS with `cache 30`, the setting of managed clusters.
 //!
-//! It keeps what there is and what there is not, by the name in lower case, the type, and the flags DO and CD of the
-//! question. Datagrams only.
+//! It caches positive and negative responses by lowercase name, type, and the DO and CD flags of the query. It supports only UDP.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;

@@ -1,4 +1,8 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Peer discovery as in Kubernetes, through a headless Service.
+//!
+//! - [`pods`]: the nodes of one Deployment.
+//! - [`dns_server`]: a real DNS server that lists them.
+//! - `dns_cache`: a cache like that of CoreDNS.
 
 mod dns_cache;
 pub mod dns_server;

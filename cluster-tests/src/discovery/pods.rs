@@ -1,5 +1,5 @@
-//! Pods of one Deployment: real nodes with names and addresses of their own, which know of each other only what a real
-//! DNS server lists behind the name of a headless Service.
+//! The pods of one Deployment: real nodes with their own names and addresses. They find each other only through the records that
+//! a real DNS server has for a headless Service.
 
 use std::fs;
 use std::net::IpAddr;
@@ -12,9 +12,9 @@ use jiff::Timestamp;
 use tempfile::TempDir;
 
 use super::dns_server::NameServer;
-use crate::clients::keep_alive::ADMIN_TOKEN;
 use crate::clients::traffic::Traffic;
 use crate::host::network::Network;
+use crate::http_client::ADMIN_TOKEN;
 use crate::{DEADLINE, Node, Upstream, binary, wait_until};
 
 /// The headless Service of the pods.

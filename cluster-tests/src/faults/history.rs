@@ -1,4 +1,4 @@
-//! What clients saw and what the upstream received, by window.
+//! The responses that clients saw and the requests that the upstream received, by window.
 
 use std::collections::BTreeMap;
 

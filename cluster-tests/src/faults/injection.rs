@@ -1,4 +1,4 @@
-//! How each fault is made and mended, and how one sees that it really happened.
+//! Injects each kind of fault, confirms that it took effect, and removes it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;

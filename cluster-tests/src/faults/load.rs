@@ -1,4 +1,4 @@
-//! Clients that ask on whatever happens, and see to it that each answer is in the ledger.
+//! Clients that send requests through all faults, and record each response in the history.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -16,8 +16,8 @@ use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use super::history::{Admission, Ledger, Place};
 use super::oracle::Stall;
 use super::rules::Subject;
-use crate::clients::keep_alive::{Answer, CLIENT_HEADER, connect, fetch, read};
 use crate::host::clock::now;
+use crate::http_client::{Answer, CLIENT_HEADER, connect, fetch, read};
 use crate::upstream::{Arrivals, NUMBER_HEADER};
 use crate::{Node, Upstream};
 

@@ -1,18 +1,17 @@
-//! Random faults, and the judge of what a cluster makes of them.
+//! Injects random faults into a cluster under load, and checks the guarantees of each sync mode.
 //!
-//! A [`Run`] starts nodes on hosts of their own, each with its own clock and disk, and a [`Wire`](crate::gossip::proxy::Wire) between
-//! them; asks them without a break; and breaks what the plan says. In reading order:
+//! A [`Run`] starts nodes on separate hosts, each with its own clock and disk, with a [`Wire`](crate::Wire) between them.
 //!
-//! - [`plan`]: what goes wrong, and when. Pure.
-//! - [`subject`]: what is counted meanwhile.
-//! - [`load`]: clients that ask on whatever happens.
-//! - [`ledger`]: what clients saw and what the upstream received.
-//! - [`judge`]: what each mode promises, and whether it was kept. Pure.
-//! - `kinds`: the clients and checks of token buckets, queues, concurrency limits and bans.
-//! - [`injury`]: how each fault is made, and seen to have happened.
-//! - [`recovery`]: how soon all is well again.
-//! - [`run`]: the order of all this.
-//! - [`report`]: what came out.
+//! - [`plan`]: the schedule of faults. Pure.
+//! - [`rules`]: the rate limit rules under test.
+//! - [`history`]: what the clients and the upstream observed.
+//! - [`oracle`]: checks a history against the guarantees. Pure.
+//! - [`load`]: clients that continue through all faults.
+//! - [`injection`]: injects, confirms and removes each fault.
+//! - [`recovery`]: measures the time to recover.
+//! - `limit_kinds`: the clients and checks of token buckets, queues, concurrency limits and bans.
+//! - [`report`]: the results.
+//! - [`run`]: runs the rounds.
 
 pub mod history;
 pub mod injection;

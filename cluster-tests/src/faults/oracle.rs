@@ -1,4 +1,4 @@
-//! What each mode promises while something is wrong, and whether it was kept. Pure.
+//! Checks the admitted requests against the guarantee of each sync mode under each fault. Pure.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,9 @@
-//! What goes wrong, and when: made purely from a seed, printed as text, and read from text.
+//! The schedule of faults. It is generated from a seed, and can be printed and parsed as text.
 //!
-//! So a run that fails is shrunk by hand: print its plan, take lines away, and run what is left.
+//! To shrink a failing run, print its plan, remove lines, and run the rest.
 
 use std::fmt;
+use std::io::Write as _;
 use std::str::FromStr;
 
 use rand::rngs::StdRng;
@@ -241,3 +242,6 @@ impl FromStr for Round {
         Ok(Self { moves })
     }
 }
+
+/// As many as the figures of the documentation are about.
+pub const NODES: usize = 5;

@@ -1,4 +1,4 @@
-//! How soon after the last fault all is well again, without help.
+//! Measures how long after the last fault the cluster enforces its limits again, without intervention.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -9,8 +9,8 @@ use tokio::time::sleep;
 
 use super::rules::Subject;
 use crate::Cluster;
-use crate::clients::keep_alive::fetch;
 use crate::host::clock::{Window, now};
+use crate::http_client::fetch;
 
 /// Longest that nodes may need. Bounded mode needs some windows.
 const DEADLINE: u64 = 40_000;

@@ -1,4 +1,4 @@
-//! What came out of a run: one table, and what must not have been.
+//! The results of a run: one table, and the violations.
 
 use std::collections::BTreeMap;
 use std::fmt;

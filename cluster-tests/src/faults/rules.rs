@@ -1,4 +1,4 @@
-//! What is counted while things go wrong: one rule for each mode, and one for a whole hour.
+//! The rate limit rules under test: one for each sync mode, and one with a window of an hour.
 
 /// A rule of the cluster. Its name is the path that it limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,4 +1,4 @@
-//! One run: rounds of faults, and after each the question whether all was kept.
+//! One run: rounds of faults, each followed by a check of the guarantees.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -17,6 +17,7 @@ use super::limit_kinds;
 use super::limit_kinds::Clients;
 use super::load::Load;
 use super::oracle::{Spell, Stall, judge};
+pub use super::plan::NODES;
 use super::plan::{Kind, Round, letter};
 use super::recovery::{Recovery, agree, recover};
 use super::report::Report;
@@ -26,8 +27,6 @@ use crate::cluster::builder::DISK_PLACE;
 use crate::host::clock::{at, now};
 use crate::{Cluster, binary};
 
-/// As many as the figures of the documentation are about.
-pub const NODES: usize = 5;
 /// The furthest that a clock is set, in milliseconds.
 const STEP_MAX: u64 = 10_000;
 /// A disk that the access log of a round does not fill.

@@ -1,4 +1,7 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Intercepts and forges gossip datagrams.
+//!
+//! - [`proxy`]: a UDP proxy between the nodes.
+//! - [`sender`]: sends arbitrary datagrams from outside the cluster.
 
 pub mod proxy;
 pub mod sender;

@@ -1,10 +1,7 @@
-//! A wire between the nodes that a scenario can watch, cut, and give bad weather, and that can repeat what it heard.
+//! A UDP proxy between the nodes, with which a scenario records, drops, delays and replays datagrams.
 //!
-//! Each node is told to advertise a socket of the wire, and the wire passes on what arrives there. A node
-//! is known by the address it sends from, and its datagrams leave from its own socket of the wire: so
-//! every node sees its peers at the addresses that they advertise, whichever way the answer takes.
-//!
-//! A thread of its own passes datagrams on, so that none waits for what the scenario does.
+//! Each node advertises one socket of the proxy, which forwards what arrives there. The proxy identifies a node by its source
+//! address and sends its datagrams from that node's socket, so every node sees its peers at their advertised addresses.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

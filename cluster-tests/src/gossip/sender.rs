@@ -1,4 +1,4 @@
-//! What a stranger can send to a gossip port.
+//! Sends arbitrary and corrupted datagrams to a gossip port from outside the cluster.
 
 use std::net::SocketAddr;
 

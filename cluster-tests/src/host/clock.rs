@@ -1,4 +1,4 @@
-//! The windows that nodes count in, by the clock of the test; and nodes whose clock is wrong.
+//! Rate limit windows by the test's clock, and skewed clocks for nodes through libfaketime.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::time::sleep;
 
-use crate::prerequisite::Prerequisite;
+use crate::prerequisite::{Prerequisite, faketime_library};
 
 /// Milliseconds since 1970, by the clock of this machine.
 ///
@@ -133,12 +133,6 @@ pub(crate) fn tidy_after(id: u32) {
     for file in ["faketime_shm", "sem.faketime_sem"] {
         let _ = fs::remove_file(format!("/dev/shm/{file}_{id}"));
     }
-}
-
-/// The path where Debian installs libfaketime.
-pub(crate) fn faketime_library() -> String {
-    let architecture = std::env::consts::ARCH;
-    format!("/usr/lib/{architecture}-linux-gnu/faketime/libfaketimeMT.so.1")
 }
 
 fn faked<const N: usize>(variables: [(&str, String); N]) -> Vec<(String, String)> {

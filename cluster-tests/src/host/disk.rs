@@ -1,4 +1,4 @@
-//! The small disk of one host, which can be full.
+//! The small disk of one host, which a test can fill.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};

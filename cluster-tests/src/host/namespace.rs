@@ -2,11 +2,9 @@
 //!
 //! Each is held open by a `cat` that ends when the test does, however the test ends. So nothing is left behind.
 
+use crate::prerequisite::PATH;
 use std::io::{Read as _, Write as _};
 use std::process::{Child, Command, Stdio};
-
-/// Where the tools are, whatever the shell that runs the tests says.
-pub(crate) const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// What only the processes in it see.
 #[derive(Debug)]

@@ -14,8 +14,8 @@ use std::process::Command;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::disk::Disk;
-use super::namespace::{Namespace, PATH};
-use crate::prerequisite::Prerequisite;
+use super::namespace::Namespace;
+use crate::prerequisite::{PATH, Prerequisite};
 
 const BRIDGE: &str = "bridge0";
 /// The address of the bridge beside [`Network::TEST`], where there is IPv6.

@@ -1,4 +1,4 @@
-//! What the kernel says of a process, and allows it.
+//! Reads the resource usage of a process, and sets its limits.
 
 use std::fs;
 use std::process::Child;

@@ -1,4 +1,4 @@
-//! Real nodes under random faults, and the proof that their judge sees a broken promise.
+//! Real nodes under random faults, and tests that the oracle detects a violated guarantee.
 //!
 //! `scripts/faults` runs this by hand, for as long as one likes.
 

@@ -1,4 +1,4 @@
-//! What the judge lets pass, and what not.
+//! The histories that the oracle accepts and rejects.
 
 use cluster_tests::faults::Kind;
 use cluster_tests::faults::history::{Admission, Place};

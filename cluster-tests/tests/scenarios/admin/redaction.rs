@@ -1,6 +1,6 @@
-//! What a running node shows has no secret of its configuration, and nothing of its clients that is no text.
+//! The output of a running node has no configured secret, and no client data that is not text.
 
-use cluster_tests::clients::keep_alive::fetch;
+use cluster_tests::http_client::fetch;
 use cluster_tests::{Client, Cluster, DEADLINE, wait_until};
 
 /// How every secret begins here.

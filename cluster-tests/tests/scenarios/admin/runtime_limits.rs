@@ -1,4 +1,4 @@
-//! Limits of a running cluster change through any node, and one client starts anew on all of them.
+//! Limits change, and a client's counts are reset, through any node of a running cluster.
 
 use std::time::Duration;
 

@@ -1,10 +1,10 @@
-//! The way from Kong to Weir, as `docs/from-kong.md` walks it: Kong's own file on three nodes.
+//! The migration in `docs/from-kong.md`: a Kong file runs on three nodes.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use cluster_tests::binary;
-use cluster_tests::clients::keep_alive::fetch;
+use cluster_tests::http_client::fetch;
 use cluster_tests::{Answer, Cluster, DEADLINE, Window, wait_until};
 use hyper::StatusCode;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cluster_tests::clients::keep_alive::fetch;
 use cluster_tests::host::ports;
+use cluster_tests::http_client::fetch;
 use cluster_tests::{Client, Cluster, DEADLINE, Node, wait_until};
 use http_body_util::Empty;
 use hyper::client::conn::http1::{SendRequest, handshake};

@@ -1,4 +1,4 @@
-//! A node takes up another configuration without a restart.
+//! A node reloads its configuration without a restart.
 
 use std::fs;
 use std::os::unix::fs::symlink;

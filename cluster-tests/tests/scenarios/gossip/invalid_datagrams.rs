@@ -1,9 +1,9 @@
-//! Whatever arrives at the gossip port, counts stay what they are and no node falls.
+//! Invalid datagrams change no count and crash no node.
 
 use std::fs;
 
-use cluster_tests::clients::keep_alive::fetch;
 use cluster_tests::gossip::sender::{Stranger, flipped, huge_length, noise, truncated};
+use cluster_tests::http_client::fetch;
 use cluster_tests::{Client, Cluster, DEADLINE, binary, wait_until};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;

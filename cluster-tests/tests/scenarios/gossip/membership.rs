@@ -1,4 +1,4 @@
-//! Nodes come, crash, return, and knock at the wrong door.
+//! Nodes join, crash and return, and misconfigured nodes are rejected.
 
 use std::fs;
 

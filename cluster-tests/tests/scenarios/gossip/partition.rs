@@ -1,4 +1,4 @@
-//! A real network is cut and mended: the harness's own proof that a cut is one.
+//! A real network is partitioned and healed. This also tests the harness's partitions.
 
 use cluster_tests::cluster::sees;
 use cluster_tests::{Client, Cluster};

@@ -1,8 +1,8 @@
-//! Somebody without the gossip key records what nodes say, and sends it again when it is no longer true.
+//! Recorded datagrams are replayed later by a sender without the gossip key.
 
 use std::fs;
 
-use cluster_tests::clients::keep_alive::fetch;
+use cluster_tests::http_client::fetch;
 use cluster_tests::{Client, Cluster, DEADLINE, Node, binary, wait_until};
 
 /// How many datagrams go out before the node is heard again, so that its receive buffer does not overflow.

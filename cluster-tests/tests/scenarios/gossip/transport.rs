@@ -1,4 +1,4 @@
-//! What is on the wire between real processes, and what they make of a bad one.
+//! Datagram sizes, fragmentation and packet loss between real processes.
 
 use cluster_tests::cluster::sees;
 use cluster_tests::gossip::proxy::Traffic;

@@ -1,13 +1,13 @@
-//! Nodes that go by the objects of a Kubernetes, in front of a false API server.
+//! Nodes take their routes from the resources of a fake API server.
 
 use std::net::{IpAddr, SocketAddr};
 
 use cluster_tests::api_server::Name;
 use cluster_tests::api_server::{Server, kubeconfig};
-use cluster_tests::clients::keep_alive::fetch;
 use cluster_tests::clients::load_balancer::Endpoints;
 use cluster_tests::clients::traffic::Traffic;
 use cluster_tests::host::clock;
+use cluster_tests::http_client::fetch;
 use cluster_tests::{Client, Cluster, DEADLINE, Network, Node, Upstream, wait_until};
 use hyper::StatusCode;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Nodes stop in good order: no request in flight and no count is lost.
+//! A graceful shutdown loses no request in flight and no count.
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use cluster_tests::clients::keep_alive::fetch;
 use cluster_tests::cluster::sees;
+use cluster_tests::http_client::fetch;
 use cluster_tests::{Client, Cluster, DEADLINE, Window, wait_until};
 use hyper::StatusCode;
 use tokio::net::TcpStream;

@@ -1,4 +1,4 @@
-//! Quotas of long windows outlive the moment at which all nodes are gone.
+//! The counts of long windows survive a stop of all nodes.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! How far over its limits a cluster went, as its nodes say it afterwards.
+//! Nodes report how far the cluster exceeded its limits.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Nodes that stood still, and clocks that are set.
+//! Paused processes and clock steps.
 
 use cluster_tests::host::clock::{SettableClock, at, now};
 use cluster_tests::{Client, Cluster, DEADLINE, wait_until};

@@ -1,4 +1,4 @@
-//! Does the limit hold? The same client, the same limit, both modes.
+//! Fixed windows in the `local` and `gossip` modes.
 
 use cluster_tests::{Client, Cluster, DEADLINE, Node, Tally, wait_until};
 use tokio::task::JoinSet;

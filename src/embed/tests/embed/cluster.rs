@@ -3,9 +3,9 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use cluster_tests::clients::keep_alive::{CLIENT_HEADER, fetch};
 use cluster_tests::cluster::sees;
 use cluster_tests::host::ports;
+use cluster_tests::http_client::{CLIENT_HEADER, fetch};
 use cluster_tests::{Client, Cluster, DEADLINE, Window, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;

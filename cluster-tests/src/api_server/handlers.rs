@@ -1,0 +1,249 @@
+//! Serves discovery, list, watch and write requests.
+
+use super::resource::Name;
+use crate::api_server::responses::{Answer, answer, code, is_selected, line, shown, text};
+use crate::api_server::store::{Call, Fault};
+use crate::api_server::watch::Watch;
+use crate::api_server::{Server, resource};
+use bytes::Bytes;
+use futures_util::stream;
+use http::header::{ACCEPT, AUTHORIZATION, RETRY_AFTER};
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt as _, Full, StreamBody};
+use hyper::body::{Frame, Incoming};
+use serde_json::{Value, json};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+impl Server {
+    pub(super) async fn answer(&self, request: Request<Incoming>) -> Answer {
+        let (parts, body) = request.into_parts();
+        let body = body
+            .collect()
+            .await
+            .map(|body| body.to_bytes())
+            .unwrap_or_default();
+        let segments: Vec<&str> = parts.uri.path().split('/').skip(1).collect();
+        let (group_version, rest) = match segments[..] {
+            ["apis"] => return self.groups(),
+            ["apis", group, version] => return self.resources(&format!("{group}/{version}")),
+            ["apis", group, version, ref rest @ ..] => (format!("{group}/{version}"), rest),
+            ["api", version, ref rest @ ..] => (version.to_owned(), rest),
+            _ => return code(StatusCode::NOT_FOUND),
+        };
+        let (namespace, rest) = match rest {
+            ["namespaces", namespace, rest @ ..] if !rest.is_empty() => (*namespace, rest),
+            rest => ("", rest),
+        };
+        let query = parts.uri.query().unwrap_or_default();
+        let call = Call {
+            method: parts.method.clone(),
+            is_metadata_only: parts
+                .headers
+                .get(ACCEPT)
+                .is_some_and(|value| value.to_str().unwrap().contains("as=PartialObjectMetadata")),
+            plural: rest[0].to_owned(),
+            name: rest.get(1).map(|name| Name::new(namespace, *name)),
+            query: form_urlencoded::parse(query.as_bytes()).into_owned().collect(),
+            authorization: parts
+                .headers
+                .get(AUTHORIZATION)
+                .map(|value| value.to_str().unwrap().to_owned()),
+        };
+        let plural = call.plural.clone();
+        let fault = {
+            let mut store = self.store();
+            store.calls.push(call.clone());
+            let fault = store.faults.get(&plural).copied();
+            if matches!(fault, Some(Fault::Code(_) | Fault::Throttled | Fault::Unknown)) {
+                store.fire(&plural);
+            }
+            fault
+        };
+        match fault {
+            Some(Fault::Code(failure)) => return code(StatusCode::from_u16(failure).unwrap()),
+            Some(Fault::Throttled) => {
+                let mut answer = code(StatusCode::TOO_MANY_REQUESTS);
+                answer.headers_mut().insert(RETRY_AFTER, "1".parse().unwrap());
+                return answer;
+            }
+            Some(Fault::UnknownAndForbidden) => return code(StatusCode::FORBIDDEN),
+            Some(Fault::Unknown) => return text(StatusCode::NOT_FOUND, "404 page not found\n"),
+            _ => {}
+        }
+        let answer = match (&parts.method, &call.name) {
+            (&Method::GET, None) if call.query.contains_key("watch") => self.watch(&call, namespace),
+            (&Method::GET, None) => self.list(&call, namespace, &group_version),
+            _ => self.change(&call, rest.get(2).copied(), &body, namespace),
+        };
+        self.announce();
+        answer
+    }
+
+    fn groups(&self) -> Answer {
+        let known = self.known();
+        let groups = known.iter().filter_map(|(group_version, _)| {
+            let (group, _) = group_version.split_once('/')?;
+            Some(json!({"name": group, "versions": [{"groupVersion": group_version, "version": "v1"}]}))
+        });
+        answer(
+            StatusCode::OK,
+            &json!({"kind": "APIGroupList", "groups": groups.collect::<Vec<_>>()}),
+        )
+    }
+
+    fn resources(&self, group_version: &str) -> Answer {
+        let known = self.known();
+        let resources = known.iter().filter(|(of, _)| of == group_version);
+        let resources: Vec<_> = resources.map(|(_, plural)| json!({"name": plural})).collect();
+        if resources.is_empty() {
+            return text(StatusCode::NOT_FOUND, "404 page not found\n");
+        }
+        answer(
+            StatusCode::OK,
+            &json!({"kind": "APIResourceList", "resources": resources}),
+        )
+    }
+
+    /// Each kind that is known: the group and version, and the plural.
+    fn known(&self) -> Vec<(String, &'static str)> {
+        let store = self.store();
+        let resources = resource::RESOURCES.into_iter();
+        let known = resources.filter(|resource| {
+            !matches!(
+                store.faults.get(resource.plural),
+                Some(Fault::Unknown | Fault::UnknownAndForbidden)
+            )
+        });
+        known
+            .map(|resource| {
+                (
+                    format!("{}/{}", resource.group, resource.version),
+                    resource.plural,
+                )
+            })
+            .collect()
+    }
+
+    fn list(&self, call: &Call, namespace: &str, group_version: &str) -> Answer {
+        let mut store = self.store();
+        let (revision, mut rest) = match call.query.get("continue") {
+            Some(_) if store.faults.get(&call.plural) == Some(&Fault::LostPages) => {
+                store.fire(&call.plural);
+                return code(StatusCode::GONE);
+            }
+            Some(token) => store.pages.remove(token).expect("each page is asked for once"),
+            None => {
+                let objects = store.objects.iter();
+                let objects = objects.filter(|((plural, _), object)| {
+                    *plural == call.plural && is_selected(call, namespace, object)
+                });
+                let objects = objects.map(|(_, object)| {
+                    let mut object = shown(call, object);
+                    // Lists of what is built in leave out what it is.
+                    if !group_version.contains("gateway") {
+                        let object = object.as_object_mut().unwrap();
+                        object.retain(|key, _| !matches!(key.as_str(), "kind" | "apiVersion"));
+                    }
+                    object
+                });
+                (store.revision, objects.collect())
+            }
+        };
+        let limit = call
+            .query
+            .get("limit")
+            .map_or(usize::MAX, |limit| limit.parse().unwrap());
+        let next = rest.split_off(limit.min(rest.len()));
+        let mut metadata = json!({"resourceVersion": revision.to_string()});
+        if !next.is_empty() {
+            let token = format!("page {}", store.calls.len());
+            metadata["continue"] = json!(token);
+            store.pages.insert(token, (revision, next));
+        }
+        answer(
+            StatusCode::OK,
+            &json!({"kind": "List", "metadata": metadata, "items": rest}),
+        )
+    }
+
+    fn watch(&self, call: &Call, namespace: &str) -> Answer {
+        let watch = Watch {
+            server: self.clone(),
+            call: call.clone(),
+            namespace: namespace.to_owned(),
+            from: call.query["resourceVersion"].parse().unwrap(),
+            seen: 0,
+            revisions: self.state.revision.subscribe(),
+            end: None,
+        };
+        let lines = stream::unfold(watch, |mut watch| async {
+            let frame = watch.next().await?;
+            Some((frame.map(Frame::data), watch))
+        });
+        Response::new(StreamBody::new(lines).boxed_unsync())
+    }
+
+    fn change(&self, call: &Call, part: Option<&str>, body: &Bytes, namespace: &str) -> Answer {
+        let plural = &call.plural;
+        let mut store = self.store();
+        if let Some(failure) = store.write_fault.filter(|_| plural == "httproutes") {
+            return code(StatusCode::from_u16(failure).unwrap());
+        }
+        let mut given: Value = serde_json::from_slice(body).unwrap_or_default();
+        let Some(name) = &call.name else {
+            let name = Name::new(namespace, given["metadata"]["name"].as_str().unwrap());
+            if store.objects.contains_key(&(plural.clone(), name.clone())) {
+                return code(StatusCode::CONFLICT);
+            }
+            return answer(StatusCode::CREATED, &store.write("ADDED", plural, &name, given));
+        };
+        let known = store.objects.get(&(plural.clone(), name.clone())).cloned();
+        let Some(mut known) = known else {
+            // What is applied is made.
+            if call.method != Method::PATCH || part.is_some() {
+                return code(StatusCode::NOT_FOUND);
+            }
+            given["metadata"]["uid"] = json!(format!("uid {}", store.revision));
+            return answer(StatusCode::CREATED, &store.write("ADDED", plural, name, given));
+        };
+        let version = known["metadata"]["resourceVersion"].clone();
+        match (&call.method, part) {
+            (&Method::GET, _) => return answer(StatusCode::OK, &known),
+            (&Method::DELETE, _) => {
+                let wanted = &given["preconditions"]["resourceVersion"];
+                if !wanted.is_null() && *wanted != version {
+                    return code(StatusCode::CONFLICT);
+                }
+                return answer(StatusCode::OK, &store.write("DELETED", plural, name, known));
+            }
+            (&Method::PUT, _) => known = given,
+            (&Method::PATCH, Some("status")) => {
+                if store.faults.get(plural) == Some(&Fault::Overtaken) {
+                    store.faults.remove(plural);
+                    store.fire(plural);
+                    let mut changed = known.clone();
+                    changed["spec"]["overtaken"] = json!(true);
+                    store.write("MODIFIED", plural, name, changed);
+                    return code(StatusCode::CONFLICT);
+                }
+                let mut patched = known.clone();
+                json_patch::patch(
+                    &mut patched,
+                    &serde_json::from_value::<json_patch::Patch>(given).unwrap(),
+                )
+                .unwrap();
+                known["status"] = patched["status"].take();
+                known["metadata"]["resourceVersion"] = patched["metadata"]["resourceVersion"].take();
+            }
+            (&Method::PATCH, None) => json_patch::merge(&mut known, &given),
+            _ => return code(StatusCode::METHOD_NOT_ALLOWED),
+        }
+        if known["metadata"]["resourceVersion"] != version {
+            return code(StatusCode::CONFLICT);
+        }
+        answer(StatusCode::OK, &store.write("MODIFIED", plural, name, known))
+    }
+}

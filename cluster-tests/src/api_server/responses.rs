@@ -1,0 +1,55 @@
+//! Selects objects for a request, and encodes responses and watch events.
+
+use crate::api_server::store::Call;
+use bytes::Bytes;
+use http::{Response, StatusCode};
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt as _, Full};
+use serde_json::{Value, json};
+
+type Body = UnsyncBoxBody<Bytes, &'static str>;
+
+pub(super) type Answer = Response<Body>;
+
+pub(super) fn is_selected(call: &Call, namespace: &str, object: &Value) -> bool {
+    let selector = call
+        .query
+        .get("fieldSelector")
+        .map(String::as_str)
+        .unwrap_or_default();
+    let is_met = |term: &str| match (term.split_once("!="), term.strip_prefix("metadata.name=")) {
+        (Some((field, value)), _) => object[field] != value,
+        (None, name) => name.is_none_or(|name| object["metadata"]["name"] == name),
+    };
+    selector.split(',').all(is_met) && (namespace.is_empty() || object["metadata"]["namespace"] == namespace)
+}
+
+/// `object` in the form that `call` asks for.
+pub(super) fn shown(call: &Call, object: &Value) -> Value {
+    if call.is_metadata_only {
+        return json!({"kind": "PartialObjectMetadata", "metadata": object["metadata"]});
+    }
+    object.clone()
+}
+
+pub(super) fn line(r#type: &str, object: &Value) -> Bytes {
+    format!("{}\n", json!({"type": r#type, "object": object})).into()
+}
+
+pub(super) fn text(code: StatusCode, text: &str) -> Answer {
+    let body = Full::new(Bytes::copy_from_slice(text.as_bytes())).map_err(|never| match never {});
+    let mut answer = Response::new(body.boxed_unsync());
+    *answer.status_mut() = code;
+    answer
+}
+
+pub(super) fn answer(code: StatusCode, body: &Value) -> Answer {
+    text(code, &body.to_string())
+}
+
+pub(super) fn code(code: StatusCode) -> Answer {
+    answer(
+        code,
+        &json!({"kind": "Status", "code": code.as_u16(), "message": code.canonical_reason()}),
+    )
+}

@@ -1,0 +1,238 @@
+//! The listener of the API server, and the methods with which tests change objects and inject faults.
+
+use self::resource::Name;
+use crate::api_server::resource;
+use crate::api_server::responses::{Answer, answer, code, is_selected, line, shown, text};
+use crate::api_server::store::{Call, Fault, Store};
+use crate::api_server::watch::Watch;
+use bytes::Bytes;
+use futures_util::stream;
+use http::header::{ACCEPT, AUTHORIZATION, RETRY_AFTER};
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt as _, Full, StreamBody};
+use hyper::body::{Frame, Incoming};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+
+/// One of them. Copies are the same.
+#[derive(Clone)]
+pub struct Server {
+    /// Where it listens.
+    pub address: SocketAddr,
+    pub(super) state: Arc<State>,
+}
+
+struct State {
+    store: Mutex<Store>,
+    pub(super) revision: watch::Sender<u64>,
+    is_away: watch::Sender<bool>,
+}
+
+/// By it a node in the namespace `weir` finds the API server at `address`.
+#[must_use]
+pub fn kubeconfig(address: SocketAddr) -> Value {
+    json!({
+        "apiVersion": "v1",
+        "kind": "Config",
+        "clusters": [{"name": "a", "cluster": {"server": format!("http://{address}")}}],
+        "users": [{"name": "a", "user": {}}],
+        "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a", "namespace": "weir"}}],
+        "current-context": "a",
+    })
+}
+
+impl Server {
+    /// On loopback.
+    pub async fn start() -> Self {
+        Self::start_with(None).await
+    }
+
+    /// On loopback; with `tls`, it speaks nothing else.
+    pub async fn start_with(tls: Option<TlsAcceptor>) -> Self {
+        Self::start_at((Ipv4Addr::LOCALHOST, 0).into(), tls).await
+    }
+
+    /// At `address`.
+    pub async fn start_at(address: SocketAddr, tls: Option<TlsAcceptor>) -> Self {
+        let listener = TcpListener::bind(address).await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let state = Arc::new(State {
+            store: Mutex::default(),
+            revision: watch::Sender::new(0),
+            is_away: watch::Sender::new(false),
+        });
+        let server = Self { address, state };
+        let this = server.clone();
+        tokio::spawn(async move {
+            loop {
+                let (stream, _) = listener.accept().await.unwrap();
+                let (this, tls) = (this.clone(), tls.clone());
+                tokio::spawn(async move {
+                    match tls {
+                        None => this.serve(stream).await,
+                        Some(tls) => {
+                            if let Ok(stream) = tls.accept(stream).await {
+                                this.serve(stream).await;
+                            }
+                        }
+                    }
+                });
+            }
+        });
+        server
+    }
+
+    async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin) {
+        let mut is_away = self.state.is_away.subscribe();
+        if *is_away.borrow() {
+            return;
+        }
+        let answer = service_fn(|request| {
+            let this = self.clone();
+            async move { Ok::<_, Infallible>(this.answer(request).await) }
+        });
+        let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), answer);
+        tokio::select! {
+            // Also where it is back already.
+            _ = is_away.changed() => {}
+            _ = connection => {}
+        }
+    }
+
+    pub(super) fn store(&self) -> MutexGuard<'_, Store> {
+        self.state.store.lock().unwrap()
+    }
+
+    /// Has watches look.
+    pub(super) fn announce(&self) {
+        let revision = self.store().revision;
+        self.state.revision.send_replace(revision);
+    }
+
+    /// Breaks all connections, and those that are made until it is back.
+    pub fn set_away(&self, is_away: bool) {
+        self.state.is_away.send_replace(is_away);
+    }
+
+    /// What goes wrong with objects of `kind` from now on.
+    pub fn set_fault(&self, kind: &str, fault: impl Into<Option<Fault>>) {
+        let plural = resource::of(kind).plural.to_owned();
+        let mut store = self.store();
+        match fault.into() {
+            Some(fault) => drop(store.faults.insert(plural, fault)),
+            None => drop(store.faults.remove(&plural)),
+        }
+    }
+
+    /// Answers all writes of routes and their statuses with this code.
+    pub fn set_write_fault(&self, code: impl Into<Option<u16>>) {
+        self.store().write_fault = code.into();
+    }
+
+    /// As if another node had just got the lease.
+    pub fn steal_lease(&self, holder: &str, seconds: u64) {
+        let name = Name::new("weir", "weir");
+        let mut lease = self.objects("leases")[&name].clone();
+        lease["spec"] =
+            json!({"holderIdentity": holder, "leaseDurationSeconds": seconds, "renewTime": "now"});
+        self.store().write("MODIFIED", "leases", &name, lease);
+    }
+
+    /// How often a fault of `kind` did something so far.
+    pub fn fired(&self, kind: &str) -> usize {
+        self.store()
+            .fired
+            .get(resource::of(kind).plural)
+            .copied()
+            .unwrap_or_default()
+    }
+
+    /// Forgets all events, so that watches can only begin now.
+    pub fn compact(&self) {
+        let mut store = self.store();
+        store.revision += 1;
+        store.forgotten = store.revision;
+        store.events.clear();
+    }
+
+    /// Puts an object there, as `kubectl apply` does.
+    pub fn put(&self, kind: &str, namespace: &str, name: &str, rest: Value) {
+        let resource = resource::of(kind);
+        let mut object = rest;
+        object["apiVersion"] = match resource.group {
+            "" => json!(resource.version),
+            group => json!(format!("{group}/{}", resource.version)),
+        };
+        object["kind"] = json!(resource.kind);
+        object["metadata"]["name"] = json!(name);
+        if resource.is_namespaced {
+            object["metadata"]["namespace"] = json!(namespace);
+        }
+        let name = Name::new(if resource.is_namespaced { namespace } else { "" }, name);
+        let mut store = self.store();
+        let key = (resource.plural.to_owned(), name.clone());
+        let r#type = if store.objects.contains_key(&key) {
+            "MODIFIED"
+        } else {
+            "ADDED"
+        };
+        store.write(r#type, resource.plural, &name, object);
+        drop(store);
+        self.announce();
+    }
+
+    /// Makes the Gateway `web` and the Service `app` in the namespace `shop`.
+    pub fn put_gateway(&self) {
+        let class = json!({"spec": {"controllerName": "weir-gateway.github.io/gateway"}});
+        self.put("GatewayClass", "", "weir", class);
+        let listener = json!({"name": "http", "port": 80, "protocol": "HTTP"});
+        let gateway = json!({"spec": {"gatewayClassName": "weir", "listeners": [listener]}});
+        self.put("Gateway", "shop", "web", gateway);
+        self.put(
+            "Service",
+            "shop",
+            "app",
+            json!({"spec": {"ports": [{"port": 80}]}}),
+        );
+    }
+
+    /// Removes an object.
+    pub fn delete(&self, kind: &str, name: &Name) {
+        let plural = resource::of(kind).plural;
+        let mut store = self.store();
+        let object = store.objects.get(&(plural.to_owned(), name.clone())).cloned();
+        if let Some(object) = object {
+            store.write("DELETED", plural, name, object);
+        }
+        drop(store);
+        self.announce();
+    }
+
+    /// All objects of a resource.
+    pub fn objects(&self, plural: &str) -> BTreeMap<Name, Value> {
+        let store = self.store();
+        let objects = store.objects.iter().filter(|((of, _), _)| of == plural);
+        objects
+            .map(|((_, name), object)| (name.clone(), object.clone()))
+            .collect()
+    }
+
+    /// All requests so far.
+    pub fn calls(&self) -> Vec<Call> {
+        self.store().calls.clone()
+    }
+}

@@ -1,0 +1,97 @@
+//! Streams the events and bookmarks of one watch.
+
+use crate::api_server::Server;
+use crate::api_server::responses::{code, is_selected, line, shown};
+use crate::api_server::store::{Call, Fault};
+use bytes::Bytes;
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt as _, Full};
+use serde_json::json;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// How often a watch says how far it is.
+const BOOKMARKS: Duration = Duration::from_millis(50);
+
+/// One watch.
+pub(super) struct Watch {
+    server: Server,
+    call: Call,
+    namespace: String,
+    /// All up to here was told.
+    from: u64,
+    /// Nothing up to here is still to be told.
+    seen: u64,
+    revisions: watch::Receiver<u64>,
+    /// What comes after a last line: the end, or the end of the connection.
+    end: Option<Option<&'static str>>,
+}
+
+impl Watch {
+    pub(super) async fn next(&mut self) -> Option<Result<Bytes, &'static str>> {
+        loop {
+            if let Some(end) = self.end {
+                return end.map(Err);
+            }
+            // What comes after this look is announced.
+            self.revisions.borrow_and_update();
+            if let Some(line) = self.look(false) {
+                return Some(Ok(line));
+            }
+            if timeout(BOOKMARKS, self.revisions.changed()).await.is_err()
+                && let Some(line) = self.look(true)
+            {
+                return Some(Ok(line));
+            }
+        }
+    }
+
+    /// The next line. Where there is none, it may be a bookmark.
+    fn look(&mut self, with_bookmark: bool) -> Option<Bytes> {
+        let plural = &self.call.plural;
+        let mut store = self.server.store();
+        let fault = store.faults.get(plural).copied();
+        if fault == Some(Fault::Silent) {
+            store.fire(plural);
+            return None;
+        }
+        if self.from < store.forgotten {
+            store.fire(plural);
+            self.end = Some(None);
+            let status = json!({"kind": "Status", "code": 410, "reason": "Expired", "message": "too old resource version"});
+            return Some(line("ERROR", &status));
+        }
+        // A watch of one kind among thousands of events of others looks at each once.
+        let seen = self.from.max(self.seen);
+        let first = store.events.partition_point(|event| event.revision <= seen);
+        let next = store.events[first..]
+            .iter()
+            .find(|event| event.plural == *plural && is_selected(&self.call, &self.namespace, &event.object));
+        let Some(event) = next.cloned() else {
+            self.seen = store.revision;
+            if !with_bookmark {
+                return None;
+            }
+            self.from = store.revision;
+            let bookmark = json!({"metadata": {"resourceVersion": store.revision.to_string()}});
+            return Some(line("BOOKMARK", &bookmark));
+        };
+        self.from = event.revision;
+        let line = line(event.r#type, &shown(&self.call, &event.object));
+        match fault {
+            Some(Fault::Cut) => {
+                store.fire(plural);
+                // By turns the answer ends as it should, and the connection breaks.
+                self.end = Some((store.fired[plural].is_multiple_of(2)).then_some("cut"));
+                Some(line.slice(..line.len() / 2))
+            }
+            Some(Fault::Short) => {
+                store.fire(plural);
+                self.end = Some(None);
+                Some(line)
+            }
+            _ => Some(line),
+        }
+    }
+}
