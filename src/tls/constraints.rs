@@ -6,8 +6,8 @@ use rustls::{CertificateError, Error};
 use x509_cert::der::DateTime;
 use x509_cert::der::asn1::ObjectIdentifier as Oid;
 
-use crate::explain::rejection;
-use crate::fields::{DIRECTORY, DNS, EMAIL, Fields, Subtree};
+use crate::errors::rejection;
+use crate::x509_fields::{DIRECTORY, DNS, EMAIL, Fields, Subtree};
 
 const COMMON_NAME: Oid = Oid::new_unwrap("2.5.4.3");
 const EMAIL_ADDRESS: Oid = Oid::new_unwrap("1.2.840.113549.1.9.1");

@@ -15,27 +15,25 @@
 //! - `explain`: messages for handshake failures.
 //! - `hello`: the server name in a ClientHello of any TLS version.
 
-mod anchors;
+mod ca_warnings;
+mod certified_key;
+mod client_hello;
 mod constraints;
-#[cfg(test)]
-mod differential;
-mod direct;
-mod explain;
-mod fields;
-mod hello;
-mod identity;
-mod key;
+mod direct_trust;
+mod errors;
 mod provider;
-mod review;
+mod public_key;
 #[cfg(test)]
 mod tests;
+mod trust_anchors;
 mod verifier;
+mod x509_fields;
 
+pub use ca_warnings::{overlapping_issuer, unusable_issuers};
+pub use certified_key::{certified_key, without_byte_order_marks};
+pub use client_hello::{HelloReader, HelloState};
 pub use constraints::Purpose;
-pub use explain::{explain, explain_io};
-pub use hello::{HelloReader, HelloState};
-pub use identity::{certified_key, without_byte_order_marks};
-pub use key::{Certificate, unsupported_key};
+pub use errors::{explain, explain_io};
 pub use provider::provider;
-pub use review::{overlapping_issuer, unusable_issuers};
+pub use public_key::{Certificate, unsupported_key};
 pub use verifier::{ClientVerifier, ServerVerifier};

@@ -5,9 +5,9 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-use crate::anchors::{Anchors, Role, Source};
-use crate::key::{Signature, verify_tls12, verify_tls13};
 use crate::provider;
+use crate::public_key::{Signature, verify_tls12, verify_tls13};
+use crate::trust_anchors::{Anchors, Role, Source};
 
 /// Verifies servers.
 #[derive(Debug)]

@@ -20,7 +20,7 @@ use rustls::server::danger::ClientCertVerifier;
 use x509_cert::der::asn1::{AnyRef, ObjectIdentifier};
 use x509_cert::der::{Decode as _, Encode as _, Length};
 
-use super::*;
+use crate::*;
 
 const CHAINS: u64 = 1500;
 /// 2030-01-01.
@@ -340,7 +340,11 @@ fn openssl(chains: &[Chain], purpose: Purpose) -> Vec<bool> {
 }
 
 /// Returns the results of Weir and of rustls.
-fn verify(chain: &Chain, purpose: Purpose, source: anchors::Source) -> [Result<(), rustls::Error>; 2] {
+fn verify(
+    chain: &Chain,
+    purpose: Purpose,
+    source: crate::trust_anchors::Source,
+) -> [Result<(), rustls::Error>; 2] {
     let mut store = RootCertStore::empty();
     store.add_parsable_certificates(chain.listed.iter().cloned());
     let (store, now) = (Arc::new(store), UnixTime::since_unix_epoch(NOW));
@@ -358,8 +362,8 @@ fn verify(chain: &Chain, purpose: Purpose, source: anchors::Source) -> [Result<(
         });
     }
     let own = match source {
-        anchors::Source::CaFile => ServerVerifier::private(&chain.listed),
-        anchors::Source::System => ServerVerifier::public(&chain.listed),
+        crate::trust_anchors::Source::CaFile => ServerVerifier::private(&chain.listed),
+        crate::trust_anchors::Source::System => ServerVerifier::public(&chain.listed),
     };
     let verifiers: [Arc<dyn ServerCertVerifier>; 2] = [
         Arc::new(own.unwrap()),
@@ -386,7 +390,10 @@ fn a_chain_is_accepted_only_if_openssl_accepts_it_and_always_if_rustls_does_too(
     for purpose in [Purpose::Client, Purpose::Server] {
         let (mut accepted, mut stricter) = (0, 0);
         for (seed, (chain, is_valid)) in chains.iter().zip(openssl(&chains, purpose)).enumerate() {
-            let source = [anchors::Source::CaFile, anchors::Source::System][seed % 2];
+            let source = [
+                crate::trust_anchors::Source::CaFile,
+                crate::trust_anchors::Source::System,
+            ][seed % 2];
             let [own, standard] = verify(chain, purpose, source);
             let context =
                 format!("seed {seed}, {purpose:?}: OpenSSL {is_valid}, Weir {own:?}, rustls {standard:?}");
@@ -405,8 +412,12 @@ fn a_ca_with_unusual_values_is_usable_next_to_its_expired_predecessor() {
     let keys = keys();
     let generated = (0..).map(|seed| chain(seed, &keys));
     let mut plain = generated.filter(|chain| {
-        let is_root = fields::Fields::read(&chain.listed[0]).unwrap().is_self_issued();
-        is_root && !chain.is_direct && verify(chain, Purpose::Client, anchors::Source::CaFile)[0].is_ok()
+        let is_root = crate::x509_fields::Fields::read(&chain.listed[0])
+            .unwrap()
+            .is_self_issued();
+        is_root
+            && !chain.is_direct
+            && verify(chain, Purpose::Client, crate::trust_anchors::Source::CaFile)[0].is_ok()
     });
     let mut chain = plain.next().unwrap();
     let parts = Vec::<AnyRef<'_>>::from_der(&chain.listed[0]).unwrap();
@@ -438,7 +449,7 @@ fn a_ca_with_unusual_values_is_usable_next_to_its_expired_predecessor() {
         chain.listed = listed;
         assert_eq!(openssl(std::slice::from_ref(&chain), Purpose::Client), [is_valid]);
         assert_eq!(
-            verify(&chain, Purpose::Client, anchors::Source::CaFile)[0].is_ok(),
+            verify(&chain, Purpose::Client, crate::trust_anchors::Source::CaFile)[0].is_ok(),
             is_valid
         );
     }

@@ -13,8 +13,8 @@ use x509_cert::certificate::Version;
 use x509_cert::der::asn1::{AnyRef, BitStringRef};
 use x509_cert::der::{Decode as _, Encode as _};
 
-use super::fields::Fields;
-use super::*;
+use crate::x509_fields::Fields;
+use crate::*;
 
 const P256: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256";
 const NAMED: &str = "-addext subjectAltName=DNS:app.test";
@@ -83,7 +83,10 @@ fn version_1(name: &str, issuer: Option<&Issued>) -> Issued {
     ];
     issued.cert = parts.to_der().unwrap().into();
     assert_eq!(
-        key::parse(&issued.cert).unwrap().tbs_certificate().version(),
+        crate::public_key::parse(&issued.cert)
+            .unwrap()
+            .tbs_certificate()
+            .version(),
         Version::V1
     );
     issued
@@ -285,7 +288,10 @@ fn a_peer_with_a_version_1_certificate_must_have_its_key() {
 #[test]
 fn a_pinned_certificate_is_valid_only_within_its_dates_and_only_from_a_ca_file() {
     let issued = req("app.test", NAMED, None);
-    let validity = *key::parse(&issued.cert).unwrap().tbs_certificate().validity();
+    let validity = *crate::public_key::parse(&issued.cert)
+        .unwrap()
+        .tbs_certificate()
+        .validity();
     let (start, end, second) = (
         validity.not_before.to_unix_duration(),
         validity.not_after.to_unix_duration(),

@@ -12,9 +12,9 @@ use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
 
 use crate::constraints::{Purpose, check_chain};
-use crate::explain::{of_webpki, rejection};
-use crate::fields::Fields;
-use crate::{direct, provider};
+use crate::errors::{of_webpki, rejection};
+use crate::x509_fields::Fields;
+use crate::{direct_trust, provider};
 
 /// The identity that a peer must prove.
 #[derive(Clone, Copy)]
@@ -103,7 +103,7 @@ impl Anchors {
             });
         match verified {
             Err(error) if self.source == Source::CaFile => {
-                direct::reconsider(&self.anchors, leaf, role, now, error)
+                direct_trust::reconsider(&self.anchors, leaf, role, now, error)
             }
             verified => verified,
         }

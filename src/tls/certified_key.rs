@@ -6,8 +6,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use rustls::{Error, InconsistentKeys};
 
-use crate::explain::{SUPPORTED_KEYS, rejection};
-use crate::{key, provider};
+use crate::errors::{SUPPORTED_KEYS, rejection};
+use crate::{provider, public_key};
 
 /// ring signs with RSA keys up to this size.
 const RSA_SIGNING_BITS_MAX: usize = 4096;
@@ -34,8 +34,8 @@ pub fn certified_key(
     chain: Vec<CertificateDer<'static>>,
     private: PrivateKeyDer<'static>,
 ) -> Result<Arc<CertifiedKey>, Error> {
-    let certificate = key::parse(chain.first().ok_or(Error::NoCertificatesPresented)?)?;
-    if let Some(kind) = key::unsupported(&certificate, RSA_SIGNING_BITS_MAX) {
+    let certificate = public_key::parse(chain.first().ok_or(Error::NoCertificatesPresented)?)?;
+    if let Some(kind) = public_key::unsupported(&certificate, RSA_SIGNING_BITS_MAX) {
         return Err(rejection(format!(
             "{kind} keys are not supported; use {SUPPORTED_KEYS}"
         )));
@@ -44,7 +44,7 @@ pub fn certified_key(
         .key_provider
         .load_private_key(private)
         .map_err(|_| rejection(UNREADABLE_KEY.to_owned()))?;
-    if signer.public_key() != Some(key::public_key(&certificate)?) {
+    if signer.public_key() != Some(public_key::public_key(&certificate)?) {
         return Err(InconsistentKeys::KeyMismatch.into());
     }
     Ok(Arc::new(CertifiedKey::new(chain, signer)))

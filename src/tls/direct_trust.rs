@@ -10,11 +10,12 @@ use rustls::{CertificateError, Error};
 use x509_cert::der::asn1::AnyRef;
 use x509_cert::der::{Decode as _, Encode as _};
 
-use crate::anchors::{Anchor, Role};
 use crate::constraints::check_chain;
-use crate::explain::rejection;
-use crate::fields::Fields;
-use crate::{Certificate, key, provider};
+use crate::errors::rejection;
+use crate::public_key::Certificate;
+use crate::trust_anchors::{Anchor, Role};
+use crate::x509_fields::Fields;
+use crate::{provider, public_key};
 
 /// Decides on a certificate for which the rules of the web PKI have resulted in `error`.
 pub(crate) fn reconsider(
@@ -24,7 +25,7 @@ pub(crate) fn reconsider(
     now: UnixTime,
     error: Error,
 ) -> Result<(), Error> {
-    let (Ok(parsed), Some(leaf)) = (key::parse(der), Fields::read(der)) else {
+    let (Ok(parsed), Some(leaf)) = (public_key::parse(der), Fields::read(der)) else {
         return Err(error);
     };
     let has_names = leaf.extensions.name_forms.is_some();
@@ -74,7 +75,7 @@ fn lacks_names() -> Error {
 /// Whether `anchor` has signed `leaf`, whose encoding is `der`. Name constraints on alternative names are not evaluated here, so
 /// they fail closed.
 fn has_signed(anchor: &Anchor, leaf: &Certificate, der: &[u8]) -> bool {
-    let Some(Ok(signer)) = anchor.der.as_ref().map(key::parse) else {
+    let Some(Ok(signer)) = anchor.der.as_ref().map(public_key::parse) else {
         return false;
     };
     if anchor.fields.extensions.name_constraints.is_some()
@@ -90,9 +91,10 @@ fn has_signed(anchor: &Anchor, leaf: &Certificate, der: &[u8]) -> bool {
         return false;
     };
     let algorithms = provider().signature_verification_algorithms.all.iter();
-    let algorithms = algorithms
-        .filter(|algorithm| key::is_algorithm(leaf.signature_algorithm(), &algorithm.signature_alg_id()));
-    key::verify(&signer, algorithms, &signed, signature).is_ok()
+    let algorithms = algorithms.filter(|algorithm| {
+        public_key::is_algorithm(leaf.signature_algorithm(), &algorithm.signature_alg_id())
+    });
+    public_key::verify(&signer, algorithms, &signed, signature).is_ok()
 }
 
 /// A wildcard stands for exactly one label (RFC 6125 §6.4.3).

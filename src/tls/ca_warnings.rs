@@ -3,7 +3,7 @@
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use crate::constraints::{KEY_CERT_SIGN, Purpose, check_issuer, check_leaf};
-use crate::fields::Fields;
+use crate::x509_fields::Fields;
 
 /// Describes each certificate that cannot issue at `now`, unless it is evidently meant to be pinned or has been replaced.
 #[must_use]
