@@ -5,48 +5,34 @@
 //! Nothing is dropped in silence: a field that nobody reads is reported, and a plugin that may keep somebody out and that
 //! Weir does not have closes the routes that it is for. Pure.
 
-mod authentication;
-mod closed;
-mod conditions;
 mod consumers;
 mod converter;
-mod expression;
-mod files;
-mod groups;
-mod health;
-mod issuers;
-mod limits;
-mod lua;
+mod input;
 mod model;
 mod names;
-mod order;
-mod pattern;
-mod placeholders;
 mod plugins;
 mod routes;
-mod services;
-mod source;
-mod substitutions;
 mod summary;
-mod transform;
+mod upstreams;
 
 #[cfg(test)]
 mod tests;
 
-use converter::Converter;
-pub use files::KONG_FILE_BYTES_MAX;
-pub use limits::KINDS as LIMITING;
-use model::Model;
-pub use placeholders::Variables;
-pub use plugins::{WATCHING, redirect_to};
-pub use routes::beginning;
-use source::Notes;
-use substitutions::Substitutions;
+use converter::document::Converter;
+pub use input::files::KONG_FILE_BYTES_MAX;
+pub use input::placeholders::Variables;
+use input::record::Notes;
+use input::substitutions::Substitutions;
+use model::entities::Model;
+pub use plugins::rate_limiting::KINDS as LIMITING;
+pub use plugins::route_options::{WATCHING, redirect_to};
+pub use routes::draft::beginning;
 use summary::Outline;
 pub use summary::Summary;
 use weir_settings::config::{Config, ConfigError, ConfigErrors, Layer, Node, Surroundings};
 use weir_settings::consumers::CredentialHash;
-use weir_settings::document::{self, Item};
+use weir_settings::document;
+use weir_settings::document::Item;
 
 /// What becomes of the `policy` of Kong's limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,8 +97,8 @@ pub fn convert_all(
     policies: Policies,
     variables: Variables<'_>,
 ) -> Result<Conversion, ConfigErrors> {
-    let mut root = files::merged(sources)?;
-    placeholders::fill(&mut root, variables);
+    let mut root = input::files::merged(sources)?;
+    input::placeholders::fill(&mut root, variables);
     conversion(sources, &root, policies, Substitutions::default(), variables)
 }
 
@@ -122,7 +108,7 @@ pub fn convert_all(
 /// # Errors
 /// As [`convert`], and if the value of a vault reference would be written.
 pub fn export(sources: &[Source], variables: Variables<'_>) -> Result<Conversion, ConfigErrors> {
-    let mut root = files::merged(sources)?;
+    let mut root = input::files::merged(sources)?;
     // Valid as a key, a header value and base64, and unique.
     let stand_in = |name: &str| {
         CredentialHash::of_key(name.as_bytes())
@@ -132,12 +118,12 @@ pub fn export(sources: &[Source], variables: Variables<'_>) -> Result<Conversion
     // A trial conversion finds the variables that need no value.
     let mut trial = root.clone();
     let all = |name: &str| variables(name).or_else(|| Some(stand_in(name)));
-    let notes = Notes::with(placeholders::fill(&mut trial, &all));
+    let notes = Notes::with(input::placeholders::fill(&mut trial, &all));
     translate("", &trial, Policies::Followed, &notes);
     let optional = notes.substitutions.only_referenced();
 
     let needed = |name: &str| variables(name).or_else(|| optional.contains(name).then(|| stand_in(name)));
-    let substitutions = placeholders::fill(&mut root, &needed);
+    let substitutions = input::placeholders::fill(&mut root, &needed);
     conversion(sources, &root, Policies::Followed, substitutions, variables)
 }
 
@@ -164,7 +150,7 @@ fn conversion(
 /// As [`convert`].
 pub fn convert_tree(tree: &Item, policies: Policies) -> Result<Converted, ConfigErrors> {
     let mut root = tree.clone().into_node();
-    placeholders::forbid_vaults(&mut root);
+    input::placeholders::forbid_vaults(&mut root);
     converted("", &root, policies, Notes::default(), &|_| None).map(|(converted, _)| converted)
 }
 

@@ -7,27 +7,27 @@
 
 use std::cmp::Reverse;
 
-use super::document::Secret;
+use weir_settings::document::Secret;
 
 /// One way in which a route takes requests.
 #[derive(Clone, Debug)]
-pub(super) struct Unit {
+pub(crate) struct Unit {
     /// Kong tries higher ones first.
-    pub(super) rank: u64,
+    pub(crate) rank: u64,
     /// Any of these; empty: any host.
-    pub(super) hosts: Vec<Host>,
-    pub(super) path: Path,
+    pub(crate) hosts: Vec<Host>,
+    pub(crate) path: Path,
     /// Any of these; empty: any method.
-    pub(super) methods: Vec<String>,
+    pub(crate) methods: Vec<String>,
     /// Name and condition, in the order of the names.
-    pub(super) headers: Vec<(String, Secret)>,
+    pub(crate) headers: Vec<(String, Secret)>,
     /// Only requests over `http`.
-    pub(super) is_plain_only: bool,
+    pub(crate) is_plain_only: bool,
 }
 
 /// A host as Kong has it, in lower case.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Host {
+pub(crate) enum Host {
     /// This one.
     Exact(String),
     /// `*.NAME`, without the asterisk.
@@ -38,7 +38,7 @@ pub(super) enum Host {
 
 /// A path as Kong has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Path {
+pub(crate) enum Path {
     /// Paths that begin so; `/` for all.
     Start(String),
     /// Paths whose beginning the pattern matches.
@@ -135,7 +135,7 @@ impl Unit {
 
 /// The priority that each of `units`, which are in the order of the file, needs for Weir to choose as Kong does. Of units
 /// that Kong ranks the same, it tries any first; here it is the first in the file.
-pub(super) fn priorities(units: &[Unit]) -> Vec<u16> {
+pub(crate) fn priorities(units: &[Unit]) -> Vec<u16> {
     let mut order: Vec<usize> = (0..units.len()).collect();
     order.sort_by_key(|at| Reverse(units[*at].rank));
     let mut priorities = vec![0_u16; units.len()];

@@ -1,12 +1,12 @@
 //! Kong's `rate-limiting` and `rate-limiting-advanced` as rules.
 
-use super::Policies;
-use super::document::Item;
-use super::groups;
-use super::model::{Model, Plugin};
-use super::names::Names;
-use super::source::Notes;
+use crate::Policies;
+use crate::consumers::groups;
+use crate::input::record::Notes;
+use crate::model::entities::{Model, Plugin};
+use crate::names::Names;
 use weir_settings::config::shown;
+use weir_settings::document::Item;
 
 /// The periods of `rate-limiting`.
 const PERIODS: [&str; 6] = ["second", "minute", "hour", "day", "month", "year"];
@@ -18,9 +18,9 @@ const QUEUE_WAIT_SECONDS_MAX: f64 = 300.0;
 const QUEUE_REQUESTS_MAX: f64 = 65_536.0;
 
 /// One rule, and the sync mode that its policy stands for.
-pub(super) struct Rule {
-    pub(super) item: Item,
-    pub(super) mode: &'static str,
+pub(crate) struct Rule {
+    pub(crate) item: Item,
+    pub(crate) mode: &'static str,
     name: String,
     /// Kong counts all requests for exactly this path together, and the others by address.
     path: Option<String>,
@@ -29,7 +29,7 @@ pub(super) struct Rule {
 }
 
 /// The rule that `plugin` is. `scope` puts in it which requests it is for.
-pub(super) fn rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut Names, notes: &Notes) -> Rule {
+pub(crate) fn rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut Names, notes: &Notes) -> Rule {
     let config = &plugin.config;
     let mut item = Item::section(&plugin.at.origin);
     let name = names.rule(&name(model, plugin));
@@ -299,12 +299,12 @@ fn put_denial(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) {
 
 impl Rule {
     /// Kong counts the requests of all plugins in a namespace together.
-    pub(super) fn namespace(&self) -> Option<&str> {
+    pub(crate) fn namespace(&self) -> Option<&str> {
         self.namespace.as_deref()
     }
 
     /// Whether they differ in nothing but their names, and what they are for.
-    pub(super) fn says_the_same(&self, other: &Self) -> bool {
+    pub(crate) fn says_the_same(&self, other: &Self) -> bool {
         let said = |rule: &Self| {
             let mut item = rule.item.clone();
             item.set("name", "");
@@ -314,12 +314,12 @@ impl Rule {
     }
 
     /// Whether it takes two rules, of which one counts.
-    pub(super) fn is_two(&self) -> bool {
+    pub(crate) fn is_two(&self) -> bool {
         self.path.is_some()
     }
 
     /// The rule for the path whose requests count together, if there is one, and the rule for all else.
-    pub(super) fn into_rules(self, names: &mut Names) -> Vec<Self> {
+    pub(crate) fn into_rules(self, names: &mut Names) -> Vec<Self> {
         let together = self.path.as_ref().map(|path| {
             let name = names.rule(&format!("{}-path", self.name));
             let mut item = self.item.clone();
@@ -338,7 +338,7 @@ impl Rule {
     }
 
     /// Says the mode of the rule itself, where `policies` decide it.
-    pub(super) fn put_mode(&mut self, policies: Policies) {
+    pub(crate) fn put_mode(&mut self, policies: Policies) {
         if policies == Policies::Followed {
             self.item.set("mode", self.mode);
         }

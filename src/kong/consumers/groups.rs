@@ -1,11 +1,11 @@
 //! Groups of consumers. Kong has two kinds that know nothing of each other, those that limits are for and those that `acl`
 //! lets in, and Weir has one: where both kinds have a name, the groups of limits get another.
 
-use super::model::{Entity, Model, Plugin};
-use super::source::Record;
+use crate::input::record::Record;
+use crate::model::entities::{Entity, Model, Plugin};
 
 /// Weir's name of the group at `group`, which limits are for.
-pub(super) fn limited(model: &Model<'_>, group: usize) -> String {
+pub(crate) fn limited(model: &Model<'_>, group: usize) -> String {
     let name = model.groups[group].name;
     if listed(model).contains(&name) {
         format!("{name}-limits")
@@ -15,7 +15,7 @@ pub(super) fn limited(model: &Model<'_>, group: usize) -> String {
 }
 
 /// All groups that the consumer at `consumer` is in, wherever the file says so.
-pub(super) fn of_consumer(model: &Model<'_>, consumer: usize) -> Vec<String> {
+pub(crate) fn of_consumer(model: &Model<'_>, consumer: usize) -> Vec<String> {
     let limited = memberships(model, consumer)
         .into_iter()
         .map(|group| limited(model, group));
@@ -36,7 +36,7 @@ pub(super) fn of_consumer(model: &Model<'_>, consumer: usize) -> Vec<String> {
 }
 
 /// The places of the groups that limits are for, of those that the consumer at `consumer` is in.
-pub(super) fn memberships(model: &Model<'_>, consumer: usize) -> Vec<usize> {
+pub(crate) fn memberships(model: &Model<'_>, consumer: usize) -> Vec<usize> {
     let entity = &model.consumers[consumer];
     let named = entity.record.references("groups");
     let exported = beside(&model.memberships, entity);
@@ -52,7 +52,7 @@ pub(super) fn memberships(model: &Model<'_>, consumer: usize) -> Vec<usize> {
 }
 
 /// The names of all groups, those without consumers among them.
-pub(super) fn declared(model: &Model<'_>) -> Vec<String> {
+pub(crate) fn declared(model: &Model<'_>) -> Vec<String> {
     let limited = (0..model.groups.len()).map(|group| limited(model, group));
     let mut all: Vec<String> = limited.chain(listed(model).into_iter().map(sendable)).collect();
     all.sort_unstable();
@@ -61,7 +61,7 @@ pub(super) fn declared(model: &Model<'_>) -> Vec<String> {
 }
 
 /// The name of a group of `acl`, which tells names apart by spaces at their ends. No header field can have these.
-pub(super) fn sendable(name: &str) -> String {
+pub(crate) fn sendable(name: &str) -> String {
     let inner = name.trim();
     let begins = name.len() - name.trim_start().len();
     let ends = name.len() - begins - inner.len();
@@ -69,7 +69,7 @@ pub(super) fn sendable(name: &str) -> String {
 }
 
 /// The groups that `acl` lets in and keeps out.
-pub(super) fn let_in<'a>(plugin: &Plugin<'a>) -> [Vec<&'a str>; 2] {
+pub(crate) fn let_in<'a>(plugin: &Plugin<'a>) -> [Vec<&'a str>; 2] {
     let config = &plugin.config;
     // The second of each is its name before 2.1.
     [
@@ -92,7 +92,7 @@ fn listed<'a>(model: &Model<'a>) -> Vec<&'a str> {
 }
 
 /// Those of `records` that stand beside their `consumer`.
-pub(super) fn beside<'r, 'a>(
+pub(crate) fn beside<'r, 'a>(
     records: &'r [Record<'a>],
     consumer: &'r Entity<'a>,
 ) -> impl Iterator<Item = &'r Record<'a>> {

@@ -1,15 +1,16 @@
 //! Kong's consumers, with their groups, keys, passwords and tokens.
 
-use super::document::{Item, Secret};
-use super::groups::{self, beside};
-use super::issuers::issuers;
-use super::model::{Entity, Model, Plugin};
-use super::plugins::may_bar;
-use super::source::{Notes, Record};
-use super::substitutions::Encoding;
+use super::groups;
+use super::groups::beside;
+use super::jwt_issuers::issuers;
+use crate::input::record::{Notes, Record};
+use crate::input::substitutions::Encoding;
+use crate::model::entities::{Entity, Model, Plugin};
+use crate::plugins::route_options::may_bar;
 use weir_rules::UnixMillis;
 use weir_settings::config::Origin;
 use weir_settings::consumers::CredentialHash;
+use weir_settings::document::{Item, Secret};
 
 /// Digits of the SHA-1 that Kong keeps of a password.
 const HASHED_CHARS: usize = 40;
@@ -30,7 +31,7 @@ const OTHER_CREDENTIALS: [&str; 5] = [
 ];
 
 /// The consumers of `model`, in the order of the file. Their keys and passwords become hashes.
-pub(super) fn consumers(model: &Model<'_>, notes: &Notes) -> Vec<Item> {
+pub(crate) fn consumers(model: &Model<'_>, notes: &Notes) -> Vec<Item> {
     let mut items = Vec::new();
     let is_nameless = |consumer: &&Entity<'_>| !consumer.record.has("id");
     if let Some(consumer) = model.consumers.iter().find(is_nameless) {
@@ -183,7 +184,7 @@ fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec
 }
 
 /// A plugin for this consumer, or a group of its, that may keep it out.
-pub(super) fn barrier<'m, 'a>(model: &'m Model<'a>, consumer: usize) -> Option<&'m Plugin<'a>> {
+pub(crate) fn barrier<'m, 'a>(model: &'m Model<'a>, consumer: usize) -> Option<&'m Plugin<'a>> {
     let groups = groups::memberships(model, consumer);
     model.plugins.iter().find(|plugin| {
         let of_group = plugin.scope.group.is_some_and(|group| groups.contains(&group));

@@ -3,9 +3,9 @@
 
 use std::collections::HashMap;
 
-use super::authentication;
-use super::plugins::may_bar;
-use super::source::{Defaults, Notes, Record};
+use crate::input::record::{Defaults, Notes, Record};
+use crate::plugins::authentication;
+use crate::plugins::route_options::may_bar;
 use weir_settings::config::{At, KeyPath, Node, shown};
 
 /// Versions of the format whose paths are regular expressions without a mark (Kong before 3.0).
@@ -125,83 +125,83 @@ const ADVANCED: [(&str, &str); 2] = [
 ];
 
 /// The whole file.
-pub(super) struct Model<'a> {
+pub(crate) struct Model<'a> {
     /// Whether a path is a regular expression when it has other characters than a plain one.
-    pub(super) has_unmarked_patterns: bool,
+    pub(crate) has_unmarked_patterns: bool,
     /// Whether Kong has written the file, with passwords as it keeps them.
-    pub(super) has_hashed_passwords: bool,
-    pub(super) services: Vec<Entity<'a>>,
-    pub(super) routes: Vec<Route<'a>>,
-    pub(super) upstreams: Vec<Entity<'a>>,
-    pub(super) targets: Vec<Target<'a>>,
-    pub(super) consumers: Vec<Entity<'a>>,
-    pub(super) groups: Vec<Entity<'a>>,
+    pub(crate) has_hashed_passwords: bool,
+    pub(crate) services: Vec<Entity<'a>>,
+    pub(crate) routes: Vec<Route<'a>>,
+    pub(crate) upstreams: Vec<Entity<'a>>,
+    pub(crate) targets: Vec<Target<'a>>,
+    pub(crate) consumers: Vec<Entity<'a>>,
+    pub(crate) groups: Vec<Entity<'a>>,
     /// Keys that stand beside their consumer.
-    pub(super) keys: Vec<Record<'a>>,
+    pub(crate) keys: Vec<Record<'a>>,
     /// Passwords that stand beside their consumer.
-    pub(super) passwords: Vec<Record<'a>>,
+    pub(crate) passwords: Vec<Record<'a>>,
     /// Issuers of tokens that stand beside their consumer.
-    pub(super) issuers: Vec<Record<'a>>,
+    pub(crate) issuers: Vec<Record<'a>>,
     /// Groups of the plugin `acl` that stand beside their consumer.
-    pub(super) acls: Vec<Record<'a>>,
+    pub(crate) acls: Vec<Record<'a>>,
     /// Which consumer is in which group, as Kong exports it.
-    pub(super) memberships: Vec<Record<'a>>,
-    pub(super) plugins: Vec<Plugin<'a>>,
+    pub(crate) memberships: Vec<Record<'a>>,
+    pub(crate) plugins: Vec<Plugin<'a>>,
     /// The indexes of the plugins that are not scoped to consumers, by their route and service.
     by_scope: HashMap<(Option<usize>, Option<usize>), Vec<usize>>,
     /// Whether any plugin authenticates clients.
-    pub(super) has_authentication: bool,
+    pub(crate) has_authentication: bool,
 }
 
 /// Something that others refer to by its name or its id.
-pub(super) struct Entity<'a> {
-    pub(super) name: &'a str,
+pub(crate) struct Entity<'a> {
+    pub(crate) name: &'a str,
     id: Option<&'a str>,
-    pub(super) record: Record<'a>,
+    pub(crate) record: Record<'a>,
 }
 
 /// A route, and the place of its service among all.
-pub(super) struct Route<'a> {
-    pub(super) entity: Entity<'a>,
-    pub(super) service: Option<usize>,
+pub(crate) struct Route<'a> {
+    pub(crate) entity: Entity<'a>,
+    pub(crate) service: Option<usize>,
 }
 
 /// A server, and the place of its upstream among all.
-pub(super) struct Target<'a> {
-    pub(super) record: Record<'a>,
-    pub(super) upstream: Option<usize>,
+pub(crate) struct Target<'a> {
+    pub(crate) record: Record<'a>,
+    pub(crate) upstream: Option<usize>,
 }
 
 /// A plugin, and the places of what it is for.
-pub(super) struct Plugin<'a> {
-    pub(super) kind: &'a str,
-    pub(super) at: At,
-    pub(super) config: Record<'a>,
-    pub(super) scope: Scope,
+pub(crate) struct Plugin<'a> {
+    pub(crate) kind: &'a str,
+    pub(crate) at: At,
+    pub(crate) config: Record<'a>,
+    pub(crate) scope: Scope,
 }
 
 /// What a plugin is for; for everything that is not named.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Scope {
-    pub(super) service: Option<usize>,
-    pub(super) route: Option<usize>,
-    pub(super) consumer: Option<usize>,
-    pub(super) group: Option<usize>,
+pub(crate) struct Scope {
+    pub(crate) service: Option<usize>,
+    pub(crate) route: Option<usize>,
+    pub(crate) consumer: Option<usize>,
+    pub(crate) group: Option<usize>,
 }
 
 impl Scope {
     /// It is for some consumers only.
-    pub(super) fn is_of_consumers(self) -> bool {
+    pub(crate) fn is_of_consumers(self) -> bool {
         self.consumer.is_some() || self.group.is_some()
     }
 
     /// The consumers that it is for; the same for all that are for everybody.
-    pub(super) fn audience(self) -> (Option<usize>, Option<usize>) {
+    pub(crate) fn audience(self) -> (Option<usize>, Option<usize>) {
         (self.consumer, self.group)
     }
 
     /// How early Kong takes it, of several plugins of a kind that are for a request.
-    pub(super) fn precedence(self) -> u8 {
+    pub(crate) fn precedence(self) -> u8 {
         let has = |place: Option<usize>| place.is_some();
         match (
             has(self.consumer),
@@ -225,7 +225,7 @@ impl Scope {
     }
 
     /// For all requests.
-    pub(super) fn is_global(self) -> bool {
+    pub(crate) fn is_global(self) -> bool {
         self == Self::default()
     }
 }
@@ -252,14 +252,14 @@ impl<'a> Entity<'a> {
     }
 
     /// Whether `reference` is its name or its id.
-    pub(super) fn is(&self, reference: &str) -> bool {
+    pub(crate) fn is(&self, reference: &str) -> bool {
         self.name == reference.trim() || self.id == Some(reference)
     }
 }
 
 impl<'a> Model<'a> {
     /// Reads what `root` holds.
-    pub(super) fn read(root: &'a Node, notes: &'a Notes) -> Self {
+    pub(crate) fn read(root: &'a Node, notes: &'a Notes) -> Self {
         let root = Record::open(root, KeyPath::default(), notes);
         let version = root.text("_format_version");
         check_version(&root, version, notes);
@@ -459,13 +459,13 @@ impl<'a> Model<'a> {
 
     /// The plugin of `kind` that is for no consumer in particular, and holds for the route at `route`: the one of the
     /// route, else that of its service, else that for all.
-    pub(super) fn plugin_of(&self, kind: &str, route: usize) -> Option<&Plugin<'a>> {
+    pub(crate) fn plugin_of(&self, kind: &str, route: usize) -> Option<&Plugin<'a>> {
         let found = self.plugins_at(route).filter(|plugin| plugin.kind == kind);
         found.max_by_key(|plugin| (plugin.scope.route.is_some(), plugin.scope.service.is_some()))
     }
 
     /// All plugins that are for no consumer in particular, and for requests of the route at `route`.
-    pub(super) fn plugins_at(&self, route: usize) -> impl Iterator<Item = &Plugin<'a>> {
+    pub(crate) fn plugins_at(&self, route: usize) -> impl Iterator<Item = &Plugin<'a>> {
         let service = self.routes[route].service;
         let scopes = [
             (None, None),
@@ -482,7 +482,7 @@ impl<'a> Model<'a> {
     }
 
     /// A plugin that may keep callers out of the route at `route`.
-    pub(super) fn barrier_of(&self, route: usize) -> Option<&Plugin<'a>> {
+    pub(crate) fn barrier_of(&self, route: usize) -> Option<&Plugin<'a>> {
         self.plugins_at(route).find(|plugin| may_bar(plugin))
     }
 }

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 const ESCAPED: &str = "{}|^\\<>\"` ";
 
 /// `pattern` for paths in which all but the letters and signs of a URL are percent-encoded.
-pub(super) fn for_encoded_paths(pattern: &str) -> String {
+pub(crate) fn for_encoded_paths(pattern: &str) -> String {
     let mut written = String::with_capacity(pattern.len());
     let mut rest = pattern;
     while let Some(c) = rest.chars().next() {

@@ -1,6 +1,6 @@
 //! Several files as one, and files that hold Kong's among other things.
 
-use super::Source;
+use crate::Source;
 use weir_settings::config::{Bounds, ConfigError, ConfigErrors, Entry, Node, Value, parse, parse_documents};
 
 /// Largest of Kong's files: an export has every field of every record, and five hundred routes take more than a megabyte.
@@ -18,7 +18,7 @@ const VERSION: &str = "_format_version";
 ///
 /// # Errors
 /// One is no YAML, or two say different things of the whole.
-pub(super) fn merged(sources: &[Source]) -> Result<Node, ConfigErrors> {
+pub(crate) fn merged(sources: &[Source]) -> Result<Node, ConfigErrors> {
     let mut whole: Option<Node> = None;
     for source in sources {
         let parsed = parse_documents(&source.name, &source.text, BOUNDS).map_err(|mut error| {

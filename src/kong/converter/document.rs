@@ -3,31 +3,32 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
-use super::Policies;
-use super::authentication::{self, auth, deciding};
-use super::closed::{Closure, opener};
-use super::consumers::consumers;
-use super::document::Item;
-use super::groups;
-use super::limits::{self, Rule};
-use super::lua;
-use super::model::{Model, Plugin, Scope};
-use super::names::Names;
-use super::plugins::{self, Part, may_bar, part};
-use super::routes::{Draft, Way, drafts, stripping};
-use super::services::{Service, services};
-use super::source::Notes;
-use super::summary::Outline;
-use super::transform::{self, path_template};
+use super::unsupported::{Closure, opener};
+use crate::Policies;
+use crate::consumers::credentials::consumers;
+use crate::consumers::groups;
+use crate::input::record::Notes;
+use crate::model::entities::{Model, Plugin, Scope};
+use crate::model::lua;
+use crate::names::Names;
+use crate::plugins::authentication::{auth, deciding};
+use crate::plugins::rate_limiting::Rule;
+use crate::plugins::route_options::{Part, may_bar, part};
+use crate::plugins::transformers::path_template;
+use crate::plugins::{authentication, rate_limiting, route_options, transformers};
+use crate::routes::draft::{Draft, Way, drafts, stripping};
+use crate::summary::Outline;
+use crate::upstreams::services::{Service, services};
 use weir_settings::config::{At, Origin};
+use weir_settings::document::Item;
 
 /// The requests that have a limit: of which consumers, and for which draft.
 type Taken<'s> = HashSet<((Option<usize>, Option<usize>), &'s str)>;
 
 /// What the parts share.
-pub(super) struct Converter<'m, 'a> {
-    pub(super) model: &'m Model<'a>,
-    pub(super) notes: &'m Notes,
+pub(crate) struct Converter<'m, 'a> {
+    pub(crate) model: &'m Model<'a>,
+    pub(crate) notes: &'m Notes,
     names: Names,
     /// In the order of the model.
     services: Vec<Service>,
@@ -51,7 +52,7 @@ fn add<'s>(taken: &mut Taken<'s>, plugins: &[&Plugin<'_>], drafts: &[&'s Draft])
 }
 
 impl<'m, 'a> Converter<'m, 'a> {
-    pub(super) fn new(model: &'m Model<'a>, notes: &'m Notes) -> Self {
+    pub(crate) fn new(model: &'m Model<'a>, notes: &'m Notes) -> Self {
         let mut names = Names::default();
         let services = services(model, &mut names, notes);
         let mut drafts = drafts(model, &mut names, notes);
@@ -69,7 +70,7 @@ impl<'m, 'a> Converter<'m, 'a> {
     }
 
     /// Each of Kong's routes that Weir takes over, with what says something of it.
-    pub(super) fn outlines(&self) -> Vec<Outline> {
+    pub(crate) fn outlines(&self) -> Vec<Outline> {
         let mut outlines: Vec<Outline> = Vec::new();
         let mut by_route = HashMap::new();
         for draft in self
@@ -107,7 +108,7 @@ impl<'m, 'a> Converter<'m, 'a> {
     }
 
     /// The configuration, for a file called `name` that begins at `origin`.
-    pub(super) fn document(&mut self, (name, origin): (&str, &Origin), policies: Policies) -> Item {
+    pub(crate) fn document(&mut self, (name, origin): (&str, &Origin), policies: Policies) -> Item {
         let mut document = Item::section(origin);
         let name = name.rsplit('/').next().unwrap_or(name);
         document.comment(format!(
@@ -155,7 +156,7 @@ impl<'m, 'a> Converter<'m, 'a> {
 
     fn put_rules(&mut self, document: &mut Item, policies: Policies) {
         let mut rules: Vec<Rule> = Vec::new();
-        for kind in limits::KINDS {
+        for kind in rate_limiting::KINDS {
             rules.extend(self.rules(kind));
         }
         let Some(first) = rules.first().map(|rule| rule.mode) else {
@@ -191,7 +192,7 @@ impl<'m, 'a> Converter<'m, 'a> {
         let mut shared: Vec<(Rule, Vec<&Plugin<'a>>)> = Vec::new();
         let mut first_of = HashMap::new();
         for plugin in plugins {
-            let rule = limits::rule(model, plugin, &mut self.names, self.notes);
+            let rule = rate_limiting::rule(model, plugin, &mut self.names, self.notes);
             let first = rule
                 .namespace()
                 .map(|name| *first_of.entry(name.to_owned()).or_insert(shared.len()));
@@ -308,7 +309,7 @@ impl<'m, 'a> Converter<'m, 'a> {
                 all.put(key, item);
             }
             if plugin.kind == "request-transformer" {
-                let keys = transform::request(plugin, self.notes).into_iter();
+                let keys = transformers::request(plugin, self.notes).into_iter();
                 keys.filter(|(key, _)| *key != "rewrite")
                     .for_each(|(key, item)| all.put(key, item));
             }
@@ -317,13 +318,13 @@ impl<'m, 'a> Converter<'m, 'a> {
     }
 
     /// The plugins that ask who calls the route at `route`.
-    pub(super) fn asking(&self, route: usize) -> Vec<&'m Plugin<'a>> {
+    pub(crate) fn asking(&self, route: usize) -> Vec<&'m Plugin<'a>> {
         let of_kind = |kind: &&str| self.model.plugin_of(kind, route);
         authentication::KINDS.iter().filter_map(of_kind).collect()
     }
 
     /// The plugin that changes the requests of the route at `route`.
-    pub(super) fn transformer(&self, route: usize) -> Option<&'m Plugin<'a>> {
+    pub(crate) fn transformer(&self, route: usize) -> Option<&'m Plugin<'a>> {
         self.model.plugin_of("request-transformer", route)
     }
 
@@ -350,7 +351,7 @@ impl<'m, 'a> Converter<'m, 'a> {
         }
         let redirect = self.model.plugin_of("redirect", draft.route);
         let redirect = redirect.filter(|_| self.closure(draft).is_none());
-        if let Some(redirect) = redirect.and_then(|plugin| plugins::redirect(plugin, self.notes)) {
+        if let Some(redirect) = redirect.and_then(|plugin| route_options::redirect(plugin, self.notes)) {
             item.put("redirect", redirect);
         } else if let Some(answer) = self.answer(draft) {
             item.put("respond", answer);
@@ -363,7 +364,7 @@ impl<'m, 'a> Converter<'m, 'a> {
         {
             item.put("auth", auth);
         }
-        for (kind, key, read) in plugins::KEYS {
+        for (kind, key, read) in route_options::KEYS {
             let Some(plugin) = self
                 .model
                 .plugin_of(kind, draft.route)
@@ -395,7 +396,7 @@ impl<'m, 'a> Converter<'m, 'a> {
             return Some(refusal(&acl.at.origin, 401, "Unauthorized"));
         }
         let termination = self.model.plugin_of("request-termination", draft.route);
-        if let Some(answer) = termination.and_then(|plugin| plugins::respond(plugin, self.notes)) {
+        if let Some(answer) = termination.and_then(|plugin| route_options::respond(plugin, self.notes)) {
             return Some(answer);
         }
         // In Kong's words.
@@ -422,7 +423,8 @@ impl<'m, 'a> Converter<'m, 'a> {
             rewrite = stripping(&record.at, patterns);
         }
         let mut strips = draft.way == Way::Strip;
-        for (key, changes) in transformer.map_or(Vec::new(), |plugin| transform::request(plugin, self.notes))
+        for (key, changes) in
+            transformer.map_or(Vec::new(), |plugin| transformers::request(plugin, self.notes))
         {
             if key != "rewrite" {
                 if transformer.is_some_and(|plugin| !plugin.scope.is_global()) {
@@ -475,7 +477,7 @@ impl<'m, 'a> Converter<'m, 'a> {
                 .filter(|_| item.get("request_headers").is_none());
             let changes = own.or(common).cloned();
             let changes = changes.unwrap_or_else(|| Item::section(&record.at.origin));
-            let changes = transform::without_fields(changes, &fields);
+            let changes = transformers::without_fields(changes, &fields);
             if !changes.is_empty() {
                 item.put("request_headers", changes);
             }
@@ -564,7 +566,7 @@ impl<'m, 'a> Converter<'m, 'a> {
                     continue;
                 }
                 _ if plugin.scope.is_of_consumers() && may_bar(plugin) => continue,
-                _ if plugin.scope.is_of_consumers() && !limits::KINDS.contains(&kind) => (
+                _ if plugin.scope.is_of_consumers() && !rate_limiting::KINDS.contains(&kind) => (
                     format!("`{kind}` is not supported per consumer"),
                     "the plugin is skipped".to_owned(),
                 ),

@@ -1,18 +1,18 @@
 //! Kong's plugins that ask who calls, and the one that says who may.
 
-use super::consumers::barrier;
-use super::document::Item;
-use super::groups;
-use super::model::{Model, Plugin};
-use super::source::{Notes, Record};
+use crate::consumers::credentials::barrier;
+use crate::consumers::groups;
+use crate::input::record::{Notes, Record};
+use crate::model::entities::{Model, Plugin};
 use weir_settings::config::shown;
+use weir_settings::document::Item;
 
 /// Plugins that ask who calls, in the order in which Kong runs them.
-pub(super) const KINDS: [&str; 3] = ["jwt", "key-auth", "basic-auth"];
+pub(crate) const KINDS: [&str; 3] = ["jwt", "key-auth", "basic-auth"];
 
 /// Those of `plugins`, which ask who calls, that decide it: one that lets guests in decides nothing beside one that does
 /// not. Where several are left that let no guests in, a caller has to satisfy all of them.
-pub(super) fn deciding<'m, 'a>(plugins: Vec<&'m Plugin<'a>>) -> Vec<&'m Plugin<'a>> {
+pub(crate) fn deciding<'m, 'a>(plugins: Vec<&'m Plugin<'a>>) -> Vec<&'m Plugin<'a>> {
     let strict: Vec<_> = plugins
         .iter()
         .copied()
@@ -22,13 +22,13 @@ pub(super) fn deciding<'m, 'a>(plugins: Vec<&'m Plugin<'a>>) -> Vec<&'m Plugin<'
 }
 
 /// The consumer that a plugin takes guests for.
-pub(super) fn guest<'a>(plugin: &Plugin<'a>) -> Option<&'a str> {
+pub(crate) fn guest<'a>(plugin: &Plugin<'a>) -> Option<&'a str> {
     let reference = plugin.config.text("anonymous");
     reference.filter(|reference| !reference.is_empty())
 }
 
 /// What `plugins` ask of requests, which are those that decide it, and whom `acl` lets in; `None` if nobody asks.
-pub(super) fn auth(
+pub(crate) fn auth(
     model: &Model<'_>,
     plugins: &[&Plugin<'_>],
     acl: Option<&Plugin<'_>>,

@@ -1,12 +1,12 @@
 //! Kong's services and upstreams as Weir's upstreams: one for each service, with the targets of the upstream that it
 //! names, if it names one.
 
-use super::document::Item;
-use super::health::put_health;
-use super::model::{Entity, Model};
-use super::names::Names;
-use super::source::{Notes, Record};
+use super::health_checks::put_health;
+use crate::input::record::{Notes, Record};
+use crate::model::entities::{Entity, Model};
+use crate::names::Names;
 use weir_settings::config::shown;
+use weir_settings::document::Item;
 
 /// What Kong waits for unless told otherwise, in milliseconds.
 const TIMEOUT: u64 = 60_000;
@@ -19,7 +19,7 @@ const TRIES_MAX: u64 = 10;
 const WEIGHT_MAX: u64 = 100;
 
 /// What becomes of the requests for a service.
-pub(super) enum Service {
+pub(crate) enum Service {
     /// This upstream answers them.
     Forwards(Upstream),
     /// Nobody can answer them.
@@ -29,18 +29,18 @@ pub(super) enum Service {
 }
 
 /// An upstream of Weir's.
-pub(super) struct Upstream {
-    pub(super) name: String,
-    pub(super) item: Item,
+pub(crate) struct Upstream {
+    pub(crate) name: String,
+    pub(crate) item: Item,
     /// The Host that servers are to see instead of their own name.
-    pub(super) host: Option<String>,
+    pub(crate) host: Option<String>,
     /// Paths get something put before them.
-    pub(super) has_path: bool,
+    pub(crate) has_path: bool,
 }
 
 impl Service {
     /// Its upstream, if it has one.
-    pub(super) fn upstream(&self) -> Option<&Upstream> {
+    pub(crate) fn upstream(&self) -> Option<&Upstream> {
         match self {
             Self::Forwards(upstream) => Some(upstream),
             Self::Unavailable | Self::Disabled => None,
@@ -49,7 +49,7 @@ impl Service {
 }
 
 /// What becomes of each service of `model`.
-pub(super) fn services(model: &Model<'_>, names: &mut Names, notes: &Notes) -> Vec<Service> {
+pub(crate) fn services(model: &Model<'_>, names: &mut Names, notes: &Notes) -> Vec<Service> {
     let read = |service: &Entity<'_>| {
         let record = &service.record;
         if !record.flag("enabled", true) {
@@ -300,7 +300,7 @@ fn put_timeouts(record: &Record<'_>, item: &mut Item, notes: &Notes) {
 }
 
 /// Milliseconds in the largest unit that fits.
-pub(super) fn duration(millis: u64) -> String {
+pub(crate) fn duration(millis: u64) -> String {
     match millis {
         _ if millis.is_multiple_of(60_000) => format!("{}m", millis / 60_000),
         _ if millis.is_multiple_of(1_000) => format!("{}s", millis / 1_000),

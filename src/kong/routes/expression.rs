@@ -3,14 +3,14 @@
 
 /// A comparison, such as `http.path ^= "/api"`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Comparison {
-    pub(super) field: String,
-    pub(super) operator: String,
-    pub(super) value: String,
+pub(crate) struct Comparison {
+    pub(crate) field: String,
+    pub(crate) operator: String,
+    pub(crate) value: String,
 }
 
 /// The parts of `text` that all have to hold, each a list of which one has to; `None` where there is more to it.
-pub(super) fn parse(text: &str) -> Option<Vec<Vec<Comparison>>> {
+pub(crate) fn parse(text: &str) -> Option<Vec<Vec<Comparison>>> {
     let mut reader = Reader { rest: text };
     let mut all = Vec::new();
     loop {

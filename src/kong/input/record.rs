@@ -13,17 +13,17 @@ use weir_settings::config::{
 
 /// What a conversion has to say.
 #[derive(Default)]
-pub(super) struct Notes {
+pub(crate) struct Notes {
     errors: Report,
     findings: RefCell<Vec<ConfigError>>,
     /// The keys of findings that change nothing for a request.
     beside: RefCell<HashSet<String>>,
     /// The values that come from variables, if these are to remain references.
-    pub(super) substitutions: Substitutions,
+    pub(crate) substitutions: Substitutions,
 }
 
 impl Notes {
-    pub(super) fn with(substitutions: Substitutions) -> Self {
+    pub(crate) fn with(substitutions: Substitutions) -> Self {
         Self {
             substitutions,
             ..Self::default()
@@ -31,12 +31,12 @@ impl Notes {
     }
 
     /// What is at `at` makes no sense to Kong either.
-    pub(super) fn wrong(&self, at: &At, problem: impl Into<String>, remedy: impl Into<String>) {
+    pub(crate) fn wrong(&self, at: &At, problem: impl Into<String>, remedy: impl Into<String>) {
         self.errors.wrong(at, problem, remedy);
     }
 
     /// What is at `at` has no equivalent; `instead` says what happens.
-    pub(super) fn differs(&self, at: &At, problem: impl Into<String>, instead: impl Into<String>) {
+    pub(crate) fn differs(&self, at: &At, problem: impl Into<String>, instead: impl Into<String>) {
         self.findings.borrow_mut().push(ConfigError {
             origin: at.origin.clone(),
             key: at.key.to_string(),
@@ -46,13 +46,13 @@ impl Notes {
     }
 
     /// The same, where it changes nothing for a request.
-    pub(super) fn differs_beside(&self, at: &At, problem: impl Into<String>, instead: impl Into<String>) {
+    pub(crate) fn differs_beside(&self, at: &At, problem: impl Into<String>, instead: impl Into<String>) {
         self.beside.borrow_mut().insert(at.key.to_string());
         self.differs(at, problem, instead);
     }
 
     /// The findings in the order of the file, and which of them concern requests, or the errors if there are any.
-    pub(super) fn conclude(self) -> Result<(Vec<ConfigError>, Vec<bool>), ConfigErrors> {
+    pub(crate) fn conclude(self) -> Result<(Vec<ConfigError>, Vec<bool>), ConfigErrors> {
         if let Some(errors) = self.errors.into_errors() {
             return Err(errors);
         }
@@ -91,9 +91,9 @@ fn find<'a>(entries: &'a [Entry], key: &str) -> Option<&'a Entry> {
 }
 
 /// One record of the file.
-pub(super) struct Record<'a> {
+pub(crate) struct Record<'a> {
     /// Where it is.
-    pub(super) at: At,
+    pub(crate) at: At,
     entries: &'a [Entry],
     /// What holds where it says nothing.
     defaults: Option<Defaults<'a>>,
@@ -103,14 +103,14 @@ pub(super) struct Record<'a> {
 
 /// What the file says once for all records of a kind.
 #[derive(Clone)]
-pub(super) struct Defaults<'a> {
+pub(crate) struct Defaults<'a> {
     at: At,
     entries: &'a [Entry],
 }
 
 impl<'a> Record<'a> {
     /// Opens `node`; what is no record is reported, and read as an empty one.
-    pub(super) fn open(node: &'a Node, key: KeyPath, notes: &'a Notes) -> Self {
+    pub(crate) fn open(node: &'a Node, key: KeyPath, notes: &'a Notes) -> Self {
         let at = node.at(key);
         let entries = match &node.value {
             Value::Map(entries) => entries.as_slice(),
@@ -142,7 +142,7 @@ impl<'a> Record<'a> {
     }
 
     /// The same, for which `defaults` hold where it says nothing.
-    pub(super) fn with(self, defaults: &Defaults<'a>) -> Self {
+    pub(crate) fn with(self, defaults: &Defaults<'a>) -> Self {
         Self {
             defaults: Some(defaults.clone()),
             ..self
@@ -150,7 +150,7 @@ impl<'a> Record<'a> {
     }
 
     /// What it says, as defaults for other records.
-    pub(super) fn to_defaults(&self) -> Defaults<'a> {
+    pub(crate) fn to_defaults(&self) -> Defaults<'a> {
         Defaults {
             at: self.at.clone(),
             entries: self.entries,
@@ -158,7 +158,7 @@ impl<'a> Record<'a> {
     }
 
     /// What stands under `name`, as defaults for other records.
-    pub(super) fn shared(&self, name: &str) -> Option<Defaults<'a>> {
+    pub(crate) fn shared(&self, name: &str) -> Option<Defaults<'a>> {
         let at = self.at.child(name);
         match &find(self.entries, name)?.node.value {
             Value::Map(entries) => Some(Defaults { at, entries }),
@@ -173,7 +173,7 @@ impl<'a> Record<'a> {
     }
 
     /// Where `key` is, or would be.
-    pub(super) fn at_of(&self, key: &str) -> At {
+    pub(crate) fn at_of(&self, key: &str) -> At {
         let origin = self.entry(key).map_or(&self.at.origin, |entry| &entry.key_origin);
         At {
             origin: origin.clone(),
@@ -188,17 +188,17 @@ impl<'a> Record<'a> {
     }
 
     /// Whether something other than null is under `key`, which stays unread.
-    pub(super) fn has(&self, key: &str) -> bool {
+    pub(crate) fn has(&self, key: &str) -> bool {
         find(self.entries, key).is_some()
     }
 
     /// Whether anything is said under `key`.
-    pub(super) fn is_given(&self, key: &'static str) -> bool {
+    pub(crate) fn is_given(&self, key: &'static str) -> bool {
         self.node(key).is_some_and(|node| !node.is_empty_list())
     }
 
     /// A single value.
-    pub(super) fn text(&self, key: &'static str) -> Option<&'a str> {
+    pub(crate) fn text(&self, key: &'static str) -> Option<&'a str> {
         let node = self.node(key)?;
         self.single(node, &self.at_of(key))
     }
@@ -231,7 +231,7 @@ impl<'a> Record<'a> {
     }
 
     /// A value of some type, such as a number; `what` names it in errors.
-    pub(super) fn value<T: FromStr>(&self, key: &'static str, what: &str) -> Option<T> {
+    pub(crate) fn value<T: FromStr>(&self, key: &'static str, what: &str) -> Option<T> {
         let text = self.text(key)?;
         let parsed = text.parse().ok();
         if parsed.is_none() {
@@ -242,12 +242,12 @@ impl<'a> Record<'a> {
     }
 
     /// `true` or `false`, in any of the words that Kong's reader of YAML takes.
-    pub(super) fn flag(&self, key: &'static str, default: bool) -> bool {
+    pub(crate) fn flag(&self, key: &'static str, default: bool) -> bool {
         self.switch(key).unwrap_or(default)
     }
 
     /// The same, without a default.
-    pub(super) fn switch(&self, key: &'static str) -> Option<bool> {
+    pub(crate) fn switch(&self, key: &'static str) -> Option<bool> {
         let text = self.text(key)?;
         match text.to_ascii_lowercase().as_str() {
             "true" | "yes" | "on" | "y" => Some(true),
@@ -261,7 +261,7 @@ impl<'a> Record<'a> {
     }
 
     /// A list of single values, or one alone.
-    pub(super) fn texts(&self, key: &'static str) -> Vec<&'a str> {
+    pub(crate) fn texts(&self, key: &'static str) -> Vec<&'a str> {
         let at = self.at_of(key);
         match self.node(key) {
             None => Vec::new(),
@@ -273,7 +273,7 @@ impl<'a> Record<'a> {
     }
 
     /// The same, without those in which something is not filled in; `instead` says what happens then.
-    pub(super) fn known_texts(&self, key: &'static str, instead: &str) -> Vec<&'a str> {
+    pub(crate) fn known_texts(&self, key: &'static str, instead: &str) -> Vec<&'a str> {
         let Some(node) = self.node(key) else {
             return Vec::new();
         };
@@ -294,7 +294,7 @@ impl<'a> Record<'a> {
     }
 
     /// The record under `key`; an empty one if there is none.
-    pub(super) fn record(&self, key: &'static str) -> Record<'a> {
+    pub(crate) fn record(&self, key: &'static str) -> Record<'a> {
         let path = self.at.child(key).key;
         let Some(node) = self.node(key) else {
             return Record {
@@ -320,7 +320,7 @@ impl<'a> Record<'a> {
     }
 
     /// The records of the list `key`.
-    pub(super) fn records(&self, key: &'static str) -> Vec<Record<'a>> {
+    pub(crate) fn records(&self, key: &'static str) -> Vec<Record<'a>> {
         let path = self.at.child(key).key;
         let Some(node) = self.node(key) else {
             return Vec::new();
@@ -338,7 +338,7 @@ impl<'a> Record<'a> {
     }
 
     /// The names of a record whose keys are data, each with the texts under it.
-    pub(super) fn named_texts(&self, key: &'static str) -> Vec<(&'a str, Vec<&'a str>)> {
+    pub(crate) fn named_texts(&self, key: &'static str) -> Vec<(&'a str, Vec<&'a str>)> {
         let record = self.record(key);
         let texts = |entry: &'a Entry| match &entry.node.value {
             Value::List(nodes) => nodes
@@ -352,7 +352,7 @@ impl<'a> Record<'a> {
     }
 
     /// What another record is named by: its name or id, alone or in a record of its own.
-    pub(super) fn reference(&self, key: &'static str) -> Option<&'a str> {
+    pub(crate) fn reference(&self, key: &'static str) -> Option<&'a str> {
         let is_record = |entry: &&Entry| *entry.key == *key && matches!(entry.node.value, Value::Map(_));
         if self.entries.iter().any(|entry| is_record(&entry)) {
             return self.record(key).name();
@@ -361,12 +361,12 @@ impl<'a> Record<'a> {
     }
 
     /// Reads fields that say how Kong does what Weir does anyway, and need no word.
-    pub(super) fn pass_over(&self, keys: &[&'static str]) {
+    pub(crate) fn pass_over(&self, keys: &[&'static str]) {
         self.known.borrow_mut().extend(keys);
     }
 
     /// Reads the fields under which a file keeps what others refer to by YAML's aliases.
-    pub(super) fn pass_over_anchors(&self) {
+    pub(crate) fn pass_over_anchors(&self) {
         let entries: &'a [Entry] = self.entries;
         let names = entries.iter().map(|entry| &*entry.key);
         let anchors = names.filter(|name| name.starts_with(['_', '.']) || name.starts_with("x-"));
@@ -374,7 +374,7 @@ impl<'a> Record<'a> {
     }
 
     /// The names or ids of a list whose elements are texts, or records that have them.
-    pub(super) fn references(&self, key: &'static str) -> Vec<&'a str> {
+    pub(crate) fn references(&self, key: &'static str) -> Vec<&'a str> {
         let Some(node) = self.node(key) else {
             return Vec::new();
         };
@@ -397,7 +397,7 @@ impl<'a> Record<'a> {
     }
 
     /// Fields of Kong's that Weir has nothing for, and that keep nobody out.
-    pub(super) fn lacks(&self, keys: &[&'static str]) {
+    pub(crate) fn lacks(&self, keys: &[&'static str]) {
         for key in keys {
             if self.is_given(key) {
                 self.notes.differs(&self.at_of(key), "not supported", "ignored");
@@ -406,7 +406,7 @@ impl<'a> Record<'a> {
     }
 
     /// Refuses what nobody asked for, as Kong does: what was meant by it may keep callers out.
-    pub(super) fn finish(&self) {
+    pub(crate) fn finish(&self) {
         for (at, name) in self.unread() {
             let known = self.known.borrow();
             let mut remedy = did_you_mean(&name, known.iter().copied());

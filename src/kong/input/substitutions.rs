@@ -11,13 +11,13 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::document::Secret;
 use super::placeholders::Variables;
 use weir_settings::config::{At, ConfigError, Template};
+use weir_settings::document::Secret;
 
 /// The filled texts of a file. If it is empty, all text is literal.
 #[derive(Default)]
-pub(super) struct Substitutions {
+pub(crate) struct Substitutions {
     /// By the address of the text.
     texts: BTreeMap<usize, Filled>,
     /// The variables of the file, and the derived ones.
@@ -36,20 +36,20 @@ struct Filled {
 
 /// The part of a text that replaced one placeholder.
 #[derive(Clone)]
-pub(super) struct Span {
-    pub(super) range: Range<usize>,
-    pub(super) variable: String,
+pub(crate) struct Span {
+    pub(crate) range: Range<usize>,
+    pub(crate) variable: String,
     /// The text that a reference to the variable yields; `None` if it is blank or unset.
-    pub(super) value: Option<String>,
-    pub(super) is_vault: bool,
-    pub(super) has_default: bool,
+    pub(crate) value: Option<String>,
+    pub(crate) is_vault: bool,
+    pub(crate) has_default: bool,
     /// Whether the value is kept out of the output.
-    pub(super) is_concealed: Cell<bool>,
+    pub(crate) is_concealed: Cell<bool>,
 }
 
 /// The form in which a Weir setting holds a literal text.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Encoding {
+pub(crate) enum Encoding {
     Plain,
     Template,
     Regex,
@@ -85,7 +85,7 @@ impl Encoding {
 }
 
 impl Substitutions {
-    pub(super) fn record(&mut self, text: &Arc<str>, spans: Vec<Span>) {
+    pub(crate) fn record(&mut self, text: &Arc<str>, spans: Vec<Span>) {
         let names = spans.iter().map(|span| span.variable.clone());
         self.names.get_mut().extend(names);
         let filled = Filled {
@@ -104,14 +104,14 @@ impl Substitutions {
         (range.end <= filled.text.len()).then_some((filled, range))
     }
 
-    pub(super) fn note_read(&self, text: &str, at: &At) {
+    pub(crate) fn note_read(&self, text: &str, at: &At) {
         if let Some((filled, _)) = self.find(text) {
             filled.read_at.borrow_mut().get_or_insert_with(|| at.clone());
         }
     }
 
     /// Declares that `slice` reaches the output only through [`Self::secret`].
-    pub(super) fn conceal(&self, slice: &str) {
+    pub(crate) fn conceal(&self, slice: &str) {
         if let Some((filled, range)) = self.find(slice) {
             filled
                 .spans_in(&range)
@@ -121,7 +121,7 @@ impl Substitutions {
 
     /// Returns `slice` in `encoding`, with its variables. A reference cannot cut or encode a value, so a slice that needs that is
     /// read from a new variable, and reported.
-    pub(super) fn secret(&self, slice: &str, encoding: Encoding) -> Secret {
+    pub(crate) fn secret(&self, slice: &str, encoding: Encoding) -> Secret {
         self.conceal(slice);
         let encoded = encoding.encode(slice);
         let found = self.find(slice);
@@ -206,7 +206,7 @@ impl Substitutions {
     }
 
     /// Returns the variables whose value the output does not depend on.
-    pub(super) fn only_referenced(&self) -> HashSet<String> {
+    pub(crate) fn only_referenced(&self) -> HashSet<String> {
         let (referenced, needed): (Vec<_>, Vec<_>) = self
             .read_spans()
             .map(|(.., span)| span)
@@ -218,7 +218,7 @@ impl Substitutions {
 
     /// Reports the variables that do not remain references, and returns all findings. `wrong` receives the place, problem and
     /// remedy for each value that must not be written: that of a vault, and a stand-in for one that `variables` lacks.
-    pub(super) fn conclude(
+    pub(crate) fn conclude(
         &self,
         variables: Variables<'_>,
         wrong: impl Fn(&At, String, &str),

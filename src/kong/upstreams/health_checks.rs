@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::document::{Item, Secret};
 use super::services::duration;
-use super::source::{Notes, Record};
-use super::substitutions::Encoding;
+use crate::input::record::{Notes, Record};
+use crate::input::substitutions::Encoding;
 use weir_settings::config::shown;
+use weir_settings::document::{Item, Secret};
 
 /// Statuses that make a server unhealthy unless the file has others: those of checks, and those of requests.
 const FAILED_CHECKS: [u16; 8] = [404, 429, 500, 501, 502, 503, 504, 505];
@@ -19,7 +19,7 @@ const STATUSES: std::ops::RangeInclusive<u16> = 200..=599;
 const FAILURES: [&str; 3] = ["http_failures", "tcp_failures", "timeouts"];
 
 /// Puts what the upstream `record` says of health into `item`.
-pub(super) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Notes) {
+pub(crate) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Notes) {
     let checks = record.record("healthchecks");
     checks.pass_over(&["threshold"]);
     put_ejection(&checks.record("passive"), item);

@@ -1,18 +1,18 @@
 //! Kong's credentials of the plugin `jwt` as issuers of tokens.
 
-use super::document::{Item, Secret};
 use super::groups::beside;
-use super::model::{Entity, Model};
-use super::source::{Notes, Record};
-use super::substitutions::Encoding;
+use crate::input::record::{Notes, Record};
+use crate::input::substitutions::Encoding;
+use crate::model::entities::{Entity, Model};
 use weir_settings::config::shown;
 use weir_settings::consumers::TokenKey;
+use weir_settings::document::{Item, Secret};
 
 /// The prefix of an encoded `secret` in Weir.
 const BASE64: &str = "base64:";
 
 /// Who signs tokens for `consumer`.
-pub(super) fn issuers<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec<Item> {
+pub(crate) fn issuers<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec<Item> {
     let own = consumer.record.records("jwt_secrets");
     let all = own.iter().chain(beside(&model.issuers, consumer));
     all.filter_map(|record| issuer(model, record, notes)).collect()

@@ -8,10 +8,10 @@ use std::sync::{Arc, LazyLock};
 
 use regex::{Captures, Regex};
 
-use super::document::Secret;
 use super::files::BOUNDS;
 use super::substitutions::{Span, Substitutions};
 use weir_settings::config::{Entry, Node, Origin, Value, parse, shown};
+use weir_settings::document::Secret;
 
 /// Looks up a variable of the environment.
 pub type Variables<'v> = &'v dyn Fn(&str) -> Option<String>;
@@ -57,7 +57,7 @@ static TEMPLATE: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// Fills in what `variables` has in every text of `node`. What is not there is marked, and told of by who reads it.
-pub(super) fn fill(root: &mut Node, variables: Variables<'_>) -> Substitutions {
+pub(crate) fn fill(root: &mut Node, variables: Variables<'_>) -> Substitutions {
     let mut substitutions = Substitutions::default();
     for_each_text(root, &mut |node, text| {
         let Some(filled) = filled(text, variables) else {
@@ -87,7 +87,7 @@ pub(super) fn fill(root: &mut Node, variables: Variables<'_>) -> Substitutions {
 
 /// Marks the vault references in Kubernetes resources as unresolved. Their authors must not read Weir's environment, and the text
 /// of a reference must not become a credential.
-pub(super) fn forbid_vaults(root: &mut Node) {
+pub(crate) fn forbid_vaults(root: &mut Node) {
     for_each_text(root, &mut |node, text| {
         if text.starts_with("{vault://") && text.ends_with('}') {
             node.value = Value::Scalar(format!("{FORBIDDEN}{text}").into());
@@ -213,7 +213,7 @@ fn filled(text: &str, variables: Variables<'_>) -> Option<String> {
 }
 
 /// What is missing of `text`, as its problem and its remedy; `None` where it is whole.
-pub(super) fn missing(text: &str) -> Option<(String, String)> {
+pub(crate) fn missing(text: &str) -> Option<(String, String)> {
     if let Some(reference) = text.strip_prefix(FORBIDDEN) {
         return Some((
             format!(

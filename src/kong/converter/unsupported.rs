@@ -1,19 +1,19 @@
 //! Why a route answers 503 until an operator has decided.
 
-use super::converter::Converter;
-use super::model::Plugin;
-use super::plugins::{Part, part};
-use super::routes::{Draft, Way};
-use super::transform::path_template;
+use super::document::Converter;
+use crate::model::entities::Plugin;
+use crate::plugins::route_options::{Part, part};
+use crate::plugins::transformers::path_template;
+use crate::routes::draft::{Draft, Way};
 use weir_settings::config::Origin;
 
 /// What keeps a route closed.
-pub(super) struct Closure<'m> {
-    pub(super) origin: &'m Origin,
+pub(crate) struct Closure<'m> {
+    pub(crate) origin: &'m Origin,
     /// As a comment above its answer.
-    pub(super) why: String,
+    pub(crate) why: String,
     /// What opens it, for the summary.
-    pub(super) opener: String,
+    pub(crate) opener: String,
 }
 
 /// What takes the place of plugins that Weir does not have, as far as there is something.
@@ -54,7 +54,7 @@ const REPLACEMENTS: [(&str, &str); 12] = [
 ];
 
 /// What to do about a plugin that keeps routes closed.
-pub(super) fn opener(kind: &str) -> String {
+pub(crate) fn opener(kind: &str) -> String {
     let replacement = REPLACEMENTS.iter().find(|(known, _)| *known == kind);
     let otherwise = "remove the plugin if the routes are safe without it";
     match replacement {
@@ -65,7 +65,7 @@ pub(super) fn opener(kind: &str) -> String {
 
 impl<'m, 'a> Converter<'m, 'a> {
     /// Why nobody may call the route of `draft`, if Weir cannot do of it what Kong does.
-    pub(super) fn closure(&self, draft: &Draft) -> Option<Closure<'m>> {
+    pub(crate) fn closure(&self, draft: &Draft) -> Option<Closure<'m>> {
         let model = self.model;
         let of = |plugin: &'m Plugin<'a>, why: String| Closure {
             origin: &plugin.at.origin,

@@ -1,24 +1,24 @@
 //! Kong's routes as Weir's: what becomes of the requests that they take, and in which order they are tried.
 
-use super::conditions::Reader;
-use super::document::Item;
-use super::model::Model;
-use super::names::Names;
-use super::order::{Host, Path, Unit, priorities};
-use super::source::Notes;
-use super::transform::works_out_path;
+use super::matching::Reader;
+use super::priority::{Host, Path, Unit, priorities};
+use crate::input::record::Notes;
+use crate::model::entities::Model;
+use crate::names::Names;
+use crate::plugins::transformers::works_out_path;
 use weir_settings::config::At;
+use weir_settings::document::Item;
 
 /// Most ways to be taken that all routes may have together: their order is found by comparing each with each.
 const UNITS_MAX: usize = 5_000;
 
 /// One route of Weir's that a route of Kong's becomes: for its plain paths, its regular expressions, clients that have to
 /// use https, or requests that nobody may make.
-pub(super) struct Draft {
+pub(crate) struct Draft {
     /// The place of Kong's route.
-    pub(super) route: usize,
-    pub(super) name: String,
-    pub(super) way: Way,
+    pub(crate) route: usize,
+    pub(crate) name: String,
+    pub(crate) way: Way,
     at: At,
     units: Vec<Unit>,
     priorities: Vec<u16>,
@@ -26,7 +26,7 @@ pub(super) struct Draft {
 
 /// What becomes of the path, or of the request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Way {
+pub(crate) enum Way {
     /// It goes upstream as it is.
     Keep,
     /// Without the beginning that matched.
@@ -40,7 +40,7 @@ pub(super) enum Way {
 }
 
 /// The routes of `model` in the order of the file, with the priorities that bring them in Kong's.
-pub(super) fn drafts(model: &Model<'_>, names: &mut Names, notes: &Notes) -> Vec<Draft> {
+pub(crate) fn drafts(model: &Model<'_>, names: &mut Names, notes: &Notes) -> Vec<Draft> {
     let mut drafts = Vec::new();
     for route in 0..model.routes.len() {
         drafts.extend(of_route(model, route, names, notes));
@@ -157,7 +157,7 @@ fn texts(patterns: &[Unit]) -> Vec<String> {
 
 impl Draft {
     /// The regular expression that all of its paths match, if there is one alone.
-    pub(super) fn only_pattern(&self) -> Option<&str> {
+    pub(crate) fn only_pattern(&self) -> Option<&str> {
         match self.units.as_slice() {
             [
                 Unit {
@@ -170,7 +170,7 @@ impl Draft {
     }
 
     /// The conditions of the route, with its name.
-    pub(super) fn to_item(&self) -> Item {
+    pub(crate) fn to_item(&self) -> Item {
         let origin = &self.at.origin;
         let mut item = Item::section(origin);
         item.set("name", &self.name);
@@ -241,7 +241,7 @@ pub fn beginning(pattern: &str) -> String {
 }
 
 /// The rewrite that removes what one of `patterns` matches.
-pub(super) fn stripping(at: &At, patterns: &[String]) -> Item {
+pub(crate) fn stripping(at: &At, patterns: &[String]) -> Item {
     let names = regex::Regex::new(r"\(\?P?<[A-Za-z_][A-Za-z0-9_.\[\]]*>").expect("a valid pattern");
     let unnamed = patterns
         .iter()

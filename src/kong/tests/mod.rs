@@ -12,10 +12,10 @@ use super::*;
 use weir_rules::SyncMode;
 use weir_settings::config::{RouteAction, RouteConfig};
 
-const TUTORIAL: &str = include_str!("../../docs/examples/kong.yml");
-const CONVERTED: &str = include_str!("../../docs/examples/from-kong.yaml");
-const CONSUMERS: &str = include_str!("tests/consumers.yml");
-const EVERYTHING: &str = include_str!("tests/everything.yml");
+const TUTORIAL: &str = include_str!("../../../docs/examples/kong.yml");
+const CONVERTED: &str = include_str!("../../../docs/examples/from-kong.yaml");
+const CONSUMERS: &str = include_str!("consumers.yml");
+const EVERYTHING: &str = include_str!("everything.yml");
 
 fn converted(text: &str) -> (Config, Vec<String>) {
     let conversion =

@@ -4,11 +4,11 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::model::Plugin;
-use super::source::Record;
+use super::entities::Plugin;
+use crate::input::record::Record;
 
 /// The plugins that run them.
-pub(super) const KINDS: [&str; 2] = ["pre-function", "post-function"];
+pub(crate) const KINDS: [&str; 2] = ["pre-function", "post-function"];
 
 /// The phases that a function may be for. `functions` is what they were called before there were several.
 const PHASES: [&str; 11] = [
@@ -70,7 +70,7 @@ static FIELD: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// Whether the functions of `plugin` may keep callers out, or answer them.
-pub(super) fn may_answer(plugin: &Plugin<'_>) -> bool {
+pub(crate) fn may_answer(plugin: &Plugin<'_>) -> bool {
     let code = functions(&plugin.config);
     code.is_empty()
         || code
@@ -80,7 +80,7 @@ pub(super) fn may_answer(plugin: &Plugin<'_>) -> bool {
 
 /// The fields beginning with `X-` that the functions of `plugin` give to requests: servers take them for the gateway's word,
 /// so clients are not to write them where nothing runs the functions.
-pub(super) fn fields<'a>(plugin: &Plugin<'a>) -> Vec<&'a str> {
+pub(crate) fn fields<'a>(plugin: &Plugin<'a>) -> Vec<&'a str> {
     let code = functions(&plugin.config).into_iter();
     let names = code.flat_map(|code| FIELD.captures_iter(code));
     names

@@ -2,26 +2,24 @@
 
 use std::collections::HashSet;
 
-use super::authentication;
-use super::document::Item;
-use super::limits;
-use super::lua;
-use super::model::Plugin;
-use super::source::Notes;
-use super::transform;
+use super::{authentication, rate_limiting, transformers};
+use crate::input::record::Notes;
+use crate::model::entities::Plugin;
+use crate::model::lua;
 use weir_settings::config::{AgentPattern, Origin, refused_header, shown};
+use weir_settings::document::Item;
 
 /// The name that Kong gives its header of a correlation id.
 const CORRELATION_HEADER: &str = "Kong-Request-ID";
 
 /// Plugins that become keys of a route, with the name of the key.
-pub(super) const KEYS: [(&str, &str, Read); 6] = [
+pub(crate) const KEYS: [(&str, &str, Read); 6] = [
     ("bot-detection", "user_agents", user_agents),
     ("correlation-id", "correlation_id", correlation_id),
     ("cors", "cors", cors),
     ("ip-restriction", "ip_restriction", ip_restriction),
     ("request-size-limiting", "body_bytes_max", body_bytes_max),
-    ("response-transformer", "response_headers", transform::response),
+    ("response-transformer", "response_headers", transformers::response),
 ];
 
 /// Plugins that Weir has, and that keep nobody out.
@@ -97,10 +95,10 @@ const ELSEWHERE: [&str; 7] = [
     "request-transformer",
 ];
 
-pub(super) type Read = fn(&Plugin<'_>, &Notes) -> Option<Item>;
+pub(crate) type Read = fn(&Plugin<'_>, &Notes) -> Option<Item>;
 
 /// What Weir does of a plugin.
-pub(super) enum Part {
+pub(crate) enum Part {
     /// A key of the routes that it is for.
     Key(&'static str, Read),
     /// Something that is told of elsewhere.
@@ -116,7 +114,7 @@ pub(super) enum Part {
 }
 
 /// What Weir does of `plugin`.
-pub(super) fn part(plugin: &Plugin<'_>) -> Part {
+pub(crate) fn part(plugin: &Plugin<'_>) -> Part {
     let kind = plugin.kind;
     if let Some((_, key, read)) = KEYS.iter().find(|(known, ..)| *known == kind) {
         return Part::Key(key, *read);
@@ -132,12 +130,14 @@ pub(super) fn part(plugin: &Plugin<'_>) -> Part {
 }
 
 /// Whether `plugin` may keep callers out. Limits let everybody in, if not at any time.
-pub(super) fn may_bar(plugin: &Plugin<'_>) -> bool {
+pub(crate) fn may_bar(plugin: &Plugin<'_>) -> bool {
     let kind = plugin.kind;
     match part(plugin) {
         Part::Guard | Part::Answer => true,
         Part::Nothing | Part::Watch => false,
-        Part::Key(..) | Part::Elsewhere => !INDIFFERENT.contains(&kind) && !limits::KINDS.contains(&kind),
+        Part::Key(..) | Part::Elsewhere => {
+            !INDIFFERENT.contains(&kind) && !rate_limiting::KINDS.contains(&kind)
+        }
     }
 }
 
@@ -325,7 +325,7 @@ fn body_bytes_max(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
 }
 
 /// Where `redirect` sends clients; `None` where Weir cannot.
-pub(super) fn redirect(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
+pub(crate) fn redirect(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
     let config = &plugin.config;
     let status = config.text("status_code").unwrap_or("301");
     let (location, keeps) = (config.text("location")?, config.flag("keep_incoming_path", false));
@@ -363,7 +363,7 @@ pub fn redirect_to(location: &str, status: impl ToString, keeps_path: bool, orig
 }
 
 /// The fixed response of `request-termination`.
-pub(super) fn respond(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
+pub(crate) fn respond(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
     let config = &plugin.config;
     let status = config.value::<u16>("status_code", "status").unwrap_or(503);
     let (message, body) = (config.text("message"), config.text("body"));

@@ -8,13 +8,14 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::document::Secret;
-use super::expression::{self, Comparison};
-use super::order::{Host, Path, Unit};
-use super::pattern::for_encoded_paths;
-use super::source::{Notes, Record};
-use super::substitutions::Encoding;
+use super::expression;
+use super::expression::Comparison;
+use super::path_regex::for_encoded_paths;
+use super::priority::{Host, Path, Unit};
+use crate::input::record::{Notes, Record};
+use crate::input::substitutions::Encoding;
 use weir_settings::config::{At, Pattern, plain_beginning, shown};
+use weir_settings::document::Secret;
 
 /// Routes with an expression go before all others, by their priority.
 const EXPRESSION_BITS: u64 = 0xff << 56;
@@ -23,7 +24,7 @@ const REGEX_BIT: u64 = 1 << 51;
 const PLAIN_HOSTS_BIT: u64 = 1 << 60;
 
 /// What a route takes.
-pub(super) struct Conditions {
+pub(crate) struct Conditions {
     hosts: Vec<Host>,
     paths: Vec<Path>,
     /// With these begin the paths that Weir cannot match, of which nobody may ask for any.
@@ -90,7 +91,7 @@ impl Said {
 
 impl Conditions {
     /// One for each path that the route takes, with the rank that Kong gives it, and one for each that is closed.
-    pub(super) fn units(&self) -> (Vec<Unit>, Vec<Unit>) {
+    pub(crate) fn units(&self) -> (Vec<Unit>, Vec<Unit>) {
         let pattern = Path::Pattern(String::new());
         let open = self.paths.iter().map(|path| self.unit(path, path));
         // These stand for regular expressions.
@@ -127,17 +128,17 @@ impl Conditions {
 
 /// Reads what a route takes.
 #[derive(Clone, Copy)]
-pub(super) struct Reader<'n> {
+pub(crate) struct Reader<'n> {
     /// Whether a path is a regular expression when it has other characters than a plain one.
-    pub(super) has_unmarked_patterns: bool,
+    pub(crate) has_unmarked_patterns: bool,
     /// Whether a plugin may keep callers out of the route.
-    pub(super) is_guarded: bool,
-    pub(super) notes: &'n Notes,
+    pub(crate) is_guarded: bool,
+    pub(crate) notes: &'n Notes,
 }
 
 impl Reader<'_> {
     /// `None` for a route that takes no HTTP request, or that can be left out because Weir does not know which.
-    pub(super) fn conditions(self, record: &Record<'_>) -> Option<Conditions> {
+    pub(crate) fn conditions(self, record: &Record<'_>) -> Option<Conditions> {
         let notes = self.notes;
         if record.text("path_handling") == Some("v1") {
             let instead = "paths are joined as in `v0`, the default since Kong 3.0";

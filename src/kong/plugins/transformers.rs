@@ -3,12 +3,12 @@
 //! Kong makes five kinds of changes one after the other, and several of them may be of one name. Here each name gets the one
 //! change that they come to.
 
-use super::document::{Item, Secret};
-use super::model::Plugin;
-use super::routes::{Draft, beginning};
-use super::source::{Notes, Record};
-use super::substitutions::Encoding;
+use crate::input::record::{Notes, Record};
+use crate::input::substitutions::Encoding;
+use crate::model::entities::Plugin;
+use crate::routes::draft::{Draft, beginning};
 use weir_settings::config::{Pattern, Replacement, Template, refused_header, shown};
+use weir_settings::document::{Item, Secret};
 
 /// What Kong does to a name, in its order, with what Weir calls it.
 const KINDS: [(&str, &str); 5] = [
@@ -34,7 +34,7 @@ struct Change<'a> {
 }
 
 /// The keys of a route that `request-transformer` becomes, with what they hold.
-pub(super) fn request(plugin: &Plugin<'_>, notes: &Notes) -> Vec<(&'static str, Item)> {
+pub(crate) fn request(plugin: &Plugin<'_>, notes: &Notes) -> Vec<(&'static str, Item)> {
     let config = &plugin.config;
     if let Some(method) = config.text("http_method") {
         let problem = format!("changing the method to {} is not supported", shown(method));
@@ -80,7 +80,7 @@ pub(super) fn request(plugin: &Plugin<'_>, notes: &Notes) -> Vec<(&'static str, 
 }
 
 /// Removes `fields` from requests as well, unless `changes` say what they are.
-pub(super) fn without_fields(mut changes: Item, fields: &[&str]) -> Item {
+pub(crate) fn without_fields(mut changes: Item, fields: &[&str]) -> Item {
     let kinds = ["rename", "replace", "default", "set", "add"];
     let is_told = |field: &str| {
         let mut kinds = kinds.iter().filter_map(|kind| changes.get(kind));
@@ -95,7 +95,7 @@ pub(super) fn without_fields(mut changes: Item, fields: &[&str]) -> Item {
 }
 
 /// Whether `plugin` works out the path for each request.
-pub(super) fn works_out_path(plugin: &Plugin<'_>) -> bool {
+pub(crate) fn works_out_path(plugin: &Plugin<'_>) -> bool {
     let uri = plugin.config.record("replace").text("uri");
     uri.is_some_and(has_template)
 }
@@ -105,7 +105,7 @@ pub(super) fn works_out_path(plugin: &Plugin<'_>) -> bool {
 ///
 /// # Errors
 /// Weir cannot work it out.
-pub(super) fn path_template(plugin: &Plugin<'_>, draft: &Draft) -> Result<Option<Item>, Untold> {
+pub(crate) fn path_template(plugin: &Plugin<'_>, draft: &Draft) -> Result<Option<Item>, Untold> {
     let config = &plugin.config;
     let uri = config.record("replace").text("uri");
     let Some(uri) = uri.filter(|uri| has_template(uri)) else {
@@ -131,7 +131,7 @@ pub(super) fn path_template(plugin: &Plugin<'_>, draft: &Draft) -> Result<Option
 
 /// A value that only Kong can work out.
 #[derive(Debug)]
-pub(super) struct Untold;
+pub(crate) struct Untold;
 
 /// The name or number of the group that `uri_captures.NAME`, `uri_captures['NAME']` or `uri_captures[1]` means.
 fn capture(text: &str) -> Option<&str> {
@@ -154,7 +154,7 @@ fn capture(text: &str) -> Option<&str> {
 }
 
 /// What `response-transformer` changes; Kong does so to its own errors, too.
-pub(super) fn response(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
+pub(crate) fn response(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
     let config = &plugin.config;
     let parts: Vec<_> = KINDS
         .iter()
