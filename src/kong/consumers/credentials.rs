@@ -1,12 +1,12 @@
 //! Kong's consumers, with their groups, keys, passwords and tokens.
 
 use super::groups;
-use super::groups::beside;
+use super::groups::{barrier, beside};
 use super::jwt_issuers::issuers;
-use crate::input::record::{Notes, Record};
+use crate::input::diagnostics::Notes;
+use crate::input::record::Record;
 use crate::input::substitutions::Encoding;
-use crate::model::entities::{Entity, Model, Plugin};
-use crate::plugins::route_options::may_bar;
+use crate::model::entities::{Entity, Model};
 use weir_rules::UnixMillis;
 use weir_settings::config::Origin;
 use weir_settings::consumers::CredentialHash;
@@ -181,13 +181,4 @@ fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec
         ));
     }
     hashes
-}
-
-/// A plugin for this consumer, or a group of its, that may keep it out.
-pub(crate) fn barrier<'m, 'a>(model: &'m Model<'a>, consumer: usize) -> Option<&'m Plugin<'a>> {
-    let groups = groups::memberships(model, consumer);
-    model.plugins.iter().find(|plugin| {
-        let of_group = plugin.scope.group.is_some_and(|group| groups.contains(&group));
-        (plugin.scope.consumer == Some(consumer) || of_group) && may_bar(plugin)
-    })
 }

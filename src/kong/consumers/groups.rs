@@ -1,8 +1,11 @@
 //! Groups of consumers. Kong has two kinds that know nothing of each other, those that limits are for and those that `acl`
 //! lets in, and Weir has one: where both kinds have a name, the groups of limits get another.
 
+use super::groups;
 use crate::input::record::Record;
-use crate::model::entities::{Entity, Model, Plugin};
+use crate::model::entities::{Entity, Model};
+use crate::model::plugin::Plugin;
+use crate::model::plugin_kinds::may_bar;
 
 /// Weir's name of the group at `group`, which limits are for.
 pub(crate) fn limited(model: &Model<'_>, group: usize) -> String {
@@ -98,4 +101,13 @@ pub(crate) fn beside<'r, 'a>(
 ) -> impl Iterator<Item = &'r Record<'a>> {
     let is_of = |record: &&Record<'a>| record.reference("consumer").is_some_and(|of| consumer.is(of));
     records.iter().filter(is_of)
+}
+
+/// A plugin for this consumer, or a group of its, that may keep it out.
+pub(crate) fn barrier<'m, 'a>(model: &'m Model<'a>, consumer: usize) -> Option<&'m Plugin<'a>> {
+    let groups = groups::memberships(model, consumer);
+    model.plugins.iter().find(|plugin| {
+        let of_group = plugin.scope.group.is_some_and(|group| groups.contains(&group));
+        (plugin.scope.consumer == Some(consumer) || of_group) && may_bar(plugin)
+    })
 }

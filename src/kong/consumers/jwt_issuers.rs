@@ -1,7 +1,8 @@
 //! Kong's credentials of the plugin `jwt` as issuers of tokens.
 
 use super::groups::beside;
-use crate::input::record::{Notes, Record};
+use crate::input::diagnostics::Notes;
+use crate::input::record::Record;
 use crate::input::substitutions::Encoding;
 use crate::model::entities::{Entity, Model};
 use weir_settings::config::shown;

@@ -1,10 +1,14 @@
 //! Why a route answers 503 until an operator has decided.
 
-use super::document::Converter;
-use crate::model::entities::Plugin;
-use crate::plugins::route_options::{Part, part};
-use crate::plugins::transformers::path_template;
+use super::context::Converter;
+use crate::model::plugin::{Plugin, Scope};
+use crate::model::plugin_kinds::{Part, may_bar, part};
+use crate::plugins::authentication;
 use crate::routes::draft::{Draft, Way};
+use crate::routes::path_template::path_template;
+use crate::upstreams::services::{Service, services};
+use std::cmp::Reverse;
+use std::collections::HashSet;
 use weir_settings::config::Origin;
 
 /// What keeps a route closed.
@@ -112,5 +116,58 @@ impl<'m, 'a> Converter<'m, 'a> {
                 plugin.kind
             ),
         })
+    }
+}
+
+impl<'m, 'a> Converter<'m, 'a> {
+    /// Says of every plugin that is not converted what that means.
+    fn report_plugins(&self) {
+        let is_in_force = |scope: Scope| {
+            let of_route = scope.route.and_then(|route| self.model.routes[route].service);
+            let mut services = [scope.service, of_route].into_iter().flatten();
+            !services.any(|service| matches!(self.services[service], Service::Disabled))
+        };
+        for plugin in self
+            .model
+            .plugins
+            .iter()
+            .filter(|plugin| is_in_force(plugin.scope))
+        {
+            let kind = plugin.kind;
+            let (problem, instead) = match part(plugin) {
+                Part::Guard => (
+                    format!("the access control plugin `{kind}` is not supported"),
+                    format!("its routes return 503; {}", opener(kind)),
+                ),
+                Part::Answer => (
+                    format!("the plugin `{kind}` responds instead of the service and is not supported"),
+                    format!("its routes return 503; {}", opener(kind)),
+                ),
+                Part::Nothing => (
+                    format!("the plugin `{kind}` is not supported"),
+                    "requests are forwarded without it".to_owned(),
+                ),
+                Part::Watch => {
+                    let instead = match kind {
+                        "prometheus" => "Weir exposes differently named metrics at /metrics on the admin API",
+                        "acme" => "configure certificates on the listener, see docs/tls.md",
+                        "tls-metadata-headers" => {
+                            "upstreams receive `X-Forwarded-Client-Cert`, see docs/tls.md"
+                        }
+                        _ => "no data is exported, see docs/access-log.md",
+                    };
+                    let problem = format!("the plugin `{kind}` is not supported");
+                    self.notes.differs_beside(&plugin.at, problem, instead);
+                    continue;
+                }
+                _ if plugin.scope.is_of_consumers() && may_bar(plugin) => continue,
+                _ if plugin.scope.is_of_consumers() && !LIMITING.contains(&kind) => (
+                    format!("`{kind}` is not supported per consumer"),
+                    "the plugin is skipped".to_owned(),
+                ),
+                _ => continue,
+            };
+            self.notes.differs(&plugin.at, problem, instead);
+        }
     }
 }

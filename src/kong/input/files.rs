@@ -115,3 +115,12 @@ fn joined(mut former: Node, next: Node) -> Result<Node, ConfigErrors> {
     }
     Ok(former)
 }
+
+/// A file of Kong's: what errors call it, and its text.
+#[derive(Clone, Debug)]
+pub struct Source {
+    /// Its name.
+    pub name: String,
+    /// What it holds.
+    pub text: String,
+}

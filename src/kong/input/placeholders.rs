@@ -9,12 +9,9 @@ use std::sync::{Arc, LazyLock};
 use regex::{Captures, Regex};
 
 use super::files::BOUNDS;
-use super::substitutions::{Span, Substitutions};
+use super::substitutions::{Span, Substitutions, Variables};
 use weir_settings::config::{Entry, Node, Origin, Value, parse, shown};
 use weir_settings::document::Secret;
-
-/// Looks up a variable of the environment.
-pub type Variables<'v> = &'v dyn Fn(&str) -> Option<String>;
 
 /// Begins the text of a value that is not known.
 const UNFILLED: char = '\0';

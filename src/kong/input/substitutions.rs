@@ -11,7 +11,6 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::placeholders::Variables;
 use weir_settings::config::{At, ConfigError, Template};
 use weir_settings::document::Secret;
 
@@ -261,3 +260,6 @@ impl Filled {
             .filter(|span| span.value.is_some())
     }
 }
+
+/// Looks up a variable of the environment.
+pub type Variables<'v> = &'v dyn Fn(&str) -> Option<String>;

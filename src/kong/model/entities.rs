@@ -3,120 +3,16 @@
 
 use std::collections::HashMap;
 
-use crate::input::record::{Defaults, Notes, Record};
+use super::plugin::{Plugin, Scope};
+use super::plugin_kinds::may_bar;
+use super::schema::{
+    OF_CONSUMERS, OF_GROUPS, OF_ROUTES, OF_SERVICES, OF_TARGETS, OF_UPSTREAMS, UNMARKED_PATTERNS,
+    WITHOUT_EQUIVALENT, check_version,
+};
+use crate::input::diagnostics::Notes;
+use crate::input::record::{Defaults, Record};
 use crate::plugins::authentication;
-use crate::plugins::route_options::may_bar;
-use weir_settings::config::{At, KeyPath, Node, shown};
-
-/// Versions of the format whose paths are regular expressions without a mark (Kong before 3.0).
-const UNMARKED_PATTERNS: [&str; 2] = ["1.1", "2.1"];
-const VERSIONS: [&str; 3] = ["1.1", "2.1", "3.0"];
-
-/// The fields that Kong 3.9 knows of each kind of record, whether or not Weir reads them.
-const OF_SERVICES: [&str; 18] = [
-    "ca_certificates",
-    "client_certificate",
-    "connect_timeout",
-    "enabled",
-    "host",
-    "name",
-    "path",
-    "plugins",
-    "port",
-    "protocol",
-    "read_timeout",
-    "retries",
-    "routes",
-    "tls_sans",
-    "tls_verify",
-    "tls_verify_depth",
-    "url",
-    "write_timeout",
-];
-const OF_ROUTES: [&str; 20] = [
-    "destinations",
-    "expression",
-    "headers",
-    "hosts",
-    "https_redirect_status_code",
-    "methods",
-    "name",
-    "path_handling",
-    "paths",
-    "plugins",
-    "preserve_host",
-    "priority",
-    "protocols",
-    "regex_priority",
-    "request_buffering",
-    "response_buffering",
-    "service",
-    "snis",
-    "sources",
-    "strip_path",
-];
-const OF_UPSTREAMS: [&str; 18] = [
-    "algorithm",
-    "client_certificate",
-    "hash_fallback",
-    "hash_fallback_header",
-    "hash_fallback_query_arg",
-    "hash_fallback_uri_capture",
-    "hash_on",
-    "hash_on_cookie",
-    "hash_on_cookie_path",
-    "hash_on_header",
-    "hash_on_query_arg",
-    "hash_on_uri_capture",
-    "healthchecks",
-    "host_header",
-    "name",
-    "slots",
-    "targets",
-    "use_srv_name",
-];
-const OF_CONSUMERS: [&str; 12] = [
-    "acls",
-    "basicauth_credentials",
-    "custom_id",
-    "groups",
-    "hmacauth_credentials",
-    "jwt_secrets",
-    "keyauth_credentials",
-    "keyauth_enc_credentials",
-    "mtls_auth_credentials",
-    "oauth2_credentials",
-    "plugins",
-    "username",
-];
-const OF_GROUPS: [&str; 3] = ["consumers", "name", "plugins"];
-const OF_TARGETS: [&str; 4] = ["name", "target", "upstream", "weight"];
-
-/// What a file may have beside the rest. Of credentials, those that they are for are refused.
-const WITHOUT_EQUIVALENT: [&str; 22] = [
-    "acme_storage",
-    "ca_certificates",
-    "certificates",
-    "custom_entities",
-    "degraphql_routes",
-    "filter_chains",
-    "graphql_ratelimiting_cost_decorations",
-    "hmacauth_credentials",
-    "key_sets",
-    "keyauth_enc_credentials",
-    "keys",
-    "licenses",
-    "mtls_auth_credentials",
-    "oauth2_authorization_codes",
-    "oauth2_credentials",
-    "oauth2_tokens",
-    "partials",
-    "rbac_roles",
-    "service_packages",
-    "snis",
-    "vaults",
-    "workspaces",
-];
+use weir_settings::config::{KeyPath, Node, shown};
 
 /// Plugins that say what others do in the same words, and more.
 const ADVANCED: [(&str, &str); 2] = [
@@ -170,64 +66,6 @@ pub(crate) struct Route<'a> {
 pub(crate) struct Target<'a> {
     pub(crate) record: Record<'a>,
     pub(crate) upstream: Option<usize>,
-}
-
-/// A plugin, and the places of what it is for.
-pub(crate) struct Plugin<'a> {
-    pub(crate) kind: &'a str,
-    pub(crate) at: At,
-    pub(crate) config: Record<'a>,
-    pub(crate) scope: Scope,
-}
-
-/// What a plugin is for; for everything that is not named.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Scope {
-    pub(crate) service: Option<usize>,
-    pub(crate) route: Option<usize>,
-    pub(crate) consumer: Option<usize>,
-    pub(crate) group: Option<usize>,
-}
-
-impl Scope {
-    /// It is for some consumers only.
-    pub(crate) fn is_of_consumers(self) -> bool {
-        self.consumer.is_some() || self.group.is_some()
-    }
-
-    /// The consumers that it is for; the same for all that are for everybody.
-    pub(crate) fn audience(self) -> (Option<usize>, Option<usize>) {
-        (self.consumer, self.group)
-    }
-
-    /// How early Kong takes it, of several plugins of a kind that are for a request.
-    pub(crate) fn precedence(self) -> u8 {
-        let has = |place: Option<usize>| place.is_some();
-        match (
-            has(self.consumer),
-            has(self.group),
-            has(self.route),
-            has(self.service),
-        ) {
-            (true, _, true, true) => 12,
-            (_, true, true, true) => 11,
-            (true, _, true, _) => 10,
-            (true, _, _, true) => 9,
-            (_, true, true, _) => 8,
-            (_, true, _, true) => 7,
-            (_, _, true, true) => 6,
-            (true, ..) => 5,
-            (_, true, ..) => 4,
-            (_, _, true, _) => 3,
-            (_, _, _, true) => 2,
-            _ => 1,
-        }
-    }
-
-    /// For all requests.
-    pub(crate) fn is_global(self) -> bool {
-        self == Self::default()
-    }
 }
 
 impl<'a> Entity<'a> {
@@ -396,7 +234,7 @@ impl<'a> Model<'a> {
             }
         }
         for (index, Plugin { kind, scope, .. }) in plugins.iter().enumerate() {
-            self.has_authentication |= authentication::KINDS.contains(kind);
+            self.has_authentication |= AUTHENTICATING.contains(kind);
             if !scope.is_of_consumers() {
                 self.by_scope
                     .entry((scope.route, scope.service))
@@ -487,25 +325,8 @@ impl<'a> Model<'a> {
     }
 }
 
-fn check_version(root: &Record<'_>, version: Option<&str>, notes: &Notes) {
-    let at = root.at_of("_format_version");
-    let Some(version) = version else {
-        let remedy = "use the output of `deck gateway dump` or `kong config db_export`";
-        notes.wrong(
-            &at,
-            "missing, so the file is not a Kong declarative configuration",
-            remedy,
-        );
-        return;
-    };
-    if !VERSIONS.contains(&version) {
-        let problem = format!("unsupported format version `{}`", shown(version));
-        notes.wrong(&at, problem, format!("use one of {}", VERSIONS.join(", ")));
-    }
-}
-
 /// The place among `entities` of what `key` refers to.
-fn place<'e, 'a: 'e>(
+pub(super) fn place<'e, 'a: 'e>(
     entities: impl IntoIterator<Item = &'e Entity<'a>>,
     record: &Record<'_>,
     key: &'static str,

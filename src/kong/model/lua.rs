@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::entities::Plugin;
+use super::plugin::Plugin;
 use crate::input::record::Record;
 
 /// The plugins that run them.

@@ -2,3 +2,6 @@
 
 pub(crate) mod entities;
 pub(crate) mod lua;
+pub(crate) mod plugin;
+pub(crate) mod plugin_kinds;
+mod schema;

@@ -1,14 +1,13 @@
 //! Kong's plugins that ask who calls, and the one that says who may.
 
-use crate::consumers::credentials::barrier;
 use crate::consumers::groups;
-use crate::input::record::{Notes, Record};
-use crate::model::entities::{Model, Plugin};
+use crate::consumers::groups::barrier;
+use crate::input::diagnostics::Notes;
+use crate::input::record::Record;
+use crate::model::entities::Model;
+use crate::model::plugin::Plugin;
 use weir_settings::config::shown;
 use weir_settings::document::Item;
-
-/// Plugins that ask who calls, in the order in which Kong runs them.
-pub(crate) const KINDS: [&str; 3] = ["jwt", "key-auth", "basic-auth"];
 
 /// Those of `plugins`, which ask who calls, that decide it: one that lets guests in decides nothing beside one that does
 /// not. Where several are left that let no guests in, a caller has to satisfy all of them.

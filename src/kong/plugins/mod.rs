@@ -2,5 +2,6 @@
 
 pub(crate) mod authentication;
 pub(crate) mod rate_limiting;
+pub(crate) mod responses;
 pub(crate) mod route_options;
 pub(crate) mod transformers;

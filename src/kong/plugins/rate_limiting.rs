@@ -2,16 +2,15 @@
 
 use crate::Policies;
 use crate::consumers::groups;
-use crate::input::record::Notes;
-use crate::model::entities::{Model, Plugin};
+use crate::input::diagnostics::Notes;
+use crate::model::entities::Model;
+use crate::model::plugin::Plugin;
 use crate::names::Names;
 use weir_settings::config::shown;
 use weir_settings::document::Item;
 
 /// The periods of `rate-limiting`.
 const PERIODS: [&str; 6] = ["second", "minute", "hour", "day", "month", "year"];
-/// The plugins that limit. Kong runs both where a request has both.
-pub const KINDS: [&str; 2] = ["rate-limiting", "rate-limiting-advanced"];
 
 /// The bounds of a rule's `queue`.
 const QUEUE_WAIT_SECONDS_MAX: f64 = 300.0;
@@ -343,4 +342,13 @@ impl Rule {
             self.item.set("mode", self.mode);
         }
     }
+}
+
+/// What becomes of the `policy` of Kong's limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Policies {
+    /// `local` is `local`, `redis` and `cluster` are `gossip`.
+    Followed,
+    /// All limits follow the cluster's sync mode.
+    Replaced,
 }

@@ -3,9 +3,8 @@
 use std::collections::HashSet;
 
 use super::{authentication, rate_limiting, transformers};
-use crate::input::record::Notes;
-use crate::model::entities::Plugin;
-use crate::model::lua;
+use crate::input::diagnostics::Notes;
+use crate::model::plugin::Plugin;
 use weir_settings::config::{AgentPattern, Origin, refused_header, shown};
 use weir_settings::document::Item;
 
@@ -22,124 +21,7 @@ pub(crate) const KEYS: [(&str, &str, Read); 6] = [
     ("response-transformer", "response_headers", transformers::response),
 ];
 
-/// Plugins that Weir has, and that keep nobody out.
-const INDIFFERENT: [&str; 7] = [
-    "correlation-id",
-    "cors",
-    "file-log",
-    "redirect",
-    "request-size-limiting",
-    "request-transformer",
-    "response-transformer",
-];
-
-/// Plugins that only watch what passes.
-pub const WATCHING: [&str; 14] = [
-    "acme",
-    "datadog",
-    "http-log",
-    "kafka-log",
-    "loggly",
-    "opentelemetry",
-    "prometheus",
-    "statsd",
-    "statsd-advanced",
-    "syslog",
-    "tcp-log",
-    "tls-metadata-headers",
-    "udp-log",
-    "zipkin",
-];
-
-/// Plugins that change what passes, and keep nobody out: without them a service is as safe as before.
-const HARMLESS: [&str; 10] = [
-    "canary",
-    "exit-transformer",
-    "graphql-proxy-cache-advanced",
-    "grpc-web",
-    "jq",
-    "proxy-cache",
-    "proxy-cache-advanced",
-    "request-transformer-advanced",
-    "response-ratelimiting",
-    "response-transformer-advanced",
-];
-
-/// Plugins that answer requests themselves, or send them elsewhere: the service that they are for may be a stand-in, which
-/// Kong never calls.
-const ANSWERING: [&str; 14] = [
-    "ai-proxy",
-    "ai-proxy-advanced",
-    "aws-lambda",
-    "azure-functions",
-    "confluent",
-    "degraphql",
-    "forward-proxy",
-    "grpc-gateway",
-    "http-callout",
-    "kafka-upstream",
-    "mocking",
-    "route-by-header",
-    "route-transformer-advanced",
-    "solace-upstream",
-];
-
-/// Plugins that are read elsewhere, or need no words.
-const ELSEWHERE: [&str; 7] = [
-    "acl",
-    "file-log",
-    "rate-limiting",
-    "rate-limiting-advanced",
-    "redirect",
-    "request-termination",
-    "request-transformer",
-];
-
 pub(crate) type Read = fn(&Plugin<'_>, &Notes) -> Option<Item>;
-
-/// What Weir does of a plugin.
-pub(crate) enum Part {
-    /// A key of the routes that it is for.
-    Key(&'static str, Read),
-    /// Something that is told of elsewhere.
-    Elsewhere,
-    /// Nothing, which changes nothing about who may call.
-    Nothing,
-    /// Nothing, which changes nothing at all for clients and servers.
-    Watch,
-    /// Nothing, and Kong has it answer, or send requests to where only it knows.
-    Answer,
-    /// Nothing, and it may keep somebody out.
-    Guard,
-}
-
-/// What Weir does of `plugin`.
-pub(crate) fn part(plugin: &Plugin<'_>) -> Part {
-    let kind = plugin.kind;
-    if let Some((_, key, read)) = KEYS.iter().find(|(known, ..)| *known == kind) {
-        return Part::Key(key, *read);
-    }
-    match kind {
-        _ if ELSEWHERE.contains(&kind) || authentication::KINDS.contains(&kind) => Part::Elsewhere,
-        _ if WATCHING.contains(&kind) => Part::Watch,
-        _ if HARMLESS.contains(&kind) => Part::Nothing,
-        _ if ANSWERING.contains(&kind) => Part::Answer,
-        _ if lua::KINDS.contains(&kind) && !lua::may_answer(plugin) => Part::Nothing,
-        _ => Part::Guard,
-    }
-}
-
-/// Whether `plugin` may keep callers out. Limits let everybody in, if not at any time.
-pub(crate) fn may_bar(plugin: &Plugin<'_>) -> bool {
-    let kind = plugin.kind;
-    match part(plugin) {
-        Part::Guard | Part::Answer => true,
-        Part::Nothing | Part::Watch => false,
-        Part::Key(..) | Part::Elsewhere => {
-            !INDIFFERENT.contains(&kind) && !rate_limiting::KINDS.contains(&kind)
-        }
-    }
-}
 
 fn user_agents(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
     let config = &plugin.config;
@@ -192,7 +74,7 @@ fn correlation_id(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
     Some(item)
 }
 
-fn cors(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
+pub(crate) fn cors(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
     let config = &plugin.config;
     let origin = &config.at.origin;
     let mut item = Item::section(origin);
@@ -322,95 +204,4 @@ fn body_bytes_max(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
     }
     config.finish();
     Some(Item::text(&config.at.origin, size.saturating_mul(unit)))
-}
-
-/// Where `redirect` sends clients; `None` where Weir cannot.
-pub(crate) fn redirect(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
-    let config = &plugin.config;
-    let status = config.text("status_code").unwrap_or("301");
-    let (location, keeps) = (config.text("location")?, config.flag("keep_incoming_path", false));
-    config.finish();
-    let item = redirect_to(location, status, keeps, &config.at.origin)?;
-    if !keeps && location.contains(['?', '#']) {
-        notes.differs(
-            &config.at_of("location"),
-            "a query or fragment in the redirect location is not supported",
-            "the request's query is preserved",
-        );
-    }
-    Some(item)
-}
-
-/// A `redirect` of a route to the URL `location`, whose query is left out; a client may keep its path. `None` for what is no URL.
-pub fn redirect_to(location: &str, status: impl ToString, keeps_path: bool, origin: &Origin) -> Option<Item> {
-    let (scheme, rest) = location.split_once("://")?;
-    let rest = rest.split(['?', '#']).next().unwrap_or_default();
-    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    let mut item = Item::section(origin);
-    item.set("status", status);
-    item.set("scheme", scheme);
-    match authority.rsplit_once(':') {
-        Some((host, port)) if !port.ends_with(']') => {
-            item.set("host", host);
-            item.set("port", port);
-        }
-        _ => item.set("host", authority),
-    }
-    if !keeps_path {
-        item.set("path", if path.is_empty() { "/" } else { path });
-    }
-    Some(item)
-}
-
-/// The fixed response of `request-termination`.
-pub(crate) fn respond(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
-    let config = &plugin.config;
-    let status = config.value::<u16>("status_code", "status").unwrap_or(503);
-    let (message, body) = (config.text("message"), config.text("body"));
-    let content_type = config.text("content_type");
-    for key in ["trigger", "echo_trigger"] {
-        if let Some(trigger) = config.text(key) {
-            let problem = format!("termination on trigger `{}` is not supported", shown(trigger));
-            notes.differs(
-                &config.at_of(key),
-                problem,
-                "all requests are forwarded, add a separate route to match the trigger",
-            );
-            return None;
-        }
-    }
-    if config.flag("echo", false) {
-        notes.differs(
-            &config.at_of("echo"),
-            "echoing the request is not supported",
-            "clients get the status without the echo",
-        );
-    }
-    config.finish();
-    let mut item = Item::section(&config.at.origin);
-    item.set("status", status);
-    let message = message.or(match status {
-        401 => Some("Unauthorized"),
-        404 => Some("Not found"),
-        405 => Some("Method not allowed"),
-        500 => Some("An unexpected error occurred"),
-        502 => Some("Bad Gateway"),
-        503 => Some("Service unavailable"),
-        _ => None,
-    });
-    match (body, message) {
-        (Some(body), _) => {
-            item.set("body", body);
-            item.set(
-                "content_type",
-                content_type.unwrap_or("application/json; charset=utf-8"),
-            );
-        }
-        (None, Some(message)) => {
-            item.set("body", serde_json::json!({ "message": message }));
-            item.set("content_type", "application/json; charset=utf-8");
-        }
-        (None, None) => {}
-    }
-    Some(item)
 }

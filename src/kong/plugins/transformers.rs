@@ -3,11 +3,12 @@
 //! Kong makes five kinds of changes one after the other, and several of them may be of one name. Here each name gets the one
 //! change that they come to.
 
-use crate::input::record::{Notes, Record};
+use crate::input::diagnostics::Notes;
+use crate::input::record::Record;
 use crate::input::substitutions::Encoding;
-use crate::model::entities::Plugin;
-use crate::routes::draft::{Draft, beginning};
-use weir_settings::config::{Pattern, Replacement, Template, refused_header, shown};
+use crate::model::plugin::Plugin;
+use crate::routes::path_template::has_template;
+use weir_settings::config::{Template, refused_header, shown};
 use weir_settings::document::{Item, Secret};
 
 /// What Kong does to a name, in its order, with what Weir calls it.
@@ -94,65 +95,6 @@ pub(crate) fn without_fields(mut changes: Item, fields: &[&str]) -> Item {
     changes
 }
 
-/// Whether `plugin` works out the path for each request.
-pub(crate) fn works_out_path(plugin: &Plugin<'_>) -> bool {
-    let uri = plugin.config.record("replace").text("uri");
-    uri.is_some_and(has_template)
-}
-
-/// The path that `plugin` works out for each request of `draft`, as a rewrite; `None` if it does not. Captures of the route's
-/// only pattern can be said, as in `/baskets/$(uri_captures['id'])`.
-///
-/// # Errors
-/// Weir cannot work it out.
-pub(crate) fn path_template(plugin: &Plugin<'_>, draft: &Draft) -> Result<Option<Item>, Untold> {
-    let config = &plugin.config;
-    let uri = config.record("replace").text("uri");
-    let Some(uri) = uri.filter(|uri| has_template(uri)) else {
-        return Ok(None);
-    };
-    let regex = beginning(draft.only_pattern().ok_or(Untold)?);
-    let mut replacement = String::new();
-    let mut rest = uri;
-    while let Some((before, after)) = rest.split_once("$(") {
-        let (name, behind) = after.split_once(')').ok_or(Untold)?;
-        replacement.push_str(&before.replace('$', "$$"));
-        replacement.push_str(&format!("${{{}}}", capture(name.trim()).ok_or(Untold)?));
-        rest = behind;
-    }
-    replacement.push_str(&rest.replace('$', "$$"));
-    let pattern = Pattern::try_new(&regex).map_err(|_| Untold)?;
-    Replacement::try_new(&replacement, &pattern).map_err(|_| Untold)?;
-    let mut rewrite = Item::section(&config.at.origin);
-    rewrite.set("regex", regex);
-    rewrite.set("replacement", replacement);
-    Ok(Some(rewrite))
-}
-
-/// A value that only Kong can work out.
-#[derive(Debug)]
-pub(crate) struct Untold;
-
-/// The name or number of the group that `uri_captures.NAME`, `uri_captures['NAME']` or `uri_captures[1]` means.
-fn capture(text: &str) -> Option<&str> {
-    let rest = text.strip_prefix("uri_captures")?;
-    let quoted = |text: &'_ str, quote: char| text.strip_prefix(quote)?.strip_suffix(quote).map(str::len);
-    let name = match rest.strip_prefix('.') {
-        Some(name) => name,
-        None => {
-            let inner = rest.strip_prefix('[')?.strip_suffix(']')?;
-            let is_quoted = quoted(inner, '\'').or(quoted(inner, '"')).is_some();
-            if is_quoted {
-                inner.get(1..inner.len() - 1)?
-            } else {
-                inner
-            }
-        }
-    };
-    let is_name = name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_');
-    Some(name).filter(|name| is_name && !name.is_empty())
-}
-
 /// What `response-transformer` changes; Kong does so to its own errors, too.
 pub(crate) fn response(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
     let config = &plugin.config;
@@ -202,17 +144,6 @@ fn finish(config: &Record<'_>, parts: &[(Record<'_>, &str)], notes: &Notes) {
     }
     config.pass_over(&["dots_in_keys"]);
     config.finish();
-}
-
-/// Whether Kong evaluates a part of `value`: a `$` followed by balanced parentheses.
-fn has_template(value: &str) -> bool {
-    let mut open = Vec::new();
-    value.match_indices(['(', ')']).any(|(index, sign)| {
-        if sign == "(" {
-            open.push(value[..index].ends_with('$'));
-        }
-        sign == ")" && open.pop() == Some(true)
-    })
 }
 
 /// Whether Weir works out all that `value` has for each request, too.

@@ -1,11 +1,12 @@
 //! Kong's routes as Weir's: what becomes of the requests that they take, and in which order they are tried.
 
 use super::matching::Reader;
+use super::path_regex::beginning;
+use super::path_template::works_out_path;
 use super::priority::{Host, Path, Unit, priorities};
-use crate::input::record::Notes;
+use crate::input::diagnostics::Notes;
 use crate::model::entities::Model;
 use crate::names::Names;
-use crate::plugins::transformers::works_out_path;
 use weir_settings::config::At;
 use weir_settings::document::Item;
 
@@ -227,30 +228,6 @@ impl Draft {
             item.set("priority", priority);
         }
     }
-}
-
-/// A pattern for whole paths whose beginning `pattern` matches.
-#[must_use]
-pub fn beginning(pattern: &str) -> String {
-    let is_simple = !pattern.contains('|');
-    match pattern.strip_suffix('$') {
-        Some(whole) if is_simple && !whole.ends_with('\\') => whole.to_owned(),
-        _ if is_simple => format!("{pattern}.*"),
-        _ => format!("(?:{pattern}).*"),
-    }
-}
-
-/// The rewrite that removes what one of `patterns` matches.
-pub(crate) fn stripping(at: &At, patterns: &[String]) -> Item {
-    let names = regex::Regex::new(r"\(\?P?<[A-Za-z_][A-Za-z0-9_.\[\]]*>").expect("a valid pattern");
-    let unnamed = patterns
-        .iter()
-        .map(|pattern| names.replace_all(pattern, "(").into_owned());
-    let unnamed: Vec<_> = unnamed.collect();
-    let mut rewrite = Item::section(&at.origin);
-    rewrite.set("regex", format!("(?:{})(?P<rest>.*)", unnamed.join("|")));
-    rewrite.set("replacement", "${rest}");
-    rewrite
 }
 
 #[cfg(test)]

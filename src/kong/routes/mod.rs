@@ -3,5 +3,6 @@
 pub(crate) mod draft;
 mod expression;
 mod matching;
-mod path_regex;
+pub(crate) mod path_regex;
+pub(crate) mod path_template;
 mod priority;

@@ -2,6 +2,8 @@
 //! in Weir's normal form they stand encoded.
 
 use std::fmt::Write as _;
+use weir_settings::config::At;
+use weir_settings::document::Item;
 
 /// What means something in a regular expression, and stands for itself behind a backslash.
 const ESCAPED: &str = "{}|^\\<>\"` ";
@@ -94,6 +96,30 @@ fn push_encoded(written: &mut String, c: char) {
         let _ = write!(written, "%{byte:02X}");
     }
     written.push(')');
+}
+
+/// A pattern for whole paths whose beginning `pattern` matches.
+#[must_use]
+pub fn beginning(pattern: &str) -> String {
+    let is_simple = !pattern.contains('|');
+    match pattern.strip_suffix('$') {
+        Some(whole) if is_simple && !whole.ends_with('\\') => whole.to_owned(),
+        _ if is_simple => format!("{pattern}.*"),
+        _ => format!("(?:{pattern}).*"),
+    }
+}
+
+/// The rewrite that removes what one of `patterns` matches.
+pub(crate) fn stripping(at: &At, patterns: &[String]) -> Item {
+    let names = regex::Regex::new(r"\(\?P?<[A-Za-z_][A-Za-z0-9_.\[\]]*>").expect("a valid pattern");
+    let unnamed = patterns
+        .iter()
+        .map(|pattern| names.replace_all(pattern, "(").into_owned());
+    let unnamed: Vec<_> = unnamed.collect();
+    let mut rewrite = Item::section(&at.origin);
+    rewrite.set("regex", format!("(?:{})(?P<rest>.*)", unnamed.join("|")));
+    rewrite.set("replacement", "${rest}");
+    rewrite
 }
 
 #[cfg(test)]

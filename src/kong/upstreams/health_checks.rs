@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::services::duration;
-use crate::input::record::{Notes, Record};
+use super::options::duration;
+use crate::input::diagnostics::Notes;
+use crate::input::record::Record;
 use crate::input::substitutions::Encoding;
 use weir_settings::config::shown;
 use weir_settings::document::{Item, Secret};

@@ -1,0 +1,268 @@
+//! TODO: the job of this module.
+
+use super::context::Converter;
+use super::unsupported::Closure;
+use crate::model::lua;
+use crate::model::plugin::Plugin;
+use crate::model::plugin_kinds::{Part, part};
+use crate::plugins::authentication::{auth, deciding};
+use crate::plugins::responses::refusal;
+use crate::plugins::{authentication, route_options, transformers};
+use crate::routes::draft::{Draft, Way};
+use crate::routes::path_regex::stripping;
+use crate::routes::path_template::path_template;
+use crate::upstreams::services::Service;
+use std::cmp::Reverse;
+use std::collections::HashSet;
+use weir_settings::config::Origin;
+use weir_settings::document::Item;
+
+impl<'m, 'a> Converter<'m, 'a> {
+    /// What plugins say that are for everything.
+    fn all_routes(&self, origin: &Origin) -> Item {
+        let mut all = Item::section(origin);
+        let plugins = self.model.plugins.iter();
+        let global: Vec<_> = plugins.filter(|plugin| plugin.scope.is_global()).collect();
+        let acl = global.iter().copied().find(|plugin| plugin.kind == "acl");
+        if let Some(auth) = self.auth(global.iter().copied(), acl) {
+            all.put("auth", auth);
+        }
+        for plugin in global {
+            if let Part::Key(key, read) = part(plugin)
+                && let Some(item) = read(plugin, self.notes)
+            {
+                all.put(key, item);
+            }
+            if plugin.kind == "request-transformer" {
+                let keys = transformers::request(plugin, self.notes).into_iter();
+                keys.filter(|(key, _)| *key != "rewrite")
+                    .for_each(|(key, item)| all.put(key, item));
+            }
+        }
+        all
+    }
+
+    /// What those of `plugins` come to that ask who calls.
+    fn auth<'p>(
+        &self,
+        plugins: impl Iterator<Item = &'p Plugin<'a>>,
+        acl: Option<&Plugin<'a>>,
+    ) -> Option<Item>
+    where
+        'a: 'p,
+    {
+        let asking = plugins.filter(|plugin| AUTHENTICATING.contains(&plugin.kind));
+        auth(self.model, &deciding(asking.collect()), acl, self.notes)
+    }
+
+    /// One route, beside what is said of `all`.
+    fn route(&self, draft: &Draft, all: &Item) -> Item {
+        let mut item = draft.to_item();
+        if let Way::ToHttps(status) = draft.way {
+            put_redirect(&mut item, status);
+            pass_plugins(&mut item, all);
+            return item;
+        }
+        let redirect = self.model.plugin_of("redirect", draft.route);
+        let redirect = redirect.filter(|_| self.closure(draft).is_none());
+        if let Some(redirect) =
+            redirect.and_then(|plugin| crate::plugins::responses::redirect(plugin, self.notes))
+        {
+            item.put("redirect", redirect);
+        } else if let Some(answer) = self.answer(draft) {
+            item.put("respond", answer);
+        } else {
+            self.put_upstream(draft, all, &mut item);
+        }
+        let (asking, acl) = (self.asking(draft.route), self.model.plugin_of("acl", draft.route));
+        if !asking.iter().chain(&acl).all(|plugin| plugin.scope.is_global())
+            && let Some(auth) = self.auth(asking.into_iter(), acl)
+        {
+            item.put("auth", auth);
+        }
+        for (kind, key, read) in route_options::KEYS {
+            let Some(plugin) = self
+                .model
+                .plugin_of(kind, draft.route)
+                .filter(|plugin| !plugin.scope.is_global())
+            else {
+                continue;
+            };
+            match read(plugin, self.notes) {
+                Some(value) => item.put(key, value),
+                None => item.set(key, off(key)),
+            }
+        }
+        item
+    }
+
+    /// What the route answers by itself.
+    fn answer(&self, draft: &Draft) -> Option<Item> {
+        if let Some(Closure { origin, why, .. }) = self.closure(draft) {
+            let mut answer = unavailable(origin, "This route is closed");
+            answer.comment(format!("Closed: {why}."));
+            return Some(answer);
+        }
+        // Nobody asks, so nobody is in a group.
+        let acl = self.model.plugin_of("acl", draft.route);
+        if let Some(acl) = acl.filter(|_| self.asking(draft.route).is_empty()) {
+            let problem = "the route has no authentication plugin, so no request belongs to an ACL group";
+            self.notes
+                .differs(&acl.at, problem, "requests get 401, as in Kong");
+            return Some(refusal(&acl.at.origin, 401, "Unauthorized"));
+        }
+        let termination = self.model.plugin_of("request-termination", draft.route);
+        if let Some(answer) =
+            termination.and_then(|plugin| crate::plugins::responses::respond(plugin, self.notes))
+        {
+            return Some(answer);
+        }
+        // In Kong's words.
+        let route = &self.model.routes[draft.route];
+        let message = match route.service.map(|service| &self.services[service]) {
+            Some(Service::Forwards(_)) => return None,
+            Some(_) => "failure to get a peer from the ring-balancer",
+            None => "no Service found with those values",
+        };
+        Some(unavailable(&route.entity.record.at.origin, message))
+    }
+
+    fn put_upstream(&self, draft: &Draft, all: &Item, item: &mut Item) {
+        let route = &self.model.routes[draft.route];
+        let upstream = route
+            .service
+            .and_then(|service| self.services[service].upstream());
+        let Some(upstream) = upstream else { return };
+        item.set("upstream", &upstream.name);
+        let record = &route.entity.record;
+        let transformer = self.transformer(draft.route);
+        let mut rewrite = Item::section(&record.at.origin);
+        if let Way::StripPatterns(patterns) = &draft.way {
+            rewrite = stripping(&record.at, patterns);
+        }
+        let mut strips = draft.way == Way::Strip;
+        for (key, changes) in
+            transformer.map_or(Vec::new(), |plugin| transformers::request(plugin, self.notes))
+        {
+            if key != "rewrite" {
+                if transformer.is_some_and(|plugin| !plugin.scope.is_global()) {
+                    item.put(key, changes);
+                }
+                continue;
+            }
+            if let Some(path) = changes.get("path") {
+                strips = false;
+                rewrite = Item::section(&record.at.origin);
+                rewrite.put("path", path.clone());
+                if upstream.has_path {
+                    let instead = "Weir keeps the service path as a prefix";
+                    self.notes.differs(
+                        &record.at,
+                        "`replace.uri` replaces the whole path in Kong",
+                        instead,
+                    );
+                }
+            }
+            if let Some(host) = changes.get("host") {
+                rewrite.put("host", host.clone());
+            }
+        }
+        let template = transformer.and_then(|plugin| path_template(plugin, draft).ok()?);
+        let has_path_template = template.is_some();
+        if let Some(template) = template {
+            strips = false;
+            let host = rewrite.get("host").cloned();
+            rewrite = template;
+            host.into_iter().for_each(|host| rewrite.put("host", host));
+        }
+        // It takes the place of the one for everything, whatever that changes.
+        if transformer.is_some_and(|plugin| !plugin.scope.is_global()) {
+            for key in ["request_headers", "request_query"] {
+                if all.get(key).is_some() && item.get(key).is_none() {
+                    item.set(key, "off");
+                }
+            }
+        }
+        let functions = self.model.plugins_at(draft.route);
+        let functions = functions.filter(|plugin| lua::KINDS.contains(&plugin.kind));
+        let fields: Vec<_> = functions.flat_map(lua::fields).collect();
+        if !fields.is_empty() {
+            let own = item
+                .get("request_headers")
+                .filter(|own| own.keys().next().is_some());
+            let common = all
+                .get("request_headers")
+                .filter(|_| item.get("request_headers").is_none());
+            let changes = own.or(common).cloned();
+            let changes = changes.unwrap_or_else(|| Item::section(&record.at.origin));
+            let changes = transformers::without_fields(changes, &fields);
+            if !changes.is_empty() {
+                item.put("request_headers", changes);
+            }
+        }
+        if strips {
+            item.set("strip_prefix", true);
+        }
+        let strips_pattern = rewrite.get("regex").is_some() && !has_path_template;
+        if strips || strips_pattern {
+            item.set("forwarded_prefix", true);
+        }
+        let preserves = record.flag("preserve_host", false);
+        if let (Some(host), false, None) = (&upstream.host, preserves, rewrite.get("host")) {
+            rewrite.set("host", host);
+        }
+        if !preserves && rewrite.get("host").is_none() {
+            item.set("preserve_host", false);
+        }
+        if !rewrite.is_empty() {
+            item.put("rewrite", rewrite);
+        }
+    }
+}
+
+/// Turns off what `all` routes have: Kong answers this before any plugin looks at a request.
+fn pass_plugins(item: &mut Item, all: &Item) {
+    for key in ["auth", "cors", "ip_restriction", "body_bytes_max"] {
+        if all.get(key).is_some() {
+            item.set(key, off(key));
+        }
+    }
+}
+
+/// The route of a file that has none.
+pub(super) fn nowhere(origin: &Origin, all: &Item) -> Item {
+    let mut item = Item::section(origin);
+    item.set("name", "none");
+    item.put(
+        "respond",
+        refusal(origin, 404, "no Route matched with those values"),
+    );
+    pass_plugins(&mut item, all);
+    item
+}
+
+/// What a route says where it has nothing of `key`, whatever all routes have.
+fn off(key: &str) -> &'static str {
+    if key == "body_bytes_max" {
+        "unlimited"
+    } else {
+        "off"
+    }
+}
+
+fn unavailable(origin: &Origin, message: &str) -> Item {
+    refusal(origin, 503, message)
+}
+
+fn put_redirect(item: &mut Item, status: u16) {
+    let mut answer = Item::section(item.origin());
+    answer.set("status", status);
+    if status == 426 {
+        answer.set("body", "{\"message\":\"Please use HTTPS protocol\"}");
+        answer.set("content_type", "application/json; charset=utf-8");
+        item.put("respond", answer);
+    } else {
+        answer.set("scheme", "https");
+        item.put("redirect", answer);
+    }
+}

@@ -1,0 +1,64 @@
+//! TODO: the job of this module.
+
+use super::entities::place;
+use crate::input::record::Record;
+use crate::plugins::authentication;
+use weir_settings::config::At;
+
+/// A plugin, and the places of what it is for.
+pub(crate) struct Plugin<'a> {
+    pub(crate) kind: &'a str,
+    pub(crate) at: At,
+    pub(crate) config: Record<'a>,
+    pub(crate) scope: Scope,
+}
+
+/// What a plugin is for; for everything that is not named.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Scope {
+    pub(crate) service: Option<usize>,
+    pub(crate) route: Option<usize>,
+    pub(crate) consumer: Option<usize>,
+    pub(crate) group: Option<usize>,
+}
+
+impl Scope {
+    /// It is for some consumers only.
+    pub(crate) fn is_of_consumers(self) -> bool {
+        self.consumer.is_some() || self.group.is_some()
+    }
+
+    /// The consumers that it is for; the same for all that are for everybody.
+    pub(crate) fn audience(self) -> (Option<usize>, Option<usize>) {
+        (self.consumer, self.group)
+    }
+
+    /// How early Kong takes it, of several plugins of a kind that are for a request.
+    pub(crate) fn precedence(self) -> u8 {
+        let has = |place: Option<usize>| place.is_some();
+        match (
+            has(self.consumer),
+            has(self.group),
+            has(self.route),
+            has(self.service),
+        ) {
+            (true, _, true, true) => 12,
+            (_, true, true, true) => 11,
+            (true, _, true, _) => 10,
+            (true, _, _, true) => 9,
+            (_, true, true, _) => 8,
+            (_, true, _, true) => 7,
+            (_, _, true, true) => 6,
+            (true, ..) => 5,
+            (_, true, ..) => 4,
+            (_, _, true, _) => 3,
+            (_, _, _, true) => 2,
+            _ => 1,
+        }
+    }
+
+    /// For all requests.
+    pub(crate) fn is_global(self) -> bool {
+        self == Self::default()
+    }
+}

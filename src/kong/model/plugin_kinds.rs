@@ -1,0 +1,128 @@
+//! TODO: the job of this module.
+
+use crate::model::lua;
+use crate::model::plugin::Plugin;
+use crate::plugins::responses::redirect;
+use crate::plugins::route_options::{KEYS, Read, cors};
+use crate::plugins::{authentication, rate_limiting};
+
+/// Plugins that ask who calls, in the order in which Kong runs them.
+pub(crate) const AUTHENTICATING: [&str; 3] = ["jwt", "key-auth", "basic-auth"];
+
+/// The plugins that limit. Kong runs both where a request has both.
+pub const LIMITING: [&str; 2] = ["rate-limiting", "rate-limiting-advanced"];
+
+/// Plugins that Weir has, and that keep nobody out.
+const INDIFFERENT: [&str; 7] = [
+    "correlation-id",
+    "cors",
+    "file-log",
+    "redirect",
+    "request-size-limiting",
+    "request-transformer",
+    "response-transformer",
+];
+
+/// Plugins that only watch what passes.
+pub const WATCHING: [&str; 14] = [
+    "acme",
+    "datadog",
+    "http-log",
+    "kafka-log",
+    "loggly",
+    "opentelemetry",
+    "prometheus",
+    "statsd",
+    "statsd-advanced",
+    "syslog",
+    "tcp-log",
+    "tls-metadata-headers",
+    "udp-log",
+    "zipkin",
+];
+
+/// Plugins that change what passes, and keep nobody out: without them a service is as safe as before.
+const HARMLESS: [&str; 10] = [
+    "canary",
+    "exit-transformer",
+    "graphql-proxy-cache-advanced",
+    "grpc-web",
+    "jq",
+    "proxy-cache",
+    "proxy-cache-advanced",
+    "request-transformer-advanced",
+    "response-ratelimiting",
+    "response-transformer-advanced",
+];
+
+/// Plugins that answer requests themselves, or send them elsewhere: the service that they are for may be a stand-in, which
+/// Kong never calls.
+const ANSWERING: [&str; 14] = [
+    "ai-proxy",
+    "ai-proxy-advanced",
+    "aws-lambda",
+    "azure-functions",
+    "confluent",
+    "degraphql",
+    "forward-proxy",
+    "grpc-gateway",
+    "http-callout",
+    "kafka-upstream",
+    "mocking",
+    "route-by-header",
+    "route-transformer-advanced",
+    "solace-upstream",
+];
+
+/// Plugins that are read elsewhere, or need no words.
+const ELSEWHERE: [&str; 7] = [
+    "acl",
+    "file-log",
+    "rate-limiting",
+    "rate-limiting-advanced",
+    "redirect",
+    "request-termination",
+    "request-transformer",
+];
+
+/// What Weir does of a plugin.
+pub(crate) enum Part {
+    /// A key of the routes that it is for.
+    Key(&'static str, Read),
+    /// Something that is told of elsewhere.
+    Elsewhere,
+    /// Nothing, which changes nothing about who may call.
+    Nothing,
+    /// Nothing, which changes nothing at all for clients and servers.
+    Watch,
+    /// Nothing, and Kong has it answer, or send requests to where only it knows.
+    Answer,
+    /// Nothing, and it may keep somebody out.
+    Guard,
+}
+
+/// What Weir does of `plugin`.
+pub(crate) fn part(plugin: &Plugin<'_>) -> Part {
+    let kind = plugin.kind;
+    if let Some((_, key, read)) = KEYS.iter().find(|(known, ..)| *known == kind) {
+        return Part::Key(key, *read);
+    }
+    match kind {
+        _ if ELSEWHERE.contains(&kind) || AUTHENTICATING.contains(&kind) => Part::Elsewhere,
+        _ if WATCHING.contains(&kind) => Part::Watch,
+        _ if HARMLESS.contains(&kind) => Part::Nothing,
+        _ if ANSWERING.contains(&kind) => Part::Answer,
+        _ if lua::KINDS.contains(&kind) && !lua::may_answer(plugin) => Part::Nothing,
+        _ => Part::Guard,
+    }
+}
+
+/// Whether `plugin` may keep callers out. Limits let everybody in, if not at any time.
+pub(crate) fn may_bar(plugin: &Plugin<'_>) -> bool {
+    let kind = plugin.kind;
+    match part(plugin) {
+        Part::Guard | Part::Answer => true,
+        Part::Nothing | Part::Watch => false,
+        Part::Key(..) | Part::Elsewhere => !INDIFFERENT.contains(&kind) && !LIMITING.contains(&kind),
+    }
+}

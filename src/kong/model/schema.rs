@@ -1,0 +1,139 @@
+//! TODO: the job of this module.
+
+use crate::input::diagnostics::Notes;
+use crate::input::record::Record;
+use crate::plugins::authentication;
+use weir_settings::config::shown;
+
+/// Versions of the format whose paths are regular expressions without a mark (Kong before 3.0).
+pub(super) const UNMARKED_PATTERNS: [&str; 2] = ["1.1", "2.1"];
+
+const VERSIONS: [&str; 3] = ["1.1", "2.1", "3.0"];
+
+/// The fields that Kong 3.9 knows of each kind of record, whether or not Weir reads them.
+pub(super) const OF_SERVICES: [&str; 18] = [
+    "ca_certificates",
+    "client_certificate",
+    "connect_timeout",
+    "enabled",
+    "host",
+    "name",
+    "path",
+    "plugins",
+    "port",
+    "protocol",
+    "read_timeout",
+    "retries",
+    "routes",
+    "tls_sans",
+    "tls_verify",
+    "tls_verify_depth",
+    "url",
+    "write_timeout",
+];
+
+pub(super) const OF_ROUTES: [&str; 20] = [
+    "destinations",
+    "expression",
+    "headers",
+    "hosts",
+    "https_redirect_status_code",
+    "methods",
+    "name",
+    "path_handling",
+    "paths",
+    "plugins",
+    "preserve_host",
+    "priority",
+    "protocols",
+    "regex_priority",
+    "request_buffering",
+    "response_buffering",
+    "service",
+    "snis",
+    "sources",
+    "strip_path",
+];
+
+pub(super) const OF_UPSTREAMS: [&str; 18] = [
+    "algorithm",
+    "client_certificate",
+    "hash_fallback",
+    "hash_fallback_header",
+    "hash_fallback_query_arg",
+    "hash_fallback_uri_capture",
+    "hash_on",
+    "hash_on_cookie",
+    "hash_on_cookie_path",
+    "hash_on_header",
+    "hash_on_query_arg",
+    "hash_on_uri_capture",
+    "healthchecks",
+    "host_header",
+    "name",
+    "slots",
+    "targets",
+    "use_srv_name",
+];
+
+pub(super) const OF_CONSUMERS: [&str; 12] = [
+    "acls",
+    "basicauth_credentials",
+    "custom_id",
+    "groups",
+    "hmacauth_credentials",
+    "jwt_secrets",
+    "keyauth_credentials",
+    "keyauth_enc_credentials",
+    "mtls_auth_credentials",
+    "oauth2_credentials",
+    "plugins",
+    "username",
+];
+
+pub(super) const OF_GROUPS: [&str; 3] = ["consumers", "name", "plugins"];
+
+pub(super) const OF_TARGETS: [&str; 4] = ["name", "target", "upstream", "weight"];
+
+/// What a file may have beside the rest. Of credentials, those that they are for are refused.
+pub(super) const WITHOUT_EQUIVALENT: [&str; 22] = [
+    "acme_storage",
+    "ca_certificates",
+    "certificates",
+    "custom_entities",
+    "degraphql_routes",
+    "filter_chains",
+    "graphql_ratelimiting_cost_decorations",
+    "hmacauth_credentials",
+    "key_sets",
+    "keyauth_enc_credentials",
+    "keys",
+    "licenses",
+    "mtls_auth_credentials",
+    "oauth2_authorization_codes",
+    "oauth2_credentials",
+    "oauth2_tokens",
+    "partials",
+    "rbac_roles",
+    "service_packages",
+    "snis",
+    "vaults",
+    "workspaces",
+];
+
+pub(super) fn check_version(root: &Record<'_>, version: Option<&str>, notes: &Notes) {
+    let at = root.at_of("_format_version");
+    let Some(version) = version else {
+        let remedy = "use the output of `deck gateway dump` or `kong config db_export`";
+        notes.wrong(
+            &at,
+            "missing, so the file is not a Kong declarative configuration",
+            remedy,
+        );
+        return;
+    };
+    if !VERSIONS.contains(&version) {
+        let problem = format!("unsupported format version `{}`", shown(version));
+        notes.wrong(&at, problem, format!("use one of {}", VERSIONS.join(", ")));
+    }
+}

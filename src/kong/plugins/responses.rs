@@ -1,0 +1,106 @@
+//! TODO: the job of this module.
+
+use super::{authentication, rate_limiting};
+use crate::input::diagnostics::Notes;
+use crate::model::plugin::Plugin;
+use weir_settings::config::{Origin, shown};
+use weir_settings::document::Item;
+
+/// Where `redirect` sends clients; `None` where Weir cannot.
+pub(crate) fn redirect(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
+    let config = &plugin.config;
+    let status = config.text("status_code").unwrap_or("301");
+    let (location, keeps) = (config.text("location")?, config.flag("keep_incoming_path", false));
+    config.finish();
+    let item = redirect_to(location, status, keeps, &config.at.origin)?;
+    if !keeps && location.contains(['?', '#']) {
+        notes.differs(
+            &config.at_of("location"),
+            "a query or fragment in the redirect location is not supported",
+            "the request's query is preserved",
+        );
+    }
+    Some(item)
+}
+
+/// A `redirect` of a route to the URL `location`, whose query is left out; a client may keep its path. `None` for what is no URL.
+pub fn redirect_to(location: &str, status: impl ToString, keeps_path: bool, origin: &Origin) -> Option<Item> {
+    let (scheme, rest) = location.split_once("://")?;
+    let rest = rest.split(['?', '#']).next().unwrap_or_default();
+    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    let mut item = Item::section(origin);
+    item.set("status", status);
+    item.set("scheme", scheme);
+    match authority.rsplit_once(':') {
+        Some((host, port)) if !port.ends_with(']') => {
+            item.set("host", host);
+            item.set("port", port);
+        }
+        _ => item.set("host", authority),
+    }
+    if !keeps_path {
+        item.set("path", if path.is_empty() { "/" } else { path });
+    }
+    Some(item)
+}
+
+/// The fixed response of `request-termination`.
+pub(crate) fn respond(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
+    let config = &plugin.config;
+    let status = config.value::<u16>("status_code", "status").unwrap_or(503);
+    let (message, body) = (config.text("message"), config.text("body"));
+    let content_type = config.text("content_type");
+    for key in ["trigger", "echo_trigger"] {
+        if let Some(trigger) = config.text(key) {
+            let problem = format!("termination on trigger `{}` is not supported", shown(trigger));
+            notes.differs(
+                &config.at_of(key),
+                problem,
+                "all requests are forwarded, add a separate route to match the trigger",
+            );
+            return None;
+        }
+    }
+    if config.flag("echo", false) {
+        notes.differs(
+            &config.at_of("echo"),
+            "echoing the request is not supported",
+            "clients get the status without the echo",
+        );
+    }
+    config.finish();
+    let mut item = Item::section(&config.at.origin);
+    item.set("status", status);
+    let message = message.or(match status {
+        401 => Some("Unauthorized"),
+        404 => Some("Not found"),
+        405 => Some("Method not allowed"),
+        500 => Some("An unexpected error occurred"),
+        502 => Some("Bad Gateway"),
+        503 => Some("Service unavailable"),
+        _ => None,
+    });
+    match (body, message) {
+        (Some(body), _) => {
+            item.set("body", body);
+            item.set(
+                "content_type",
+                content_type.unwrap_or("application/json; charset=utf-8"),
+            );
+        }
+        (None, Some(message)) => {
+            item.set("body", serde_json::json!({ "message": message }));
+            item.set("content_type", "application/json; charset=utf-8");
+        }
+        (None, None) => {}
+    }
+    Some(item)
+}
+
+pub(crate) fn refusal(origin: &Origin, status: u16, message: &str) -> Item {
+    let mut answer = Item::section(origin);
+    answer.set("status", status);
+    answer.set("body", serde_json::json!({ "message": message }));
+    answer.set("content_type", "application/json; charset=utf-8");
+    answer
+}

@@ -1,0 +1,151 @@
+//! TODO: the job of this module.
+
+use crate::input::diagnostics::Notes;
+use crate::input::record::Record;
+use weir_settings::config::shown;
+use weir_settings::document::Item;
+
+/// What Kong waits for unless told otherwise, in milliseconds.
+const TIMEOUT: u64 = 60_000;
+
+/// Weir's bounds.
+const CONNECT_TIMEOUT_MAX: u64 = 300_000;
+
+const READ_TIMEOUT_MAX: u64 = 3_600_000;
+
+const TRIES_MAX: u64 = 10;
+
+pub(super) fn put_timeouts(record: &Record<'_>, item: &mut Item, notes: &Notes) {
+    let read = |key: &'static str, most: u64| {
+        let millis = record
+            .value::<u64>(key, "number of milliseconds")
+            .unwrap_or(TIMEOUT);
+        if millis > most {
+            let problem = format!("the timeout of {millis} ms exceeds the maximum");
+            notes.differs(&record.at_of(key), problem, format!("{most} ms is used"));
+        }
+        millis.clamp(1, most)
+    };
+    let connect = read("connect_timeout", CONNECT_TIMEOUT_MAX);
+    let response = read("read_timeout", READ_TIMEOUT_MAX);
+    item.set("connect_timeout", duration(connect));
+    if response != TIMEOUT {
+        item.set("response_timeout", duration(response));
+        item.set("idle_timeout", duration(response));
+    }
+    let instead = "set `total_timeout` to limit slow writes to the upstream";
+    if let Some(text) = record.text("write_timeout").filter(|text| *text != "60000") {
+        let problem = format!("a write timeout (`{}`) is not supported", shown(text));
+        notes.differs_beside(&record.at_of("write_timeout"), problem, instead);
+    }
+}
+
+/// Milliseconds in the largest unit that fits.
+pub(crate) fn duration(millis: u64) -> String {
+    match millis {
+        _ if millis.is_multiple_of(60_000) => format!("{}m", millis / 60_000),
+        _ if millis.is_multiple_of(1_000) => format!("{}s", millis / 1_000),
+        _ => format!("{millis}ms"),
+    }
+}
+
+/// Kong counts the tries after the first.
+pub(super) fn put_retries(record: &Record<'_>, item: &mut Item, notes: &Notes) {
+    let tries = record
+        .value::<u64>("retries", "integer")
+        .unwrap_or(5)
+        .saturating_add(1);
+    if tries > TRIES_MAX {
+        let problem = format!("{tries} attempts exceed the maximum");
+        notes.differs(
+            &record.at_of("retries"),
+            problem,
+            format!("{TRIES_MAX} attempts are used"),
+        );
+    }
+    let mut retries = Item::section(&record.at.origin);
+    retries.set("tries", tries.min(TRIES_MAX));
+    item.put("retries", retries);
+}
+
+/// Kong checks no certificate unless it is told to; Weir does unless it is told not to.
+pub(super) fn put_tls(record: &Record<'_>, item: &mut Item, notes: &Notes) {
+    if record.is_given("client_certificate") {
+        let instead = "no client certificate is sent, configure mTLS in `upstreams[].tls`";
+        notes.differs(
+            &record.at_of("client_certificate"),
+            "certificates are not converted",
+            instead,
+        );
+    }
+    match record.switch("tls_verify") {
+        Some(true) => {}
+        Some(false) => {
+            let mut tls = Item::section(&record.at.origin);
+            tls.set("insecure_accept_any_certificate", true);
+            item.put("tls", tls);
+        }
+        None => {
+            let instead = "Weir verifies it against the system CAs: set `tls_verify: false` to disable \
+                 verification, or set `upstreams[].tls.ca_file`";
+            notes.differs(
+                &record.at,
+                "Kong does not verify this service's certificate",
+                instead,
+            );
+        }
+    }
+}
+
+/// Kong's `algorithm` and `hash_on` set each other: the least busy server goes before any hash, and a hash before turns.
+pub(super) fn put_balance(record: &Record<'_>, item: &mut Item, notes: &Notes) {
+    let algorithm = record.text("algorithm").unwrap_or("round-robin");
+    let differs = |key: &'static str, problem: String, instead: &str| {
+        notes.differs(&record.at_of(key), problem, instead);
+    };
+    match algorithm {
+        "least-connections" => return item.set("balance", "least_request"),
+        "latency" => {
+            let problem = "latency-based load balancing is not supported".to_owned();
+            differs("algorithm", problem, "`least_request` is used");
+            return item.set("balance", "least_request");
+        }
+        _ => {}
+    }
+    let mut keys = Vec::new();
+    for (key, named) in [
+        (
+            "hash_on",
+            ["hash_on_header", "hash_on_cookie", "hash_on_query_arg"],
+        ),
+        (
+            "hash_fallback",
+            [
+                "hash_fallback_header",
+                "hash_on_cookie",
+                "hash_fallback_query_arg",
+            ],
+        ),
+    ] {
+        let [header, cookie, argument] = named.map(|key| record.text(key));
+        let by = record.text(key).unwrap_or("none");
+        let name = match by {
+            "none" => break,
+            "ip" | "path" | "consumer" => Some(by.to_owned()),
+            "header" => header.map(|name| format!("header:{name}")),
+            "cookie" => cookie.map(|name| format!("cookie:{name}")),
+            "query_arg" => argument.map(|name| format!("query:{name}")),
+            _ => None,
+        };
+        // Who has no such value has an address, and keeps to a server by that.
+        let name = name.unwrap_or_else(|| {
+            let problem = format!("hashing by `{}` is not supported", shown(by));
+            differs(key, problem, "the client IP address is used");
+            "ip".to_owned()
+        });
+        keys.push(name);
+    }
+    if !keys.is_empty() {
+        item.set("balance", format!("hash:{}", keys.join("/")));
+    }
+}
