@@ -59,7 +59,7 @@ impl Answer {
 /// `GET path` at `address` over a connection of its own.
 ///
 /// # Errors
-/// See [`Client::try_get`].
+/// The connection was refused, or broke before the whole response was read.
 pub async fn fetch(address: SocketAddr, path: &str) -> anyhow::Result<Answer> {
     let exchange = async {
         let request = Request::get(path)

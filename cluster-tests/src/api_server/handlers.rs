@@ -1,7 +1,7 @@
 //! Serves discovery, list, watch and write requests.
 
 use super::resource::Name;
-use crate::api_server::responses::{Answer, answer, code, is_selected, line, shown, text};
+use crate::api_server::responses::{Answer, answer, code, is_selected, shown, text};
 use crate::api_server::store::{Call, Fault};
 use crate::api_server::watch::Watch;
 use crate::api_server::{Server, resource};
@@ -9,13 +9,9 @@ use bytes::Bytes;
 use futures_util::stream;
 use http::header::{ACCEPT, AUTHORIZATION, RETRY_AFTER};
 use http::{Method, Request, Response, StatusCode};
-use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt as _, Full, StreamBody};
+use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::{Frame, Incoming};
 use serde_json::{Value, json};
-use std::time::Duration;
-use tokio::sync::watch;
-use tokio::time::timeout;
 
 impl Server {
     pub(super) async fn answer(&self, request: Request<Incoming>) -> Answer {

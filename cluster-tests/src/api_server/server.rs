@@ -1,17 +1,8 @@
 //! The listener of the API server, and the methods with which tests change objects and inject faults.
 
-use self::resource::Name;
+use super::resource::Name;
 use crate::api_server::resource;
-use crate::api_server::responses::{Answer, answer, code, is_selected, line, shown, text};
 use crate::api_server::store::{Call, Fault, Store};
-use crate::api_server::watch::Watch;
-use bytes::Bytes;
-use futures_util::stream;
-use http::header::{ACCEPT, AUTHORIZATION, RETRY_AFTER};
-use http::{Method, Request, Response, StatusCode};
-use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt as _, Full, StreamBody};
-use hyper::body::{Frame, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -20,12 +11,9 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tokio::sync::watch;
-use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 /// One of them. Copies are the same.
@@ -36,7 +24,7 @@ pub struct Server {
     pub(super) state: Arc<State>,
 }
 
-struct State {
+pub(super) struct State {
     store: Mutex<Store>,
     pub(super) revision: watch::Sender<u64>,
     is_away: watch::Sender<bool>,

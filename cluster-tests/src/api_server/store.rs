@@ -2,7 +2,6 @@
 
 use super::resource::Name;
 use http::Method;
-use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -45,7 +44,7 @@ pub(super) struct Store {
 }
 
 #[derive(Clone)]
-struct Event {
+pub(super) struct Event {
     pub(super) revision: u64,
     pub(super) r#type: &'static str,
     pub(super) plural: String,

@@ -1,11 +1,9 @@
 //! Streams the events and bookmarks of one watch.
 
 use crate::api_server::Server;
-use crate::api_server::responses::{code, is_selected, line, shown};
+use crate::api_server::responses::{is_selected, line, shown};
 use crate::api_server::store::{Call, Fault};
 use bytes::Bytes;
-use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt as _, Full};
 use serde_json::json;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -16,16 +14,16 @@ const BOOKMARKS: Duration = Duration::from_millis(50);
 
 /// One watch.
 pub(super) struct Watch {
-    server: Server,
-    call: Call,
-    namespace: String,
+    pub(super) server: Server,
+    pub(super) call: Call,
+    pub(super) namespace: String,
     /// All up to here was told.
-    from: u64,
+    pub(super) from: u64,
     /// Nothing up to here is still to be told.
-    seen: u64,
-    revisions: watch::Receiver<u64>,
+    pub(super) seen: u64,
+    pub(super) revisions: watch::Receiver<u64>,
     /// What comes after a last line: the end, or the end of the connection.
-    end: Option<Option<&'static str>>,
+    pub(super) end: Option<Option<&'static str>>,
 }
 
 impl Watch {

@@ -3,15 +3,11 @@
 //! To shrink a failing run, print its plan, remove lines, and run the rest.
 
 use std::fmt;
-use std::io::Write as _;
 use std::str::FromStr;
 
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{Rng as _, SeedableRng as _};
-
-/// When the last fault of a round is over at the latest, in milliseconds since the round began.
-pub const ROUND: u64 = 9_000;
 
 /// What can go wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

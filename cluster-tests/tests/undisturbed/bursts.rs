@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster_tests::wire::Weather;
+use cluster_tests::gossip::proxy::Weather;
 use cluster_tests::{Burst, Client, Cluster, DEADLINE, binary, wait_until};
 use serde_json::Value;
 
