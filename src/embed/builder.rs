@@ -48,16 +48,18 @@ impl RateLimiter {
 
 impl Builder {
     fn new(node_id: &str, topology: Topology) -> Self {
-        let builder = Self {
-            settings: Layer::default(),
+        let mut settings = Layer::default();
+        let origin = Origin::Variable("RateLimiter::builder".into());
+        settings.set(&["node_id"], origin, node_id);
+        Self {
+            settings,
             rules: Vec::new(),
             tiers: Vec::new(),
             refundable: Vec::new(),
             used: Vec::new(),
             file: None,
             topology,
-        };
-        builder.set("RateLimiter::builder", &["node_id"], node_id)
+        }
     }
 
     /// Adds a rule that counts `by` a key, such as `ip`, `header:x-api-key`, `all`, or `consumer` for any text.
@@ -116,46 +118,38 @@ impl Builder {
 
     /// Sets the UDP address for gossip (default: `127.0.0.1:7946`). An address other than loopback requires a [key](Self::key).
     pub fn gossip(self, address: SocketAddr) -> Self {
-        self.set("Builder::gossip", &["cluster", "gossip"], &address.to_string())
+        self.set("Builder::gossip", "gossip", &address.to_string())
     }
 
     /// Sets the gossip address that is announced to peers, for use behind NAT. For a wildcard address, the default is `POD_IP`
     /// or the interface that routes to peers.
     pub fn advertise(self, address: SocketAddr) -> Self {
-        self.set(
-            "Builder::advertise",
-            &["cluster", "advertise"],
-            &address.to_string(),
-        )
+        self.set("Builder::advertise", "advertise", &address.to_string())
     }
 
     /// Sets the `HOST:PORT` gossip addresses of nodes to join. The list may include this node.
     pub fn seeds(self, seeds: impl IntoIterator<Item: ToString>) -> Self {
-        self.set_list("Builder::seeds", &["cluster", "seeds"], seeds)
+        self.set_list("Builder::seeds", "seeds", seeds)
     }
 
     /// Sets the `NAME:PORT` DNS names that list the nodes, such as a Kubernetes headless Service.
     pub fn dns(self, names: impl IntoIterator<Item: ToString>) -> Self {
-        self.set_list("Builder::dns", &["cluster", "dns"], names)
+        self.set_list("Builder::dns", "dns", names)
     }
 
     /// Sets the gossip encryption keys, in the format of `weir keygen`.
     pub fn key(self, keys: &str) -> Self {
-        self.set("Builder::key", &["cluster", "key"], keys)
+        self.set("Builder::key", "key", keys)
     }
 
     /// Sets the cluster ID (default: `weir`). Nodes with another ID are rejected.
     pub fn cluster_id(self, id: &str) -> Self {
-        self.set("Builder::cluster_id", &["cluster", "id"], id)
+        self.set("Builder::cluster_id", "id", id)
     }
 
     /// Sets the secret with which client keys are hashed before they are replicated.
     pub fn identity_secret(self, secret: &str) -> Self {
-        self.set(
-            "Builder::identity_secret",
-            &["cluster", "identity_secret"],
-            secret,
-        )
+        self.set("Builder::identity_secret", "identity_secret", secret)
     }
 
     /// Joins the cluster. Returns once this node has the counts of a peer, or after `cluster.join_grace` if it reaches none.
@@ -234,20 +228,17 @@ impl Builder {
             })
     }
 
-    fn set(mut self, method: &'static str, path: &[&str], value: &str) -> Self {
-        self.settings.set(path, Origin::Variable(method.into()), value);
+    /// Sets `cluster.KEY`. Errors in the value name `method` as their origin.
+    fn set(mut self, method: &'static str, key: &str, value: &str) -> Self {
+        let origin = Origin::Variable(method.into());
+        self.settings.set(&["cluster", key], origin, value);
         self
     }
 
-    fn set_list(
-        mut self,
-        method: &'static str,
-        path: &[&str],
-        values: impl IntoIterator<Item: ToString>,
-    ) -> Self {
-        let values: Vec<_> = values.into_iter().map(|value| value.to_string()).collect();
-        self.settings
-            .set_list(path, &Origin::Variable(method.into()), &values);
+    fn set_list(mut self, method: &'static str, key: &str, list: impl IntoIterator<Item: ToString>) -> Self {
+        let origin = Origin::Variable(method.into());
+        let values: Vec<_> = list.into_iter().map(|value| value.to_string()).collect();
+        self.settings.set_list(&["cluster", key], &origin, &values);
         self
     }
 }

@@ -29,6 +29,14 @@
 //!
 //! The default feature `dns` adds SRV records and `dns.servers` to peer discovery. Without it, the C library resolves names.
 
+// The modules, in reading order:
+// - `builder`: collects and validates the settings.
+// - `limiter`: the handle that an application holds.
+// - `request`: one request and its permit.
+// - `decision`, `counts`, `problem` and `error`: the public results.
+// - `layer`: the tower middleware.
+// - `rule`: turns a rule and a key into a charge.
+// - `node`: the cluster member that decides charges.
 mod builder;
 mod counts;
 mod decision;

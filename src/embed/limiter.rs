@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use http::request::Parts;
+use weir_io::clock::wall_clock;
 
 use crate::node::Node;
 use crate::{Counts, Decision, Error, Problem, RateLimitLayer};
@@ -54,7 +55,11 @@ impl RateLimiter {
     /// Returns the decisions of this node. Requests that a layer exempts count as admitted.
     #[must_use]
     pub fn counts(&self) -> Counts {
-        self.node.counts()
+        let totals = self.node.counts.totals();
+        Counts {
+            admitted: totals.admitted,
+            denied: totals.denied,
+        }
     }
 
     /// Returns the decisions of this node under `rule` and its tiers. A denial counts only for the rule that caused it.
@@ -62,33 +67,43 @@ impl RateLimiter {
     /// # Errors
     /// [`Error::UnknownRule`] or [`Error::UnsupportedRule`].
     pub fn counts_of(&self, rule: &str) -> Result<Counts, Error> {
-        self.node.counts_of(rule)
+        let (rule, readings) = (self.node.rules.get(rule)?, self.node.member.monitor().rules());
+        let tiers = rule.tiers.values().chain([&rule.base]);
+        let mut counts = Counts::default();
+        for reading in tiers.filter_map(|tier| readings.get(&tier.rule.name)) {
+            counts.admitted += reading.admitted.unwrap_or(0);
+            counts.denied += reading.denied.values().sum::<u64>();
+        }
+        Ok(counts)
     }
 
     /// Returns the gossip address that peers are told, with the actual port if port 0 was configured. It is `0.0.0.0:0` for a
     /// [local](RateLimiter::local) limiter.
     #[must_use]
     pub fn gossip_address(&self) -> SocketAddr {
-        self.node.cluster().gossip_address()
+        self.node.member.cluster().gossip_address()
     }
 
     /// Returns the number of reachable peers. With none, this node enforces the whole limit on its own.
     #[must_use]
     pub fn live_peers(&self) -> usize {
-        self.node.live_peers()
+        let members = self.node.member.cluster().members();
+        members.iter().filter(|member| member.is_staying_peer()).count()
     }
 
     /// Returns the number of requests that were decided without burst protection because a peer did not answer in time.
     #[must_use]
     pub fn lease_timeouts(&self) -> u64 {
-        self.node.lease_timeouts()
+        self.node.counts.waits().leases().overdue()
     }
 
     /// Returns the current reasons why limits are not enforced as written, for a health check or a metric. Each is also logged as
     /// a `tracing` warning.
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
-        self.node.problems()
+        let Node { counts, member, .. } = &*self.node;
+        let unenforced = || counts.unenforced_rules(&member.limiter().rules(), wall_clock());
+        Problem::from_detected(member.monitor().problems(), unenforced)
     }
 
     /// Sends the final counts, waits up to three seconds for peers to acknowledge them, and leaves the cluster.

@@ -1,4 +1,4 @@
-//! Runs a `weir-node` without listeners.
+//! Runs a cluster member without listeners, and decides charges with its limiter.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -14,8 +14,8 @@ use weir_node::admission::Slots;
 use weir_node::{Announcement, Decider, DecisionCounts, Pending, RuleCounters, Sources, Startup, WaitBudget};
 use weir_settings::config::Config;
 
+use crate::Error;
 use crate::rule::RuleSet;
-use crate::{Counts, Error, Problem};
 
 /// Threads beyond this number share the cache lines of their decision counts.
 const COUNT_SHARDS: usize = 16;
@@ -28,9 +28,9 @@ pub(crate) struct Node {
     places: Rules,
     /// Whether the cost of some rule is known only after the request.
     has_holds: bool,
-    member: weir_node::Node,
+    pub(crate) member: weir_node::Node,
     decider: Decider,
-    counts: Arc<DecisionCounts>,
+    pub(crate) counts: Arc<DecisionCounts>,
     counters: RuleCounters,
     /// By place.
     is_used_without_slots: Box<[AtomicBool]>,
@@ -182,14 +182,12 @@ impl Node {
             Wait::Decision(pending) => {
                 let (decision, slots) = self.decider.finish(charges, pending, WaitBudget::FULL).await;
                 let (hold, announcement) = self.conclude(&decision, charges, wall_clock());
-                (
-                    Verdict {
-                        decision,
-                        slots,
-                        hold,
-                    },
-                    announcement,
-                )
+                let verdict = Verdict {
+                    decision,
+                    slots,
+                    hold,
+                };
+                (verdict, announcement)
             }
         };
         if let Some(announcement) = announcement {
@@ -253,46 +251,6 @@ impl Node {
 
     pub(crate) fn limiter(&self) -> &Limiter {
         self.member.limiter()
-    }
-
-    pub(crate) fn cluster(&self) -> &ClusterHandle {
-        self.member.cluster()
-    }
-
-    pub(crate) fn live_peers(&self) -> usize {
-        let members = self.cluster().members();
-        members.iter().filter(|member| member.is_staying_peer()).count()
-    }
-
-    pub(crate) fn lease_timeouts(&self) -> u64 {
-        self.counts.waits().leases().overdue()
-    }
-
-    pub(crate) fn counts(&self) -> Counts {
-        let totals = self.counts.totals();
-        Counts {
-            admitted: totals.admitted,
-            denied: totals.denied,
-        }
-    }
-
-    pub(crate) fn counts_of(&self, name: &str) -> Result<Counts, Error> {
-        let (rule, readings) = (self.rules.get(name)?, self.member.monitor().rules());
-        let tiers = rule.tiers.values().chain([&rule.base]);
-        let mut counts = Counts::default();
-        for reading in tiers.filter_map(|tier| readings.get(&tier.rule.name)) {
-            counts.admitted += reading.admitted.unwrap_or(0);
-            counts.denied += reading.denied.values().sum::<u64>();
-        }
-        Ok(counts)
-    }
-
-    pub(crate) fn problems(&self) -> Vec<Problem> {
-        let unenforced = || {
-            self.counts
-                .unenforced_rules(&self.limiter().rules(), wall_clock())
-        };
-        Problem::from_detected(self.member.monitor().problems(), unenforced)
     }
 
     pub(crate) async fn leave(&self) -> Result<(), Error> {

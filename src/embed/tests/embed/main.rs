@@ -5,12 +5,12 @@
 
 mod cluster;
 mod faults;
-mod guide;
 mod layer;
 mod layer_options;
 mod problems;
 mod requests;
-mod single;
+mod single_node;
+mod tower_governor_port;
 
 use weir_embed::{Builder, RateLimiter};
 

@@ -2,7 +2,7 @@
 //!
 //! These tests are in this crate because it is the only one whose tests can run both embedded nodes and `weir` processes.
 
-mod entry;
+mod entry_points;
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use cluster_tests::host::ports;
 use cluster_tests::{DEADLINE, Wire, wait_until};
 use futures_util::future::join_all;
 
-use self::entry::{Entry, Member, Spec};
+use self::entry_points::{Entry, Member, Spec};
 use crate::generate_key;
 
 /// Each row names a fault, which is a function below, and the problem code or its prefix that the returned node must report.

@@ -1,0 +1,313 @@
+//! The tower layer, its service and its response future. A request that does not wait needs neither a box nor a clone of the
+//! inner service.
+
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use http::request::Parts;
+use http::{Request, Response, StatusCode};
+use pin_project_lite::pin_project;
+use tower_layer::Layer;
+use tower_service::Service;
+use weir_core::limit::{self, Charge};
+
+use super::charges::{Charger, NoKey};
+use super::headers::Headers;
+use super::rejection::{EmptyBody, Handler, Rejection};
+use crate::Decision;
+use crate::node::{Attempt, Node, Verdict};
+
+/// A tower layer that rate limits HTTP and gRPC requests. Created by [`RateLimiter::layer`](crate::RateLimiter::layer) or a
+/// [`LayerBuilder`](super::LayerBuilder).
+///
+/// A request holds its concurrency slots until the inner service returns the response headers. Responses get the gateway's rate limit
+/// headers. A rejected request gets an empty body and one of these statuses, or the corresponding `grpc-status`:
+///
+/// | Status | Cause |
+/// |---|---|
+/// | 429, or the rule's `denied.status` | The limit is reached, or the client is banned. |
+/// | 403 | A required key, or the header of a rule with `missing: deny`, is absent or has conflicting values. |
+/// | 500 | The client address is needed, but `client_ip` returned `None`. |
+/// | 503 | The limiter has stopped. |
+#[derive(Clone, Debug)]
+pub struct RateLimitLayer(Arc<Policy>);
+
+/// The service that a [`RateLimitLayer`] wraps around `S`.
+#[derive(Clone, Debug)]
+pub struct RateLimit<S> {
+    inner: S,
+    policy: Arc<Policy>,
+}
+
+/// A [`RateLimitLayer`] or its service `T`, with the rejection handler `H`. Created by [`RateLimitLayer::on_rejection`].
+#[derive(Clone)]
+pub struct OnRejection<T, H> {
+    limit: T,
+    handler: H,
+}
+
+pin_project! {
+    /// The response future of [`RateLimit`].
+    pub struct ResponseFuture<F: Future> {
+        #[pin]
+        state: State<F>,
+    }
+}
+
+pin_project! {
+    #[project = StateProjection]
+    enum State<F: Future> {
+        Admitted { #[pin] future: F, verdict: Verdict, policy: Arc<Policy> },
+        Rejected { response: Option<F::Output> },
+        Waiting { future: Pin<Box<dyn Future<Output = F::Output> + Send>> },
+    }
+}
+
+/// Marks the response to a denied request, so that an outer layer does not replace its rate limit headers.
+#[derive(Clone)]
+struct Denied;
+
+struct Policy {
+    node: Arc<Node>,
+    charger: Charger,
+    headers: Headers,
+}
+
+impl RateLimitLayer {
+    pub(super) fn new(node: Arc<Node>, charger: Charger) -> Self {
+        Self(Arc::new(Policy {
+            headers: Headers::new(&node, &charger.rules),
+            node,
+            charger,
+        }))
+    }
+
+    /// Returns a layer that answers rejected requests with the response of `handler`, plus the rate limit headers. gRPC requests
+    /// still get their `grpc-status`.
+    ///
+    /// ```
+    /// # fn example(layer: weir_embed::RateLimitLayer) {
+    /// let layer = layer.on_rejection(|rejection| rejection.response(axum::body::Body::from("Slow down")));
+    /// # let _: axum::Router = axum::Router::new().layer(layer);
+    /// # }
+    /// ```
+    pub fn on_rejection<H, B>(self, handler: H) -> OnRejection<Self, H>
+    where
+        H: Fn(&Rejection<'_>) -> Response<B> + Clone + Send + 'static,
+    {
+        OnRejection { limit: self, handler }
+    }
+}
+
+impl<S> Layer<S> for RateLimitLayer {
+    type Service = RateLimit<S>;
+
+    fn layer(&self, inner: S) -> RateLimit<S> {
+        RateLimit {
+            inner,
+            policy: Arc::clone(&self.0),
+        }
+    }
+}
+
+impl<S, H: Clone> Layer<S> for OnRejection<RateLimitLayer, H> {
+    type Service = OnRejection<RateLimit<S>, H>;
+
+    fn layer(&self, inner: S) -> Self::Service {
+        OnRejection {
+            limit: self.limit.layer(inner),
+            handler: self.handler.clone(),
+        }
+    }
+}
+
+impl<S, RequestBody, ResponseBody> Service<Request<RequestBody>> for RateLimit<S>
+where
+    S: Service<Request<RequestBody>, Response = Response<ResponseBody>> + Clone + Send + 'static,
+    S::Future: Send,
+    RequestBody: Send + 'static,
+    ResponseBody: Default,
+{
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = ResponseFuture<S::Future>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.inner.poll_ready(context)
+    }
+
+    fn call(&mut self, request: Request<RequestBody>) -> Self::Future {
+        self.call_with(request, &EmptyBody)
+    }
+}
+
+impl<S, H, RequestBody, ResponseBody> Service<Request<RequestBody>> for OnRejection<RateLimit<S>, H>
+where
+    S: Service<Request<RequestBody>, Response = Response<ResponseBody>> + Clone + Send + 'static,
+    S::Future: Send,
+    H: Fn(&Rejection<'_>) -> Response<ResponseBody> + Clone + Send + 'static,
+    RequestBody: Send + 'static,
+    ResponseBody: Default,
+{
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = ResponseFuture<S::Future>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.limit.poll_ready(context)
+    }
+
+    fn call(&mut self, request: Request<RequestBody>) -> Self::Future {
+        self.limit.call_with(request, &self.handler)
+    }
+}
+
+impl<S> RateLimit<S> {
+    fn call_with<RequestBody, ResponseBody>(
+        &mut self,
+        request: Request<RequestBody>,
+        handler: &(impl Handler<ResponseBody> + Clone + Send + 'static),
+    ) -> ResponseFuture<S::Future>
+    where
+        S: Service<Request<RequestBody>, Response = Response<ResponseBody>> + Clone + Send + 'static,
+        S::Future: Send,
+        RequestBody: Send + 'static,
+        ResponseBody: Default,
+    {
+        let (parts, body) = request.into_parts();
+        let rejected = |response| ResponseFuture {
+            state: State::Rejected {
+                response: Some(Ok(response)),
+            },
+        };
+        let undecided =
+            |status, message| rejected(Rejection::undecided(&parts, status, message).respond(handler));
+        let charges = match self.policy.charger.charges(self.policy.node.limiter(), &parts) {
+            Ok(charges) => charges,
+            Err(NoKey::Value) => {
+                return undecided(
+                    StatusCode::FORBIDDEN,
+                    "the request is missing a value required for rate limiting",
+                );
+            }
+            Err(NoKey::Address) => {
+                return undecided(StatusCode::INTERNAL_SERVER_ERROR, "the client address is unknown");
+            }
+        };
+        let state = match self.policy.node.attempt(&charges) {
+            Err(_) => return undecided(StatusCode::SERVICE_UNAVAILABLE, "the rate limiter has stopped"),
+            Ok(Attempt::Decided(verdict)) => {
+                if let Some(response) = self.policy.denial(&verdict.decision, &charges, &parts, handler) {
+                    return rejected(response);
+                }
+                State::Admitted {
+                    future: self.inner.call(Request::from_parts(parts, body)),
+                    verdict,
+                    policy: Arc::clone(&self.policy),
+                }
+            }
+            Ok(Attempt::Pending(wait)) => {
+                // Take the service that was polled ready; its clone may not be.
+                let clone = self.inner.clone();
+                let mut inner = std::mem::replace(&mut self.inner, clone);
+                let (policy, handler) = (Arc::clone(&self.policy), handler.clone());
+                let future = Box::pin(async move {
+                    let mut verdict = policy.node.finish(&charges, *wait).await;
+                    if let Some(response) = policy.denial(&verdict.decision, &charges, &parts, &handler) {
+                        return Ok(response);
+                    }
+                    let mut result = inner.call(Request::from_parts(parts, body)).await;
+                    policy.complete(&mut verdict, result.as_mut().ok());
+                    result
+                });
+                State::Waiting { future }
+            }
+        };
+        ResponseFuture { state }
+    }
+}
+
+impl<F, B, E> Future for ResponseFuture<F>
+where
+    F: Future<Output = Result<Response<B>, E>>,
+{
+    type Output = F::Output;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
+        match self.project().state.project() {
+            StateProjection::Admitted {
+                future,
+                verdict,
+                policy,
+            } => {
+                let mut result = ready!(future.poll(context));
+                policy.complete(verdict, result.as_mut().ok());
+                Poll::Ready(result)
+            }
+            StateProjection::Rejected { response } => {
+                Poll::Ready(response.take().expect("a future is not polled after completion"))
+            }
+            StateProjection::Waiting { future } => future.as_mut().poll(context),
+        }
+    }
+}
+
+impl Policy {
+    /// Returns the response if `decision` denies the request.
+    fn denial<B: Default>(
+        &self,
+        decision: &limit::Decision,
+        charges: &[Charge],
+        request: &Parts,
+        handler: &impl Handler<B>,
+    ) -> Option<Response<B>> {
+        let rule = self.node.rule_at(decision.denier()?.rule);
+        let rejection = Rejection::denied(request, rule, Decision::new(decision, charges));
+        let mut response = rejection.respond(handler);
+        self.headers.add(decision, response.headers_mut());
+        rejection.add_retry_hint(&mut response);
+        response.extensions_mut().insert(Denied);
+        Some(response)
+    }
+
+    /// Ends an admitted request: releases its slots, counts the cost that `response` reports, and adds the headers.
+    fn complete<B>(&self, verdict: &mut Verdict, response: Option<&mut Response<B>>) {
+        drop(std::mem::take(&mut verdict.slots));
+        let (hold, Some(response)) = (verdict.hold.take(), response) else {
+            return;
+        };
+        if let Some(mut hold) = hold {
+            let sources = |place| &self.node.rule_at(place).options.hits;
+            hold.settle(&mut verdict.decision.windows, |place, hits| {
+                sources(place).by_response(hits, response.status(), response.headers())
+            });
+            for name in verdict
+                .decision
+                .windows
+                .iter()
+                .filter_map(|state| sources(state.rule).hidden())
+            {
+                response.headers_mut().remove(name);
+            }
+        }
+        if response.extensions().get::<Denied>().is_none() {
+            self.headers.add(&verdict.decision, response.headers_mut());
+        }
+    }
+}
+
+impl fmt::Debug for Policy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Policy").finish_non_exhaustive()
+    }
+}
+
+impl<T: fmt::Debug, H> fmt::Debug for OnRejection<T, H> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("OnRejection")
+            .field(&self.limit)
+            .finish_non_exhaustive()
+    }
+}
