@@ -86,6 +86,7 @@ pub(crate) fn check_issuer(issuer: &Fields, purpose: Purpose, now: UnixTime) -> 
         || extensions.key_usage.is_some()
         || extensions.netscape_type.is_some_and(|bits| bits & SSL_CA != 0);
     let mut subtrees = extensions.name_constraints.iter().flatten();
+    let (start, end) = issuer.validity.clone().into_inner();
     let reason = if !extensions.is_ca.unwrap_or(is_legacy_ca) {
         "it is not marked as a CA (basicConstraints CA:TRUE)"
     } else if !allows(extensions.key_usage, KEY_CERT_SIGN) {
@@ -100,13 +101,10 @@ pub(crate) fn check_issuer(issuer: &Fields, purpose: Purpose, now: UnixTime) -> 
     } else if subtrees.any(|subtree| subtree.form == DIRECTORY) {
         // A limit of rustls.
         "its directoryName constraints are not supported"
-    } else if now < *issuer.validity.start() {
-        return Err(format!(
-            "its validity starts on {}",
-            date(*issuer.validity.start())
-        ));
-    } else if now > *issuer.validity.end() {
-        return Err(format!("its validity ends on {}", date(*issuer.validity.end())));
+    } else if now < start {
+        return Err(format!("its validity starts on {}", date(start)));
+    } else if now > end {
+        return Err(format!("its validity ends on {}", date(end)));
     } else {
         return Ok(());
     };
@@ -169,11 +167,8 @@ fn permits_common_names(subtrees: &[Subtree], leaf: &Fields) -> bool {
             base.is_empty() || base.starts_with(b".") || rest.is_empty() || rest.ends_with(b".")
         })
     };
-    leaf.extensions
-        .name_forms
-        .iter()
-        .flatten()
-        .any(|form| *form == DNS)
+    let forms = leaf.extensions.name_forms.as_ref();
+    forms.is_some_and(|forms| forms.contains(&DNS))
         || leaf.attributes(COMMON_NAME).is_some_and(|names| {
             names
                 .iter()

@@ -3,17 +3,17 @@
 //! rustls follows the rules of the web PKI, which exclude certificates that OpenSSL's commands create by default. This crate
 //! accepts those under the conditions in docs/internals/adr/0052, and applies OpenSSL's constraints to all chains.
 //!
-//! - `provider`: the algorithms.
-//! - `identity`: pairs a certificate with its private key.
-//! - `verifier`: the verifiers for rustls.
-//! - `anchors`: finds a path to a trusted certificate.
+//! - `provider`: the cryptographic algorithms.
+//! - `certified_key`: pairs a certificate with its private key.
+//! - `verifier`: the certificate verifiers for rustls.
+//! - `trust_anchors`: finds a path to a trusted certificate.
+//! - `direct_trust`: verifies version 1 and CA certificates as leaves, which rustls rejects.
 //! - `constraints`: OpenSSL's rules for the certificates of a path.
-//! - `fields`: reads the fields that those rules need.
-//! - `review`: warnings about CA files.
-//! - `direct`: verifies the certificates that rustls rejects for their form.
-//! - `key`: public keys and signatures.
-//! - `explain`: messages for handshake failures.
-//! - `hello`: the server name in a ClientHello of any TLS version.
+//! - `x509_fields`: reads the fields that those rules need.
+//! - `public_key`: public keys and signatures.
+//! - `ca_warnings`: warnings about CA files.
+//! - `errors`: messages for handshake failures.
+//! - `client_hello`: reads the server name (SNI) from a ClientHello.
 
 mod ca_warnings;
 mod certified_key;

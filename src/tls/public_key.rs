@@ -1,15 +1,11 @@
 //! The public keys of certificates of any X.509 version, and signatures by them.
 
-use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::{verify_tls12_signature, verify_tls13_signature, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer};
-use rustls::{CertificateError, DigitallySignedStruct, Error, PeerMisbehaved};
+use rustls::{CertificateError, Error};
 use x509_cert::certificate::{CertificateInner, Raw, Version};
 use x509_cert::der::asn1::{AnyRef, ObjectIdentifier, UintRef};
 use x509_cert::der::{Decode as _, Encode as _};
 use x509_cert::spki::AlgorithmIdentifierOwned;
-
-use crate::provider;
 
 const RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
 const RSA_PSS: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.10");
@@ -28,8 +24,6 @@ const RSA_VERIFIED_BITS_MAX: usize = 8192;
 
 /// A parsed certificate. Like OpenSSL, this profile accepts serial numbers of more than 20 bytes.
 pub type Certificate = CertificateInner<Raw>;
-
-pub(crate) type Signature = Result<HandshakeSignatureValid, Error>;
 
 pub(crate) fn parse(der: &CertificateDer<'_>) -> Result<Certificate, Error> {
     Certificate::from_der(der).map_err(|_| CertificateError::BadEncoding.into())
@@ -105,38 +99,8 @@ pub(crate) fn verify<'a>(
 }
 
 /// The certificate, if rustls cannot read its key because of its version.
-fn version_1(der: &CertificateDer<'_>) -> Option<Certificate> {
+pub(crate) fn version_1(der: &CertificateDer<'_>) -> Option<Certificate> {
     parse(der)
         .ok()
         .filter(|certificate| certificate.tbs_certificate().version() == Version::V1)
-}
-
-pub(crate) fn verify_tls12(
-    message: &[u8],
-    der: &CertificateDer<'_>,
-    signed: &DigitallySignedStruct,
-) -> Signature {
-    let supported = provider().signature_verification_algorithms;
-    verify_tls12_signature(message, der, signed, &supported).or_else(|error| {
-        let certificate = version_1(der).ok_or(error)?;
-        let algorithms = supported
-            .mapping
-            .iter()
-            .find(|(scheme, _)| *scheme == signed.scheme);
-        let (_, algorithms) = algorithms.ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
-        verify(&certificate, *algorithms, message, signed.signature())
-            .map(|()| HandshakeSignatureValid::assertion())
-    })
-}
-
-pub(crate) fn verify_tls13(
-    message: &[u8],
-    der: &CertificateDer<'_>,
-    signed: &DigitallySignedStruct,
-) -> Signature {
-    let supported = provider().signature_verification_algorithms;
-    verify_tls13_signature(message, der, signed, &supported).or_else(|error| {
-        let key = public_key(&version_1(der).ok_or(error)?)?;
-        verify_tls13_signature_with_raw_key(message, &key, signed, &supported)
-    })
 }

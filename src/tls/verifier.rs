@@ -1,12 +1,13 @@
 //! Certificate verifiers for rustls.
 
-use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{verify_tls12_signature, verify_tls13_signature, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use rustls::{DigitallySignedStruct, DistinguishedName, Error, PeerMisbehaved, SignatureScheme};
 
 use crate::provider;
-use crate::public_key::{Signature, verify_tls12, verify_tls13};
+use crate::public_key::{public_key, verify, version_1};
 use crate::trust_anchors::{Anchors, Role, Source};
 
 /// Verifies servers.
@@ -77,8 +78,17 @@ macro_rules! handshake_signatures {
             message: &[u8],
             leaf: &CertificateDer<'_>,
             signed: &DigitallySignedStruct,
-        ) -> Signature {
-            verify_tls12(message, leaf, signed)
+        ) -> Result<HandshakeSignatureValid, Error> {
+            let supported = provider().signature_verification_algorithms;
+            verify_tls12_signature(message, leaf, signed, &supported).or_else(|error| {
+                let certificate = version_1(leaf).ok_or(error)?;
+                let mut schemes = supported.mapping.iter();
+                let found = schemes.find(|(scheme, _)| *scheme == signed.scheme);
+                let (_, algorithms) =
+                    found.ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
+                verify(&certificate, *algorithms, message, signed.signature())?;
+                Ok(HandshakeSignatureValid::assertion())
+            })
         }
 
         fn verify_tls13_signature(
@@ -86,8 +96,12 @@ macro_rules! handshake_signatures {
             message: &[u8],
             leaf: &CertificateDer<'_>,
             signed: &DigitallySignedStruct,
-        ) -> Signature {
-            verify_tls13(message, leaf, signed)
+        ) -> Result<HandshakeSignatureValid, Error> {
+            let supported = provider().signature_verification_algorithms;
+            verify_tls13_signature(message, leaf, signed, &supported).or_else(|error| {
+                let key = public_key(&version_1(leaf).ok_or(error)?)?;
+                verify_tls13_signature_with_raw_key(message, &key, signed, &supported)
+            })
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
