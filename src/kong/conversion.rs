@@ -1,17 +1,15 @@
-//! TODO: the job of this module.
+//! The entry points, which convert files or a tree and validate the result.
 
-use crate::converter::context::Converter;
-use crate::input;
-use crate::input::diagnostics::Notes;
-use crate::input::files::Source;
-use crate::input::substitutions::{Substitutions, Variables};
-use crate::model::entities::Model;
-use crate::plugins::rate_limiting::Policies;
-use crate::summary::{Outline, Summary};
 use weir_settings::config::{Config, ConfigError, ConfigErrors, Layer, Node, Surroundings};
 use weir_settings::consumers::CredentialHash;
-use weir_settings::document;
 use weir_settings::document::Item;
+
+use crate::converter::Converter;
+use crate::input;
+use crate::input::{Notes, Source, Substitutions, Variables};
+use crate::model::Model;
+use crate::plugins::Policies;
+use crate::summary::{Outline, Summary};
 
 /// What came of a file.
 #[derive(Clone, Debug)]
@@ -58,8 +56,8 @@ pub fn convert_all(
     policies: Policies,
     variables: Variables<'_>,
 ) -> Result<Conversion, ConfigErrors> {
-    let mut root = input::files::merged(sources)?;
-    input::placeholders::fill(&mut root, variables);
+    let mut root = input::merged(sources)?;
+    input::fill(&mut root, variables);
     conversion(sources, &root, policies, Substitutions::default(), variables)
 }
 
@@ -69,7 +67,7 @@ pub fn convert_all(
 /// # Errors
 /// As [`convert`], and if the value of a vault reference would be written.
 pub fn export(sources: &[Source], variables: Variables<'_>) -> Result<Conversion, ConfigErrors> {
-    let mut root = input::files::merged(sources)?;
+    let mut root = input::merged(sources)?;
     // Valid as a key, a header value and base64, and unique.
     let stand_in = |name: &str| {
         CredentialHash::of_key(name.as_bytes())
@@ -79,12 +77,12 @@ pub fn export(sources: &[Source], variables: Variables<'_>) -> Result<Conversion
     // A trial conversion finds the variables that need no value.
     let mut trial = root.clone();
     let all = |name: &str| variables(name).or_else(|| Some(stand_in(name)));
-    let notes = Notes::with(input::placeholders::fill(&mut trial, &all));
+    let notes = Notes::with(input::fill(&mut trial, &all));
     translate("", &trial, Policies::Followed, &notes);
     let optional = notes.substitutions.only_referenced();
 
     let needed = |name: &str| variables(name).or_else(|| optional.contains(name).then(|| stand_in(name)));
-    let substitutions = input::placeholders::fill(&mut root, &needed);
+    let substitutions = input::fill(&mut root, &needed);
     conversion(sources, &root, Policies::Followed, substitutions, variables)
 }
 
@@ -111,14 +109,14 @@ fn conversion(
 /// As [`convert`].
 pub fn convert_tree(tree: &Item, policies: Policies) -> Result<Converted, ConfigErrors> {
     let mut root = tree.clone().into_node();
-    input::placeholders::forbid_vaults(&mut root);
+    input::forbid_vaults(&mut root);
     converted("", &root, policies, Notes::default(), &|_| None).map(|(converted, _)| converted)
 }
 
 fn translate(name: &str, root: &Node, policies: Policies, notes: &Notes) -> (Item, Vec<Outline>) {
     let model = Model::read(root, notes);
-    let mut converter = Converter::new(&model, notes);
-    let document = converter.document((name, &root.origin), policies);
+    let converter = Converter::new(&model, notes);
+    let document = converter.document(name, &root.origin, policies);
     (document, converter.outlines())
 }
 

@@ -1,9 +1,17 @@
-//! Kong's declarative configuration to Weir's.
+//! Translates Kong's declarative configuration into Weir's. Pure.
 //!
-//! Reads what `deck gateway dump`, `kong config db_export` or a person writes (`_format_version` 1.1 to 3.0), and answers a
-//! configuration that behaves the same, as text and as a [`Layer`], together with a report of what has no equivalent.
-//! Nothing is dropped in silence: a field that nobody reads is reported, and a plugin that may keep somebody out and that
-//! Weir does not have closes the routes that it is for. Pure.
+//! It reads the output of `deck gateway dump` or `kong config db_export`, or a handwritten file (`_format_version` 1.1 to 3.0).
+//! The result is an equivalent configuration, as text and as a layer, and a list of findings about the differences.
+//!
+//! Nothing is dropped silently: every unread field is reported, and an unsupported plugin that may deny access closes its routes.
+//!
+//! - `conversion`: the entry points.
+//! - `input`: merges the files, resolves variables and reads fields.
+//! - `model`: Kong's entities and plugins.
+//! - `upstreams`, `routes`, `consumers` and `plugins`: translate one kind of entity each.
+//! - `converter`: assembles the output.
+//! - `summary`: counts the equivalent, different and closed routes.
+//! - `names` and `section`: helpers for writing the output.
 
 mod consumers;
 mod conversion;
@@ -13,26 +21,15 @@ mod model;
 mod names;
 mod plugins;
 mod routes;
+mod section;
 mod summary;
-mod upstreams;
-
 #[cfg(test)]
 mod tests;
+mod upstreams;
 
 pub use conversion::{Conversion, Converted, convert, convert_all, convert_tree, export};
-use converter::context::Converter;
-use input::diagnostics::Notes;
-pub use input::files::{KONG_FILE_BYTES_MAX, Source};
-use input::substitutions::Substitutions;
-pub use input::substitutions::Variables;
-use model::entities::Model;
-pub use model::plugin_kinds::{LIMITING, WATCHING};
-pub use plugins::rate_limiting::Policies;
-pub use plugins::responses::redirect_to;
-pub use routes::path_regex::beginning;
-use summary::Outline;
+pub use input::{KONG_FILE_BYTES_MAX, Source, Variables};
+pub use model::{LIMITING, WATCHING};
+pub use plugins::{Policies, redirect_to};
+pub use routes::beginning;
 pub use summary::Summary;
-use weir_settings::config::{Config, ConfigError, ConfigErrors, Layer, Node, Surroundings};
-use weir_settings::consumers::CredentialHash;
-use weir_settings::document;
-use weir_settings::document::Item;

@@ -1,4 +1,4 @@
-//! Names as Weir has them: letters, digits, `-`, `_` and `.`, each once among its kind.
+//! Makes names valid and unique. Weir allows letters, digits, `-`, `_` and `.`.
 
 use std::collections::HashSet;
 
@@ -6,49 +6,31 @@ use std::collections::HashSet;
 /// would begin those anew whose names it cuts.
 const CHARS_MAX: usize = 58;
 
-/// The names that are taken.
+/// The names that are taken among routes, upstreams or rules.
 #[derive(Default)]
-pub(super) struct Names {
-    routes: HashSet<String>,
-    upstreams: HashSet<String>,
-    rules: HashSet<String>,
-}
+pub(crate) struct Names(HashSet<String>);
 
 impl Names {
-    /// A new name for a route, like `text`.
-    pub(super) fn route(&mut self, text: &str) -> String {
-        unique(&mut self.routes, text)
-    }
-
-    /// A new name for an upstream.
-    pub(super) fn upstream(&mut self, text: &str) -> String {
-        unique(&mut self.upstreams, text)
-    }
-
-    /// A new name for a rule.
-    pub(super) fn rule(&mut self, text: &str) -> String {
-        unique(&mut self.rules, text)
-    }
-}
-
-fn unique(taken: &mut HashSet<String>, text: &str) -> String {
-    let fits = |c: char| {
-        if c.is_ascii_alphanumeric() || "-_.".contains(c) {
-            c
-        } else {
-            '-'
+    /// Returns a valid name that resembles `text` and is not taken yet.
+    pub(crate) fn unique(&mut self, text: &str) -> String {
+        let fits = |c: char| {
+            if c.is_ascii_alphanumeric() || "-_.".contains(c) {
+                c
+            } else {
+                '-'
+            }
+        };
+        let mut name: String = text.chars().take(CHARS_MAX).map(fits).collect();
+        if name.is_empty() {
+            "unnamed".clone_into(&mut name);
         }
-    };
-    let mut name: String = text.chars().take(CHARS_MAX).map(fits).collect();
-    if name.is_empty() {
-        "unnamed".clone_into(&mut name);
+        let numbered = (2..).map(|number| format!("{name}-{number}"));
+        let free = [name.clone()]
+            .into_iter()
+            .chain(numbered)
+            .find(|name| !self.0.contains(name));
+        let free = free.expect("numbers do not run out");
+        self.0.insert(free.clone());
+        free
     }
-    let numbered = (2..).map(|number| format!("{name}-{number}"));
-    let free = [name.clone()]
-        .into_iter()
-        .chain(numbered)
-        .find(|name| !taken.contains(name));
-    let free = free.expect("numbers do not run out");
-    taken.insert(free.clone());
-    free
 }

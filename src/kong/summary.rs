@@ -1,4 +1,4 @@
-//! What becomes of Kong's routes, said at the end in a few lines.
+//! Counts the routes that are equivalent to Kong's, different or closed.
 
 use std::collections::BTreeMap;
 use std::fmt;

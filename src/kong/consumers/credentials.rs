@@ -1,16 +1,15 @@
-//! Kong's consumers, with their groups, keys, passwords and tokens.
+//! Translates each consumer, and hashes its API keys and passwords.
 
-use super::groups;
-use super::groups::{barrier, beside};
-use super::jwt_issuers::issuers;
-use crate::input::diagnostics::Notes;
-use crate::input::record::Record;
-use crate::input::substitutions::Encoding;
-use crate::model::entities::{Entity, Model};
 use weir_rules::UnixMillis;
 use weir_settings::config::Origin;
 use weir_settings::consumers::CredentialHash;
 use weir_settings::document::{Item, Secret};
+
+use super::groups::{self, barrier, beside};
+use super::jwt_issuers::issuers;
+use crate::input::{Encoding, Notes, Record};
+use crate::model::{Entity, Model};
+use crate::section::OptionalKeys as _;
 
 /// Digits of the SHA-1 that Kong keeps of a password.
 const HASHED_CHARS: usize = 40;
@@ -35,8 +34,8 @@ pub(crate) fn consumers(model: &Model<'_>, notes: &Notes) -> Vec<Item> {
     let mut items = Vec::new();
     let is_nameless = |consumer: &&Entity<'_>| !consumer.record.has("id");
     if let Some(consumer) = model.consumers.iter().find(is_nameless) {
-        notes.differs(
-            &consumer.record.at_of("id"),
+        consumer.record.differs(
+            "id",
             "the consumer has no ID, so Kong would generate one",
             "`X-Consumer-ID` is not sent for such consumers, export the IDs with `deck gateway dump \
              --with-id`",
@@ -49,28 +48,18 @@ pub(crate) fn consumers(model: &Model<'_>, notes: &Notes) -> Vec<Item> {
         let mut item = Item::section(&record.at.origin);
         item.set("name", consumer.name);
         for key in ["id", "custom_id"] {
-            if let Some(text) = record.text(key) {
-                item.set(key, text);
-            }
+            item.set_some(key, record.text(key));
         }
         let groups = groups::of_consumer(model, at);
-        if !groups.is_empty() {
-            item.put("groups", Item::texts(&record.at.origin, groups));
+        item.put_texts("groups", groups);
+        item.put_nonempty("keys", Item::list(&record.at.origin, keys));
+        let mut basic = Item::section(&record.at.origin);
+        for (username, hash) in passwords {
+            basic.put(username, hash);
         }
-        if !keys.is_empty() {
-            item.put("keys", Item::list(&record.at.origin, keys));
-        }
-        if !passwords.is_empty() {
-            let mut basic = Item::section(&record.at.origin);
-            for (username, hash) in passwords {
-                basic.put(username, hash);
-            }
-            item.put("basic", basic);
-        }
+        item.put_nonempty("basic", basic);
         let issuers = issuers(model, consumer, notes);
-        if !issuers.is_empty() {
-            item.put("tokens", Item::list(&record.at.origin, issuers));
-        }
+        item.put_nonempty("tokens", Item::list(&record.at.origin, issuers));
         record.lacks(&OTHER_CREDENTIALS);
         if let Some(plugin) = barrier(model, at) {
             let problem = format!(
@@ -95,7 +84,7 @@ fn keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec<Item
     let mut hashes = Vec::new();
     for key in own.iter().chain(beside(&model.keys, consumer)) {
         key.pass_over(&["consumer"]);
-        let (origin, expires) = (&consumer.record.at.origin, expiry(key, notes));
+        let (origin, expires) = (&consumer.record.at.origin, expiry(key));
         match key.text("key") {
             Some(text) if !text.is_empty() => {
                 let hash = hashed(origin, CredentialHash::of_key(text.as_bytes()), text, notes);
@@ -128,7 +117,7 @@ fn hashed(origin: &Origin, hash: CredentialHash, credential: &str, notes: &Notes
 
 /// Returns the expiry of an API key. Since Kong 3.5, `ttl` is a Unix time in DB-less files and in `kong config db_export`.
 /// Elsewhere it is a lifetime, which a database adds to `created_at`, or else to the time of the import.
-fn expiry(key: &Record<'_>, notes: &Notes) -> Option<UnixMillis> {
+fn expiry(key: &Record<'_>) -> Option<UnixMillis> {
     let seconds = match key.text("ttl")?.parse::<u64>() {
         Ok(0) => return None,
         Ok(time) if time > TTL_SECONDS_MAX => Some(time),
@@ -139,8 +128,8 @@ fn expiry(key: &Record<'_>, notes: &Notes) -> Option<UnixMillis> {
         Err(_) => None,
     };
     if seconds.is_none() {
-        notes.differs(
-            &key.at_of("ttl"),
+        key.differs(
+            "ttl",
             "the file does not say when this API key expires",
             "the key is valid until it is removed, set `ttl` to the expiry in Unix seconds",
         );
@@ -171,7 +160,7 @@ fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec
         if model.has_hashed_passwords || is_hash {
             let problem = "Kong's password hashes are not supported";
             let instead = "the password is rejected, create a new one with `weir keygen api-key --user NAME`";
-            notes.differs(&credential.at_of("password"), problem, instead);
+            credential.differs("password", problem, instead);
             continue;
         }
         let hash = CredentialHash::of_password(username, password);

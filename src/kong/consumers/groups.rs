@@ -1,11 +1,8 @@
-//! Groups of consumers. Kong has two kinds that know nothing of each other, those that limits are for and those that `acl`
-//! lets in, and Weir has one: where both kinds have a name, the groups of limits get another.
+//! Translates groups of consumers. Kong has separate consumer groups and ACL groups, and Weir has one kind. If both use a name,
+//! the consumer group is renamed.
 
-use super::groups;
-use crate::input::record::Record;
-use crate::model::entities::{Entity, Model};
-use crate::model::plugin::Plugin;
-use crate::model::plugin_kinds::may_bar;
+use crate::input::Record;
+use crate::model::{Entity, Model, Plugin, may_bar};
 
 /// Weir's name of the group at `group`, which limits are for.
 pub(crate) fn limited(model: &Model<'_>, group: usize) -> String {
@@ -71,16 +68,6 @@ pub(crate) fn sendable(name: &str) -> String {
     format!("{}{inner}{}", "_".repeat(begins), "_".repeat(ends))
 }
 
-/// The groups that `acl` lets in and keeps out.
-pub(crate) fn let_in<'a>(plugin: &Plugin<'a>) -> [Vec<&'a str>; 2] {
-    let config = &plugin.config;
-    // The second of each is its name before 2.1.
-    [
-        [config.texts("allow"), config.texts("whitelist")].concat(),
-        [config.texts("deny"), config.texts("blacklist")].concat(),
-    ]
-}
-
 /// All names that `acl` knows groups by.
 fn listed<'a>(model: &Model<'a>) -> Vec<&'a str> {
     let of_consumers = model
@@ -90,7 +77,8 @@ fn listed<'a>(model: &Model<'a>) -> Vec<&'a str> {
     let mut names: Vec<_> = of_consumers.filter_map(|acl| acl.text("group")).collect();
     names.extend(model.acls.iter().filter_map(|acl| acl.text("group")));
     let plugins = model.plugins.iter().filter(|plugin| plugin.kind == "acl");
-    names.extend(plugins.flat_map(|plugin| let_in(plugin).concat()));
+    let lists = plugins.flat_map(Plugin::access_lists);
+    names.extend(lists.flat_map(|(_, groups)| groups));
     names
 }
 
@@ -105,7 +93,7 @@ pub(crate) fn beside<'r, 'a>(
 
 /// A plugin for this consumer, or a group of its, that may keep it out.
 pub(crate) fn barrier<'m, 'a>(model: &'m Model<'a>, consumer: usize) -> Option<&'m Plugin<'a>> {
-    let groups = groups::memberships(model, consumer);
+    let groups = memberships(model, consumer);
     model.plugins.iter().find(|plugin| {
         let of_group = plugin.scope.group.is_some_and(|group| groups.contains(&group));
         (plugin.scope.consumer == Some(consumer) || of_group) && may_bar(plugin)

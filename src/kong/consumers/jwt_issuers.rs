@@ -1,13 +1,12 @@
-//! Kong's credentials of the plugin `jwt` as issuers of tokens.
+//! Translates the credentials of the `jwt` plugin into token issuers.
 
-use super::groups::beside;
-use crate::input::diagnostics::Notes;
-use crate::input::record::Record;
-use crate::input::substitutions::Encoding;
-use crate::model::entities::{Entity, Model};
 use weir_settings::config::shown;
 use weir_settings::consumers::TokenKey;
 use weir_settings::document::{Item, Secret};
+
+use super::groups::beside;
+use crate::input::{Encoding, Notes, Record};
+use crate::model::{Entity, Model};
 
 /// The prefix of an encoded `secret` in Weir.
 const BASE64: &str = "base64:";
@@ -19,33 +18,25 @@ pub(crate) fn issuers<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Note
     all.filter_map(|record| issuer(model, record, notes)).collect()
 }
 
-fn issuer(model: &Model<'_>, record: &Record<'_>, notes: &Notes) -> Option<Item> {
+fn issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Notes) -> Option<Item> {
     record.pass_over(&["consumer"]);
     let algorithm = record.text("algorithm").unwrap_or("HS256");
     let (secret, public_key) = (record.text("secret"), record.text("rsa_public_key"));
     notes.substitutions.conceal(secret.unwrap_or_default());
     let name = record.text("key");
     record.finish();
-    let left_out = |key: &'static str, problem: String| {
-        notes.differs(&record.at_of(key), problem, "its tokens are rejected");
+    let left_out = |key: &str, problem: &str| record.differs(key, problem, "its tokens are rejected");
+    let required = |key: &str, value: Option<&'a str>| {
+        let value = value.filter(|value| !value.is_empty());
+        if value.is_none() {
+            left_out(key, "the value is missing, so Kong would generate a random one");
+        }
+        value
     };
     let mut item = Item::section(&record.at.origin);
-    let Some(name) = name.filter(|name| !name.is_empty()) else {
-        left_out(
-            "key",
-            "the value is missing, so Kong would generate a random one".to_owned(),
-        );
-        return None;
-    };
-    item.set("issuer", name);
+    item.set("issuer", required("key", name)?);
     if algorithm.starts_with("HS") {
-        let Some(secret) = secret.filter(|secret| !secret.is_empty()) else {
-            left_out(
-                "secret",
-                "the value is missing, so Kong would generate a random one".to_owned(),
-            );
-            return None;
-        };
+        let secret = required("secret", secret)?;
         let (origin, secrets) = (&record.at.origin, secrets(model, secret, notes).into_iter());
         item.put(
             "secret",
@@ -63,7 +54,7 @@ fn issuer(model: &Model<'_>, record: &Record<'_>, notes: &Notes) -> Option<Item>
             Err(error) => Some(error.to_string()),
         };
         if let Some(problem) = problem {
-            left_out("rsa_public_key", problem);
+            left_out("rsa_public_key", &problem);
             return None;
         }
         item.set("public_key", key);

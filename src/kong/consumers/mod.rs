@@ -1,5 +1,11 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Translates Kong's consumers.
+//!
+//! - `groups`: consumer groups and ACL groups.
+//! - `jwt_issuers`: JWT credentials.
+//! - `credentials`: each consumer, with its API keys and passwords.
 
-pub(crate) mod credentials;
+mod credentials;
 pub(crate) mod groups;
 mod jwt_issuers;
+
+pub(crate) use credentials::consumers;

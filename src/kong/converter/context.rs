@@ -1,31 +1,26 @@
-//! TODO: the job of this module.
+//! The model with its translated services and routes, and lookups in them.
 
-use crate::input::diagnostics::Notes;
-use crate::model::entities::Model;
-use crate::model::plugin::Plugin;
-use crate::names::Names;
-use crate::plugins::authentication;
-use crate::routes::draft::{Draft, Way, drafts};
+use std::collections::HashMap;
+
+use crate::input::Notes;
+use crate::model::{AUTHENTICATING, Model, Plugin};
+use crate::routes::{Draft, Way, drafts};
 use crate::summary::Outline;
-use crate::upstreams::services::{Service, services};
-use std::cmp::Reverse;
-use std::collections::{HashMap, HashSet};
+use crate::upstreams::{Service, services};
 
 /// What the parts share.
 pub(crate) struct Converter<'m, 'a> {
-    pub(crate) model: &'m Model<'a>,
-    pub(crate) notes: &'m Notes,
-    names: Names,
+    pub(super) model: &'m Model<'a>,
+    pub(super) notes: &'m Notes,
     /// In the order of the model.
-    services: Vec<Service>,
-    drafts: Vec<Draft>,
+    pub(super) services: Vec<Service>,
+    pub(super) drafts: Vec<Draft>,
 }
 
 impl<'m, 'a> Converter<'m, 'a> {
     pub(crate) fn new(model: &'m Model<'a>, notes: &'m Notes) -> Self {
-        let mut names = Names::default();
-        let services = services(model, &mut names, notes);
-        let mut drafts = drafts(model, &mut names, notes);
+        let services = services(model, notes);
+        let mut drafts = drafts(model, notes);
         drafts.retain(|draft| {
             let service = model.routes[draft.route].service;
             !service.is_some_and(|service| matches!(services[service], Service::Disabled))
@@ -33,7 +28,6 @@ impl<'m, 'a> Converter<'m, 'a> {
         Self {
             model,
             notes,
-            names,
             services,
             drafts,
         }

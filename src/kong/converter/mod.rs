@@ -1,7 +1,15 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Assembles Weir's configuration from the translated entities, and applies each plugin to its routes.
+//!
+//! - `context`: the state that the other modules share.
+//! - `unsupported`: reports unsupported plugins, and closes routes.
+//! - `routes`: each route, and the defaults of all routes.
+//! - `rules`: the rate limit rules and their scopes.
+//! - `document`: the top-level sections.
 
-pub(crate) mod context;
-pub(crate) mod document;
+mod context;
+mod document;
 mod routes;
 mod rules;
 mod unsupported;
+
+pub(crate) use context::Converter;

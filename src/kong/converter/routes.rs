@@ -1,35 +1,31 @@
-//! TODO: the job of this module.
+//! Writes each route with its action and plugins, and the global plugins as `all_routes`.
 
-use super::context::Converter;
-use super::unsupported::Closure;
-use crate::model::lua;
-use crate::model::plugin::Plugin;
-use crate::model::plugin_kinds::{Part, part};
-use crate::plugins::authentication::{auth, deciding};
-use crate::plugins::responses::refusal;
-use crate::plugins::{authentication, route_options, transformers};
-use crate::routes::draft::{Draft, Way};
-use crate::routes::path_regex::stripping;
-use crate::routes::path_template::path_template;
-use crate::upstreams::services::Service;
-use std::cmp::Reverse;
-use std::collections::HashSet;
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
 
-impl<'m, 'a> Converter<'m, 'a> {
+use super::context::Converter;
+use super::unsupported::Closure;
+use crate::model::{AUTHENTICATING, lua};
+use crate::plugins::{self, KEYS, auth, deciding, refusal, transformers};
+use crate::routes::{Draft, Way, path_template, stripping};
+use crate::section::OptionalKeys as _;
+use crate::upstreams::Service;
+
+impl<'a> Converter<'_, 'a> {
     /// What plugins say that are for everything.
-    fn all_routes(&self, origin: &Origin) -> Item {
+    pub(super) fn all_routes(&self, origin: &Origin) -> Item {
         let mut all = Item::section(origin);
         let plugins = self.model.plugins.iter();
         let global: Vec<_> = plugins.filter(|plugin| plugin.scope.is_global()).collect();
         let acl = global.iter().copied().find(|plugin| plugin.kind == "acl");
-        if let Some(auth) = self.auth(global.iter().copied(), acl) {
+        let mut asking = global.clone();
+        asking.retain(|plugin| AUTHENTICATING.contains(&plugin.kind));
+        if let Some(auth) = auth(self.model, &deciding(asking), acl, self.notes) {
             all.put("auth", auth);
         }
         for plugin in global {
-            if let Part::Key(key, read) = part(plugin)
-                && let Some(item) = read(plugin, self.notes)
+            if let Some((_, key, read)) = KEYS.into_iter().find(|(kind, ..)| *kind == plugin.kind)
+                && let Some(item) = read(plugin)
             {
                 all.put(key, item);
             }
@@ -42,21 +38,8 @@ impl<'m, 'a> Converter<'m, 'a> {
         all
     }
 
-    /// What those of `plugins` come to that ask who calls.
-    fn auth<'p>(
-        &self,
-        plugins: impl Iterator<Item = &'p Plugin<'a>>,
-        acl: Option<&Plugin<'a>>,
-    ) -> Option<Item>
-    where
-        'a: 'p,
-    {
-        let asking = plugins.filter(|plugin| AUTHENTICATING.contains(&plugin.kind));
-        auth(self.model, &deciding(asking.collect()), acl, self.notes)
-    }
-
     /// One route, beside what is said of `all`.
-    fn route(&self, draft: &Draft, all: &Item) -> Item {
+    pub(super) fn route(&self, draft: &Draft, all: &Item) -> Item {
         let mut item = draft.to_item();
         if let Way::ToHttps(status) = draft.way {
             put_redirect(&mut item, status);
@@ -65,9 +48,7 @@ impl<'m, 'a> Converter<'m, 'a> {
         }
         let redirect = self.model.plugin_of("redirect", draft.route);
         let redirect = redirect.filter(|_| self.closure(draft).is_none());
-        if let Some(redirect) =
-            redirect.and_then(|plugin| crate::plugins::responses::redirect(plugin, self.notes))
-        {
+        if let Some(redirect) = redirect.and_then(plugins::redirect) {
             item.put("redirect", redirect);
         } else if let Some(answer) = self.answer(draft) {
             item.put("respond", answer);
@@ -76,11 +57,11 @@ impl<'m, 'a> Converter<'m, 'a> {
         }
         let (asking, acl) = (self.asking(draft.route), self.model.plugin_of("acl", draft.route));
         if !asking.iter().chain(&acl).all(|plugin| plugin.scope.is_global())
-            && let Some(auth) = self.auth(asking.into_iter(), acl)
+            && let Some(auth) = auth(self.model, &deciding(asking), acl, self.notes)
         {
             item.put("auth", auth);
         }
-        for (kind, key, read) in route_options::KEYS {
+        for (kind, key, read) in KEYS {
             let Some(plugin) = self
                 .model
                 .plugin_of(kind, draft.route)
@@ -88,7 +69,7 @@ impl<'m, 'a> Converter<'m, 'a> {
             else {
                 continue;
             };
-            match read(plugin, self.notes) {
+            match read(plugin) {
                 Some(value) => item.put(key, value),
                 None => item.set(key, off(key)),
             }
@@ -97,9 +78,9 @@ impl<'m, 'a> Converter<'m, 'a> {
     }
 
     /// What the route answers by itself.
-    fn answer(&self, draft: &Draft) -> Option<Item> {
+    pub(super) fn answer(&self, draft: &Draft) -> Option<Item> {
         if let Some(Closure { origin, why, .. }) = self.closure(draft) {
-            let mut answer = unavailable(origin, "This route is closed");
+            let mut answer = refusal(origin, 503, "This route is closed");
             answer.comment(format!("Closed: {why}."));
             return Some(answer);
         }
@@ -112,9 +93,7 @@ impl<'m, 'a> Converter<'m, 'a> {
             return Some(refusal(&acl.at.origin, 401, "Unauthorized"));
         }
         let termination = self.model.plugin_of("request-termination", draft.route);
-        if let Some(answer) =
-            termination.and_then(|plugin| crate::plugins::responses::respond(plugin, self.notes))
-        {
+        if let Some(answer) = termination.and_then(plugins::respond) {
             return Some(answer);
         }
         // In Kong's words.
@@ -124,7 +103,7 @@ impl<'m, 'a> Converter<'m, 'a> {
             Some(_) => "failure to get a peer from the ring-balancer",
             None => "no Service found with those values",
         };
-        Some(unavailable(&route.entity.record.at.origin, message))
+        Some(refusal(&route.entity.record.at.origin, 503, message))
     }
 
     fn put_upstream(&self, draft: &Draft, all: &Item, item: &mut Item) {
@@ -167,7 +146,7 @@ impl<'m, 'a> Converter<'m, 'a> {
                 rewrite.put("host", host.clone());
             }
         }
-        let template = transformer.and_then(|plugin| path_template(plugin, draft).ok()?);
+        let template = transformer.and_then(|plugin| path_template(plugin, draft.only_pattern()).ok()?);
         let has_path_template = template.is_some();
         if let Some(template) = template {
             strips = false;
@@ -196,17 +175,11 @@ impl<'m, 'a> Converter<'m, 'a> {
             let changes = own.or(common).cloned();
             let changes = changes.unwrap_or_else(|| Item::section(&record.at.origin));
             let changes = transformers::without_fields(changes, &fields);
-            if !changes.is_empty() {
-                item.put("request_headers", changes);
-            }
+            item.put_nonempty("request_headers", changes);
         }
-        if strips {
-            item.set("strip_prefix", true);
-        }
+        item.set_flag("strip_prefix", strips);
         let strips_pattern = rewrite.get("regex").is_some() && !has_path_template;
-        if strips || strips_pattern {
-            item.set("forwarded_prefix", true);
-        }
+        item.set_flag("forwarded_prefix", strips || strips_pattern);
         let preserves = record.flag("preserve_host", false);
         if let (Some(host), false, None) = (&upstream.host, preserves, rewrite.get("host")) {
             rewrite.set("host", host);
@@ -214,9 +187,7 @@ impl<'m, 'a> Converter<'m, 'a> {
         if !preserves && rewrite.get("host").is_none() {
             item.set("preserve_host", false);
         }
-        if !rewrite.is_empty() {
-            item.put("rewrite", rewrite);
-        }
+        item.put_nonempty("rewrite", rewrite);
     }
 }
 
@@ -250,19 +221,13 @@ fn off(key: &str) -> &'static str {
     }
 }
 
-fn unavailable(origin: &Origin, message: &str) -> Item {
-    refusal(origin, 503, message)
-}
-
 fn put_redirect(item: &mut Item, status: u16) {
-    let mut answer = Item::section(item.origin());
-    answer.set("status", status);
     if status == 426 {
-        answer.set("body", "{\"message\":\"Please use HTTPS protocol\"}");
-        answer.set("content_type", "application/json; charset=utf-8");
-        item.put("respond", answer);
-    } else {
-        answer.set("scheme", "https");
-        item.put("redirect", answer);
+        let answer = refusal(item.origin(), status, "Please use HTTPS protocol");
+        return item.put("respond", answer);
     }
+    let mut redirect = Item::section(item.origin());
+    redirect.set("status", status);
+    redirect.set("scheme", "https");
+    item.put("redirect", redirect);
 }

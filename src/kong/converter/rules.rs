@@ -1,14 +1,15 @@
-//! TODO: the job of this module.
+//! Writes the rate limit rules, each scoped to the routes for which Kong would select its plugin.
 
-use super::context::Converter;
-use crate::Policies;
-use crate::model::plugin::{Plugin, Scope};
-use crate::plugins::rate_limiting::Rule;
-use crate::plugins::{authentication, rate_limiting};
-use crate::routes::draft::{Draft, Way, drafts};
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
+
 use weir_settings::document::Item;
+
+use super::context::Converter;
+use crate::model::{AUTHENTICATING, LIMITING, Plugin, Scope};
+use crate::names::Names;
+use crate::plugins::rate_limiting::{self, Policies, Rule};
+use crate::routes::{Draft, Way};
 
 /// The requests that have a limit: of which consumers, and for which draft.
 type Taken<'s> = HashSet<((Option<usize>, Option<usize>), &'s str)>;
@@ -29,30 +30,31 @@ fn add<'s>(taken: &mut Taken<'s>, plugins: &[&Plugin<'_>], drafts: &[&'s Draft])
     has_new
 }
 
-impl<'m, 'a> Converter<'m, 'a> {
-    fn put_rules(&mut self, document: &mut Item, policies: Policies) {
-        let mut rules: Vec<Rule> = Vec::new();
-        for kind in LIMITING {
-            rules.extend(self.rules(kind));
-        }
+impl<'a> Converter<'_, 'a> {
+    /// Writes the rules, and the sync mode of all of them or of each.
+    pub(super) fn put_rules(&self, document: &mut Item, policies: Policies) {
+        let mut names = Names::default();
+        let rules = LIMITING.into_iter().flat_map(|kind| self.rules(kind, &mut names));
+        let mut rules: Vec<Rule> = rules.collect();
         let Some(first) = rules.first().map(|rule| rule.mode) else {
             return;
         };
-        if policies == Policies::Followed && rules.iter().all(|rule| rule.mode == first) {
-            let mut sync = Item::section(document.origin());
-            sync.set("mode", first);
-            document.put("sync", sync);
-        } else {
-            rules.iter_mut().for_each(|rule| rule.put_mode(policies));
+        match policies {
+            Policies::Replaced => {}
+            Policies::Followed if rules.iter().all(|rule| rule.mode == first) => {
+                let mut sync = Item::section(document.origin());
+                sync.set("mode", first);
+                document.put("sync", sync);
+            }
+            Policies::Followed => rules.iter_mut().for_each(|rule| rule.item.set("mode", rule.mode)),
         }
-        let rules: Vec<_> = rules.into_iter().map(|rule| rule.item).collect();
-        let rules = Item::list(document.origin(), rules);
+        let rules = Item::list(document.origin(), rules.into_iter().map(|rule| rule.item));
         document.put("rules", rules);
     }
 
     /// The rules that plugins of `kind` are. Kong runs one of them for each request; where some are for consumers, the
     /// order says which.
-    fn rules(&mut self, kind: &'static str) -> Vec<Rule> {
+    fn rules(&self, kind: &'static str, names: &mut Names) -> Vec<Rule> {
         let model = self.model;
         let mut plugins: Vec<_> = model
             .plugins
@@ -68,9 +70,10 @@ impl<'m, 'a> Converter<'m, 'a> {
         let mut shared: Vec<(Rule, Vec<&Plugin<'a>>)> = Vec::new();
         let mut first_of = HashMap::new();
         for plugin in plugins {
-            let rule = rate_limiting::rule(model, plugin, &mut self.names, self.notes);
+            let rule = rate_limiting::rule(model, plugin, names, self.notes);
             let first = rule
-                .namespace()
+                .namespace
+                .as_deref()
                 .map(|name| *first_of.entry(name.to_owned()).or_insert(shared.len()));
             match first.filter(|at| *at < shared.len()) {
                 Some(at) if shared[at].0.says_the_same(&rule) => shared[at].1.push(plugin),
@@ -88,7 +91,7 @@ impl<'m, 'a> Converter<'m, 'a> {
         shared.retain_mut(|(rule, plugins)| self.put_scope(plugins, &mut taken, &mut rule.item));
         let excludes = competes || shared.iter().any(|(rule, _)| rule.is_two());
         let rules = shared.into_iter().map(|(rule, _)| rule);
-        let mut rules: Vec<_> = rules.flat_map(|rule| rule.into_rules(&mut self.names)).collect();
+        let mut rules: Vec<_> = rules.flat_map(|rule| rule.into_rules(names)).collect();
         if excludes && rules.len() > 1 {
             rules.iter_mut().for_each(|rule| rule.item.set("one_of", kind));
         }

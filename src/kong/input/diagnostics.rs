@@ -1,9 +1,11 @@
-//! TODO: the job of this module.
+//! Collects the errors of a conversion, and its findings about differences from Kong.
 
-use super::substitutions::Substitutions;
 use std::cell::RefCell;
 use std::collections::HashSet;
+
 use weir_settings::config::{At, ConfigError, ConfigErrors, Report};
+
+use super::substitutions::Substitutions;
 
 /// What a conversion has to say.
 #[derive(Default)]

@@ -1,6 +1,5 @@
-//! Several files as one, and files that hold Kong's among other things.
+//! Merges several files into one tree, and extracts a configuration that is embedded in a manifest or a dump.
 
-use crate::Source;
 use weir_settings::config::{Bounds, ConfigError, ConfigErrors, Entry, Node, Value, parse, parse_documents};
 
 /// Largest of Kong's files: an export has every field of every record, and five hundred routes take more than a megabyte.

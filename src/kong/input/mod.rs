@@ -1,7 +1,21 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Reads Kong's files, and reports problems with their position.
+//!
+//! - `files`: merges the files into one tree.
+//! - `substitutions`: tracks the values that come from environment variables.
+//! - `placeholders`: resolves variables and vault references.
+//! - `diagnostics`: collects errors and findings.
+//! - `record`: reads typed fields, and reports unknown ones.
 
-pub(crate) mod diagnostics;
-pub(crate) mod files;
-pub(crate) mod placeholders;
-pub(crate) mod record;
-pub(crate) mod substitutions;
+mod diagnostics;
+mod files;
+mod placeholders;
+mod record;
+mod substitutions;
+
+pub(crate) use diagnostics::Notes;
+pub(crate) use files::merged;
+pub use files::{KONG_FILE_BYTES_MAX, Source};
+pub(crate) use placeholders::{fill, forbid_vaults};
+pub(crate) use record::{Defaults, Record};
+pub use substitutions::Variables;
+pub(crate) use substitutions::{Encoding, Substitutions};

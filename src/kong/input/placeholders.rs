@@ -1,17 +1,17 @@
-//! What other programs fill in before Kong reads a file: variables of the environment, references to vaults, templates.
+//! Resolves the placeholders that other programs replace before Kong reads a file.
 //!
-//! `$NAME` and `${NAME}` are for `envsubst`, `${{ env "NAME" }}` for decK, `{vault://env/name}` for Kong itself. Each is
-//! filled in where its variable is set. What is left is no value of anything: who reads it learns what is missing, and
-//! nobody ever proves himself by a text that everybody can read in a public file.
+//! `$NAME` and `${NAME}` are for `envsubst`, `${{ env "NAME" }}` for decK, and `{vault://env/name}` for Kong itself. Each is
+//! replaced if its variable is set. Reading an unresolved value reports what is missing, so the text of a placeholder never
+//! becomes a credential.
 
 use std::sync::{Arc, LazyLock};
 
 use regex::{Captures, Regex};
+use weir_settings::config::{Entry, Node, Origin, Value, parse, shown};
+use weir_settings::document::Secret;
 
 use super::files::BOUNDS;
 use super::substitutions::{Span, Substitutions, Variables};
-use weir_settings::config::{Entry, Node, Origin, Value, parse, shown};
-use weir_settings::document::Secret;
 
 /// Begins the text of a value that is not known.
 const UNFILLED: char = '\0';

@@ -1,13 +1,14 @@
-//! Kong's file as records that know which of their fields were asked for, so that none is dropped in silence.
+//! Reads typed fields from a mapping. A record tracks the fields that were read, so that none is dropped silently.
 
 use std::cell::RefCell;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use weir_settings::config::{At, Entry, KeyPath, Node, Value, did_you_mean, shown};
+
 use super::diagnostics::Notes;
 use super::placeholders::missing;
-use weir_settings::config::{At, Entry, KeyPath, Node, Value, did_you_mean, shown};
 
 /// Fields that name, date or group a record, and change nothing about what it does.
 const WITHOUT_EFFECT: [&str; 8] = [
@@ -27,6 +28,14 @@ fn find<'a>(entries: &'a [Entry], key: &str) -> Option<&'a Entry> {
     entries.iter().find(is)
 }
 
+/// Returns the elements of a list. Any other value counts as a list of one.
+fn elements(node: &Node) -> &[Node] {
+    match &node.value {
+        Value::List(nodes) => nodes,
+        _ => std::slice::from_ref(node),
+    }
+}
+
 /// One record of the file.
 pub(crate) struct Record<'a> {
     /// Where it is.
@@ -35,7 +44,7 @@ pub(crate) struct Record<'a> {
     /// What holds where it says nothing.
     defaults: Option<Defaults<'a>>,
     known: RefCell<Vec<&'a str>>,
-    notes: &'a Notes,
+    pub(crate) notes: &'a Notes,
 }
 
 /// What the file says once for all records of a kind.
@@ -43,6 +52,17 @@ pub(crate) struct Record<'a> {
 pub(crate) struct Defaults<'a> {
     at: At,
     entries: &'a [Entry],
+}
+
+impl Defaults<'_> {
+    /// Returns the mapping under `key`.
+    pub(crate) fn child(&self, key: &str) -> Option<Self> {
+        let at = self.at.child(key);
+        match &find(self.entries, key)?.node.value {
+            Value::Map(entries) => Some(Self { at, entries }),
+            _ => None,
+        }
+    }
 }
 
 impl<'a> Record<'a> {
@@ -94,15 +114,6 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// What stands under `name`, as defaults for other records.
-    pub(crate) fn shared(&self, name: &str) -> Option<Defaults<'a>> {
-        let at = self.at.child(name);
-        match &find(self.entries, name)?.node.value {
-            Value::Map(entries) => Some(Defaults { at, entries }),
-            _ => None,
-        }
-    }
-
     /// What is under `key`, or holds there by default; null is nothing.
     fn entry(&self, key: &str) -> Option<&'a Entry> {
         let own = find(self.entries, key);
@@ -116,6 +127,21 @@ impl<'a> Record<'a> {
             origin: origin.clone(),
             key: self.at.child(key).key,
         }
+    }
+
+    /// Reports an error in the field `key`.
+    pub(crate) fn wrong(&self, key: &str, problem: impl Into<String>, remedy: impl Into<String>) {
+        self.notes.wrong(&self.at_of(key), problem, remedy);
+    }
+
+    /// Reports that the field `key` has no equivalent; `instead` describes Weir's behavior.
+    pub(crate) fn differs(&self, key: &str, problem: impl Into<String>, instead: impl Into<String>) {
+        self.notes.differs(&self.at_of(key), problem, instead);
+    }
+
+    /// Returns the elements of the list under `key`.
+    fn nodes(&self, key: &'static str) -> &'a [Node] {
+        self.node(key).map_or(&[], elements)
     }
 
     /// What is under `key`; nothing where it is null.
@@ -173,7 +199,7 @@ impl<'a> Record<'a> {
         let parsed = text.parse().ok();
         if parsed.is_none() {
             let problem = format!("invalid {what} `{}`", shown(text));
-            self.notes.wrong(&self.at_of(key), problem, "");
+            self.wrong(key, problem, "");
         }
         parsed
     }
@@ -191,7 +217,7 @@ impl<'a> Record<'a> {
             "false" | "no" | "off" | "n" => Some(false),
             _ => {
                 let problem = format!("invalid value `{}`: expected `true` or `false`", shown(text));
-                self.notes.wrong(&self.at_of(key), problem, "");
+                self.wrong(key, problem, "");
                 None
             }
         }
@@ -199,25 +225,16 @@ impl<'a> Record<'a> {
 
     /// A list of single values, or one alone.
     pub(crate) fn texts(&self, key: &'static str) -> Vec<&'a str> {
-        let at = self.at_of(key);
-        match self.node(key) {
-            None => Vec::new(),
-            Some(node) => match &node.value {
-                Value::List(nodes) => nodes.iter().filter_map(|node| self.single(node, &at)).collect(),
-                _ => self.single(node, &at).into_iter().collect(),
-            },
-        }
+        self.singles(self.nodes(key), &self.at_of(key))
+    }
+
+    fn singles(&self, nodes: &'a [Node], at: &At) -> Vec<&'a str> {
+        nodes.iter().filter_map(|node| self.single(node, at)).collect()
     }
 
     /// The same, without those in which something is not filled in; `instead` says what happens then.
     pub(crate) fn known_texts(&self, key: &'static str, instead: &str) -> Vec<&'a str> {
-        let Some(node) = self.node(key) else {
-            return Vec::new();
-        };
-        let nodes = match &node.value {
-            Value::List(nodes) => nodes.as_slice(),
-            _ => std::slice::from_ref(node),
-        };
+        let nodes = self.nodes(key);
         let known = nodes.iter().filter_map(|node| match &node.value {
             Value::Scalar(text) if missing(text).is_some() => {
                 let (problem, remedy) = missing(text).unwrap_or_default();
@@ -243,15 +260,8 @@ impl<'a> Record<'a> {
             };
         };
         let defaults = self.defaults.as_ref().filter(|_| self.has(key));
-        let defaults = defaults.and_then(|defaults| {
-            let Value::Map(entries) = &find(defaults.entries, key)?.node.value else {
-                return None;
-            };
-            let at = defaults.at.child(key);
-            Some(Defaults { at, entries })
-        });
         Record {
-            defaults,
+            defaults: defaults.and_then(|defaults| defaults.child(key)),
             ..Record::open(node, path, self.notes)
         }
     }
@@ -265,7 +275,7 @@ impl<'a> Record<'a> {
         let Value::List(nodes) = &node.value else {
             let problem = format!("expected a list, found {}", node.kind());
             let remedy = "start each item with `- `";
-            self.notes.wrong(&self.at_of(key), problem, remedy);
+            self.wrong(key, problem, remedy);
             return Vec::new();
         };
         let numbered = nodes.iter().enumerate();
@@ -277,13 +287,7 @@ impl<'a> Record<'a> {
     /// The names of a record whose keys are data, each with the texts under it.
     pub(crate) fn named_texts(&self, key: &'static str) -> Vec<(&'a str, Vec<&'a str>)> {
         let record = self.record(key);
-        let texts = |entry: &'a Entry| match &entry.node.value {
-            Value::List(nodes) => nodes
-                .iter()
-                .filter_map(|node| self.single(node, &record.at))
-                .collect(),
-            _ => self.single(&entry.node, &record.at).into_iter().collect(),
-        };
+        let texts = |entry: &'a Entry| self.singles(elements(&entry.node), &record.at);
         let entries: &'a [Entry] = record.entries;
         entries.iter().map(|entry| (&*entry.key, texts(entry))).collect()
     }
@@ -312,13 +316,7 @@ impl<'a> Record<'a> {
 
     /// The names or ids of a list whose elements are texts, or records that have them.
     pub(crate) fn references(&self, key: &'static str) -> Vec<&'a str> {
-        let Some(node) = self.node(key) else {
-            return Vec::new();
-        };
-        let nodes = match &node.value {
-            Value::List(nodes) => nodes.as_slice(),
-            _ => std::slice::from_ref(node),
-        };
+        let nodes = self.nodes(key);
         let path = self.at.child(key).key;
         let reference = |(index, node): (usize, &'a Node)| match &node.value {
             Value::Map(_) => Record::open(node, path.element(index), self.notes).name(),
@@ -337,7 +335,7 @@ impl<'a> Record<'a> {
     pub(crate) fn lacks(&self, keys: &[&'static str]) {
         for key in keys {
             if self.is_given(key) {
-                self.notes.differs(&self.at_of(key), "not supported", "ignored");
+                self.differs(key, "not supported", "ignored");
             }
         }
     }

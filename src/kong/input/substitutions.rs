@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-
 use weir_settings::config::{At, ConfigError, Template};
 use weir_settings::document::Secret;
 

@@ -1,24 +1,25 @@
-//! What Kong's file is about: services, routes, upstreams, consumers and plugins, wherever in the file they stand, and
-//! which plugin holds for a route.
+//! Collects services, routes, upstreams, consumers and plugins from all places in the file, and finds the plugins of a route.
 
 use std::collections::HashMap;
 
+use weir_settings::config::{KeyPath, Node, shown};
+
 use super::plugin::{Plugin, Scope};
-use super::plugin_kinds::may_bar;
+use super::plugin_kinds::{AUTHENTICATING, may_bar};
 use super::schema::{
     OF_CONSUMERS, OF_GROUPS, OF_ROUTES, OF_SERVICES, OF_TARGETS, OF_UPSTREAMS, UNMARKED_PATTERNS,
     WITHOUT_EQUIVALENT, check_version,
 };
-use crate::input::diagnostics::Notes;
-use crate::input::record::{Defaults, Record};
-use crate::plugins::authentication;
-use weir_settings::config::{KeyPath, Node, shown};
+use crate::input::{Defaults, Notes, Record};
 
 /// Plugins that say what others do in the same words, and more.
 const ADVANCED: [(&str, &str); 2] = [
     ("request-transformer-advanced", "request-transformer"),
     ("response-transformer-advanced", "response-transformer"),
 ];
+
+/// Selects the field of a [`Scope`] for one kind of entity.
+type ScopeField = fn(&mut Scope) -> &mut Option<usize>;
 
 /// The whole file.
 pub(crate) struct Model<'a> {
@@ -100,7 +101,7 @@ impl<'a> Model<'a> {
     pub(crate) fn read(root: &'a Node, notes: &'a Notes) -> Self {
         let root = Record::open(root, KeyPath::default(), notes);
         let version = root.text("_format_version");
-        check_version(&root, version, notes);
+        check_version(&root, version);
         let named = |key, fields: &[&'static str], names: &[&'static str]| -> Vec<Entity<'a>> {
             let records = root.records(key).into_iter();
             records.map(|record| Entity::new(record, fields, names)).collect()
@@ -132,9 +133,9 @@ impl<'a> Model<'a> {
             by_scope: HashMap::new(),
             has_authentication: false,
         };
-        model.read_routes(&root, &of_routes, notes);
-        model.read_targets(&root, &of_targets, notes);
-        model.read_plugins(&root, notes);
+        model.read_routes(&root, &of_routes);
+        model.read_targets(&root, &of_targets);
+        model.read_plugins(&root);
         root.lacks(&WITHOUT_EQUIVALENT);
         root.pass_over_anchors();
         root.finish();
@@ -146,7 +147,7 @@ impl<'a> Model<'a> {
         model
     }
 
-    fn read_routes(&mut self, root: &Record<'a>, defaults: &Defaults<'a>, notes: &Notes) {
+    fn read_routes(&mut self, root: &Record<'a>, defaults: &Defaults<'a>) {
         for service in 0..self.services.len() {
             for record in self.services[service].record.records("routes") {
                 let entity = Entity::new(record, &OF_ROUTES, &["name"]).with(defaults);
@@ -155,13 +156,13 @@ impl<'a> Model<'a> {
             }
         }
         for record in root.records("routes") {
-            let service = place(&self.services, &record, "service", notes);
+            let service = place(&self.services, &record, "service");
             let entity = Entity::new(record, &OF_ROUTES, &["name"]).with(defaults);
             self.routes.push(Route { entity, service });
         }
     }
 
-    fn read_targets(&mut self, root: &Record<'a>, defaults: &Defaults<'a>, notes: &Notes) {
+    fn read_targets(&mut self, root: &Record<'a>, defaults: &Defaults<'a>) {
         for (at, upstream) in self.upstreams.iter().enumerate() {
             for record in upstream.record.records("targets") {
                 record.pass_over(&OF_TARGETS);
@@ -174,58 +175,36 @@ impl<'a> Model<'a> {
         for record in root.records("targets") {
             record.pass_over(&OF_TARGETS);
             self.targets.push(Target {
-                upstream: place(&self.upstreams, &record, "upstream", notes),
+                upstream: place(&self.upstreams, &record, "upstream"),
                 record: record.with(defaults),
             });
         }
     }
 
-    fn read_plugins(&mut self, root: &Record<'a>, notes: &Notes) {
+    fn read_plugins(&mut self, root: &Record<'a>) {
         let mut plugins = Vec::new();
-        let scope = Scope::default();
-        let shared = root.record("_plugin_configs");
-        let mut add = |record: &Record<'a>, scope: Scope| {
-            let found = record.records("plugins").into_iter();
-            plugins.extend(found.filter_map(|record| self.plugin(record, scope, &shared, notes)));
+        let shared = root.record("_plugin_configs").to_defaults();
+        let mut add = |record: &Record<'a>, key: &'static str, scope: Scope| {
+            let found = record.records(key).into_iter();
+            plugins.extend(found.filter_map(|record| self.plugin(record, scope, &shared)));
         };
-        add(root, scope);
-        for (at, service) in self.services.iter().enumerate() {
-            let service_scope = Scope {
-                service: Some(at),
-                ..scope
-            };
-            add(&service.record, service_scope);
-        }
-        for (at, route) in self.routes.iter().enumerate() {
-            add(
-                &route.entity.record,
-                Scope {
-                    route: Some(at),
-                    ..scope
-                },
-            );
-        }
-        for (at, consumer) in self.consumers.iter().enumerate() {
-            add(
-                &consumer.record,
-                Scope {
-                    consumer: Some(at),
-                    ..scope
-                },
-            );
-        }
-        for (at, group) in self.groups.iter().enumerate() {
-            add(
-                &group.record,
-                Scope {
-                    group: Some(at),
-                    ..scope
-                },
-            );
+        add(root, "plugins", Scope::default());
+        let routes = self.routes.iter().map(|route| &route.entity);
+        let owners: [(Vec<&Entity<'a>>, ScopeField); 4] = [
+            (self.services.iter().collect(), |scope| &mut scope.service),
+            (routes.collect(), |scope| &mut scope.route),
+            (self.consumers.iter().collect(), |scope| &mut scope.consumer),
+            (self.groups.iter().collect(), |scope| &mut scope.group),
+        ];
+        for (entities, field) in owners {
+            for (at, entity) in entities.into_iter().enumerate() {
+                let mut scope = Scope::default();
+                *field(&mut scope) = Some(at);
+                add(&entity.record, "plugins", scope);
+            }
         }
         // As Kong exports the limits of groups.
-        let of_groups = root.records("consumer_group_plugins").into_iter();
-        plugins.extend(of_groups.filter_map(|record| self.plugin(record, scope, &shared, notes)));
+        add(root, "consumer_group_plugins", Scope::default());
         for (advanced, plain) in ADVANCED {
             // Kong makes the changes of both where a request has both.
             if !plugins.iter().any(|plugin| plugin.kind == plain) {
@@ -246,43 +225,29 @@ impl<'a> Model<'a> {
     }
 
     /// `None` for one that is not in force.
-    fn plugin(
-        &self,
-        record: Record<'a>,
-        within: Scope,
-        shared: &Record<'a>,
-        notes: &Notes,
-    ) -> Option<Plugin<'a>> {
+    fn plugin(&self, record: Record<'a>, within: Scope, shared: &Defaults<'a>) -> Option<Plugin<'a>> {
         let Some(kind) = record.text("name") else {
-            notes.wrong(&record.at, "the plugin has no name", "set `name`");
+            record
+                .notes
+                .wrong(&record.at, "the plugin has no name", "set `name`");
             return None;
         };
         let route = self.routes.iter().map(|route| &route.entity);
         let scope = Scope {
-            service: within
-                .service
-                .or(place(&self.services, &record, "service", notes)),
-            route: within.route.or(place(route, &record, "route", notes)),
-            consumer: within
-                .consumer
-                .or(place(&self.consumers, &record, "consumer", notes)),
-            group: within
-                .group
-                .or(place(&self.groups, &record, "consumer_group", notes)),
+            service: within.service.or(place(&self.services, &record, "service")),
+            route: within.route.or(place(route, &record, "route")),
+            consumer: within.consumer.or(place(&self.consumers, &record, "consumer")),
+            group: within.group.or(place(&self.groups, &record, "consumer_group")),
         };
         record.pass_over(&["protocols", "run_on", "ordering", "partials", "condition"]);
         let is_in_force = record.flag("enabled", true);
         let mut config = record.record("config");
         if let Some(name) = record.text("_config") {
-            match shared.shared(name) {
+            match shared.child(name) {
                 Some(defaults) => config = config.with(&defaults),
                 None => {
                     let problem = format!("`{}` is not defined in `_plugin_configs`", shown(name));
-                    notes.wrong(
-                        &record.at_of("_config"),
-                        problem,
-                        "define it, or correct the name",
-                    );
+                    record.wrong("_config", problem, "define it, or correct the name");
                 }
             }
         }
@@ -330,14 +295,13 @@ pub(super) fn place<'e, 'a: 'e>(
     entities: impl IntoIterator<Item = &'e Entity<'a>>,
     record: &Record<'_>,
     key: &'static str,
-    notes: &Notes,
 ) -> Option<usize> {
     let reference = record.reference(key)?;
     let found = entities.into_iter().position(|entity| entity.is(reference));
     if found.is_none() {
         let problem = format!("unknown {} `{}`", key.replace('_', " "), shown(reference));
         let remedy = "correct the name or add the entity, and merge partial files first";
-        notes.wrong(&record.at_of(key), problem, remedy);
+        record.wrong(key, problem, remedy);
     }
     found
 }

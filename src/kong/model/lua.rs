@@ -1,11 +1,12 @@
-//! What can be said of Kong's functions in Lua without running them.
+//! Static analysis of the Lua code in `pre-function` and `post-function`: whether it can deny requests, and which headers it
+//! sets.
 
 use std::sync::LazyLock;
 
 use regex::Regex;
 
 use super::plugin::Plugin;
-use crate::input::record::Record;
+use crate::input::Record;
 
 /// The plugins that run them.
 pub(crate) const KINDS: [&str; 2] = ["pre-function", "post-function"];

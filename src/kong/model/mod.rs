@@ -1,7 +1,18 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Kong's entities, with their references resolved.
+//!
+//! - `schema`: the format versions and fields that Kong knows.
+//! - `plugin`: a plugin and its scope.
+//! - `lua`: static analysis of Lua functions.
+//! - `plugin_kinds`: which plugins are converted, ignored, or close their routes.
+//! - `entities`: the whole file.
 
-pub(crate) mod entities;
+mod entities;
 pub(crate) mod lua;
-pub(crate) mod plugin;
-pub(crate) mod plugin_kinds;
+mod plugin;
+mod plugin_kinds;
 mod schema;
+
+pub(crate) use entities::{Entity, Model};
+pub(crate) use plugin::{Plugin, Scope};
+pub(crate) use plugin_kinds::{AUTHENTICATING, Part, may_bar, part};
+pub use plugin_kinds::{LIMITING, WATCHING};

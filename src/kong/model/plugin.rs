@@ -1,9 +1,8 @@
-//! TODO: the job of this module.
+//! A plugin, and the scope of requests that it applies to.
 
-use super::entities::place;
-use crate::input::record::Record;
-use crate::plugins::authentication;
 use weir_settings::config::At;
+
+use crate::input::Record;
 
 /// A plugin, and the places of what it is for.
 pub(crate) struct Plugin<'a> {
@@ -20,6 +19,14 @@ pub(crate) struct Scope {
     pub(crate) route: Option<usize>,
     pub(crate) consumer: Option<usize>,
     pub(crate) group: Option<usize>,
+}
+
+impl<'a> Plugin<'a> {
+    /// Returns the keys `allow` and `deny` with their lists, including the entries under their names from before Kong 2.1.
+    pub(crate) fn access_lists(&self) -> [(&'static str, Vec<&'a str>); 2] {
+        [("allow", "whitelist"), ("deny", "blacklist")]
+            .map(|(key, former)| (key, [self.config.texts(key), self.config.texts(former)].concat()))
+    }
 }
 
 impl Scope {

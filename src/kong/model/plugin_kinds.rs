@@ -1,10 +1,8 @@
-//! TODO: the job of this module.
+//! Classifies plugins by whether Weir converts them, and by the effect of omitting them. An unknown plugin counts as access
+//! control.
 
-use crate::model::lua;
-use crate::model::plugin::Plugin;
-use crate::plugins::responses::redirect;
-use crate::plugins::route_options::{KEYS, Read, cors};
-use crate::plugins::{authentication, rate_limiting};
+use super::lua;
+use super::plugin::Plugin;
 
 /// Plugins that ask who calls, in the order in which Kong runs them.
 pub(crate) const AUTHENTICATING: [&str; 3] = ["jwt", "key-auth", "basic-auth"];
@@ -74,23 +72,16 @@ const ANSWERING: [&str; 14] = [
     "solace-upstream",
 ];
 
-/// Plugins that are read elsewhere, or need no words.
-const ELSEWHERE: [&str; 7] = [
-    "acl",
-    "file-log",
-    "rate-limiting",
-    "rate-limiting-advanced",
-    "redirect",
-    "request-termination",
-    "request-transformer",
-];
+/// The plugins other than [`AUTHENTICATING`] that Weir converts and that can deny access.
+const RESTRICTING: [&str; 4] = ["acl", "bot-detection", "ip-restriction", "request-termination"];
 
 /// What Weir does of a plugin.
+#[derive(Clone, Copy)]
 pub(crate) enum Part {
-    /// A key of the routes that it is for.
-    Key(&'static str, Read),
-    /// Something that is told of elsewhere.
-    Elsewhere,
+    /// It is converted, and denies no client access.
+    Converted,
+    /// It is converted, and can deny access.
+    ConvertedGuard,
     /// Nothing, which changes nothing about who may call.
     Nothing,
     /// Nothing, which changes nothing at all for clients and servers.
@@ -104,11 +95,9 @@ pub(crate) enum Part {
 /// What Weir does of `plugin`.
 pub(crate) fn part(plugin: &Plugin<'_>) -> Part {
     let kind = plugin.kind;
-    if let Some((_, key, read)) = KEYS.iter().find(|(known, ..)| *known == kind) {
-        return Part::Key(key, *read);
-    }
     match kind {
-        _ if ELSEWHERE.contains(&kind) || AUTHENTICATING.contains(&kind) => Part::Elsewhere,
+        _ if INDIFFERENT.contains(&kind) || LIMITING.contains(&kind) => Part::Converted,
+        _ if RESTRICTING.contains(&kind) || AUTHENTICATING.contains(&kind) => Part::ConvertedGuard,
         _ if WATCHING.contains(&kind) => Part::Watch,
         _ if HARMLESS.contains(&kind) => Part::Nothing,
         _ if ANSWERING.contains(&kind) => Part::Answer,
@@ -119,10 +108,5 @@ pub(crate) fn part(plugin: &Plugin<'_>) -> Part {
 
 /// Whether `plugin` may keep callers out. Limits let everybody in, if not at any time.
 pub(crate) fn may_bar(plugin: &Plugin<'_>) -> bool {
-    let kind = plugin.kind;
-    match part(plugin) {
-        Part::Guard | Part::Answer => true,
-        Part::Nothing | Part::Watch => false,
-        Part::Key(..) | Part::Elsewhere => !INDIFFERENT.contains(&kind) && !LIMITING.contains(&kind),
-    }
+    matches!(part(plugin), Part::ConvertedGuard | Part::Guard | Part::Answer)
 }

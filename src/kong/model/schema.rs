@@ -1,9 +1,8 @@
-//! TODO: the job of this module.
+//! The format versions and the fields of Kong's declarative configuration.
 
-use crate::input::diagnostics::Notes;
-use crate::input::record::Record;
-use crate::plugins::authentication;
 use weir_settings::config::shown;
+
+use crate::input::Record;
 
 /// Versions of the format whose paths are regular expressions without a mark (Kong before 3.0).
 pub(super) const UNMARKED_PATTERNS: [&str; 2] = ["1.1", "2.1"];
@@ -121,19 +120,17 @@ pub(super) const WITHOUT_EQUIVALENT: [&str; 22] = [
     "workspaces",
 ];
 
-pub(super) fn check_version(root: &Record<'_>, version: Option<&str>, notes: &Notes) {
-    let at = root.at_of("_format_version");
-    let Some(version) = version else {
-        let remedy = "use the output of `deck gateway dump` or `kong config db_export`";
-        notes.wrong(
-            &at,
-            "missing, so the file is not a Kong declarative configuration",
-            remedy,
-        );
-        return;
+pub(super) fn check_version(root: &Record<'_>, version: Option<&str>) {
+    let (problem, remedy) = match version {
+        Some(version) if VERSIONS.contains(&version) => return,
+        Some(version) => (
+            format!("unsupported format version `{}`", shown(version)),
+            format!("use one of {}", VERSIONS.join(", ")),
+        ),
+        None => (
+            "missing, so the file is not a Kong declarative configuration".to_owned(),
+            "use the output of `deck gateway dump` or `kong config db_export`".to_owned(),
+        ),
     };
-    if !VERSIONS.contains(&version) {
-        let problem = format!("unsupported format version `{}`", shown(version));
-        notes.wrong(&at, problem, format!("use one of {}", VERSIONS.join(", ")));
-    }
+    root.wrong("_format_version", problem, remedy);
 }

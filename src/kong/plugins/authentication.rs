@@ -1,13 +1,13 @@
-//! Kong's plugins that ask who calls, and the one that says who may.
+//! Translates `key-auth`, `basic-auth`, `jwt` and `acl` into an `auth` section.
+
+use weir_settings::config::shown;
+use weir_settings::document::Item;
 
 use crate::consumers::groups;
 use crate::consumers::groups::barrier;
-use crate::input::diagnostics::Notes;
-use crate::input::record::Record;
-use crate::model::entities::Model;
-use crate::model::plugin::Plugin;
-use weir_settings::config::shown;
-use weir_settings::document::Item;
+use crate::input::{Notes, Record};
+use crate::model::{Model, Plugin};
+use crate::section::OptionalKeys as _;
 
 /// Those of `plugins`, which ask who calls, that decide it: one that lets guests in decides nothing beside one that does
 /// not. Where several are left that let no guests in, a caller has to satisfy all of them.
@@ -46,20 +46,17 @@ pub(crate) fn auth(
             }
             "jwt" => {
                 from.extend(places_of_tokens(config));
-                let terms = token_terms(config);
-                if !terms.is_empty() {
-                    item.put("tokens", terms);
-                }
+                item.put_nonempty("tokens", token_terms(config));
                 runs_on_preflight |= config.flag("run_on_preflight", true);
             }
             _ => {
-                from.extend(places_of_keys(config, notes));
+                from.extend(places_of_keys(config));
                 runs_on_preflight |= config.flag("run_on_preflight", true);
             }
         }
         hides |= config.flag("hide_credentials", false);
         // Kong runs all of them for a guest, and the last names it.
-        anonymous = guest(plugin).and_then(|reference| admitted_guest(model, config, reference, notes));
+        anonymous = guest(plugin).and_then(|reference| admitted_guest(model, config, reference));
         config.pass_over(&[
             "realm",
             "identity_realms",
@@ -71,15 +68,10 @@ pub(crate) fn auth(
     let mut seen = std::collections::HashSet::new();
     from.retain(|place| seen.insert(place.clone()));
     item.put("from", Item::texts(origin, from));
-    if plugins.len() > 1 && plugins.iter().all(|plugin| guest(plugin).is_none()) {
-        item.set("each_kind", true);
-    }
-    if hides {
-        item.set("hide_credentials", true);
-    }
-    if let Some(name) = anonymous {
-        item.set("anonymous", name);
-    }
+    let needs_each = plugins.len() > 1 && plugins.iter().all(|plugin| guest(plugin).is_none());
+    item.set_flag("each_kind", needs_each);
+    item.set_flag("hide_credentials", hides);
+    item.set_some("anonymous", anonymous);
     match acl {
         Some(acl) => put_access(acl, &mut item, notes),
         // `acl` asks preflights as well.
@@ -92,7 +84,7 @@ pub(crate) fn auth(
 /// Says which groups may call.
 fn put_access(acl: &Plugin<'_>, item: &mut Item, notes: &Notes) {
     let config = &acl.config;
-    let [allow, deny] = groups::let_in(acl);
+    let [allow, deny] = acl.access_lists();
     // Groups that others than consumers have are of plugins that Weir does not have.
     config.pass_over(&[
         "hide_groups_header",
@@ -101,11 +93,7 @@ fn put_access(acl: &Plugin<'_>, item: &mut Item, notes: &Notes) {
     ]);
     config.finish();
     // As in Kong, which looks at one of the two.
-    let (key, groups) = if deny.is_empty() {
-        ("allow", allow)
-    } else {
-        ("deny", deny)
-    };
+    let (key, groups) = if deny.1.is_empty() { allow } else { deny };
     if groups.is_empty() {
         let remedy = "set `allow` or `deny`, or remove the plugin";
         notes.wrong(&config.at, "the `acl` plugin has no groups", remedy);
@@ -144,9 +132,10 @@ fn places_of_tokens(config: &Record<'_>) -> Vec<String> {
 /// What `jwt` has tokens say.
 fn token_terms(config: &Record<'_>) -> Item {
     let mut terms = Item::section(&config.at.origin);
-    if let Some(claim) = config.text("key_claim_name").filter(|claim| *claim != "iss") {
-        terms.set("issuer_claim", claim);
-    }
+    terms.set_some(
+        "issuer_claim",
+        config.text("key_claim_name").filter(|claim| *claim != "iss"),
+    );
     let times = config.texts("claims_to_verify");
     if times.contains(&"nbf") {
         // Kong tolerates no clock skew.
@@ -166,7 +155,7 @@ fn token_terms(config: &Record<'_>) -> Item {
 }
 
 /// Where `key-auth` looks for keys.
-fn places_of_keys(config: &Record<'_>, notes: &Notes) -> Vec<String> {
+fn places_of_keys(config: &Record<'_>) -> Vec<String> {
     let mut names = config.texts("key_names");
     if names.is_empty() {
         names.push("apikey");
@@ -177,8 +166,8 @@ fn places_of_keys(config: &Record<'_>, notes: &Notes) -> Vec<String> {
     ];
     let places = places.into_iter().filter(|(_, is_on)| *is_on);
     if config.flag("key_in_body", false) {
-        notes.differs(
-            &config.at_of("key_in_body"),
+        config.differs(
+            "key_in_body",
             "API keys in the request body are not supported",
             "clients must send them in a header or query parameter",
         );
@@ -191,29 +180,16 @@ fn places_of_keys(config: &Record<'_>, notes: &Notes) -> Vec<String> {
 }
 
 /// The name of the consumer that `reference` means, unless a plugin keeps it out: then that is for guests to hear.
-fn admitted_guest<'a>(
-    model: &Model<'a>,
-    config: &Record<'_>,
-    reference: &str,
-    notes: &Notes,
-) -> Option<&'a str> {
+fn admitted_guest<'a>(model: &Model<'a>, config: &Record<'_>, reference: &str) -> Option<&'a str> {
     let Some(at) = model.consumers.iter().position(|consumer| consumer.is(reference)) else {
         let problem = "unknown consumer";
-        notes.wrong(
-            &config.at_of("anonymous"),
-            problem,
-            "add the consumer, or remove the field",
-        );
+        config.wrong("anonymous", problem, "add the consumer, or remove the field");
         return None;
     };
     let name = model.consumers[at].name;
     if let Some(plugin) = barrier(model, at) {
         let problem = format!("`{}` may deny access to consumer `{}`", plugin.kind, shown(name));
-        notes.differs(
-            &config.at_of("anonymous"),
-            problem,
-            "unauthenticated requests get 401",
-        );
+        config.differs("anonymous", problem, "unauthenticated requests get 401");
         return None;
     }
     Some(name)

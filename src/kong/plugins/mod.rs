@@ -1,7 +1,19 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Translates the configuration of each supported plugin. The converter decides to which routes it applies.
+//!
+//! - `authentication`: `key-auth`, `basic-auth`, `jwt` and `acl`.
+//! - `rate_limiting`: `rate-limiting` and `rate-limiting-advanced`.
+//! - `transformers`: `request-transformer` and `response-transformer`.
+//! - `responses`: `redirect` and `request-termination`.
+//! - `route_options`: the plugins that become one key of a route, such as `cors`.
 
-pub(crate) mod authentication;
+mod authentication;
 pub(crate) mod rate_limiting;
-pub(crate) mod responses;
-pub(crate) mod route_options;
+mod responses;
+mod route_options;
 pub(crate) mod transformers;
+
+pub(crate) use authentication::{auth, deciding};
+pub use rate_limiting::Policies;
+pub use responses::redirect_to;
+pub(crate) use responses::{redirect, refusal, respond};
+pub(crate) use route_options::KEYS;

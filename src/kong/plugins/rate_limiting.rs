@@ -1,13 +1,13 @@
-//! Kong's `rate-limiting` and `rate-limiting-advanced` as rules.
+//! Translates `rate-limiting` and `rate-limiting-advanced` into rules.
 
-use crate::Policies;
-use crate::consumers::groups;
-use crate::input::diagnostics::Notes;
-use crate::model::entities::Model;
-use crate::model::plugin::Plugin;
-use crate::names::Names;
 use weir_settings::config::shown;
 use weir_settings::document::Item;
+
+use crate::consumers::groups;
+use crate::input::Notes;
+use crate::model::{Model, Plugin};
+use crate::names::Names;
+use crate::section::OptionalKeys as _;
 
 /// The periods of `rate-limiting`.
 const PERIODS: [&str; 6] = ["second", "minute", "hour", "day", "month", "year"];
@@ -16,6 +16,15 @@ const PERIODS: [&str; 6] = ["second", "minute", "hour", "day", "month", "year"];
 const QUEUE_WAIT_SECONDS_MAX: f64 = 300.0;
 const QUEUE_REQUESTS_MAX: f64 = 65_536.0;
 
+/// What becomes of the `policy` of Kong's limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Policies {
+    /// `local` is `local`, `redis` and `cluster` are `gossip`.
+    Followed,
+    /// All limits follow the cluster's sync mode.
+    Replaced,
+}
+
 /// One rule, and the sync mode that its policy stands for.
 pub(crate) struct Rule {
     pub(crate) item: Item,
@@ -23,15 +32,15 @@ pub(crate) struct Rule {
     name: String,
     /// Kong counts all requests for exactly this path together, and the others by address.
     path: Option<String>,
-    /// Kong counts together what has the same.
-    namespace: Option<String>,
+    /// Kong counts the requests of all plugins in a namespace together.
+    pub(crate) namespace: Option<String>,
 }
 
 /// The rule that `plugin` is. `scope` puts in it which requests it is for.
 pub(crate) fn rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut Names, notes: &Notes) -> Rule {
     let config = &plugin.config;
     let mut item = Item::section(&plugin.at.origin);
-    let name = names.rule(&name(model, plugin));
+    let name = names.unique(&name(model, plugin));
     item.set("name", &name);
     let scope = plugin.scope;
     let consumer = scope
@@ -40,12 +49,10 @@ pub(crate) fn rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut Names, no
     let group = scope
         .group
         .map(|at| format!("group:{}", groups::limited(model, at)));
-    if let Some(whom) = consumer.or(group) {
-        item.set("for", whom);
-    }
+    item.set_some("for", consumer.or(group));
     let is_advanced = plugin.kind == "rate-limiting-advanced";
     let by = if is_advanced { "identifier" } else { "limit_by" };
-    let path = put_identity((model, plugin), &mut item, by, notes);
+    let path = put_identity(model, plugin, &mut item, by);
     let mode = if is_advanced {
         put_advanced(plugin, &mut item, notes)
     } else {
@@ -57,8 +64,6 @@ pub(crate) fn rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut Names, no
             "redis_port",
             "redis_password",
             "redis_username",
-        ]);
-        config.pass_over(&[
             "redis_timeout",
             "redis_database",
             "redis_ssl",
@@ -74,15 +79,11 @@ pub(crate) fn rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut Names, no
         let policy = config.text("policy").unwrap_or(otherwise);
         if !["local", "cluster", "redis"].contains(&policy) {
             let problem = format!("unknown policy `{}`", shown(policy));
-            notes.wrong(
-                &config.at_of("policy"),
-                problem,
-                "use `local`, `cluster` or `redis`",
-            );
+            config.wrong("policy", problem, "use `local`, `cluster` or `redis`");
         }
         mode_of(policy)
     };
-    put_denial(plugin, &mut item, notes);
+    put_denial(plugin, &mut item);
     let namespace = config.text("namespace").map(str::to_owned);
     config.finish();
     Rule {
@@ -100,19 +101,15 @@ fn mode_of(policy: &str) -> &'static str {
 }
 
 fn name(model: &Model<'_>, plugin: &Plugin<'_>) -> String {
-    let of = |name: Option<&str>| name.map(str::to_owned);
     let scope = plugin.scope;
     let parts = [
-        of(scope.route.map(|at| model.routes[at].entity.name)),
-        of(scope.service.map(|at| model.services[at].name)),
-        of(scope.consumer.map(|at| model.consumers[at].name)),
-        of(scope.group.map(|at| model.groups[at].name)),
+        scope.route.map(|at| model.routes[at].entity.name),
+        scope.service.map(|at| model.services[at].name),
+        scope.consumer.map(|at| model.consumers[at].name),
+        scope.group.map(|at| model.groups[at].name),
     ];
-    let parts: Vec<String> = parts
-        .into_iter()
-        .flatten()
-        .filter(|part| !part.is_empty())
-        .collect();
+    let mut parts: Vec<&str> = parts.into_iter().flatten().collect();
+    parts.retain(|part| !part.is_empty());
     if parts.is_empty() {
         "everything".to_owned()
     } else {
@@ -130,17 +127,13 @@ fn put_windows(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) {
         };
         let Some(limit) = text.parse().ok().filter(|limit| *limit > 0) else {
             let problem = format!("invalid limit `{}`", shown(text));
-            notes.wrong(&config.at_of(period), problem, "use a positive integer");
+            config.wrong(period, problem, "use a positive integer");
             continue;
         };
         // Kong refuses it as well.
         if let Some((most, of)) = shorter.filter(|(most, _)| *most > limit) {
             let problem = format!("the limit of {limit} makes the limit of {most} per {of} unreachable");
-            notes.wrong(
-                &config.at_of(period),
-                problem,
-                "use higher limits for longer periods",
-            );
+            config.wrong(period, problem, "use higher limits for longer periods");
         }
         shorter = Some((limit, period));
         windows.push(format!("{limit}/{period}"));
@@ -159,10 +152,10 @@ fn whole(number: &str) -> &str {
 
 /// Says what the rule counts by, and answers the path that it does not hold for: see [`Rule::path`].
 fn put_identity(
-    (model, plugin): (&Model<'_>, &Plugin<'_>),
+    model: &Model<'_>,
+    plugin: &Plugin<'_>,
     item: &mut Item,
     key: &'static str,
-    notes: &Notes,
 ) -> Option<String> {
     let config = &plugin.config;
     let (header, path) = (config.text("header_name"), config.text("path"));
@@ -178,14 +171,14 @@ fn put_identity(
         "header" => {
             if !config.is_given("header_name") {
                 let remedy = "set the name of the header to count by";
-                notes.wrong(&config.at_of("header_name"), "missing", remedy);
+                config.wrong("header_name", "missing", remedy);
             }
             format!("header:{}", header.unwrap_or_default())
         }
         other => {
             let what = path.map_or(shown(other), |path| format!("{} {}", shown(other), shown(path)));
             let problem = format!("counting by `{what}` is not supported");
-            notes.differs(&config.at_of(key), problem, "requests are counted by IP address");
+            config.differs(key, problem, "requests are counted by IP address");
             "ip".to_owned()
         }
     };
@@ -214,17 +207,14 @@ fn put_advanced(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) -> &'static
     };
     let pairs = limits.iter().zip(&sizes);
     let windows = pairs.map(|(limit, size)| format!("{}/{}", whole(limit), period(size)));
-    item.put(
-        "windows",
-        Item::texts(&config.at.origin, windows.collect::<Vec<_>>()),
-    );
+    item.put("windows", Item::texts(&config.at.origin, windows));
     let is_mild = config.flag("disable_penalty", false);
     if config.text("window_type").unwrap_or("sliding") == "sliding" {
         item.set("algorithm", "sliding");
         if !is_mild {
             let problem = "Kong also counts denied requests, which penalizes clients that keep retrying";
             let instead = "Weir counts only admitted requests";
-            notes.differs(&config.at_of("disable_penalty"), problem, instead);
+            config.differs("disable_penalty", problem, instead);
         }
     }
     put_throttling(plugin, item, notes);
@@ -243,7 +233,7 @@ fn put_throttling(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) {
     let number = |key, default: f64| match throttling.value::<f64>(key, "number") {
         Some(number) if !(1.0..=1e6).contains(&number) => {
             let problem = format!("invalid number `{number}`");
-            notes.wrong(&throttling.at_of(key), problem, "use 1 to 1000000");
+            throttling.wrong(key, problem, "use 1 to 1000000");
             default
         }
         number => number.unwrap_or(default),
@@ -263,7 +253,7 @@ fn put_throttling(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) {
     if requests > QUEUE_REQUESTS_MAX {
         let problem = format!("a queue of {requests} requests is not supported");
         let instead = format!("at most {QUEUE_REQUESTS_MAX} requests wait per key on each node");
-        notes.differs(&throttling.at_of("queue_limit"), problem, instead);
+        throttling.differs("queue_limit", problem, instead);
     }
     let mut queue = Item::section(&throttling.at.origin);
     queue.set("wait", format!("{}s", seconds.min(QUEUE_WAIT_SECONDS_MAX).ceil()));
@@ -272,7 +262,7 @@ fn put_throttling(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) {
 }
 
 /// What clients are told, denied or not.
-fn put_denial(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) {
+fn put_denial(plugin: &Plugin<'_>, item: &mut Item) {
     let config = &plugin.config;
     let mut denied = Item::section(&config.at.origin);
     match config.value::<u16>("error_code", "status") {
@@ -280,15 +270,11 @@ fn put_denial(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) {
         Some(status @ 400..=599) => denied.set("status", status),
         Some(status) => {
             let problem = format!("invalid error status {status}");
-            notes.differs(&config.at_of("error_code"), problem, "denied requests get 429");
+            config.differs("error_code", problem, "denied requests get 429");
         }
     }
-    if let Some(message) = config.text("error_message") {
-        denied.set("message", message);
-    }
-    if !denied.is_empty() {
-        item.put("denied", denied);
-    }
+    denied.set_some("message", config.text("error_message"));
+    item.put_nonempty("denied", denied);
     if config.flag("hide_client_headers", false) {
         item.set("headers", "none");
     }
@@ -297,11 +283,6 @@ fn put_denial(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) {
 }
 
 impl Rule {
-    /// Kong counts the requests of all plugins in a namespace together.
-    pub(crate) fn namespace(&self) -> Option<&str> {
-        self.namespace.as_deref()
-    }
-
     /// Whether they differ in nothing but their names, and what they are for.
     pub(crate) fn says_the_same(&self, other: &Self) -> bool {
         let said = |rule: &Self| {
@@ -320,7 +301,7 @@ impl Rule {
     /// The rule for the path whose requests count together, if there is one, and the rule for all else.
     pub(crate) fn into_rules(self, names: &mut Names) -> Vec<Self> {
         let together = self.path.as_ref().map(|path| {
-            let name = names.rule(&format!("{}-path", self.name));
+            let name = names.unique(&format!("{}-path", self.name));
             let mut item = self.item.clone();
             item.set("name", &name);
             item.set("for", format!("path:{path}"));
@@ -335,20 +316,4 @@ impl Rule {
         });
         together.into_iter().chain([self]).collect()
     }
-
-    /// Says the mode of the rule itself, where `policies` decide it.
-    pub(crate) fn put_mode(&mut self, policies: Policies) {
-        if policies == Policies::Followed {
-            self.item.set("mode", self.mode);
-        }
-    }
-}
-
-/// What becomes of the `policy` of Kong's limits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Policies {
-    /// `local` is `local`, `redis` and `cluster` are `gossip`.
-    Followed,
-    /// All limits follow the cluster's sync mode.
-    Replaced,
 }

@@ -1,21 +1,23 @@
-//! TODO: the job of this module.
+//! Translates `redirect` and `request-termination`, the plugins that respond instead of the service.
 
-use super::{authentication, rate_limiting};
-use crate::input::diagnostics::Notes;
-use crate::model::plugin::Plugin;
 use weir_settings::config::{Origin, shown};
 use weir_settings::document::Item;
 
+use crate::model::Plugin;
+
+/// The content type of Kong's own responses.
+const JSON: &str = "application/json; charset=utf-8";
+
 /// Where `redirect` sends clients; `None` where Weir cannot.
-pub(crate) fn redirect(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
+pub(crate) fn redirect(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let status = config.text("status_code").unwrap_or("301");
     let (location, keeps) = (config.text("location")?, config.flag("keep_incoming_path", false));
     config.finish();
     let item = redirect_to(location, status, keeps, &config.at.origin)?;
     if !keeps && location.contains(['?', '#']) {
-        notes.differs(
-            &config.at_of("location"),
+        config.differs(
+            "location",
             "a query or fragment in the redirect location is not supported",
             "the request's query is preserved",
         );
@@ -45,7 +47,7 @@ pub fn redirect_to(location: &str, status: impl ToString, keeps_path: bool, orig
 }
 
 /// The fixed response of `request-termination`.
-pub(crate) fn respond(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
+pub(crate) fn respond(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let status = config.value::<u16>("status_code", "status").unwrap_or(503);
     let (message, body) = (config.text("message"), config.text("body"));
@@ -53,8 +55,8 @@ pub(crate) fn respond(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
     for key in ["trigger", "echo_trigger"] {
         if let Some(trigger) = config.text(key) {
             let problem = format!("termination on trigger `{}` is not supported", shown(trigger));
-            notes.differs(
-                &config.at_of(key),
+            config.differs(
+                key,
                 problem,
                 "all requests are forwarded, add a separate route to match the trigger",
             );
@@ -62,8 +64,8 @@ pub(crate) fn respond(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
         }
     }
     if config.flag("echo", false) {
-        notes.differs(
-            &config.at_of("echo"),
+        config.differs(
+            "echo",
             "echoing the request is not supported",
             "clients get the status without the echo",
         );
@@ -83,24 +85,19 @@ pub(crate) fn respond(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
     match (body, message) {
         (Some(body), _) => {
             item.set("body", body);
-            item.set(
-                "content_type",
-                content_type.unwrap_or("application/json; charset=utf-8"),
-            );
+            item.set("content_type", content_type.unwrap_or(JSON));
         }
-        (None, Some(message)) => {
-            item.set("body", serde_json::json!({ "message": message }));
-            item.set("content_type", "application/json; charset=utf-8");
-        }
+        (None, Some(message)) => return Some(refusal(&config.at.origin, status, message)),
         (None, None) => {}
     }
     Some(item)
 }
 
+/// Returns a fixed response with the JSON body of Kong's own errors.
 pub(crate) fn refusal(origin: &Origin, status: u16, message: &str) -> Item {
     let mut answer = Item::section(origin);
     answer.set("status", status);
     answer.set("body", serde_json::json!({ "message": message }));
-    answer.set("content_type", "application/json; charset=utf-8");
+    answer.set("content_type", JSON);
     answer
 }

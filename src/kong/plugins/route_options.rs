@@ -1,12 +1,13 @@
-//! Kong's plugins as keys of a route, or of all routes.
+//! Translates the plugins that become one key of a route or of `all_routes`.
 
 use std::collections::HashSet;
 
-use super::{authentication, rate_limiting, transformers};
-use crate::input::diagnostics::Notes;
-use crate::model::plugin::Plugin;
 use weir_settings::config::{AgentPattern, Origin, refused_header, shown};
 use weir_settings::document::Item;
+
+use super::transformers;
+use crate::model::Plugin;
+use crate::section::OptionalKeys as _;
 
 /// The name that Kong gives its header of a correlation id.
 const CORRELATION_HEADER: &str = "Kong-Request-ID";
@@ -21,60 +22,52 @@ pub(crate) const KEYS: [(&str, &str, Read); 6] = [
     ("response-transformer", "response_headers", transformers::response),
 ];
 
-pub(crate) type Read = fn(&Plugin<'_>, &Notes) -> Option<Item>;
+pub(crate) type Read = fn(&Plugin<'_>) -> Option<Item>;
 
-fn user_agents(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
+fn user_agents(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let mut item = Item::section(&config.at.origin);
-    // The second of each is its name before 2.1.
-    for (key, former) in [("allow", "whitelist"), ("deny", "blacklist")] {
-        let patterns = [config.texts(key), config.texts(former)].concat();
+    for (key, patterns) in plugin.access_lists() {
         let (known, unknown): (Vec<_>, Vec<_>) = patterns
             .into_iter()
             .partition(|pattern| AgentPattern::try_new(pattern).is_ok());
         for pattern in unknown {
             let problem = format!("unsupported regular expression `{}`", shown(pattern));
-            notes.differs(&config.at_of(key), problem, "the pattern is skipped");
+            config.differs(key, problem, "the pattern is skipped");
         }
-        if !known.is_empty() {
-            item.put(key, Item::texts(&config.at.origin, known));
-        }
+        item.put_texts(key, known);
     }
     item.set("deny_robots", true);
     config.finish();
     Some(item)
 }
 
-fn correlation_id(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
+fn correlation_id(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let header = config.text("header_name").unwrap_or(CORRELATION_HEADER);
     if let Some(problem) = refused_header(header, "") {
         let instead = "the request ID is always sent to upstreams and clients in `X-Request-Id`";
-        notes.differs(&config.at_of("header_name"), problem, instead);
+        config.differs("header_name", problem, instead);
         return None;
     }
     let mut item = Item::section(&config.at.origin);
     item.set("header", header);
-    item.set(
-        "generator",
-        match config.text("generator").unwrap_or("uuid#counter") {
-            "uuid" => "uuid",
-            "uuid#counter" => "counter",
-            other => {
-                let problem = format!("unsupported ID generator `{}`", shown(other));
-                notes.differs(&config.at_of("generator"), problem, "random UUIDs are used");
-                "uuid"
-            }
-        },
-    );
-    if config.flag("echo_downstream", false) {
-        item.set("echo", true);
-    }
+    let generator = match config.text("generator").unwrap_or("uuid#counter") {
+        "uuid" => "uuid",
+        "uuid#counter" => "counter",
+        other => {
+            let problem = format!("unsupported ID generator `{}`", shown(other));
+            config.differs("generator", problem, "random UUIDs are used");
+            "uuid"
+        }
+    };
+    item.set("generator", generator);
+    item.set_flag("echo", config.flag("echo_downstream", false));
     config.finish();
     Some(item)
 }
 
-pub(crate) fn cors(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
+fn cors(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let origin = &config.at.origin;
     let mut item = Item::section(origin);
@@ -101,21 +94,15 @@ pub(crate) fn cors(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
         // What a browser takes for all but `Authorization`, and servers for all.
         headers.clear();
     }
-    for (key, texts) in [
-        ("methods", methods),
-        ("headers", headers),
-        ("exposed_headers", names("exposed_headers")),
-    ] {
-        if !texts.is_empty() {
-            item.put(key, Item::texts(origin, texts));
-        }
-    }
+    item.put_texts("methods", methods);
+    item.put_texts("headers", headers);
+    item.put_texts("exposed_headers", names("exposed_headers"));
     if config.flag("credentials", false) {
         if is_any {
             let problem = "CORS credentials cannot be allowed for all origins";
             let instead = "all origins are allowed without credentials, list origins in `cors.origins` to allow \
                  credentials";
-            notes.differs(&config.at_of("credentials"), problem, instead);
+            config.differs("credentials", problem, instead);
         } else {
             item.set("credentials", true);
         }
@@ -124,9 +111,7 @@ pub(crate) fn cors(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
         item.set("max_age", format!("{}s", age.round()));
     }
     for key in ["preflight_continue", "private_network"] {
-        if config.flag(key, false) {
-            item.set(key, true);
-        }
+        item.set_flag(key, config.flag(key, false));
     }
     config.pass_over(&["allow_origin_absent"]);
     config.finish();
@@ -156,35 +141,26 @@ fn origin_item(text: &str, origin: &Origin) -> Item {
     item
 }
 
-fn ip_restriction(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
+fn ip_restriction(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let mut item = Item::section(&config.at.origin);
-    // The second of each is its name before 2.1.
-    for (key, texts) in [
-        (
-            "allow",
-            [config.texts("allow"), config.texts("whitelist")].concat(),
-        ),
-        ("deny", [config.texts("deny"), config.texts("blacklist")].concat()),
-    ] {
-        if !texts.is_empty() {
-            item.put(key, Item::texts(&config.at.origin, texts));
-        }
+    for (key, texts) in plugin.access_lists() {
+        item.put_texts(key, texts);
     }
     for key in ["status", "message"] {
-        if let Some(text) = config.text(key) {
-            item.set(key, text);
-        }
+        item.set_some(key, config.text(key));
     }
     config.finish();
     if item.get("allow").is_none() && item.get("deny").is_none() {
         let remedy = "set `allow` or `deny`, or remove the plugin";
-        notes.wrong(&config.at, "the `ip-restriction` plugin has no addresses", remedy);
+        config
+            .notes
+            .wrong(&config.at, "the `ip-restriction` plugin has no addresses", remedy);
     }
     Some(item)
 }
 
-fn body_bytes_max(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
+fn body_bytes_max(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let size = config
         .value::<u64>("allowed_payload_size", "integer")
@@ -196,8 +172,8 @@ fn body_bytes_max(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
     };
     if config.flag("require_content_length", false) {
         let instead = "bodies of unknown length are accepted up to the size limit";
-        notes.differs(
-            &config.at_of("require_content_length"),
+        config.differs(
+            "require_content_length",
             "requiring `Content-Length` is not supported",
             instead,
         );

@@ -1,15 +1,15 @@
-//! Kong's transformers of requests and responses as changes of header fields and of the query.
+//! Translates `request-transformer` and `response-transformer` into changes of headers and query parameters.
 //!
-//! Kong makes five kinds of changes one after the other, and several of them may be of one name. Here each name gets the one
-//! change that they come to.
+//! Kong applies five kinds of changes in order, and several can affect one name. Each name gets the single change with the same
+//! result.
 
-use crate::input::diagnostics::Notes;
-use crate::input::record::Record;
-use crate::input::substitutions::Encoding;
-use crate::model::plugin::Plugin;
-use crate::routes::path_template::has_template;
 use weir_settings::config::{Template, refused_header, shown};
 use weir_settings::document::{Item, Secret};
+
+use crate::input::{Encoding, Notes, Record};
+use crate::model::Plugin;
+use crate::routes::has_template;
+use crate::section::OptionalKeys as _;
 
 /// What Kong does to a name, in its order, with what Weir calls it.
 const KINDS: [(&str, &str); 5] = [
@@ -39,13 +39,9 @@ pub(crate) fn request(plugin: &Plugin<'_>, notes: &Notes) -> Vec<(&'static str, 
     let config = &plugin.config;
     if let Some(method) = config.text("http_method") {
         let problem = format!("changing the method to {} is not supported", shown(method));
-        notes.differs(&config.at_of("http_method"), problem, "the method is unchanged");
+        config.differs("http_method", problem, "the method is unchanged");
     }
-    let parts: Vec<_> = KINDS
-        .iter()
-        .map(|(kind, name)| (config.record(kind), *name))
-        .collect();
-    let mut keys = Vec::new();
+    let parts = KINDS.map(|(kind, name)| (config.record(kind), name));
     let uri = parts.iter().find_map(|(part, _)| part.text("uri"));
     let headers = changes(&parts, "headers", Message::Request, notes);
     let (host, headers): (Vec<_>, Vec<_>) = headers
@@ -60,22 +56,18 @@ pub(crate) fn request(plugin: &Plugin<'_>, notes: &Notes) -> Vec<(&'static str, 
         }
     }
     // What is worked out for each request is for `path_template`.
-    if let Some(uri) = uri.filter(|uri| !has_template(uri)) {
-        rewrite.set("path", uri);
-    }
-    keys.push(("rewrite", rewrite));
+    rewrite.set_some("path", uri.filter(|uri| !has_template(uri)));
     let headers = possible(config, headers, notes);
-    keys.push((
-        "request_headers",
-        section(config, &headers, is_same_field, Message::Request, notes),
-    ));
+    let headers = section(config, &headers, is_same_field, Message::Request, notes);
     let query = changes(&parts, "querystring", Message::Request, notes);
     // Parameters compare with case.
-    keys.push((
-        "request_query",
-        section(config, &query, str::eq, Message::Request, notes),
-    ));
+    let query = section(config, &query, str::eq, Message::Request, notes);
     finish(config, &parts, notes);
+    let mut keys = vec![
+        ("rewrite", rewrite),
+        ("request_headers", headers),
+        ("request_query", query),
+    ];
     keys.retain(|(_, item)| !item.is_empty());
     keys
 }
@@ -96,17 +88,11 @@ pub(crate) fn without_fields(mut changes: Item, fields: &[&str]) -> Item {
 }
 
 /// What `response-transformer` changes; Kong does so to its own errors, too.
-pub(crate) fn response(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
-    let config = &plugin.config;
-    let parts: Vec<_> = KINDS
-        .iter()
-        .map(|(kind, name)| (config.record(kind), *name))
-        .collect();
-    let changes = possible(
-        config,
-        changes(&parts, "headers", Message::Response, notes),
-        notes,
-    );
+pub(crate) fn response(plugin: &Plugin<'_>) -> Option<Item> {
+    let (config, notes) = (&plugin.config, plugin.config.notes);
+    let parts = KINDS.map(|(kind, name)| (config.record(kind), name));
+    let changes = changes(&parts, "headers", Message::Response, notes);
+    let changes = possible(config, changes, notes);
     let mut item = section(config, &changes, is_same_field, Message::Response, notes);
     finish(config, &parts, notes);
     if item.is_empty() {
@@ -117,14 +103,12 @@ pub(crate) fn response(plugin: &Plugin<'_>, notes: &Notes) -> Option<Item> {
 }
 
 fn finish(config: &Record<'_>, parts: &[(Record<'_>, &str)], notes: &Notes) {
+    let problem = "body transformations are not supported";
+    let instead = "bodies are forwarded unchanged";
     for (part, _) in parts {
         for key in ["body", "json"] {
             if part.is_given(key) {
-                notes.differs(
-                    &part.at_of(key),
-                    "body transformations are not supported",
-                    "bodies are forwarded unchanged",
-                );
+                part.differs(key, problem, instead);
             }
         }
         part.pass_over(&["if_status", "json_types"]);
@@ -134,11 +118,7 @@ fn finish(config: &Record<'_>, parts: &[(Record<'_>, &str)], notes: &Notes) {
     for (section, keys) in [("allow", ["body", "json"]), ("transform", ["functions", "json"])] {
         let section = config.record(section);
         if keys.iter().any(|key| section.is_given(key)) {
-            notes.differs(
-                &section.at,
-                "body transformations are not supported",
-                "bodies are forwarded unchanged",
-            );
+            notes.differs(&section.at, problem, instead);
         }
         section.finish();
     }
@@ -162,11 +142,7 @@ fn changes<'a>(
     for (part, kind) in parts {
         if part.is_given("if_status") && part.is_given(key) {
             let problem = "transformations that depend on the status are not supported";
-            notes.differs(
-                &part.at_of("if_status"),
-                problem,
-                "these transformations are skipped",
-            );
+            part.differs("if_status", problem, "these transformations are skipped");
             continue;
         }
         for text in part.known_texts(key, "this transformation is skipped") {
@@ -261,11 +237,9 @@ fn section(
         }
     }
     let mut item = Item::section(origin);
-    if !removed.is_empty() {
-        item.put("remove", Item::texts(origin, removed));
-    }
-    for (kind, section) in sections.into_iter().filter(|(_, section)| !section.is_empty()) {
-        item.put(kind, section);
+    item.put_texts("remove", removed);
+    for (kind, section) in sections {
+        item.put_nonempty(kind, section);
     }
     item
 }

@@ -1,14 +1,16 @@
-//! Kong's routes as Weir's: what becomes of the requests that they take, and in which order they are tried.
+//! Splits each Kong route into the Weir routes that it needs, by path handling and scheme, and writes their match conditions.
+
+use weir_settings::config::At;
+use weir_settings::document::Item;
 
 use super::matching::Reader;
 use super::path_regex::beginning;
 use super::path_template::works_out_path;
 use super::priority::{Host, Path, Unit, priorities};
-use crate::input::diagnostics::Notes;
-use crate::model::entities::Model;
+use crate::input::Notes;
+use crate::model::Model;
 use crate::names::Names;
-use weir_settings::config::At;
-use weir_settings::document::Item;
+use crate::section::OptionalKeys as _;
 
 /// Most ways to be taken that all routes may have together: their order is found by comparing each with each.
 const UNITS_MAX: usize = 5_000;
@@ -41,7 +43,8 @@ pub(crate) enum Way {
 }
 
 /// The routes of `model` in the order of the file, with the priorities that bring them in Kong's.
-pub(crate) fn drafts(model: &Model<'_>, names: &mut Names, notes: &Notes) -> Vec<Draft> {
+pub(crate) fn drafts(model: &Model<'_>, notes: &Notes) -> Vec<Draft> {
+    let names = &mut Names::default();
     let mut drafts = Vec::new();
     for route in 0..model.routes.len() {
         drafts.extend(of_route(model, route, names, notes));
@@ -81,7 +84,7 @@ fn of_route(model: &Model<'_>, route: usize, names: &mut Names, notes: &Notes) -
         .service
         .map(|service| model.services[service].name);
     let fallback = format!("{}-route", service.unwrap_or("any"));
-    let name = names.route(if record.has("name") {
+    let name = names.unique(if record.has("name") {
         entity.name
     } else {
         &fallback
@@ -105,7 +108,7 @@ fn of_route(model: &Model<'_>, route: usize, names: &mut Names, notes: &Notes) -
         });
     };
     if !closed.is_empty() {
-        add(names.route(&format!("{name}-closed")), Way::Closed, closed);
+        add(names.unique(&format!("{name}-closed")), Way::Closed, closed);
     }
     if starts.is_empty() && patterns.is_empty() {
         return drafts;
@@ -117,7 +120,7 @@ fn of_route(model: &Model<'_>, route: usize, names: &mut Names, notes: &Notes) -
         };
         let units = starts.iter().chain(&patterns).map(plain).collect();
         add(
-            names.route(&format!("{name}-http")),
+            names.unique(&format!("{name}-http")),
             Way::ToHttps(status.unwrap_or(426)),
             units,
         );
@@ -127,7 +130,7 @@ fn of_route(model: &Model<'_>, route: usize, names: &mut Names, notes: &Notes) -
         // A path is put together from the groups of one pattern.
         let mut free = starts.is_empty().then(|| name.clone());
         for pattern in std::mem::take(&mut patterns) {
-            let name = free.take().unwrap_or_else(|| names.route(&name));
+            let name = free.take().unwrap_or_else(|| names.unique(&name));
             add(name, Way::Keep, vec![pattern]);
         }
         if starts.is_empty() {
@@ -140,7 +143,7 @@ fn of_route(model: &Model<'_>, route: usize, names: &mut Names, notes: &Notes) -
         (true, _, true) => add(name, if has_paths { Way::Strip } else { Way::Keep }, starts),
         (true, true, false) => add(name, Way::StripPatterns(texts(&patterns)), patterns),
         (true, false, false) => {
-            let of_patterns = names.route(&format!("{name}-regex"));
+            let of_patterns = names.unique(&format!("{name}-regex"));
             add(name, if has_paths { Way::Strip } else { Way::Keep }, starts);
             add(of_patterns, Way::StripPatterns(texts(&patterns)), patterns);
         }
@@ -149,23 +152,15 @@ fn of_route(model: &Model<'_>, route: usize, names: &mut Names, notes: &Notes) -
 }
 
 fn texts(patterns: &[Unit]) -> Vec<String> {
-    let text = |unit: &Unit| match &unit.path {
-        Path::Pattern(text) => Some(text.clone()),
-        Path::Start(_) => None,
-    };
-    patterns.iter().filter_map(text).collect()
+    let texts = patterns.iter().filter_map(|unit| unit.path.pattern());
+    texts.map(str::to_owned).collect()
 }
 
 impl Draft {
     /// The regular expression that all of its paths match, if there is one alone.
     pub(crate) fn only_pattern(&self) -> Option<&str> {
         match self.units.as_slice() {
-            [
-                Unit {
-                    path: Path::Pattern(pattern),
-                    ..
-                },
-            ] => Some(pattern),
+            [unit] => unit.path.pattern(),
             _ => None,
         }
     }
@@ -176,14 +171,12 @@ impl Draft {
         let mut item = Item::section(origin);
         item.set("name", &self.name);
         let hosts = self.units.first().map_or(&[][..], |unit| &unit.hosts);
-        if !hosts.is_empty() {
-            let text = |host: &Host| match host {
-                Host::Exact(name) => name.clone(),
-                Host::Suffix(end) => format!("*{end}"),
-                Host::Prefix(start) => format!("{start}*"),
-            };
-            item.put("hosts", Item::texts(origin, hosts.iter().map(text)));
-        }
+        let text = |host: &Host| match host {
+            Host::Exact(name) => name.clone(),
+            Host::Suffix(end) => format!("*{end}"),
+            Host::Prefix(start) => format!("{start}*"),
+        };
+        item.put_texts("hosts", hosts.iter().map(text));
         if let [unit] = self.units.as_slice() {
             let priority = self.priorities.first().copied().unwrap_or(0);
             self.put_conditions(&mut item, unit, priority);
@@ -209,40 +202,19 @@ impl Draft {
             Path::Start(start) => item.set("path_starts_with", start),
             Path::Pattern(pattern) => item.set("path_regex", beginning(pattern)),
         }
-        if !unit.methods.is_empty() {
-            item.put("methods", Item::texts(origin, &unit.methods));
+        item.put_texts("methods", &unit.methods);
+        let mut headers = Item::section(origin);
+        for (name, pattern) in &unit.headers {
+            let mut condition = Item::section(origin);
+            condition.put("regex", Item::secret(origin, pattern.clone()));
+            headers.put(name, condition);
         }
-        if !unit.headers.is_empty() {
-            let mut headers = Item::section(origin);
-            for (name, pattern) in &unit.headers {
-                let mut condition = Item::section(origin);
-                condition.put("regex", Item::secret(origin, pattern.clone()));
-                headers.put(name, condition);
-            }
-            item.put("headers", headers);
-        }
+        item.put_nonempty("headers", headers);
         if unit.is_plain_only {
             item.set("scheme", "http");
         }
         if priority > 0 {
             item.set("priority", priority);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pattern_takes_every_path_that_begins_as_it_says() {
-        for (pattern, expected) in [
-            ("/a", "/a.*"),
-            ("/a$", "/a"),
-            (r"/a\$", r"/a\$.*"),
-            ("/a|/b$", "(?:/a|/b$).*"),
-        ] {
-            assert_eq!(beginning(pattern), expected);
         }
     }
 }

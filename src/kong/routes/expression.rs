@@ -1,5 +1,5 @@
-//! Kong's expressions that say the same as `paths`, `hosts` and `methods` could: comparisons joined by `&&`, each alone or in
-//! parentheses with others of its kind and `||` between.
+//! Parses the route expressions that are equivalent to `paths`, `hosts` and `methods`: comparisons joined by `&&`, where
+//! comparisons of one field may be joined by `||` in parentheses.
 
 /// A comparison, such as `http.path ^= "/api"`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,22 +1,19 @@
-//! Which requests a route of Kong's takes, and the rank that it has among those that take the same.
+//! Reads the match conditions of a Kong route, and computes its rank.
 //!
-//! What Weir cannot match by is left out where the route lets everybody in: then others may take its requests. Where a
-//! plugin may keep callers out, no request may get past it, so whatever could be for the route is closed.
+//! A route with an unsupported condition is skipped if it is public, so other routes may get its requests. If a plugin may deny
+//! access, no request may bypass it, so all requests that could match the route are rejected.
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use regex::Regex;
-
-use super::expression;
-use super::expression::Comparison;
-use super::path_regex::for_encoded_paths;
-use super::priority::{Host, Path, Unit};
-use crate::input::diagnostics::Notes;
-use crate::input::record::Record;
-use crate::input::substitutions::Encoding;
 use weir_settings::config::{At, Pattern, plain_beginning, shown};
 use weir_settings::document::Secret;
+
+use super::expression::{self, Comparison};
+use super::path_regex::for_encoded_paths;
+use super::priority::{Host, Path, Unit};
+use crate::input::{Encoding, Notes, Record};
 
 /// Routes with an expression go before all others, by their priority.
 const EXPRESSION_BITS: u64 = 0xff << 56;
@@ -151,16 +148,13 @@ impl Reader<'_> {
             |protocol: &&str| matches!(*protocol, "http" | "https" | "grpc" | "grpcs" | "ws" | "wss");
         if !protocols.is_empty() && !protocols.iter().all(is_http) {
             let problem = format!("unsupported protocols: {}", protocols.join(", "));
-            notes.differs(&record.at_of("protocols"), problem, "the route is skipped");
+            record.differs("protocols", problem, "the route is skipped");
             return None;
         }
         let mut is_closed = false;
         for key in ["sources", "destinations"] {
             if record.is_given(key) {
-                self.miss(
-                    &record.at_of(key),
-                    "this match condition is not supported".to_owned(),
-                );
+                self.miss(record, key, "this match condition is not supported");
                 is_closed = true;
             }
         }
@@ -176,12 +170,11 @@ impl Reader<'_> {
             Some(None) if self.is_guarded => {
                 let problem = "the expression is not supported, and the route may be protected by a plugin";
                 let remedy = "rewrite it with `paths`, `hosts` and `methods`";
-                notes.wrong(&record.at_of("expression"), problem, remedy);
+                record.wrong("expression", problem, remedy);
                 return None;
             }
             Some(None) => {
-                let problem = "the expression is not supported".to_owned();
-                self.miss(&record.at_of("expression"), problem);
+                self.miss(record, "expression", "the expression is not supported");
                 return None;
             }
         };
@@ -189,7 +182,7 @@ impl Reader<'_> {
         if has_server_names {
             let problem = "matching by SNI is not supported";
             let instead = "the route matches any server name, use `hosts` to restrict it";
-            notes.differs(&record.at_of("snis"), problem, instead);
+            record.differs("snis", problem, instead);
         }
         let hosts = hosts(&said.hosts, &record.at_of("hosts"), notes);
         let (paths, closed) = self.paths(&said.paths, &record.at_of("paths"));
@@ -197,8 +190,8 @@ impl Reader<'_> {
         let has_methods = !methods.is_empty();
         methods.retain(|method| !matches!(method.as_str(), "TRACE" | "CONNECT"));
         if has_methods && methods.is_empty() {
-            notes.differs(
-                &record.at_of("methods"),
+            record.differs(
+                "methods",
                 "TRACE and CONNECT are not supported",
                 "the route is skipped",
             );
@@ -211,7 +204,7 @@ impl Reader<'_> {
         let (mut headers, unknown): (Vec<_>, Vec<_>) = headers.into_iter().partition(is_known);
         for (name, _) in &unknown {
             let problem = format!("unsupported regular expression for header `{}`", shown(name));
-            self.miss(&record.at_of("headers"), problem);
+            self.miss(record, "headers", problem);
             is_closed = true;
         }
         headers.sort_by(|a, b| (&a.0, &a.1.text).cmp(&(&b.0, &b.1.text)));
@@ -242,14 +235,14 @@ impl Reader<'_> {
     }
 
     /// Notes a condition that Weir does not have.
-    fn miss(self, at: &At, problem: String) {
+    fn miss(self, record: &Record<'_>, key: &str, problem: impl Into<String>) {
         let instead = if self.is_guarded {
             "the route may be protected by a plugin, so all requests that match its other conditions get \
              503"
         } else {
             "the route is skipped, so its requests match other routes or get 404"
         };
-        self.notes.differs(at, problem, instead);
+        record.differs(key, problem, instead);
     }
 
     /// The paths that the route takes, which are all if it says none, and the beginnings of those that are closed.
@@ -307,9 +300,10 @@ fn with_parameters(path: &str) -> Cow<'_, str> {
     PARAMETER.replace_all(path, "(?<$1>[^/]+)")
 }
 
-fn add(paths: &mut Vec<Path>, path: Path) {
-    if !paths.contains(&path) {
-        paths.push(path);
+/// Appends `value` unless `values` has it.
+fn add<T: PartialEq>(values: &mut Vec<T>, value: T) {
+    if !values.contains(&value) {
+        values.push(value);
     }
 }
 
@@ -355,9 +349,7 @@ fn hosts(written: &[String], at: &At, notes: &Notes) -> Vec<Host> {
     }
     let mut hosts: Vec<Host> = Vec::new();
     for host in written.iter().map(read) {
-        if !hosts.contains(&host) {
-            hosts.push(host);
-        }
+        add(&mut hosts, host);
     }
     hosts
 }

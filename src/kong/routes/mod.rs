@@ -1,8 +1,20 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Translates the match conditions and path handling of Kong's routes.
+//!
+//! - `expression`: parses the expressions router's language.
+//! - `path_regex`: adapts regular expressions for paths.
+//! - `path_template`: turns a templated `replace.uri` into a rewrite.
+//! - `priority`: reproduces Kong's order of precedence.
+//! - `matching`: reads the conditions of a route.
+//! - `draft`: splits a Kong route into Weir routes.
 
-pub(crate) mod draft;
+mod draft;
 mod expression;
 mod matching;
-pub(crate) mod path_regex;
-pub(crate) mod path_template;
+mod path_regex;
+mod path_template;
 mod priority;
+
+pub(crate) use draft::{Draft, Way, drafts};
+pub use path_regex::beginning;
+pub(crate) use path_regex::stripping;
+pub(crate) use path_template::{has_template, path_template};

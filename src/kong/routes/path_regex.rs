@@ -1,7 +1,8 @@
-//! Kong's regular expressions for paths as Weir needs them: Kong matches paths with spaces and foreign letters decoded, and
-//! in Weir's normal form they stand encoded.
+//! Adapts Kong's regular expressions for paths. Kong matches the start of a decoded path; Weir matches the whole path, with
+//! spaces and non-ASCII characters percent-encoded.
 
 use std::fmt::Write as _;
+
 use weir_settings::config::At;
 use weir_settings::document::Item;
 
@@ -125,6 +126,18 @@ pub(crate) fn stripping(at: &At, patterns: &[String]) -> Item {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pattern_takes_every_path_that_begins_as_it_says() {
+        for (pattern, expected) in [
+            ("/a", "/a.*"),
+            ("/a$", "/a"),
+            (r"/a\$", r"/a\$.*"),
+            ("/a|/b$", "(?:/a|/b$).*"),
+        ] {
+            assert_eq!(beginning(pattern), expected);
+        }
+    }
 
     #[test]
     fn signs_that_paths_have_encoded_are_looked_for_so() {

@@ -1,10 +1,10 @@
-//! TODO: the job of this module.
+//! Translates a `replace.uri` that uses captures, such as `/baskets/$(uri_captures.id)`, into a regex rewrite.
 
-use super::path_regex::beginning;
-use crate::model::plugin::Plugin;
-use crate::routes::draft::Draft;
 use weir_settings::config::{Pattern, Replacement};
 use weir_settings::document::Item;
+
+use super::path_regex::beginning;
+use crate::model::Plugin;
 
 /// Whether `plugin` works out the path for each request.
 pub(crate) fn works_out_path(plugin: &Plugin<'_>) -> bool {
@@ -12,18 +12,18 @@ pub(crate) fn works_out_path(plugin: &Plugin<'_>) -> bool {
     uri.is_some_and(has_template)
 }
 
-/// The path that `plugin` works out for each request of `draft`, as a rewrite; `None` if it does not. Captures of the route's
-/// only pattern can be said, as in `/baskets/$(uri_captures['id'])`.
+/// The path that `plugin` works out for each request, as a rewrite; `None` if it does not. Captures of the route's only
+/// `pattern` can be said, as in `/baskets/$(uri_captures['id'])`.
 ///
 /// # Errors
 /// Weir cannot work it out.
-pub(crate) fn path_template(plugin: &Plugin<'_>, draft: &Draft) -> Result<Option<Item>, Untold> {
+pub(crate) fn path_template(plugin: &Plugin<'_>, pattern: Option<&str>) -> Result<Option<Item>, Untold> {
     let config = &plugin.config;
     let uri = config.record("replace").text("uri");
     let Some(uri) = uri.filter(|uri| has_template(uri)) else {
         return Ok(None);
     };
-    let regex = beginning(draft.only_pattern().ok_or(Untold)?);
+    let regex = beginning(pattern.ok_or(Untold)?);
     let mut replacement = String::new();
     let mut rest = uri;
     while let Some((before, after)) = rest.split_once("$(") {

@@ -1,9 +1,8 @@
-//! Kong's order of precedence in Weir's terms.
+//! Computes the route priorities that reproduce Kong's order of precedence.
 //!
-//! Kong tries routes in one order over all hosts: those with more kinds of conditions first, then those of hosts
-//! without a wildcard, then by headers, regular expressions and length of path (`traditional_compatible`, its default
-//! since 3.0). Weir goes by host, then by path. Where the two would choose differently for some request, the match
-//! that Kong tries first gets a priority above the other's; elsewhere none is needed.
+//! Kong's default router since 3.0, `traditional_compatible`, uses one order for all hosts: by the number of kinds of conditions,
+//! then hosts without a wildcard, then by headers, regular expressions and path length. Weir orders by host, then by path. A
+//! match gets a priority only where the two would choose differently for some request.
 
 use std::cmp::Reverse;
 
@@ -43,6 +42,16 @@ pub(crate) enum Path {
     Start(String),
     /// Paths whose beginning the pattern matches.
     Pattern(String),
+}
+
+impl Path {
+    /// Returns the regular expression, if this is one.
+    pub(super) fn pattern(&self) -> Option<&str> {
+        match self {
+            Self::Pattern(pattern) => Some(pattern),
+            Self::Start(_) => None,
+        }
+    }
 }
 
 impl Host {

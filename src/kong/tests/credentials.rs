@@ -1,4 +1,4 @@
-//! Kong's `jwt`, `acl` and `bot-detection`, and what stands for credentials without being any.
+//! `jwt`, `acl` and `bot-detection`, and placeholders in credentials.
 
 use serde_json::{Value, json};
 

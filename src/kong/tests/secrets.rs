@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
+use weir_settings::config::{Circumstances, ConfigErrors, Layer, SecretSources, Template};
 
 use super::*;
-use weir_settings::config::{Circumstances, SecretSources, Template};
 use weir_settings::consumers::TokenKey;
 
 type Environment = BTreeMap<String, String>;

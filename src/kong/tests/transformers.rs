@@ -1,4 +1,4 @@
-//! What transformers and functions change of requests, as far as Weir can say it.
+//! Changes to requests by transformers and Lua functions.
 
 use super::*;
 use weir_settings::config::PathChange;

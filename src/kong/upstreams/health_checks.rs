@@ -1,14 +1,13 @@
-//! How Kong finds out which servers answer, as health checks and ejection.
+//! Translates active health checks into `health`, and passive ones into `ejection`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::options::duration;
-use crate::input::diagnostics::Notes;
-use crate::input::record::Record;
-use crate::input::substitutions::Encoding;
 use weir_settings::config::shown;
 use weir_settings::document::{Item, Secret};
+
+use super::options::duration;
+use crate::input::{Encoding, Notes, Record};
 
 /// Statuses that make a server unhealthy unless the file has others: those of checks, and those of requests.
 const FAILED_CHECKS: [u16; 8] = [404, 429, 500, 501, 502, 503, 504, 505];
@@ -55,11 +54,7 @@ pub(crate) fn put_health(record: &Record<'_>, item: &mut Item, notes: &Notes) {
             "Weir requests `{}` from each server and accepts any response",
             shown(path)
         );
-        notes.differs(
-            &active.at_of("type"),
-            "TCP health checks are not supported",
-            instead,
-        );
+        active.differs("type", "TCP health checks are not supported", instead);
     }
     let mut health = Item::section(&active.at.origin);
     let target = Secret::literal(path).followed_by(notes.substitutions.secret(query, Encoding::Plain));

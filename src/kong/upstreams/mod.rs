@@ -1,5 +1,11 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Translates Kong's services and upstreams into Weir's upstreams.
+//!
+//! - `options`: timeouts, retries, TLS and load balancing.
+//! - `health_checks`: active checks and outlier ejection.
+//! - `services`: addresses and targets.
 
 mod health_checks;
 mod options;
-pub(crate) mod services;
+mod services;
+
+pub(crate) use services::{Service, services};

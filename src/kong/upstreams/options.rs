@@ -1,9 +1,9 @@
-//! TODO: the job of this module.
+//! Translates the timeouts, retries, TLS settings and load balancing of a service.
 
-use crate::input::diagnostics::Notes;
-use crate::input::record::Record;
 use weir_settings::config::shown;
 use weir_settings::document::Item;
+
+use crate::input::{Notes, Record};
 
 /// What Kong waits for unless told otherwise, in milliseconds.
 const TIMEOUT: u64 = 60_000;
@@ -22,7 +22,7 @@ pub(super) fn put_timeouts(record: &Record<'_>, item: &mut Item, notes: &Notes) 
             .unwrap_or(TIMEOUT);
         if millis > most {
             let problem = format!("the timeout of {millis} ms exceeds the maximum");
-            notes.differs(&record.at_of(key), problem, format!("{most} ms is used"));
+            record.differs(key, problem, format!("{most} ms is used"));
         }
         millis.clamp(1, most)
     };
@@ -50,18 +50,14 @@ pub(crate) fn duration(millis: u64) -> String {
 }
 
 /// Kong counts the tries after the first.
-pub(super) fn put_retries(record: &Record<'_>, item: &mut Item, notes: &Notes) {
+pub(super) fn put_retries(record: &Record<'_>, item: &mut Item) {
     let tries = record
         .value::<u64>("retries", "integer")
         .unwrap_or(5)
         .saturating_add(1);
     if tries > TRIES_MAX {
         let problem = format!("{tries} attempts exceed the maximum");
-        notes.differs(
-            &record.at_of("retries"),
-            problem,
-            format!("{TRIES_MAX} attempts are used"),
-        );
+        record.differs("retries", problem, format!("{TRIES_MAX} attempts are used"));
     }
     let mut retries = Item::section(&record.at.origin);
     retries.set("tries", tries.min(TRIES_MAX));
@@ -72,11 +68,7 @@ pub(super) fn put_retries(record: &Record<'_>, item: &mut Item, notes: &Notes) {
 pub(super) fn put_tls(record: &Record<'_>, item: &mut Item, notes: &Notes) {
     if record.is_given("client_certificate") {
         let instead = "no client certificate is sent, configure mTLS in `upstreams[].tls`";
-        notes.differs(
-            &record.at_of("client_certificate"),
-            "certificates are not converted",
-            instead,
-        );
+        record.differs("client_certificate", "certificates are not converted", instead);
     }
     match record.switch("tls_verify") {
         Some(true) => {}
@@ -98,16 +90,13 @@ pub(super) fn put_tls(record: &Record<'_>, item: &mut Item, notes: &Notes) {
 }
 
 /// Kong's `algorithm` and `hash_on` set each other: the least busy server goes before any hash, and a hash before turns.
-pub(super) fn put_balance(record: &Record<'_>, item: &mut Item, notes: &Notes) {
+pub(super) fn put_balance(record: &Record<'_>, item: &mut Item) {
     let algorithm = record.text("algorithm").unwrap_or("round-robin");
-    let differs = |key: &'static str, problem: String, instead: &str| {
-        notes.differs(&record.at_of(key), problem, instead);
-    };
     match algorithm {
         "least-connections" => return item.set("balance", "least_request"),
         "latency" => {
-            let problem = "latency-based load balancing is not supported".to_owned();
-            differs("algorithm", problem, "`least_request` is used");
+            let problem = "latency-based load balancing is not supported";
+            record.differs("algorithm", problem, "`least_request` is used");
             return item.set("balance", "least_request");
         }
         _ => {}
@@ -140,7 +129,7 @@ pub(super) fn put_balance(record: &Record<'_>, item: &mut Item, notes: &Notes) {
         // Who has no such value has an address, and keeps to a server by that.
         let name = name.unwrap_or_else(|| {
             let problem = format!("hashing by `{}` is not supported", shown(by));
-            differs(key, problem, "the client IP address is used");
+            record.differs(key, problem, "the client IP address is used");
             "ip".to_owned()
         });
         keys.push(name);

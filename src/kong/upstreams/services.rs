@@ -1,14 +1,13 @@
-//! Kong's services and upstreams as Weir's upstreams: one for each service, with the targets of the upstream that it
-//! names, if it names one.
+//! Translates each service into an upstream. If the service names a Kong upstream, it gets the targets of that upstream.
+
+use weir_settings::config::shown;
+use weir_settings::document::Item;
 
 use super::health_checks::put_health;
 use super::options::{put_balance, put_retries, put_timeouts, put_tls};
-use crate::input::diagnostics::Notes;
-use crate::input::record::Record;
-use crate::model::entities::{Entity, Model};
+use crate::input::{Notes, Record};
+use crate::model::{Entity, Model};
 use crate::names::Names;
-use weir_settings::config::shown;
-use weir_settings::document::Item;
 
 /// The port of a target that gives none.
 const TARGET_PORT: u16 = 8000;
@@ -46,13 +45,14 @@ impl Service {
 }
 
 /// What becomes of each service of `model`.
-pub(crate) fn services(model: &Model<'_>, names: &mut Names, notes: &Notes) -> Vec<Service> {
+pub(crate) fn services(model: &Model<'_>, notes: &Notes) -> Vec<Service> {
+    let names = &mut Names::default();
     let read = |service: &Entity<'_>| {
         let record = &service.record;
         if !record.flag("enabled", true) {
             let problem = "the service is disabled";
             let instead = "its routes are skipped, as in Kong";
-            notes.differs(&record.at_of("enabled"), problem, instead);
+            record.differs("enabled", problem, instead);
             return Service::Disabled;
         }
         let upstream = upstream(model, service, names, notes);
@@ -85,7 +85,7 @@ fn upstream(model: &Model<'_>, service: &Entity<'_>, names: &mut Names, notes: &
             vec![(url(&address, &format!("{}{port}", address.host)), 1)]
         }
     };
-    let name = names.upstream(service.name);
+    let name = names.unique(service.name);
     let mut item = Item::section(&record.at.origin);
     item.set("name", &name);
     let origin = &record.at.origin;
@@ -105,13 +105,13 @@ fn upstream(model: &Model<'_>, service: &Entity<'_>, names: &mut Names, notes: &
         item.set("protocol", "h2");
     }
     put_timeouts(record, &mut item, notes);
-    put_retries(record, &mut item, notes);
+    put_retries(record, &mut item);
     if address.scheme == "https" {
         put_tls(record, &mut item, notes);
     }
     let host = balanced.and_then(|upstream| {
         let upstream = &model.upstreams[upstream].record;
-        put_balance(upstream, &mut item, notes);
+        put_balance(upstream, &mut item);
         put_health(upstream, &mut item, notes);
         upstream.text("host_header").map(str::to_owned)
     });

@@ -1,6 +1,7 @@
-//! Nothing is taken silently for something else.
+//! Invalid or ambiguous input is reported, and never reinterpreted.
 
 use super::*;
+use weir_settings::config::Layer;
 
 fn file(service: &str, rest: &str) -> String {
     format!("_format_version: '3.0'\nservices: [{{name: s, {service}}}]\n{rest}")

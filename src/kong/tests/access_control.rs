@@ -1,4 +1,4 @@
-//! What Kong lets nobody do, a converted configuration does not allow either.
+//! A converted configuration denies whatever Kong denies.
 
 use serde_json::json;
 

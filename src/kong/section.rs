@@ -1,0 +1,38 @@
+//! Helpers for writing optional keys into a section of Weir's configuration.
+
+use weir_settings::document::Item;
+
+/// Writes keys that are omitted when they have no value.
+pub(crate) trait OptionalKeys {
+    /// Puts a list or a section under `key`, unless it is empty.
+    fn put_nonempty(&mut self, key: &str, item: Item);
+
+    /// Puts a list of `texts` under `key`, unless it is empty.
+    fn put_texts(&mut self, key: &str, texts: impl IntoIterator<Item: ToString>);
+
+    /// Sets `key` if there is a `value`.
+    fn set_some(&mut self, key: &str, value: Option<impl ToString>);
+
+    /// Sets a `key` whose default is `false`.
+    fn set_flag(&mut self, key: &str, is_on: bool) {
+        self.set_some(key, is_on.then_some(true));
+    }
+}
+
+impl OptionalKeys for Item {
+    fn put_nonempty(&mut self, key: &str, item: Item) {
+        if !item.is_empty() {
+            self.put(key, item);
+        }
+    }
+
+    fn put_texts(&mut self, key: &str, texts: impl IntoIterator<Item: ToString>) {
+        self.put_nonempty(key, Item::texts(self.origin(), texts));
+    }
+
+    fn set_some(&mut self, key: &str, value: Option<impl ToString>) {
+        if let Some(value) = value {
+            self.set(key, value);
+        }
+    }
+}
