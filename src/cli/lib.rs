@@ -69,7 +69,9 @@ pub fn run(cli: Cli) -> ExitCode {
         #[cfg(feature = "experiments")]
         Command::Compare(args) => block_on(compare::run(&args)).map(|()| ExitCode::SUCCESS),
         #[cfg(feature = "experiments")]
-        Command::Reference(args) => block_on(compare::reference::run(&args)).map(|()| ExitCode::SUCCESS),
+        Command::Reference(args) => {
+            block_on(weir_experiments::reference_gateway::run(&args)).map(|()| ExitCode::SUCCESS)
+        }
         Command::Status(args) => block_on(status::run(&args)),
         Command::Mode(args) => block_on(mode::run(&args)).map(|()| ExitCode::SUCCESS),
         Command::Limits(args) => block_on(limits::run(&args)).map(|()| ExitCode::SUCCESS),

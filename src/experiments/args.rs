@@ -1,7 +1,5 @@
 //! The flags of the commands that try things out.
 
-mod compare;
-
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -11,7 +9,7 @@ use weir_core::limit::{SyncMode, WindowLimit};
 
 use weir_sim::Pattern;
 
-pub use self::compare::{CompareArgs, ReferenceArgs};
+pub use crate::compare::args::{CompareArgs, ReferenceArgs};
 
 /// Flags of `weir echo`.
 #[derive(Clone, Debug, Args)]
@@ -83,7 +81,7 @@ pub struct SimArgs {
     pub json: bool,
 }
 
-fn upstream_delay(text: &str) -> Result<Duration, String> {
+pub(crate) fn upstream_delay(text: &str) -> Result<Duration, String> {
     // With the longest wait for a lease, a response still arrives within the timeout of the HTTP client.
     bounded(text, Duration::from_millis(1), Duration::from_secs(2))
 }
@@ -96,7 +94,7 @@ fn sim_duration(text: &str) -> Result<Duration, String> {
     bounded(text, Duration::from_millis(100), Duration::from_secs(3_600))
 }
 
-fn bounded(text: &str, least: Duration, most: Duration) -> Result<Duration, String> {
+pub(crate) fn bounded(text: &str, least: Duration, most: Duration) -> Result<Duration, String> {
     let duration = humantime::parse_duration(text)
         .map_err(|error| format!("{error}: expected a duration such as `20ms`"))?;
     if (least..=most).contains(&duration) {

@@ -8,4 +8,5 @@ pub mod args;
 pub mod compare;
 pub mod demo;
 pub mod echo;
-mod lab;
+mod local_cluster;
+pub mod reference_gateway;

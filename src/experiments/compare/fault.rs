@@ -25,7 +25,7 @@ pub enum Fault {
 }
 
 /// Why `faults` cannot happen in a run of `duration` with `nodes` nodes.
-pub(super) fn objection(faults: &[Fault], nodes: u16, duration: Duration) -> Option<String> {
+pub(crate) fn objection(faults: &[Fault], nodes: u16, duration: Duration) -> Option<String> {
     let mut killed = BTreeSet::new();
     for fault in faults {
         let objection = fault.objection(nodes, duration);
@@ -43,7 +43,7 @@ pub(super) fn objection(faults: &[Fault], nodes: u16, duration: Duration) -> Opt
 }
 
 /// When the nodes are cut into halves, in order: partitions that overlap or touch are one.
-pub(super) fn partitions(faults: &[Fault]) -> Vec<Range<Duration>> {
+pub(crate) fn partitions(faults: &[Fault]) -> Vec<Range<Duration>> {
     let all = faults.iter().filter_map(|fault| match fault {
         Fault::Partition(times) => Some(times.clone()),
         _ => None,
@@ -61,7 +61,7 @@ pub(super) fn partitions(faults: &[Fault]) -> Vec<Range<Duration>> {
 }
 
 /// The share of datagrams that is lost: what one of `faults` lets through meets the next one.
-pub(super) fn loss(faults: &[Fault]) -> f64 {
+pub(crate) fn loss(faults: &[Fault]) -> f64 {
     let kept = faults.iter().map(|fault| match fault {
         Fault::Loss(percent) => 1.0 - percent / 100.0,
         _ => 1.0,

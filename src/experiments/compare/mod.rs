@@ -4,20 +4,18 @@
 //! the same requests at the same times from the start of a window on, breaks what it is told to, and says what was
 //! admitted, what the limit costs, and what the nodes told each other.
 
+pub(crate) mod args;
 mod fault;
-mod gossip;
-mod page;
+mod gossip_traffic;
+mod load_generator;
+mod measurement;
 mod plan;
-mod plot;
-mod probe;
+mod probes;
 mod progress;
-pub mod reference;
 mod relay;
 mod report;
-mod run;
-mod stage;
-mod tally;
-mod traffic;
+mod statistics;
+mod testbed;
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -28,15 +26,14 @@ use anyhow::{Context as _, ensure};
 
 pub use self::fault::Fault;
 pub use self::plan::{Contestant, Pattern};
-use crate::args::CompareArgs;
-use crate::lab::interruption;
+use crate::local_cluster::interruption;
+use args::CompareArgs;
+use measurement::ContestantResult;
+use progress::ProgressLine;
+use report::summary::Comparison;
 use weir_client::mode;
 use weir_core::limit::{LimitKind, SyncMode, WindowLimit};
 use weir_sim::exact;
-
-use progress::ProgressLine;
-use report::Comparison;
-use run::ContestantResult;
 
 /// Longest window: each run waits for one to begin, in bounded mode for two.
 const WINDOW_MAX: Duration = Duration::from_secs(60);
@@ -73,7 +70,7 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
     let comparing = async {
         let mut runs: Vec<ContestantResult> = Vec::new();
         for contestant in modes {
-            let run = run::run(contestant, args, &progress).await;
+            let run = measurement::run(contestant, args, &progress).await;
             runs.push(run.with_context(|| format!("failed to measure {contestant}"))?);
         }
         Ok(runs)
@@ -98,7 +95,7 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
     writeln!(io::stdout(), "{text}")?;
     // Last, so that a disk which is full by now costs nothing else.
     if let Some(path) = &args.report {
-        fs::write(path, page::html(&comparison)?)
+        fs::write(path, report::html::html(&comparison)?)
             .with_context(|| format!("failed to write {}", path.display()))?;
     }
     Ok(())
@@ -185,7 +182,7 @@ fn in_flight_max(args: &CompareArgs) -> u64 {
 fn check_limit(args: &CompareArgs) -> anyhow::Result<()> {
     exact::check_limit(args.limit, args.upstream_delay)?;
     if args.modes.contains(&Contestant::Redis) {
-        reference::check_limit(args.limit)?;
+        crate::reference_gateway::check_limit(args.limit)?;
     }
     let (limit, in_flight) = (args.limit, in_flight_max(args));
     ensure!(
@@ -239,7 +236,7 @@ fn check(args: &CompareArgs) -> anyhow::Result<()> {
         "the mode `redis` requires a server: add --redis HOST:PORT"
     );
     ensure!(
-        args.clients == 1 || traffic::tells_apart(&args.limit_by),
+        args.clients == 1 || load_generator::tells_apart(&args.limit_by),
         "{} clients would share one limit when counted by `{}`: remove --clients or change --limit-by",
         args.clients,
         args.limit_by

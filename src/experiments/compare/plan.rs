@@ -43,28 +43,28 @@ pub enum Pattern {
 
 /// The requests of one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Traffic {
-    pub(super) pattern: Pattern,
-    pub(super) nodes: usize,
-    pub(super) clients: u32,
+pub(crate) struct Traffic {
+    pub(crate) pattern: Pattern,
+    pub(crate) nodes: usize,
+    pub(crate) clients: u32,
     /// A second.
-    pub(super) rate: u32,
-    pub(super) duration: Duration,
-    pub(super) seed: u64,
+    pub(crate) rate: u32,
+    pub(crate) duration: Duration,
+    pub(crate) seed: u64,
 }
 
 /// One request that is to be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Arrival {
+pub(crate) struct Arrival {
     /// After the first window began.
-    pub(super) at: Duration,
-    pub(super) node: usize,
-    pub(super) client: u32,
+    pub(crate) at: Duration,
+    pub(crate) node: usize,
+    pub(crate) client: u32,
 }
 
 impl Traffic {
     /// All requests, in the order in which they are sent, from the start of `first`, a window of `period`.
-    pub(super) fn arrivals(&self, first: Window, period: Period) -> Vec<Arrival> {
+    pub(crate) fn arrivals(&self, first: Window, period: Period) -> Vec<Arrival> {
         let mut rng = StdRng::seed_from_u64(self.seed);
         let weights = (1..=self.nodes).map(|place| 1.0 / place as f64);
         let zipf = WeightedIndex::new(weights).expect("a weight for each of at least one node");
@@ -99,7 +99,7 @@ impl Traffic {
 }
 
 /// The windows that count: those that requests fill from their start to their end, or the first if they fill none.
-pub(super) fn counted(first: Window, period: Period, duration: Duration) -> Vec<Window> {
+pub(crate) fn counted(first: Window, period: Period, duration: Duration) -> Vec<Window> {
     let end = first.start.plus(duration);
     let next = |window: &Window| Some(period.window_at(window.end));
     let mut windows: Vec<_> = std::iter::successors(Some(first), next)
@@ -112,7 +112,7 @@ pub(super) fn counted(first: Window, period: Period, duration: Duration) -> Vec<
 }
 
 /// When a run that begins with a window can begin: the first start of one at or after `ready`.
-pub(super) fn first_window(period: Period, ready: UnixMillis) -> Window {
+pub(crate) fn first_window(period: Period, ready: UnixMillis) -> Window {
     let current = period.window_at(ready);
     if current.start == ready {
         current

@@ -11,11 +11,11 @@ use tokio::time::{Instant, sleep};
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// A line on standard error; nothing where that is no terminal.
-pub(super) struct ProgressLine(ProgressBar);
+pub(crate) struct ProgressLine(ProgressBar);
 
 impl ProgressLine {
     /// For so many runs, of so long each.
-    pub(super) fn new(runs: usize, duration: Duration) -> Self {
+    pub(crate) fn new(runs: usize, duration: Duration) -> Self {
         let length = duration.as_millis() as u64 * runs as u64;
         let bar = ProgressBar::with_draw_target(Some(length), ProgressDrawTarget::stderr());
         let style = ProgressStyle::with_template("{spinner} {bar:30} {percent:>3} %  {msg}");
@@ -25,12 +25,12 @@ impl ProgressLine {
     }
 
     /// What happens now.
-    pub(super) fn say(&self, what: &str) {
+    pub(crate) fn say(&self, what: &str) {
         self.0.set_message(what.to_owned());
     }
 
     /// Moves on with the time until `end`.
-    pub(super) async fn until(&self, end: Instant) {
+    pub(crate) async fn until(&self, end: Instant) {
         let mut last = Instant::now();
         while last < end {
             sleep(INTERVAL.min(end - last)).await;
@@ -41,7 +41,7 @@ impl ProgressLine {
     }
 
     /// Leaves nothing on the terminal.
-    pub(super) fn finish(&self) {
+    pub(crate) fn finish(&self) {
         self.0.finish_and_clear();
     }
 }

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 const DATAGRAM_BYTES_MAX: usize = 65_507;
 
 /// Runs until it is dropped.
-pub(super) struct Relay {
+pub(crate) struct Relay {
     links: Arc<Links>,
     _tasks: JoinSet<()>,
 }
@@ -35,16 +35,16 @@ struct Links {
 
 /// Datagrams that came to the relay, by what became of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Carried {
-    pub(super) carried: u64,
-    pub(super) lost: u64,
-    pub(super) cut: u64,
+pub(crate) struct Carried {
+    pub(crate) carried: u64,
+    pub(crate) lost: u64,
+    pub(crate) cut: u64,
 }
 
 impl Relay {
     /// Stands between the nodes that listen on `nodes`, and loses the share `loss` of what they say, as `seed` has it.
     /// Gives the addresses that they are to advertise, too.
-    pub(super) async fn start(
+    pub(crate) async fn start(
         nodes: Vec<SocketAddr>,
         loss: f64,
         seed: u64,
@@ -75,12 +75,12 @@ impl Relay {
     }
 
     /// Cuts the nodes into two halves, or joins them again.
-    pub(super) fn partition(&self, is_cut: bool) {
+    pub(crate) fn partition(&self, is_cut: bool) {
         self.links.is_cut.store(is_cut, Relaxed);
     }
 
     /// What became of the datagrams so far.
-    pub(super) fn carried(&self) -> Carried {
+    pub(crate) fn carried(&self) -> Carried {
         Carried {
             carried: self.links.carried.load(Relaxed),
             lost: self.links.lost.load(Relaxed),

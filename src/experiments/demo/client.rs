@@ -5,10 +5,9 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use tokio::task::JoinSet;
 
-use crate::lab::Node;
+use super::scenario::CLIENT_HEADER;
+use crate::local_cluster::Node;
 use weir_client::http::{Client, Response};
-
-use super::scene::CLIENT_HEADER;
 
 /// What the names of Kong's headers begin with; the window's name follows.
 const REMAINING: &str = "x-ratelimit-remaining-";

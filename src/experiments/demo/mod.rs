@@ -7,7 +7,7 @@
 
 mod client;
 mod report;
-mod scene;
+mod scenario;
 
 use std::io::{self, Stdout};
 use std::time::Duration;
@@ -16,12 +16,12 @@ use anyhow::{bail, ensure};
 use http::StatusCode;
 
 use crate::args::DemoArgs;
-use crate::lab::{Cluster, Gossip, Node, Processes, Setup, Upstream, interruption, wall_clock};
-use weir_core::limit::SyncMode;
-
+use crate::local_cluster::{Cluster, Gossip, Node, Processes, Setup, Upstream, interruption};
 use client::{Burst, NodeAnswer, RoundRobin};
 use report::{ModeResult, Report};
-use scene::{MODES, Pattern, Scene, config};
+use scenario::{MODES, Pattern, Scene, config};
+use weir_core::limit::SyncMode;
+use weir_io::clock::wall_clock;
 
 /// Longest the demo takes, whatever happens.
 const TIME_MAX: Duration = Duration::from_secs(45);

@@ -5,11 +5,10 @@ use std::io::{self, Write};
 use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
 
-use crate::lab::{Cluster, Upstream};
-use weir_core::limit::SyncMode;
-
 use super::client::NodeAnswer;
-use super::scene::{Pattern, Scene};
+use super::scenario::{Pattern, Scene};
+use crate::local_cluster::{Cluster, Upstream};
+use weir_core::limit::SyncMode;
 
 /// The result of one mode.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -5,27 +5,25 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::load_generator::{Exchange, ExchangeOutcome};
 use weir_core::limit::{UnixMillis, Window};
-
 use weir_sim::exact::ExactLimiter;
-
-use super::traffic::{Exchange, ExchangeOutcome};
 
 /// What was offered and admitted in the windows that count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
-pub(super) struct WindowTally {
+pub(crate) struct WindowTally {
     /// Requests sent.
-    pub(super) offered: u64,
+    pub(crate) offered: u64,
     /// Requests that passed.
-    pub(super) admitted: u64,
+    pub(crate) admitted: u64,
     /// Admitted, divided by what one exact counter would have admitted.
-    pub(super) ratio: f64,
+    pub(crate) ratio: f64,
     /// The same for the worst client in its worst window.
-    pub(super) worst_window_ratio: f64,
+    pub(crate) worst_window_ratio: f64,
     /// Admitted beyond the limit, over clients and windows.
-    pub(super) over_admission: u64,
+    pub(crate) over_admission: u64,
     /// Denied although the limit had room.
-    pub(super) under_admission: u64,
+    pub(crate) under_admission: u64,
 }
 
 /// Of a client in a window, or in the whole run if the limit has no windows.
@@ -39,7 +37,7 @@ struct ClientWindow {
 
 impl WindowTally {
     /// Counts `exchanges` in `windows`, where each client has the limit for itself.
-    pub(super) fn new(exchanges: &[Exchange], windows: &[Window], limit: u64) -> Self {
+    pub(crate) fn new(exchanges: &[Exchange], windows: &[Window], limit: u64) -> Self {
         let mut counts: BTreeMap<(UnixMillis, u32), ClientWindow> = BTreeMap::new();
         let counted = |one: &&Exchange| windows.iter().any(|window| window.start == one.window);
         for exchange in exchanges.iter().filter(counted) {
@@ -52,7 +50,7 @@ impl WindowTally {
     }
 
     /// Counts all `exchanges`, and replays each client's in the order of sending against a copy of `limiter`.
-    pub(super) fn replayed(exchanges: &[Exchange], limiter: &ExactLimiter) -> Self {
+    pub(crate) fn replayed(exchanges: &[Exchange], limiter: &ExactLimiter) -> Self {
         let mut exchanges: Vec<_> = exchanges.iter().collect();
         exchanges.sort_by_key(|one| (one.client, one.sent));
         let clients = exchanges.chunk_by(|one, next| one.client == next.client);
@@ -68,7 +66,7 @@ impl WindowTally {
     }
 
     /// Returns the requests that an exact limiter admits.
-    pub(super) fn exact(&self) -> u64 {
+    pub(crate) fn exact(&self) -> u64 {
         self.admitted + self.under_admission - self.over_admission
     }
 
@@ -94,16 +92,16 @@ fn ratio(count: u64, of: u64) -> f64 {
 
 /// Two percentiles in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub(super) struct Percentiles {
+pub(crate) struct Percentiles {
     /// The median.
-    pub(super) p50: f64,
+    pub(crate) p50: f64,
     /// The 99th.
-    pub(super) p99: f64,
+    pub(crate) p99: f64,
 }
 
 impl Percentiles {
     /// Of `times`, which it sorts; `None` when there are none.
-    pub(super) fn of(times: &mut [Duration]) -> Option<Self> {
+    pub(crate) fn of(times: &mut [Duration]) -> Option<Self> {
         times.sort_unstable();
         Some(Self {
             p50: millis(percentile(times, 50)?),
@@ -118,7 +116,7 @@ fn percentile(sorted: &[Duration], percent: usize) -> Option<Duration> {
     sorted.get(rank - 1).copied()
 }
 
-pub(super) fn millis(time: Duration) -> f64 {
+pub(crate) fn millis(time: Duration) -> f64 {
     time.as_secs_f64() * 1_000.0
 }
 
@@ -138,7 +136,7 @@ mod tests {
 
     #[test]
     fn over_and_under_admission_are_told_apart_by_client_and_window() {
-        use ExchangeOutcome::{Admitted, Denied};
+        use crate::compare::load_generator::ExchangeOutcome::{Admitted, Denied};
         let window = |start| Window {
             start: UnixMillis(start),
             end: UnixMillis(start + 10),
@@ -171,7 +169,7 @@ mod tests {
 
     #[test]
     fn each_client_is_replayed_in_order_against_its_own_bucket() {
-        use ExchangeOutcome::{Admitted, Denied};
+        use crate::compare::load_generator::ExchangeOutcome::{Admitted, Denied};
         let exchanges = [
             (1_000, 0, Admitted),
             (0, 0, Admitted),

@@ -9,11 +9,11 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use tokio::time::{Instant, sleep};
 
-use crate::lab::{Node, wall_clock};
+use crate::echo::CLIENT_HEADER;
+use crate::local_cluster::Node;
 use weir_client::http::Client;
 use weir_core::limit::{Period, Window};
-
-use super::traffic::CLIENT_HEADER;
+use weir_io::clock::wall_clock;
 
 /// Pairs of requests, with the limit and without, of which the first warm up connections and caches. A slow machine takes
 /// longer to do the fewest.
@@ -23,8 +23,8 @@ const WARM_UP: usize = 30;
 const TIME: Duration = Duration::from_millis(1_500);
 
 /// The rule that convergence is measured by: near its limit, where counts are sent at once.
-pub(super) const NEAR: &str = "near";
-pub(super) const NEAR_LIMIT: u64 = 5;
+pub(crate) const NEAR: &str = "near";
+pub(crate) const NEAR_LIMIT: u64 = 5;
 /// How long that is measured: in gossip mode some hundred times, in bounded mode, where counts are not urgent, some twenty.
 const CONVERGENCE_TIME: Duration = Duration::from_secs(2);
 /// Between two measurements, and from when on a peer is asked less often.
@@ -35,11 +35,11 @@ const CONVERGENCE_MAX: Duration = Duration::from_secs(2);
 
 /// How long answers took, asked for in pairs.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Latencies {
-    pub(super) limited: Vec<Duration>,
-    pub(super) unlimited: Vec<Duration>,
+pub(crate) struct Latencies {
+    pub(crate) limited: Vec<Duration>,
+    pub(crate) unlimited: Vec<Duration>,
     /// How much longer the one with the limit took than the other of its pair; zero where it did not.
-    pub(super) added: Vec<Duration>,
+    pub(crate) added: Vec<Duration>,
 }
 
 impl Latencies {
@@ -52,7 +52,7 @@ impl Latencies {
 
 /// Asks the nodes in turn for a while, one request after the other: each with a limit and without, one right after the
 /// other, so that both see the machine in the same state. Clients change when their limit is used up.
-pub(super) async fn latencies(nodes: &[String], limit: u64) -> anyhow::Result<Latencies> {
+pub(crate) async fn latencies(nodes: &[String], limit: u64) -> anyhow::Result<Latencies> {
     let end = Instant::now() + TIME;
     let mut clients: Vec<_> = nodes
         .iter()
@@ -97,7 +97,7 @@ async fn time(client: &mut Client, path: &str, name: &HeaderValue) -> anyhow::Re
 }
 
 /// Has one node count a hit and asks the next one until it knows, over and over for [`CONVERGENCE_TIME`].
-pub(super) async fn convergence(nodes: &[Node], period: Period) -> anyhow::Result<Vec<Duration>> {
+pub(crate) async fn convergence(nodes: &[Node], period: Period) -> anyhow::Result<Vec<Duration>> {
     let end = Instant::now() + CONVERGENCE_TIME;
     let services = nodes.iter().map(|node| {
         node.ratelimit
@@ -160,8 +160,8 @@ async fn remaining(client: &mut Client, key: &str, hits: u64) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tally::Percentiles;
     use super::*;
+    use crate::compare::statistics::Percentiles;
 
     #[test]
     fn what_a_limit_adds_is_told_within_pairs() {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-use crate::lab::Node;
+use crate::local_cluster::Node;
 use weir_client::http::Client;
 
 /// How often it is read.
@@ -12,15 +12,15 @@ const INTERVAL: Duration = Duration::from_millis(500);
 
 /// What all nodes had sent by some time.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Sample {
+pub(crate) struct Sample {
     /// After the start of the run.
-    pub(super) at: Duration,
-    pub(super) bytes: f64,
-    pub(super) datagrams: f64,
+    pub(crate) at: Duration,
+    pub(crate) bytes: f64,
+    pub(crate) datagrams: f64,
 }
 
 /// Reads until `end`, from `begin` on. A node that is gone counts with what it last said.
-pub(super) async fn watch(nodes: &[Node], begin: Instant, end: Instant) -> anyhow::Result<Vec<Sample>> {
+pub(crate) async fn watch(nodes: &[Node], begin: Instant, end: Instant) -> anyhow::Result<Vec<Sample>> {
     let mut clients: Vec<_> = nodes
         .iter()
         .map(|node| Client::new(&node.admin))
@@ -58,7 +58,7 @@ fn read(metrics: &str) -> Option<(f64, f64)> {
 }
 
 /// What was sent a second between the first and the last of `samples`.
-pub(super) fn rate(samples: &[Sample], of: impl Fn(&Sample) -> f64) -> Option<f64> {
+pub(crate) fn rate(samples: &[Sample], of: impl Fn(&Sample) -> f64) -> Option<f64> {
     let (first, last) = (samples.first()?, samples.last()?);
     let time = last.at.saturating_sub(first.at);
     (!time.is_zero()).then(|| (of(last) - of(first)) / time.as_secs_f64())

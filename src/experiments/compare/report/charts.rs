@@ -11,10 +11,11 @@ use plotters::coord::ranged1d::{AsRangedCoord, ValueFormatter};
 use plotters::coord::types::RangedCoordf64;
 use plotters::prelude::*;
 
-use super::fault::{self, Fault};
-use super::plan::Contestant;
-use super::run::ContestantResult;
-use super::traffic::ExchangeOutcome;
+use crate::compare::fault;
+use crate::compare::fault::Fault;
+use crate::compare::load_generator::ExchangeOutcome;
+use crate::compare::measurement::ContestantResult;
+use crate::compare::plan::Contestant;
 
 /// Width and height in CSS pixels: readable on a telephone, and two or three stand side by side on a desk.
 const SIZE: (u32, u32) = (460, 280);
@@ -39,7 +40,7 @@ fn series(place: usize) -> RGBColor {
 }
 
 /// What the `place`th node or mode looks like, in CSS.
-pub(super) fn paint(place: usize) -> String {
+pub(crate) fn paint(place: usize) -> String {
     let (hue, shade) = (place % HUES, SHADES[place / HUES % SHADES.len()]);
     match shade {
         // Browsers from before 2023 do not mix colours.
@@ -50,7 +51,7 @@ pub(super) fn paint(place: usize) -> String {
 
 /// Has every slot look as the page says by its variables: `--ink`, `--grid`, `--limit`, `--fault`, `--paper`, and
 /// `--series-0` to `--series-6`.
-pub(super) fn css() -> String {
+pub(crate) fn css() -> String {
     let named = [
         (INK, "ink"),
         (GRID, "grid"),
@@ -75,18 +76,18 @@ pub(super) fn css() -> String {
 type Drawn = Result<String, Box<dyn Error + Send + Sync>>;
 
 /// A line of a diagram.
-pub(super) struct DiagramLine {
+pub(crate) struct DiagramLine {
     /// For the legend.
-    pub(super) name: String,
+    pub(crate) name: String,
     /// The place of its colour; `None` for what is only there to compare with.
-    pub(super) colour: Option<usize>,
+    pub(crate) colour: Option<usize>,
     /// In the order of x.
-    pub(super) points: Vec<(f64, f64)>,
+    pub(crate) points: Vec<(f64, f64)>,
 }
 
 /// How many requests each node had admitted in the window in progress, one upon the other, against the limit. `top` is the
 /// end of the scale, which runs that are compared share.
-pub(super) fn admitted(run: &ContestantResult, faults: &[Fault], duration: Duration, top: f64) -> Drawn {
+pub(crate) fn admitted(run: &ContestantResult, faults: &[Fault], duration: Duration, top: f64) -> Drawn {
     let mut svg = String::new();
     {
         let area = SVGBackend::with_string(&mut svg, SIZE).into_drawing_area();
@@ -123,7 +124,7 @@ pub(super) fn admitted(run: &ContestantResult, faults: &[Fault], duration: Durat
 }
 
 /// When something is broken for `mode` that is whole at other times. A kill takes a moment that can be seen.
-pub(super) fn shaded(mode: Contestant, faults: &[Fault], duration: Duration) -> Vec<Range<Duration>> {
+pub(crate) fn shaded(mode: Contestant, faults: &[Fault], duration: Duration) -> Vec<Range<Duration>> {
     // Gateways that count in Redis have nothing to say to each other.
     let mut times = match mode {
         Contestant::Redis => Vec::new(),
@@ -137,7 +138,7 @@ pub(super) fn shaded(mode: Contestant, faults: &[Fault], duration: Duration) -> 
 }
 
 /// The highest that [`admitted`] comes to, limit included.
-pub(super) fn top(runs: &[ContestantResult], duration: Duration) -> f64 {
+pub(crate) fn top(runs: &[ContestantResult], duration: Duration) -> f64 {
     let peak = |run: &ContestantResult| {
         let last = stacked(run, duration).pop().unwrap_or_default();
         let limit = run.allowance() as f64;
@@ -177,14 +178,14 @@ fn stacked(run: &ContestantResult, duration: Duration) -> Vec<Vec<(f64, f64)>> {
 }
 
 /// Which share of `times`, sorted, took no longer than so many milliseconds.
-pub(super) fn distribution(times: &[Duration]) -> Vec<(f64, f64)> {
+pub(crate) fn distribution(times: &[Duration]) -> Vec<(f64, f64)> {
     let last = times.len().saturating_sub(1);
     let rank = |step: u32| last * step as usize / STEPS as usize;
     let steps = if times.is_empty() { 0..0 } else { 0..STEPS + 1 };
     steps
         .map(|step| {
             (
-                super::tally::millis(times[rank(step)]),
+                crate::compare::statistics::millis(times[rank(step)]),
                 f64::from(step) * 100.0 / f64::from(STEPS),
             )
         })
@@ -192,7 +193,7 @@ pub(super) fn distribution(times: &[Duration]) -> Vec<(f64, f64)> {
 }
 
 /// Distributions over a logarithmic scale of milliseconds.
-pub(super) fn distributions(lines: &[DiagramLine], label: &str) -> Drawn {
+pub(crate) fn distributions(lines: &[DiagramLine], label: &str) -> Drawn {
     let xs = || {
         lines
             .iter()
@@ -211,7 +212,7 @@ pub(super) fn distributions(lines: &[DiagramLine], label: &str) -> Drawn {
 }
 
 /// Curves over time.
-pub(super) fn over_time(lines: &[DiagramLine], duration: Duration, unit: &str, label: &str) -> Drawn {
+pub(crate) fn over_time(lines: &[DiagramLine], duration: Duration, unit: &str, label: &str) -> Drawn {
     let peak = lines
         .iter()
         .flat_map(|line| line.points.iter().map(|point| point.1))

@@ -16,14 +16,13 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use crate::lab::wall_clock;
+use super::plan::Arrival;
 use weir_client::http::{Client, Response};
 use weir_core::limit::{CountBy, Period, UnixMillis};
-
-use super::plan::Arrival;
+use weir_io::clock::wall_clock;
 
 /// What tells clients apart unless the limit goes by something else; the Redis gateway always counts by it.
-pub(super) use crate::echo::CLIENT_HEADER;
+pub(crate) use crate::echo::CLIENT_HEADER;
 
 /// Most connections to one node, besides those that wait for a slow upstream.
 const CONNECTIONS_MAX: usize = 128;
@@ -33,18 +32,18 @@ const BATCH: usize = 32;
 
 /// What came of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Exchange {
+pub(crate) struct Exchange {
     /// When it was sent, after the first window began.
-    pub(super) sent: Duration,
-    pub(super) node: usize,
-    pub(super) client: u32,
+    pub(crate) sent: Duration,
+    pub(crate) node: usize,
+    pub(crate) client: u32,
     /// The start of the window that it was decided in.
-    pub(super) window: UnixMillis,
-    pub(super) outcome: ExchangeOutcome,
+    pub(crate) window: UnixMillis,
+    pub(crate) outcome: ExchangeOutcome,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ExchangeOutcome {
+pub(crate) enum ExchangeOutcome {
     Admitted,
     Denied,
     /// Sent, and no answer came: the upstream may have received it.
@@ -55,7 +54,7 @@ pub(super) enum ExchangeOutcome {
 
 /// The nodes that are asked, and how clients make themselves known.
 #[derive(Clone)]
-pub(super) struct Nodes {
+pub(crate) struct Nodes {
     pools: Arc<[IdleConnections]>,
     by: CountBy,
     period: Period,
@@ -70,7 +69,7 @@ struct IdleConnections {
 impl Nodes {
     /// The nodes at `addresses`, whose limit goes `by` something, in windows of `period`. Up to `in_flight`
     /// requests wait for a slow upstream.
-    pub(super) fn new(addresses: Vec<String>, by: CountBy, period: Period, in_flight: usize) -> Self {
+    pub(crate) fn new(addresses: Vec<String>, by: CountBy, period: Period, in_flight: usize) -> Self {
         let pool = |address| IdleConnections {
             address,
             idle: Mutex::default(),
@@ -84,7 +83,7 @@ impl Nodes {
     }
 
     /// Connects, so that `requests` at the same moment need not.
-    pub(super) async fn connect(&self, requests: usize) -> anyhow::Result<()> {
+    pub(crate) async fn connect(&self, requests: usize) -> anyhow::Result<()> {
         for pool in &*self.pools {
             for _ in 0..requests.div_ceil(self.pools.len()).min(CONNECTIONS_MAX) {
                 let mut client = Client::new(&pool.address)?;
@@ -96,7 +95,7 @@ impl Nodes {
     }
 
     /// Sends all of `arrivals`, counted from `begin`, and waits for their answers.
-    pub(super) async fn send(&self, arrivals: &[Arrival], begin: Instant) -> Vec<Exchange> {
+    pub(crate) async fn send(&self, arrivals: &[Arrival], begin: Instant) -> Vec<Exchange> {
         let mut asking = JoinSet::new();
         for (number, arrival) in arrivals.iter().enumerate() {
             let due = begin + arrival.at;
@@ -147,7 +146,7 @@ impl Nodes {
 }
 
 /// Whether clients have limits of their own where the limit goes `by` that: see [`request_of`].
-pub(super) fn tells_apart(by: &CountBy) -> bool {
+pub(crate) fn tells_apart(by: &CountBy) -> bool {
     use CountBy::{Cookie, Header, Ip, Path, Query};
     let mut parts = by.parts().iter();
     parts.any(|part| matches!(part, Ip | Header(_) | Cookie(_) | Query(_) | Path))

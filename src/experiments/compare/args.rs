@@ -21,7 +21,7 @@ pub struct CompareArgs {
     #[arg(long, value_name = "LIMIT", default_value = "100/10s")]
     pub limit: WindowLimit,
     /// Response time of the upstream for a concurrency limit, 1ms to 2s [default: 500ms].
-    #[arg(long, value_name = "DURATION", value_parser = super::upstream_delay)]
+    #[arg(long, value_name = "DURATION", value_parser = crate::args::upstream_delay)]
     pub upstream_delay: Option<Duration>,
     /// Key that the limit counts by: ip, header:NAME, cookie:NAME, query:NAME, path, method, route, upstream,
     /// consumer, credential, claim:NAME or all. Combine keys with `+`.
@@ -108,7 +108,7 @@ impl CompareArgs {
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    super::bounded(text, Duration::from_secs(1), Duration::from_secs(600))
+    crate::args::bounded(text, Duration::from_secs(1), Duration::from_secs(600))
 }
 
 /// Arguments of `weir reference`.

@@ -4,32 +4,31 @@ use std::fmt::Write as _;
 
 use anyhow::Context as _;
 
-use crate::args::CompareArgs;
-use crate::lab::{Cluster, Gossip, Node, Processes, Setup, Upstream};
-use weir_core::limit::SyncMode;
-
+use super::args::CompareArgs;
 use super::fault;
 use super::plan::Contestant;
-use super::probe::{NEAR, NEAR_LIMIT};
+use super::probes::{NEAR, NEAR_LIMIT};
 use super::relay::Relay;
-use super::traffic::CLIENT_HEADER;
+use crate::echo::CLIENT_HEADER;
+use crate::local_cluster::{Cluster, Gossip, Node, Processes, Setup, Upstream};
+use weir_core::limit::SyncMode;
 
 /// Everything that was started for one contestant. Dropping it ends all of it.
 #[derive(Default)]
-pub(super) struct Stage {
-    pub(super) processes: Processes,
+pub(crate) struct Stage {
+    pub(crate) processes: Processes,
     /// Where clients ask.
-    pub(super) listens: Vec<String>,
+    pub(crate) listens: Vec<String>,
     /// `None` where others run the nodes.
-    pub(super) upstream: Option<Upstream>,
+    pub(crate) upstream: Option<Upstream>,
     /// `None` unless the nodes are Weir's, and were started here.
-    pub(super) cluster: Option<Cluster>,
-    pub(super) relay: Option<Relay>,
+    pub(crate) cluster: Option<Cluster>,
+    pub(crate) relay: Option<Relay>,
 }
 
 impl Stage {
     /// Starts nodes that decide as `contestant` does.
-    pub(super) async fn start(contestant: Contestant, args: &CompareArgs) -> anyhow::Result<Self> {
+    pub(crate) async fn start(contestant: Contestant, args: &CompareArgs) -> anyhow::Result<Self> {
         let mut stage = Self::default();
         let upstream = Upstream::start(&mut stage.processes).await?;
         // The latency probes keep the fast upstream.
@@ -53,7 +52,7 @@ impl Stage {
     }
 
     /// Nodes that run already.
-    pub(super) fn of(targets: &[String]) -> Self {
+    pub(crate) fn of(targets: &[String]) -> Self {
         Self {
             listens: targets.to_vec(),
             ..Self::default()
@@ -61,7 +60,7 @@ impl Stage {
     }
 
     /// What the process of each node is called, in the order of `listens`.
-    pub(super) fn process_names(&self) -> Vec<String> {
+    pub(crate) fn process_names(&self) -> Vec<String> {
         match &self.cluster {
             Some(cluster) => cluster.nodes.iter().map(Node::process).collect(),
             None => (1..=self.listens.len()).map(gateway_name).collect(),

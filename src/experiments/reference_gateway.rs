@@ -19,11 +19,10 @@ use redis::aio::MultiplexedConnection;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 
-use crate::args::ReferenceArgs;
-use crate::lab::wall_clock;
+use crate::compare::args::ReferenceArgs;
+use crate::echo::CLIENT_HEADER;
 use weir_core::limit::{UnixMillis, WindowLimit};
-
-use super::traffic::CLIENT_HEADER;
+use weir_io::clock::wall_clock;
 
 /// Counts and sets the time to live in one atomic step and one round trip.
 const COUNT: &str = "local hits = redis.call('INCR', KEYS[1])

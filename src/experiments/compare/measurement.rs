@@ -8,21 +8,22 @@ use anyhow::{Context as _, bail, ensure};
 use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
 
-use crate::args::CompareArgs;
-use crate::lab::{Processes, Upstream, wall_clock};
-use weir_client::mode;
-use weir_core::limit::{SyncMode, UnixMillis};
-use weir_sim::exact::ExactLimiter;
-
-use super::fault::{self, Fault};
-use super::gossip::{self, Sample};
+use super::args::CompareArgs;
+use super::fault::Fault;
+use super::gossip_traffic::Sample;
+use super::load_generator::{Exchange, ExchangeOutcome, Nodes};
 use super::plan::{Arrival, Contestant, Pattern, Traffic, counted, first_window};
-use super::probe::{Latencies, convergence, latencies};
+use super::probes::{Latencies, convergence, latencies};
 use super::progress::ProgressLine;
 use super::relay::{Carried, Relay};
-use super::stage::Stage;
-use super::tally::{Percentiles, WindowTally};
-use super::traffic::{Exchange, ExchangeOutcome, Nodes};
+use super::statistics::{Percentiles, WindowTally};
+use super::testbed::Stage;
+use super::{fault, gossip_traffic};
+use crate::local_cluster::{Processes, Upstream};
+use weir_client::mode;
+use weir_core::limit::{SyncMode, UnixMillis};
+use weir_io::clock::wall_clock;
+use weir_sim::exact::ExactLimiter;
 
 /// Before the first window that counts, to connect in.
 const CONNECTING: Duration = Duration::from_millis(300);
@@ -36,48 +37,48 @@ const TRIES_MAX: usize = 3;
 
 /// What one contestant came to.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct ContestantResult {
-    pub(super) mode: Contestant,
-    pub(super) pattern: Pattern,
-    pub(super) nodes: usize,
+pub(crate) struct ContestantResult {
+    pub(crate) mode: Contestant,
+    pub(crate) pattern: Pattern,
+    pub(crate) nodes: usize,
     /// Of each client: per window, the rate of a bucket, or the requests in flight.
-    pub(super) limit: u64,
+    pub(crate) limit: u64,
     /// The period of `limit`; `null` for a concurrency limit.
-    pub(super) window_s: Option<f64>,
+    pub(crate) window_s: Option<f64>,
     /// How many windows count; 0 if the limit has none.
-    pub(super) windows: usize,
-    pub(super) clients: u32,
+    pub(crate) windows: usize,
+    pub(crate) clients: u32,
     #[serde(flatten)]
-    pub(super) tally: WindowTally,
+    pub(crate) tally: WindowTally,
     /// Requests that the upstream received in all, in the windows that count and outside; `null` with --target.
-    pub(super) upstream_received: Option<u64>,
+    pub(crate) upstream_received: Option<u64>,
     /// The most requests of one client in flight at the upstream. Only for a concurrency limit.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) upstream_peak: Option<u64>,
+    pub(crate) upstream_peak: Option<u64>,
     /// Requests that a fault left without an answer.
-    pub(super) unanswered: u64,
+    pub(crate) unanswered: u64,
     /// How much longer an answer with the limit took than one without it, asked for right beside it: percentiles of the
     /// difference, where less than nothing is nothing; `null` with --target.
-    pub(super) latency_ms: Option<Percentiles>,
+    pub(crate) latency_ms: Option<Percentiles>,
     /// Answers with the limit.
-    pub(super) limited_ms: Option<Percentiles>,
+    pub(crate) limited_ms: Option<Percentiles>,
     /// Answers without it.
-    pub(super) unlimited_ms: Option<Percentiles>,
+    pub(crate) unlimited_ms: Option<Percentiles>,
     /// Sent by all nodes while the traffic lasted, membership included; `null` where no nodes of Weir were started.
-    pub(super) gossip_bytes_per_second: Option<f64>,
-    pub(super) gossip_datagrams_per_second: Option<f64>,
+    pub(crate) gossip_bytes_per_second: Option<f64>,
+    pub(crate) gossip_datagrams_per_second: Option<f64>,
     /// From a request at one node until another node knows of it, near the limit; `null` where no other node is told.
-    pub(super) convergence_ms: Option<Percentiles>,
+    pub(crate) convergence_ms: Option<Percentiles>,
     /// What went wrong, as it was seen to happen.
-    pub(super) faults: Vec<String>,
+    pub(crate) faults: Vec<String>,
     /// For the pictures.
     #[serde(skip)]
-    pub(super) details: Details,
+    pub(crate) details: Details,
 }
 
 impl ContestantResult {
     /// Returns the limit of all clients in one window, or the admissions of an exact limiter if there are no windows.
-    pub(super) fn allowance(&self) -> u64 {
+    pub(crate) fn allowance(&self) -> u64 {
         match self.windows {
             0 => self.tally.exact(),
             _ => self.limit * u64::from(self.clients),
@@ -87,11 +88,11 @@ impl ContestantResult {
 
 /// What a run's pictures are drawn from.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Details {
-    pub(super) exchanges: Vec<Exchange>,
-    pub(super) latencies: Latencies,
-    pub(super) convergence: Vec<Duration>,
-    pub(super) gossip: Vec<Sample>,
+pub(crate) struct Details {
+    pub(crate) exchanges: Vec<Exchange>,
+    pub(crate) latencies: Latencies,
+    pub(crate) convergence: Vec<Duration>,
+    pub(crate) gossip: Vec<Sample>,
 }
 
 /// Runs `contestant` from start to end, and anew if the clock was set meanwhile.
@@ -99,7 +100,7 @@ pub(super) struct Details {
 /// # Errors
 /// Nodes do not start or answer something else than 200 and 429, a fault does not happen, the machine is too slow, or its
 /// clock is set again and again.
-pub(super) async fn run(
+pub(crate) async fn run(
     contestant: Contestant,
     args: &CompareArgs,
     progress: &ProgressLine,
@@ -206,7 +207,7 @@ async fn measure(
     let breaking = break_things(args, &names, relay, &mut stage.processes, begin);
     let (mut exchanges, gossip, faults, ()) = tokio::join!(
         nodes.send(&arrivals, begin),
-        gossip::watch(weir_nodes, begin, end),
+        gossip_traffic::watch(weir_nodes, begin, end),
         breaking,
         progress.until(end),
     );
@@ -256,8 +257,8 @@ async fn measure(
         latency_ms: Percentiles::of(&mut details.latencies.added),
         limited_ms: Percentiles::of(&mut details.latencies.limited),
         unlimited_ms: Percentiles::of(&mut details.latencies.unlimited),
-        gossip_bytes_per_second: gossip::rate(&details.gossip, |sample| sample.bytes),
-        gossip_datagrams_per_second: gossip::rate(&details.gossip, |sample| sample.datagrams),
+        gossip_bytes_per_second: gossip_traffic::rate(&details.gossip, |sample| sample.bytes),
+        gossip_datagrams_per_second: gossip_traffic::rate(&details.gossip, |sample| sample.datagrams),
         convergence_ms: Percentiles::of(&mut details.convergence),
         faults: faults?,
         details,

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use super::fault;
-use super::gossip::Sample;
-use super::plot::{self, DiagramLine};
-use super::report::{Comparison, row};
-use super::run::ContestantResult;
+use super::charts;
+use super::charts::DiagramLine;
+use super::summary::{Comparison, row};
+use crate::compare::fault;
+use crate::compare::gossip_traffic::Sample;
+use crate::compare::measurement::ContestantResult;
 
 const STYLE: &str = include_str!("page.css");
 
@@ -17,7 +18,7 @@ const STYLE: &str = include_str!("page.css");
 ///
 /// # Errors
 /// A picture cannot be drawn.
-pub(super) fn html(comparison: &Comparison) -> anyhow::Result<String> {
+pub(crate) fn html(comparison: &Comparison) -> anyhow::Result<String> {
     let pictures = pictures(comparison).map_err(anyhow::Error::from_boxed)?;
     let first = &comparison.runs[0];
     let witness = match first.upstream_received {
@@ -31,7 +32,7 @@ pub(super) fn html(comparison: &Comparison) -> anyhow::Result<String> {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { "Weir: sync mode comparison" }
-                style { (PreEscaped(STYLE)) (PreEscaped(plot::css())) }
+                style { (PreEscaped(STYLE)) (PreEscaped(charts::css())) }
             }
             body {
                 h1 { "Sync mode comparison on " (first.nodes) @if first.nodes == 1 { " node" } @else { " nodes" } }
@@ -95,7 +96,7 @@ fn legend<'a>(names: impl Iterator<Item = (Option<usize>, &'a str)>) -> Markup {
         @for (colour, name) in names {
             span.key {
                 @match colour {
-                    Some(place) => i style={ "background: " (plot::paint(place)) } {},
+                    Some(place) => i style={ "background: " (charts::paint(place)) } {},
                     None => i style="background: var(--ink)" {},
                 }
                 (name)
@@ -114,10 +115,10 @@ type PageSection = (&'static str, Markup, Vec<(Markup, String)>);
 fn pictures(comparison: &Comparison) -> Result<Vec<PageSection>, Box<dyn Error + Send + Sync>> {
     let runs = &comparison.runs;
     let duration = Duration::from_secs_f64(comparison.duration_s);
-    let top = plot::top(runs, duration);
+    let top = charts::top(runs, duration);
     let mut admitted = Vec::new();
     for run in runs {
-        let svg = plot::admitted(run, &comparison.faults, duration, top)?;
+        let svg = charts::admitted(run, &comparison.faults, duration, top)?;
         admitted.push((html! { (run.mode) ": " (run.tally.admitted) " admitted, ratio " (format!("{:.3}", run.tally.ratio)) }, svg));
     }
     let names: Vec<_> = (1..=runs[0].nodes).map(|node| format!("node {node}")).collect();
@@ -128,7 +129,7 @@ fn pictures(comparison: &Comparison) -> Result<Vec<PageSection>, Box<dyn Error +
     let loss = fault::loss(&comparison.faults);
     let is_shaded = runs
         .iter()
-        .any(|run| !plot::shaded(run.mode, &comparison.faults, duration).is_empty());
+        .any(|run| !charts::shaded(run.mode, &comparison.faults, duration).is_empty());
     let explanation = html! {
         "Requests admitted " @if comparison.limit.is_window() { "in the current window" } @else { "so far" }
         ", stacked by node with the first node at the bottom. The line marks "
@@ -151,7 +152,7 @@ fn pictures(comparison: &Comparison) -> Result<Vec<PageSection>, Box<dyn Error +
         all.filter(|line| line.points.len() > 1).collect()
     };
     let mut costs = Vec::new();
-    let mut latencies = lines(&|run| plot::distribution(&run.details.latencies.limited));
+    let mut latencies = lines(&|run| charts::distribution(&run.details.latencies.limited));
     if !latencies.is_empty() {
         let all = runs.iter().flat_map(|run| &run.details.latencies.unlimited);
         let mut unlimited: Vec<_> = all.copied().collect();
@@ -159,20 +160,20 @@ fn pictures(comparison: &Comparison) -> Result<Vec<PageSection>, Box<dyn Error +
         latencies.push(DiagramLine {
             name: "no limit".to_owned(),
             colour: None,
-            points: plot::distribution(&unlimited),
+            points: charts::distribution(&unlimited),
         });
         let title = "Response latency";
         costs.push((
             caption(title, &latencies),
-            plot::distributions(&latencies, title)?,
+            charts::distributions(&latencies, title)?,
         ));
     }
-    let convergence = lines(&|run| plot::distribution(&run.details.convergence));
+    let convergence = lines(&|run| charts::distribution(&run.details.convergence));
     if !convergence.is_empty() {
         let title = "Convergence time";
         costs.push((
             caption(title, &convergence),
-            plot::distributions(&convergence, title)?,
+            charts::distributions(&convergence, title)?,
         ));
     }
     let gossip = lines(&|run| bytes_over_time(&run.details.gossip));
@@ -180,7 +181,7 @@ fn pictures(comparison: &Comparison) -> Result<Vec<PageSection>, Box<dyn Error +
         let title = "Gossip traffic";
         costs.push((
             caption(title, &gossip),
-            plot::over_time(&gossip, duration, "kB/s", title)?,
+            charts::over_time(&gossip, duration, "kB/s", title)?,
         ));
     }
     if !costs.is_empty() {
@@ -211,11 +212,11 @@ fn bytes_over_time(samples: &[Sample]) -> Vec<(f64, f64)> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::plan::Contestant;
-    use super::super::run::Details;
-    use super::super::tally::WindowTally;
     use super::*;
-    use crate::args::CompareArgs;
+    use crate::compare::args::CompareArgs;
+    use crate::compare::measurement::Details;
+    use crate::compare::plan::Contestant;
+    use crate::compare::statistics::WindowTally;
 
     /// The page of a run with `flags` whose upstream received so many requests.
     fn page(flags: &[&str], upstream_received: Option<u64>) -> String {

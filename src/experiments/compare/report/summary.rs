@@ -3,35 +3,34 @@
 use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
 
-use crate::args::CompareArgs;
+use crate::compare::args::CompareArgs;
+use crate::compare::fault::Fault;
+use crate::compare::measurement::ContestantResult;
+use crate::compare::statistics::Percentiles;
 use weir_core::limit::WindowLimit;
-
-use super::fault::Fault;
-use super::run::ContestantResult;
-use super::tally::Percentiles;
 
 /// Everything that was compared.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Comparison {
+pub(crate) struct Comparison {
     /// What repeats it.
-    pub(super) command: String,
+    pub(crate) command: String,
     /// The version of Weir.
-    pub(super) version: &'static str,
+    pub(crate) version: &'static str,
     /// In the order of `--modes`.
-    pub(super) runs: Vec<ContestantResult>,
+    pub(crate) runs: Vec<ContestantResult>,
     /// How long each run lasted, in seconds.
-    pub(super) duration_s: f64,
+    pub(crate) duration_s: f64,
     /// For the pictures; in words they are in `command`.
     #[serde(skip)]
-    pub(super) faults: Vec<Fault>,
+    pub(crate) faults: Vec<Fault>,
     /// Also in `command`.
     #[serde(skip)]
-    pub(super) limit: WindowLimit,
+    pub(crate) limit: WindowLimit,
 }
 
 impl Comparison {
     /// What `args` came to.
-    pub(super) fn new(args: &CompareArgs, runs: Vec<ContestantResult>) -> Self {
+    pub(crate) fn new(args: &CompareArgs, runs: Vec<ContestantResult>) -> Self {
         Self {
             command: command(args),
             version: env!("CARGO_PKG_VERSION"),
@@ -43,7 +42,7 @@ impl Comparison {
     }
 
     /// A column for each mode, so that it fits a terminal.
-    pub(super) fn table(&self) -> Table {
+    pub(crate) fn table(&self) -> Table {
         let mut table = Table::new();
         table.load_style(presets::UTF8_FULL_CONDENSED);
         let runs: Vec<_> = self.runs.iter().map(row).collect();
@@ -63,14 +62,14 @@ impl Comparison {
     }
 
     /// Returns the names of the cells of a [`row`].
-    pub(super) fn columns(&self) -> Vec<&'static str> {
+    pub(crate) fn columns(&self) -> Vec<&'static str> {
         let first = self.runs.first().map(cells).unwrap_or_default();
         first.into_iter().map(|(name, _)| name).collect()
     }
 }
 
 /// One run, in the order of [`Comparison::columns`].
-pub(super) fn row(run: &ContestantResult) -> Vec<String> {
+pub(crate) fn row(run: &ContestantResult) -> Vec<String> {
     cells(run).into_iter().map(|(_, cell)| cell).collect()
 }
 
