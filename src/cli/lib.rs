@@ -5,25 +5,13 @@
 //! found a problem or `weir usage --require-complete` a gap, and 130 if a second signal interrupted the shutdown.
 
 pub mod args;
-pub mod check;
-pub mod completions;
-pub mod convert;
-mod inspect;
-pub mod keygen;
-mod launch;
-pub mod limits;
+mod commands;
+mod config;
 mod log;
-pub mod man;
-pub mod mode;
-mod ratelimit;
-pub mod roster;
-pub mod run;
-pub mod schema;
-mod screen;
+mod ratelimit_detection;
 #[cfg(feature = "experiments")]
 pub mod sim;
-pub mod status;
-mod usage;
+mod terminal;
 
 use std::ffi::OsString;
 use std::future::Future;
@@ -39,7 +27,7 @@ use self::args::{Cli, Command};
 /// Parses the command line `words` and runs its command. Exits the process for `--help` and for invalid arguments.
 #[must_use]
 pub fn main(words: &[OsString]) -> ExitCode {
-    let is_ratelimit = launch::is_ratelimit(words, args::is_variable_set);
+    let is_ratelimit = ratelimit_detection::is_ratelimit(words, args::is_variable_set);
     if is_ratelimit
         || words
             .get(1)
@@ -56,9 +44,9 @@ pub fn main(words: &[OsString]) -> ExitCode {
 #[must_use]
 pub fn run(cli: Cli) -> ExitCode {
     let outcome = match cli.command {
-        Command::Run(args) => run::run(&args),
-        Command::Check(args) => check::run(&args),
-        Command::Convert(args) => convert::run(&args.from),
+        Command::Run(args) => commands::run::run(&args),
+        Command::Check(args) => commands::check::run(&args),
+        Command::Convert(args) => commands::convert::run(&args.from),
         #[cfg(feature = "experiments")]
         Command::Echo(args) => {
             let echo = async { Ok(echo::run(args.listen, args.delay.unwrap_or_default()).await?) };
@@ -72,20 +60,20 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Reference(args) => {
             block_on(weir_experiments::reference_gateway::run(&args)).map(|()| ExitCode::SUCCESS)
         }
-        Command::Status(args) => block_on(status::run(&args)),
-        Command::Mode(args) => block_on(mode::run(&args)).map(|()| ExitCode::SUCCESS),
-        Command::Limits(args) => block_on(limits::run(&args)).map(|()| ExitCode::SUCCESS),
-        Command::Usage(args) => block_on(usage::run(&args)),
-        Command::Roster(args) => block_on(roster::run(&args)).map(|()| ExitCode::SUCCESS),
+        Command::Status(args) => block_on(commands::status::run(&args)),
+        Command::Mode(args) => block_on(commands::mode::run(&args)).map(|()| ExitCode::SUCCESS),
+        Command::Limits(args) => block_on(commands::limits::run(&args)).map(|()| ExitCode::SUCCESS),
+        Command::Usage(args) => block_on(commands::usage::run(&args)),
+        Command::Roster(args) => block_on(commands::roster::run(&args)).map(|()| ExitCode::SUCCESS),
         #[cfg(feature = "experiments")]
         Command::Sim(args) => sim::run(&args).map(|()| ExitCode::SUCCESS),
-        Command::Keygen(args) => keygen::run(&args).map(|()| ExitCode::SUCCESS),
-        Command::Schema(args) => schema::run(&args).map(|()| ExitCode::SUCCESS),
-        Command::Completions(args) => completions::run(args)
+        Command::Keygen(args) => commands::keygen::run(&args).map(|()| ExitCode::SUCCESS),
+        Command::Schema(args) => commands::schema::run(&args).map(|()| ExitCode::SUCCESS),
+        Command::Completions(args) => commands::completions::run(args)
             .map(|()| ExitCode::SUCCESS)
             .map_err(Into::into),
-        Command::Man(args) => man::run(&args).map(|()| ExitCode::SUCCESS),
-        Command::Ratelimit(args) => ratelimit::run(&args),
+        Command::Man(args) => commands::man::run(&args).map(|()| ExitCode::SUCCESS),
+        Command::Ratelimit(args) => commands::ratelimit::run(&args),
     };
     outcome.unwrap_or_else(|error| {
         log::fatal(&error);

@@ -1,10 +1,9 @@
 //! The flags of `weir ratelimit`: those of `weir run` that concern the cluster.
 
+use super::RunArgs;
+use crate::config::load::surroundings;
 use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches};
 use weir_ratelimit::standalone::Environment;
-
-use super::RunArgs;
-use super::load::surroundings;
 use weir_settings::config::{Config, ConfigErrors, Layer, Origin};
 
 /// The flags of `weir run` that have no meaning here.
@@ -37,7 +36,7 @@ const UNSUPPORTED: [&str; 22] = [
 const WORKERS_MAX: usize = 4;
 
 /// The default admin address. Port 8001 is a common admin port of Envoy, which may start later in the same pod.
-pub(super) const ADMIN: &str = "127.0.0.1:17946";
+pub(crate) const ADMIN: &str = "127.0.0.1:17946";
 
 /// Flags of `weir ratelimit`.
 #[derive(Debug)]

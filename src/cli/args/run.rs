@@ -32,14 +32,14 @@ macro_rules! run_args {
 
         impl RunArgs {
             /// What `flag` says; empty values say nothing: they are how a compose file or a chart leaves a variable unset.
-            pub(super) fn given(&self, flag: &str) -> Vec<String> {
+            pub(crate) fn given(&self, flag: &str) -> Vec<String> {
                 let mut texts = self.given_or_empty(flag);
                 texts.retain(|text| !text.is_empty());
                 texts
             }
 
             /// The values of `flag`, including empty ones.
-            pub(super) fn given_or_empty(&self, flag: &str) -> Vec<String> {
+            pub(crate) fn given_or_empty(&self, flag: &str) -> Vec<String> {
                 match flag {
                     $($($flag => self.$field.texts(),)*)*
                     _ => Vec::new(),

@@ -7,12 +7,15 @@ use std::sync::atomic::AtomicBool;
 use anyhow::Context as _;
 use tracing_subscriber::{EnvFilter, reload};
 
+use crate::args::RunArgs;
+use crate::config::host_checks::Inspection;
+use crate::config::kong::files as kong_files;
+use crate::config::load::Loaded;
+use crate::config::unknown_variables::UnknownVariables;
+use crate::log;
+use crate::log::{FinalFlush, LineForm, LogLines, startup_error};
 use weir_gateway::{Ending, Gateway, Hangups, Load, Look, Source};
 use weir_settings::config::LogConfig;
-
-use super::args::{Loaded, RunArgs, UnknownVariables, kong_files};
-use super::inspect::Inspection;
-use super::log::{self, FinalFlush, LineForm, LogLines, startup_error};
 
 /// What a shell reports of a program that SIGINT ended (128 + 2).
 const INTERRUPTED: u8 = 130;
@@ -60,7 +63,7 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     Gateway::run_heeding(config, &Source { load, file }, hangups).map(exit_code)
 }
 
-pub(super) fn exit_code(ending: Ending) -> ExitCode {
+pub(crate) fn exit_code(ending: Ending) -> ExitCode {
     match ending {
         Ending::Drained => ExitCode::SUCCESS,
         Ending::Interrupted => ExitCode::from(INTERRUPTED),
@@ -87,7 +90,7 @@ fn warn(loaded: &Loaded) {
 }
 
 /// Logs to standard error: standard output is for what a caller may read.
-pub(super) fn start_log(config: &LogConfig) -> anyhow::Result<FinalFlush> {
+pub(crate) fn start_log(config: &LogConfig) -> anyhow::Result<FinalFlush> {
     let filter = log::filter(&config.filter).with_context(|| {
         format!(
             "invalid log filter `{}`: expected a value such as `info` or `weir=debug`",

@@ -2,25 +2,24 @@
 
 use std::path::Path;
 
+use super::load::variable_value;
+use crate::args::RunArgs;
 use weir_settings::config::{Argument, Layer, Origin, SecretSources, arguments};
 
-use super::RunArgs;
-use super::load::variable_value;
-
 /// The environment and file system of this process.
-pub(super) const SOURCES: SecretSources<'static> = SecretSources {
+pub(crate) const SOURCES: SecretSources<'static> = SecretSources {
     variable: &weir_io::secrets::variable,
     file: &weir_io::secrets::file,
 };
 
 /// Returns each secret setting with the variable that names its file, as Docker images do.
-pub(super) fn file_variables() -> impl Iterator<Item = (&'static Argument, String)> {
+pub(crate) fn file_variables() -> impl Iterator<Item = (&'static Argument, String)> {
     let secrets = arguments().iter().filter(|argument| argument.is_secret);
     secrets.map(|argument| (argument, format!("{}_FILE", argument.variable)))
 }
 
 /// Reads the secret from the file that `{variable}_FILE` names, if that is set.
-pub(super) fn from_file_variable(variable: &str) -> anyhow::Result<Option<String>> {
+pub(crate) fn from_file_variable(variable: &str) -> anyhow::Result<Option<String>> {
     let variable = format!("{variable}_FILE");
     let secret = variable_value(&variable).map(|path| SOURCES.read_file(Path::new(&path)));
     secret
@@ -30,7 +29,7 @@ pub(super) fn from_file_variable(variable: &str) -> anyhow::Result<Option<String
 
 impl RunArgs {
     /// Adds the secrets that `_FILE` variables name, and reports secrets that are set but empty.
-    pub(super) fn add_secret_files(&self, layer: &mut Layer) {
+    pub(crate) fn add_secret_files(&self, layer: &mut Layer) {
         for (argument, file_variable) in file_variables() {
             let value = match argument.flag {
                 Some(flag) => self.given_or_empty(flag).pop(),

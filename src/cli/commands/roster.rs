@@ -4,9 +4,8 @@ use std::fmt::Write as _;
 
 use http::Method;
 
+use crate::args::{RosterArgs, RosterCommand};
 use weir_admin::views::{ForgetView, MemberView, RosterView, ShareView};
-
-use super::args::{RosterArgs, RosterCommand};
 use weir_client::output::print;
 use weir_core::text::plain;
 

@@ -7,20 +7,20 @@
 
 use std::time::SystemTime;
 
-use super::args::Loaded;
+use super::load::Loaded;
 use weir_settings::config::ConfigError;
 
 /// What there is to say of it, at the settings that name it.
-pub(super) struct Inspection {
+pub(crate) struct Inspection {
     /// For these no node starts.
-    pub(super) faults: Vec<ConfigError>,
+    pub(crate) faults: Vec<ConfigError>,
     /// What else an operator should know.
-    pub(super) notes: Vec<ConfigError>,
+    pub(crate) notes: Vec<ConfigError>,
 }
 
 impl Inspection {
     /// Reads the files that `loaded` names, and looks at its addresses; blocks.
-    pub(super) fn of(loaded: &Loaded) -> Self {
+    pub(crate) fn of(loaded: &Loaded) -> Self {
         let findings = weir_gateway::inspect(&loaded.config, SystemTime::now());
         let (faults, notes): (Vec<_>, Vec<_>) = findings.into_iter().partition(|finding| finding.is_fault);
         let place = |finding: weir_proxy::FileFinding| ConfigError {

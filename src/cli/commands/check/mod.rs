@@ -7,8 +7,9 @@ use std::process::ExitCode;
 
 use serde_json::{Value, json};
 
-use super::args::{CheckArgs, UnknownVariables};
-use super::inspect::Inspection;
+use crate::args::CheckArgs;
+use crate::config::host_checks::Inspection;
+use crate::config::unknown_variables::UnknownVariables;
 use weir_client::output::{complain, print, print_json};
 use weir_io::clock::wall_clock;
 use weir_kong::Summary;

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 
 use clap::{Command, CommandFactory as _};
 
-use super::Cli;
+use crate::args::Cli;
 use weir_settings::config::{arguments, nearest};
 
 const PREFIX: &str = "WEIR_";

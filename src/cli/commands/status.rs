@@ -2,14 +2,14 @@
 
 use std::process::ExitCode;
 
+use crate::args::StatusArgs;
+use crate::terminal;
+use crate::terminal::{Shown, table, text};
 use http::Method;
 use weir_admin::status::{Insight, status};
 use weir_admin::views::{NodeState, NodeStatusView, PeersView, StatusView, Urgency};
 use weir_client::admin::AdminClient;
 use weir_core::text::plain;
-
-use super::args::StatusArgs;
-use super::screen::{self, Shown, table, text};
 
 /// What a script is told where something needs attention: neither a failure of the command nor wrong arguments.
 const NEEDS_ATTENTION: u8 = 3;
@@ -20,7 +20,7 @@ const NEEDS_ATTENTION: u8 = 3;
 /// The node refuses or does not answer.
 pub async fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
     let mut node = args.node.client()?;
-    let urgency = screen::show(args.watch, args.json, async || {
+    let urgency = terminal::show(args.watch, args.json, async || {
         let status = ask(&mut node).await?;
         let json = serde_json::to_string_pretty(&status)?;
         let text = screen(&status);
@@ -33,7 +33,7 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// What the node says of its cluster. One of the first release says less, and is judged here.
-pub(super) async fn ask(node: &mut AdminClient) -> anyhow::Result<StatusView> {
+pub(crate) async fn ask(node: &mut AdminClient) -> anyhow::Result<StatusView> {
     if let Some(status) = node.ask_if_known("/v1/status").await? {
         return Ok(status);
     }

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use super::args::{ApiKeyArgs, KeygenArgs, KeygenCommand};
+use crate::args::{ApiKeyArgs, KeygenArgs, KeygenCommand};
 use weir_cluster::keyring::GossipKey;
 use weir_settings::consumers::{CREDENTIAL_BYTES_MAX, CredentialHash};
 

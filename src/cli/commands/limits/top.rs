@@ -6,15 +6,14 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::{Units, is_window, peers, reset_of, used};
+use crate::args::AdminNode;
+use crate::terminal::{Shown, table, text};
 use http::{Method, StatusCode};
+use weir_admin::views::{ClusterRanking, ClusterRow as Row, LimitView, RankedView};
 use weir_client::admin::AdminClient;
 use weir_client::http::success;
 use weir_core::text::plain;
-
-use super::{Units, is_window, peers, reset_of, used};
-use crate::args::AdminNode;
-use crate::screen::{Shown, table, text};
-use weir_admin::views::{ClusterRanking, ClusterRow as Row, LimitView, RankedView};
 
 /// The ranking of one node, with what others add to it.
 struct Ranking {

@@ -1,14 +1,13 @@
 //! The commands that change or list the runtime limits of single clients, and `weir limits ban`.
 
+use super::{Units, path_of, show};
+use crate::args::{ClientArgs, LimitsArgs};
+use crate::terminal::{table, text};
 use http::{Method, StatusCode};
 use weir_admin::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView};
 use weir_client::admin::AdminClient;
 use weir_client::output::complain;
 use weir_core::text::plain;
-
-use super::{Units, path_of, show};
-use crate::args::{ClientArgs, LimitsArgs};
-use crate::screen::{table, text};
 
 const UNSUPPORTED: &str = "this node's version does not support changes for single clients: upgrade it, or select a newer node with --admin";
 

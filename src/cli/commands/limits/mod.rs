@@ -1,7 +1,7 @@
 //! `weir limits`: what is limited, by how much, who has used it up, and how to change that while the cluster runs.
 
 mod bans;
-mod clients;
+mod client_overrides;
 mod peers;
 mod top;
 mod units;
@@ -12,17 +12,17 @@ use std::time::Duration;
 use http::Method;
 use serde::Serialize;
 
+use crate::args::{ClientArgs, LimitsArgs, LimitsCommand};
+use crate::terminal;
+use crate::terminal::{table, text};
+use weir_admin::status::lasting;
 use weir_admin::views::{
     ClientReport, ClientWindowView, LimitView, LimitsView, OverrideRequest, PreviewView, ResetRequest,
     ResetView, RuleSource, RuleView, WindowsRequest,
 };
-use weir_core::limit::{LimitKind, SyncMode, WindowLimit};
-
-use super::args::{ClientArgs, LimitsArgs, LimitsCommand};
-use super::screen::{self, table, text};
-use weir_admin::status::lasting;
 use weir_client::admin::AdminClient;
 use weir_client::output::{complain, print, print_json};
+use weir_core::limit::{LimitKind, SyncMode, WindowLimit};
 use weir_core::text::plain;
 
 pub(crate) use units::Units;
@@ -48,7 +48,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
         }
         LimitsCommand::Top { count, watch } => {
             let look = async || Ok((top::look(&args.node, &mut node, count).await?, ()));
-            screen::show(watch, args.json, look).await
+            terminal::show(watch, args.json, look).await
         }
         LimitsCommand::Bans { count } => bans::show_all(args, &mut node, count).await,
         LimitsCommand::Unban { rule, client, key } => {
@@ -86,7 +86,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
                     windows,
                     seconds,
                 };
-                return clients::change(args, units, &mut node, (method, &rule), request).await;
+                return client_overrides::change(args, units, &mut node, (method, &rule), request).await;
             }
             if dry_run {
                 let path = format!("{}/preview", path_of(&rule));
@@ -108,7 +108,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             Ok(())
         }
         LimitsCommand::Unset { rule, only } if only != ClientArgs::default() => {
-            clients::unset(args, &mut node, &rule, only).await
+            client_overrides::unset(args, &mut node, &rule, only).await
         }
         LimitsCommand::Unset { rule, .. } => {
             // The change explains an unknown rule better.
@@ -121,7 +121,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             }
             change(&mut node, args, units, Method::DELETE, &rule, None).await
         }
-        LimitsCommand::Clients { count } => clients::list(args, units, &mut node, count).await,
+        LimitsCommand::Clients { count } => client_overrides::list(args, units, &mut node, count).await,
         LimitsCommand::Ban {
             rule,
             client,
@@ -135,7 +135,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
                 windows,
                 seconds,
             };
-            clients::change(args, units, &mut node, (Method::POST, &rule), request).await
+            client_overrides::change(args, units, &mut node, (Method::POST, &rule), request).await
         }
         LimitsCommand::Reset { rule, client, key } => {
             let path = format!("{}/reset", path_of(&rule));
@@ -422,7 +422,7 @@ fn of_client(view: &ClientReport, units: &Units) -> String {
             "Rule \"{}\" has a runtime limit for it: {}{}.",
             it.rule,
             units.limits(&it.rule, &it.windows),
-            clients::until(it)
+            client_overrides::until(it)
         )
     });
     let lines = [verdict(view)]

@@ -2,16 +2,15 @@
 
 use std::process::ExitCode;
 
-use super::log::startup_error;
+use super::run::{exit_code, start_log};
+use crate::args::RatelimitArgs;
+use crate::log::startup_error;
 use anyhow::Context as _;
+use weir_gateway::{Placement, run_ratelimit};
 use weir_ratelimit::standalone::{Environment, Standalone};
 
-use super::args::RatelimitArgs;
-use super::run::{exit_code, start_log};
-use weir_gateway::{Placement, run_ratelimit};
-
 /// Runs the service until a signal stops it.
-pub(super) fn run(args: &RatelimitArgs) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(args: &RatelimitArgs) -> anyhow::Result<ExitCode> {
     let variables =
         std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
     let environment = match Environment::new(variables) {

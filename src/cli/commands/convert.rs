@@ -5,7 +5,8 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 
-use super::args::{ConvertCommand, KongArgs, export_kong};
+use crate::args::{ConvertCommand, KongArgs};
+use crate::config::kong::export_kong;
 use weir_client::output::complain;
 use weir_kong::Conversion;
 use weir_settings::config::FILE_BYTES_MAX;

@@ -1,11 +1,9 @@
 //! `weir mode`: tells the sync mode, or switches the sync mode of a whole running cluster, and waits until every node knows.
 
-use weir_client::mode::switch;
-
-use weir_admin::views::{ModeView, StatusView};
-
-use super::args::ModeArgs;
 use super::status;
+use crate::args::ModeArgs;
+use weir_admin::views::{ModeView, StatusView};
+use weir_client::mode::switch;
 use weir_client::output::print;
 
 /// Tells the mode of the cluster, or switches the cluster of the node at `--admin`, and prints how many nodes

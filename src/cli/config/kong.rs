@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::text::{error, read_foreign_text};
+use super::text_file::{error, read_foreign_text};
 use weir_kong::{Conversion, KONG_FILE_BYTES_MAX, Policies, Source, convert_all, export};
 use weir_settings::config::ConfigErrors;
 
@@ -13,7 +13,7 @@ const FILES_MAX: usize = 200;
 ///
 /// # Errors
 /// When one cannot be read, or everything that is wrong with them.
-pub(super) fn read_kong(paths: &[PathBuf], policies: Policies) -> Result<Conversion, ConfigErrors> {
+pub(crate) fn read_kong(paths: &[PathBuf], policies: Policies) -> Result<Conversion, ConfigErrors> {
     convert_all(&sources(paths)?, policies, &variable)
 }
 

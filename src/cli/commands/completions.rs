@@ -4,7 +4,7 @@ use std::io::{self, Write as _};
 
 use clap::CommandFactory as _;
 
-use super::args::{Cli, CompletionsArgs};
+use crate::args::{Cli, CompletionsArgs};
 
 /// Prints the script of the shell to standard output.
 ///

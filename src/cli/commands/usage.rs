@@ -4,13 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
+use super::limits::Units;
+use crate::args::{UsageArgs, UsageFormat};
+use crate::terminal::{table, text};
 use weir_admin::views::{UsagePage, UsageRow};
 use weir_client::output::{complain, print, print_json};
 use weir_core::text::plain;
-
-use crate::args::{UsageArgs, UsageFormat};
-use crate::limits::Units;
-use crate::screen::{table, text};
 
 const HEADER: &str = "rule,client,tier,period,window_start,window_end,used,limit\n";
 /// About a megabyte.

@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use clap::CommandFactory as _;
 use clap_mangen::Man;
 
-use super::args::{Cli, ManArgs};
+use crate::args::{Cli, ManArgs};
 
 /// Writes one page for each command into the folder that was named, or `weir.1` to standard output.
 ///

@@ -28,7 +28,7 @@ pub fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String), Conf
 
 /// The same, of a file that other programs have written: what is neither is in the code page of western Windows, of which
 /// Latin-1 is a part.
-pub(super) fn read_foreign_text(path: &Path, bytes_max: usize) -> Result<(String, String), ConfigErrors> {
+pub(crate) fn read_foreign_text(path: &Path, bytes_max: usize) -> Result<(String, String), ConfigErrors> {
     let name = path.display().to_string();
     let bytes = read(path, bytes_max).map_err(|error| refused(&name, &error))?;
     Ok((name, decoded_leniently(&bytes)))
@@ -78,7 +78,7 @@ fn refused(name: &str, source: &io::Error) -> ConfigErrors {
     error(name, problem, "")
 }
 
-pub(super) fn whole_file(name: &str) -> Origin {
+pub(crate) fn whole_file(name: &str) -> Origin {
     Origin::File {
         file: name.into(),
         line: 0,
@@ -86,7 +86,7 @@ pub(super) fn whole_file(name: &str) -> Origin {
     }
 }
 
-pub(super) fn error(name: &str, problem: String, remedy: &str) -> ConfigErrors {
+pub(crate) fn error(name: &str, problem: String, remedy: &str) -> ConfigErrors {
     ConfigErrors::from(ConfigError {
         origin: whole_file(name),
         key: String::new(),

@@ -2,14 +2,13 @@
 
 use std::collections::HashMap;
 
-use http::Method;
-use weir_client::admin::AdminClient;
-use weir_core::text::plain;
-
 use super::{path_of, peers, show, show_change};
 use crate::args::LimitsArgs;
-use crate::screen::{table, text};
+use crate::terminal::{table, text};
+use http::Method;
 use weir_admin::views::{BansView, ResetRequest, UnbanView};
+use weir_client::admin::AdminClient;
+use weir_core::text::plain;
 
 /// Prints up to `count` active bans.
 pub(super) async fn show_all(args: &LimitsArgs, node: &mut AdminClient, count: u16) -> anyhow::Result<()> {

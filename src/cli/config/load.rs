@@ -4,8 +4,9 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use super::kong::read_kong;
 use super::secrets;
-use super::text::{error, read_text, whole_file};
-use super::{RunArgs, UnknownVariables};
+use super::text_file::{error, read_text, whole_file};
+use super::unknown_variables::UnknownVariables;
+use crate::args::RunArgs;
 use weir_kong::{Policies, Summary};
 use weir_settings::config::{
     ArgumentValues, CONSUMERS_FILE_BYTES_MAX, Config, ConfigError, ConfigErrors, FILE_BYTES_MAX, Layer,
@@ -114,7 +115,7 @@ impl RunArgs {
     }
 
     /// The layer of the flags and their variables, in which misspelled variables are errors.
-    pub(super) fn checked_layer(&self) -> Layer {
+    pub(crate) fn checked_layer(&self) -> Layer {
         let mut layer = self.layer();
         self.add_secret_files(&mut layer);
         for (name, meant) in UnknownVariables::of_process().misspelt {
@@ -220,7 +221,7 @@ fn rejoined(limits: Vec<String>) -> Vec<String> {
     whole
 }
 
-pub(super) fn surroundings() -> Surroundings {
+pub(crate) fn surroundings() -> Surroundings {
     Surroundings {
         pod_name: variable_value("POD_NAME"),
         pod_ip: variable_value("POD_IP").and_then(|text| text.parse().ok()),
@@ -230,7 +231,7 @@ pub(super) fn surroundings() -> Surroundings {
     }
 }
 
-pub(super) fn variable_value(name: &str) -> Option<String> {
+pub(crate) fn variable_value(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
@@ -248,8 +249,8 @@ mod tests {
 
     use clap::{CommandFactory as _, Parser as _};
 
-    use super::super::{Cli, Command};
     use super::*;
+    use crate::args::{Cli, Command};
     use weir_core::limit::SyncMode;
     use weir_settings::config::RouteMatch;
 

@@ -3,15 +3,10 @@
 //! The flags of `weir run` stay texts here; [`weir_settings::config`] reads them together with the file, so that
 //! every error of both is reported at once. A flag beats its environment variable, which beats the file.
 
-mod environment;
-mod kong;
 mod limits;
-mod load;
 mod ratelimit;
 mod run;
-mod secrets;
-mod text;
-mod tips;
+mod suggestions;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -23,15 +18,15 @@ use weir_client::admin::AdminClient;
 use weir_core::limit::SyncMode;
 use weir_core::replica::NodeId;
 
-pub use self::environment::UnknownVariables;
-pub(crate) use self::kong::{export_kong, files as kong_files};
 pub use self::limits::{ClientArgs, LimitsArgs, LimitsCommand, UsageArgs, UsageFormat};
-pub use self::load::Loaded;
 pub use self::ratelimit::RatelimitArgs;
 pub use self::run::RunArgs;
+pub(crate) use crate::config::kong::{export_kong, files as kong_files};
+pub use crate::config::load::Loaded;
 #[cfg(feature = "kubernetes")]
-pub(crate) use self::text::read_foreign_input;
-pub use self::text::read_text;
+pub(crate) use crate::config::text_file::read_foreign_input;
+pub use crate::config::text_file::read_text;
+pub use crate::config::unknown_variables::UnknownVariables;
 #[cfg(feature = "experiments")]
 pub use weir_experiments::args::{CompareArgs, DemoArgs, EchoArgs, ReferenceArgs, SimArgs};
 
@@ -40,7 +35,7 @@ const GATEWAY_ADMIN: &str = "127.0.0.1:8001";
 
 /// Returns whether the environment variable `name` has a value.
 pub(crate) fn is_variable_set(name: &str) -> bool {
-    load::variable_value(name).is_some()
+    crate::config::load::variable_value(name).is_some()
 }
 
 /// An API gateway that enforces one rate limit across a cluster without Redis.
@@ -217,7 +212,8 @@ impl AdminNode {
         let is_service = self.admin == GATEWAY_ADMIN
             && !is_variable_set("WEIR_ADMIN")
             && is_bound(ratelimit::ADMIN)
-            && (super::launch::has_original_environment(is_variable_set) || !is_bound(GATEWAY_ADMIN));
+            && (crate::ratelimit_detection::has_original_environment(is_variable_set)
+                || !is_bound(GATEWAY_ADMIN));
         if is_service { ratelimit::ADMIN } else { &self.admin }
     }
 
@@ -225,7 +221,7 @@ impl AdminNode {
     pub(super) fn bearer_token(&self) -> anyhow::Result<Option<String>> {
         match self.token.clone().filter(|token| !token.is_empty()) {
             Some(token) => Ok(Some(token)),
-            None => secrets::from_file_variable("WEIR_ADMIN_TOKEN"),
+            None => crate::config::secrets::from_file_variable("WEIR_ADMIN_TOKEN"),
         }
     }
 }
