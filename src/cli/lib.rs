@@ -8,9 +8,8 @@ pub mod args;
 mod commands;
 mod config;
 mod log;
+pub mod output;
 mod ratelimit_detection;
-#[cfg(feature = "experiments")]
-pub mod sim;
 mod terminal;
 
 use std::ffi::OsString;
@@ -66,7 +65,7 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Usage(args) => block_on(commands::usage::run(&args)),
         Command::Roster(args) => block_on(commands::roster::run(&args)).map(|()| ExitCode::SUCCESS),
         #[cfg(feature = "experiments")]
-        Command::Sim(args) => sim::run(&args).map(|()| ExitCode::SUCCESS),
+        Command::Sim(args) => weir_experiments::sim::run(&args).map(|()| ExitCode::SUCCESS),
         Command::Keygen(args) => commands::keygen::run(&args).map(|()| ExitCode::SUCCESS),
         Command::Schema(args) => commands::schema::run(&args).map(|()| ExitCode::SUCCESS),
         Command::Completions(args) => commands::completions::run(args)

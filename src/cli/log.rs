@@ -70,7 +70,7 @@ fn final_message(message: &str) {
             log.send(format!("{}\n", plain_lines(message)).into_bytes());
             log.flush(FINAL_FLUSH);
         }
-        None => weir_client::output::complain(message),
+        None => crate::output::complain(message),
     }
 }
 

@@ -9,4 +9,3 @@
 pub mod admin;
 pub mod http;
 pub mod mode;
-pub mod output;

@@ -10,3 +10,5 @@ pub mod demo;
 pub mod echo;
 mod local_cluster;
 pub mod reference_gateway;
+#[cfg(feature = "experiments")]
+pub mod sim;

@@ -7,7 +7,7 @@ use anyhow::Context as _;
 
 use crate::args::{ConvertCommand, KongArgs};
 use crate::config::kong::export_kong;
-use weir_client::output::complain;
+use crate::output::complain;
 use weir_kong::Conversion;
 use weir_settings::config::FILE_BYTES_MAX;
 

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use http::Method;
 
 use crate::args::{RosterArgs, RosterCommand};
+use crate::output::print;
 use weir_admin::views::{ForgetView, MemberView, RosterView, ShareView};
-use weir_client::output::print;
 use weir_core::text::plain;
 
 /// Shows the roster of the node at `--admin`, or has it forget a node.

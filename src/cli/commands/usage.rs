@@ -6,9 +6,9 @@ use std::process::ExitCode;
 
 use super::limits::Units;
 use crate::args::{UsageArgs, UsageFormat};
+use crate::output::{complain, print, print_json};
 use crate::terminal::{table, text};
 use weir_admin::views::{UsagePage, UsageRow};
-use weir_client::output::{complain, print, print_json};
 use weir_core::text::plain;
 
 const HEADER: &str = "rule,client,tier,period,window_start,window_end,used,limit\n";

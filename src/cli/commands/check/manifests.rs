@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::args::CheckArgs;
 use crate::config::text_file::read_foreign_input;
-use weir_client::output::{complain, print, print_json};
+use crate::output::{complain, print, print_json};
 use weir_gateway::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict, check_manifests};
 use weir_settings::config::Config;
 

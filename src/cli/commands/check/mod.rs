@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::args::CheckArgs;
 use crate::config::host_checks::Inspection;
 use crate::config::unknown_variables::UnknownVariables;
-use weir_client::output::{complain, print, print_json};
+use crate::output::{complain, print, print_json};
 use weir_io::clock::wall_clock;
 use weir_kong::Summary;
 use weir_settings::config::{Config, ConfigError, Origin};

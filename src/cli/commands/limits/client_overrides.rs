@@ -2,11 +2,11 @@
 
 use super::{Units, path_of, show};
 use crate::args::{ClientArgs, LimitsArgs};
+use crate::output::complain;
 use crate::terminal::{table, text};
 use http::{Method, StatusCode};
 use weir_admin::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView};
 use weir_client::admin::AdminClient;
-use weir_client::output::complain;
 use weir_core::text::plain;
 
 const UNSUPPORTED: &str = "this node's version does not support changes for single clients: upgrade it, or select a newer node with --admin";

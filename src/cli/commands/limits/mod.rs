@@ -13,6 +13,7 @@ use http::Method;
 use serde::Serialize;
 
 use crate::args::{ClientArgs, LimitsArgs, LimitsCommand};
+use crate::output::{complain, print, print_json};
 use crate::terminal;
 use crate::terminal::{table, text};
 use weir_admin::status::lasting;
@@ -21,7 +22,6 @@ use weir_admin::views::{
     ResetView, RuleSource, RuleView, WindowsRequest,
 };
 use weir_client::admin::AdminClient;
-use weir_client::output::{complain, print, print_json};
 use weir_core::limit::{LimitKind, SyncMode, WindowLimit};
 use weir_core::text::plain;
 
