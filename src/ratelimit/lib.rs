@@ -5,35 +5,19 @@
 //! Start at [`RatelimitService::start`]. `server` accepts connections, `router` dispatches to `envoy` or `check`, and both call `judge`.
 //! [`messages`] has the protobuf types, and `standalone` has the interface of envoyproxy/ratelimit for `weir ratelimit`.
 
-mod answer;
-mod authority;
-mod call;
-mod check;
-mod clients;
-mod counting;
+mod api;
+mod client_lookup;
+mod decision;
 mod descriptors;
-mod envoy;
-mod events;
-mod grpc;
-mod judge;
-mod limit_names;
-pub mod messages;
+pub(crate) mod envoy_stats;
 mod metrics;
-mod pattern;
-mod question;
-mod response;
-mod router;
-mod rule_check;
-mod selection;
+mod protocol;
 mod server;
 #[doc(hidden)]
 pub mod standalone;
-mod stream;
 #[cfg(test)]
 mod tests;
-mod tree;
-mod unit;
-mod wire;
+mod validation;
 
 use std::io;
 use std::net::SocketAddr;
@@ -43,16 +27,15 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use api::router::Router;
+use decision::state::Judge;
+use server::listener::{Server, Socket};
 use weir_core::limit::{Identity, IpPrefixes, Limiter, Rule};
 use weir_node::admission::OnDue;
 use weir_settings::config::Config;
 
-use judge::Judge;
-use router::Router;
-use server::{Server, Socket};
-
-pub use check::{CheckRequest, Malformed};
-pub use clients::{Clients, NoClient};
+pub use api::check::{CheckRequest, Malformed};
+pub use client_lookup::{Clients, NoClient};
 pub use metrics::{Api, Outcome, RatelimitMetrics, RatelimitSnapshot};
 
 /// The longest that one of Envoy's calls waits for a lease. Envoy admits the request if the call takes 20 ms.
@@ -131,7 +114,7 @@ impl RatelimitService {
         self.stop.send_replace(true);
         let threads = self.threads;
         let join = move || threads.into_iter().for_each(|thread| drop(thread.join()));
-        if tokio::time::timeout(2 * server::CUT_OFF, tokio::task::spawn_blocking(join))
+        if tokio::time::timeout(2 * server::listener::CUT_OFF, tokio::task::spawn_blocking(join))
             .await
             .is_err()
         {
@@ -149,5 +132,5 @@ pub fn identity_of<'k>(
     key: Option<&'k [u8]>,
     prefixes: IpPrefixes,
 ) -> Result<Identity<'k>, String> {
-    question::identity(rule, key, prefixes).map_err(|error| error.to_string())
+    validation::identity(rule, key, prefixes).map_err(|error| error.to_string())
 }

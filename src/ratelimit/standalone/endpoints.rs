@@ -17,31 +17,34 @@ use hyper::body::Incoming;
 use prost::Message as _;
 use tonic::body::Body;
 
-use super::peers::Replica;
+use super::peer_discovery;
+use super::peer_discovery::Replica;
 use super::prometheus::Mapper;
 use super::state::Standalone;
-use super::{json, peers, stats};
-use crate::events::RequestLog;
-use crate::grpc;
-use crate::judge::Judge;
-use crate::messages::Code;
+use crate::api::grpc;
+use crate::decision::request_log::RequestLog;
+use crate::decision::state::Judge;
+use crate::descriptors::tree::{Amount, Tree};
+use crate::envoy_stats;
 use crate::metrics::{Api, Outcome};
-use crate::server::{self, REQUEST_TIMEOUT};
-use crate::tree::{Amount, Tree};
-use crate::unit::Unit;
+use crate::protocol::json;
+use crate::protocol::messages::Code;
+use crate::protocol::unit::Unit;
+use crate::server::listener;
+use crate::server::listener::REQUEST_TIMEOUT;
 
 /// Largest body of `/json`; the default bound of a gRPC message in the original.
 const JSON_BYTES_MAX: usize = 4 << 20;
 
-pub(super) struct Endpoints {
-    pub(super) service: Arc<Standalone>,
-    pub(super) judge: Arc<Judge>,
-    pub(super) replica: Arc<dyn Replica>,
+pub(crate) struct Endpoints {
+    pub(crate) service: Arc<Standalone>,
+    pub(crate) judge: Arc<Judge>,
+    pub(crate) replica: Arc<dyn Replica>,
 }
 
 impl Endpoints {
     /// `GRPC_PORT`.
-    pub(super) async fn grpc(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+    pub(crate) async fn grpc(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         let response = async {
             match request.uri().path() {
                 grpc::SHOULD_RATE_LIMIT => {
@@ -52,7 +55,7 @@ impl Endpoints {
                     response
                 }
                 grpc::HEALTH_CHECK => grpc::health(true, self.is_healthy(), request).await,
-                peers::METHOD => {
+                peer_discovery::METHOD => {
                     let reply = self.replica.peers().encode_to_vec();
                     grpc::unary(request, grpc::SMALL_MESSAGE_BYTES_MAX, |_| async {
                         Ok(reply.into())
@@ -68,7 +71,7 @@ impl Endpoints {
     }
 
     /// `PORT`.
-    pub(super) async fn http(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+    pub(crate) async fn http(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         match request.uri().path() {
             "/healthcheck" if self.is_healthy() => text(StatusCode::OK, "OK"),
             "/healthcheck" => text(StatusCode::INTERNAL_SERVER_ERROR, ""),
@@ -81,7 +84,7 @@ impl Endpoints {
     }
 
     /// `DEBUG_PORT`.
-    pub(super) async fn debug(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+    pub(crate) async fn debug(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         match request.uri().path() {
             "/rlconfig" => text(
                 StatusCode::OK,
@@ -104,7 +107,7 @@ impl Endpoints {
     }
 
     /// `PROMETHEUS_ADDR`.
-    pub(super) async fn prometheus(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+    pub(crate) async fn prometheus(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         let path = self
             .service
             .environment
@@ -114,7 +117,7 @@ impl Endpoints {
         match &self.service.mapper {
             Some(mapper) if request.uri().path() == path => {
                 let page = self.metrics(mapper).expect("writing to a String cannot fail");
-                server::respond(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", page)
+                listener::respond(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", page)
             }
             _ => not_found(path),
         }
@@ -146,7 +149,7 @@ impl Endpoints {
             Code::OverLimit => StatusCode::TOO_MANY_REQUESTS,
             _ => StatusCode::OK,
         };
-        Ok(server::json(status, &json::encode(reply)))
+        Ok(listener::json(status, &json::encode(reply)))
     }
 
     fn metrics(&self, mapper: &Mapper) -> Result<String, fmt::Error> {
@@ -188,7 +191,7 @@ fn dump(tree: &Tree) -> String {
         let (domain, levels) = path.split_first()?;
         Some(format!(
             "{}: unit={} requests_per_unit={limit}, shadow_mode: {}, quota_mode: {}\n",
-            stats::key(
+            envoy_stats::key(
                 &domain.key,
                 levels.iter().map(|level| (&*level.key, level.value.as_deref()))
             ),
@@ -201,7 +204,7 @@ fn dump(tree: &Tree) -> String {
 }
 
 fn text(status: StatusCode, body: impl Into<bytes::Bytes>) -> Response<Body> {
-    server::respond(status, "text/plain; charset=utf-8", body)
+    listener::respond(status, "text/plain; charset=utf-8", body)
 }
 
 fn not_found(paths: &str) -> Response<Body> {

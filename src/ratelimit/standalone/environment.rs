@@ -38,21 +38,21 @@ const DURATION_MAX: Duration = Duration::from_secs(3_650 * 86_400);
 /// The settings of `weir ratelimit`.
 #[non_exhaustive]
 pub struct Environment {
-    pub(super) http: Endpoint,
-    pub(super) debug: Endpoint,
-    pub(super) grpc: Endpoint,
-    pub(super) grpc_socket: Option<PathBuf>,
-    pub(super) connection_age_max: Duration,
-    pub(super) tls: Option<ServerTlsFiles>,
-    pub(super) source: Source,
-    pub(super) merge_domains: bool,
+    pub(crate) http: Endpoint,
+    pub(crate) debug: Endpoint,
+    pub(crate) grpc: Endpoint,
+    pub(crate) grpc_socket: Option<PathBuf>,
+    pub(crate) connection_age_max: Duration,
+    pub(crate) tls: Option<ServerTlsFiles>,
+    pub(crate) source: Source,
+    pub(crate) merge_domains: bool,
     /// Start without waiting for the first configuration.
     pub force_start: bool,
-    pub(super) health_requires_domain: bool,
+    pub(crate) health_requires_domain: bool,
     pub(crate) behavior: Behavior,
-    pub(super) near_limit_ratio: f32,
-    pub(super) statsd: Option<Statsd>,
-    pub(super) prometheus: Option<Prometheus>,
+    pub(crate) near_limit_ratio: f32,
+    pub(crate) statsd: Option<Statsd>,
+    pub(crate) prometheus: Option<Prometheus>,
     /// `LOG_LEVEL`, as a log filter.
     pub log_filter: &'static str,
     /// Whether `LOG_FORMAT` is `json`.
@@ -63,9 +63,9 @@ pub struct Environment {
 
 /// A host name or address, and a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Endpoint {
-    pub(super) host: String,
-    pub(super) port: u16,
+pub(crate) struct Endpoint {
+    pub(crate) host: String,
+    pub(crate) port: u16,
 }
 
 /// The variables that change responses. The default is the behavior of `weir run`.
@@ -82,64 +82,64 @@ pub(crate) struct Behavior {
 
 /// A certificate chain and its private key.
 #[derive(Clone)]
-pub(super) struct KeyPair {
-    pub(super) cert: PathBuf,
-    pub(super) key: PathBuf,
+pub(crate) struct KeyPair {
+    pub(crate) cert: PathBuf,
+    pub(crate) key: PathBuf,
 }
 
 #[derive(Clone)]
-pub(super) struct ServerTlsFiles {
-    pub(super) identity: KeyPair,
-    pub(super) client_ca: Option<PathBuf>,
-    pub(super) client_name: Option<String>,
+pub(crate) struct ServerTlsFiles {
+    pub(crate) identity: KeyPair,
+    pub(crate) client_ca: Option<PathBuf>,
+    pub(crate) client_name: Option<String>,
 }
 
 #[derive(Clone)]
-pub(super) struct ClientTlsFiles {
-    pub(super) identity: Option<KeyPair>,
-    pub(super) ca: Option<PathBuf>,
-    pub(super) server_name: Option<String>,
+pub(crate) struct ClientTlsFiles {
+    pub(crate) identity: Option<KeyPair>,
+    pub(crate) ca: Option<PathBuf>,
+    pub(crate) server_name: Option<String>,
 }
 
-pub(super) enum Source {
+pub(crate) enum Source {
     Files(Files),
     Xds(Box<Xds>),
 }
 
 #[derive(Clone)]
-pub(super) struct Files {
-    pub(super) root: PathBuf,
-    pub(super) directory: PathBuf,
+pub(crate) struct Files {
+    pub(crate) root: PathBuf,
+    pub(crate) directory: PathBuf,
     /// With `watch_root`, the original loads every path whose dotted name starts with `RUNTIME_APPDIRECTORY` and a dot.
     /// That includes siblings of `directory`, such as `config.yaml`. This is their parent and their prefix.
-    pub(super) siblings: Option<(PathBuf, String)>,
-    pub(super) watch_root: bool,
-    pub(super) ignore_dotfiles: bool,
+    pub(crate) siblings: Option<(PathBuf, String)>,
+    pub(crate) watch_root: bool,
+    pub(crate) ignore_dotfiles: bool,
 }
 
-pub(super) struct Xds {
-    pub(super) server: Endpoint,
+pub(crate) struct Xds {
+    pub(crate) server: Endpoint,
     /// Replaces the TCP connection to `server`.
-    pub(super) socket: Option<PathBuf>,
-    pub(super) node_id: String,
-    pub(super) node_metadata: Vec<(String, String)>,
-    pub(super) headers: HeaderMap,
-    pub(super) tls: Option<ClientTlsFiles>,
+    pub(crate) socket: Option<PathBuf>,
+    pub(crate) node_id: String,
+    pub(crate) node_metadata: Vec<(String, String)>,
+    pub(crate) headers: HeaderMap,
+    pub(crate) tls: Option<ClientTlsFiles>,
 }
 
-pub(super) struct Statsd {
-    pub(super) server: Endpoint,
-    pub(super) is_dogstatsd: bool,
-    pub(super) is_udp: bool,
-    pub(super) tags: BTreeMap<String, String>,
-    pub(super) interval: Duration,
+pub(crate) struct Statsd {
+    pub(crate) server: Endpoint,
+    pub(crate) is_dogstatsd: bool,
+    pub(crate) is_udp: bool,
+    pub(crate) tags: BTreeMap<String, String>,
+    pub(crate) interval: Duration,
 }
 
-pub(super) struct Prometheus {
-    pub(super) address: Endpoint,
-    pub(super) path: String,
-    pub(super) mapper: Option<PathBuf>,
-    pub(super) in_milliseconds: bool,
+pub(crate) struct Prometheus {
+    pub(crate) address: Endpoint,
+    pub(crate) path: String,
+    pub(crate) mapper: Option<PathBuf>,
+    pub(crate) in_milliseconds: bool,
 }
 
 impl Environment {
@@ -455,7 +455,7 @@ fn log_filter(level: &str) -> Option<&'static str> {
 }
 
 impl Endpoint {
-    pub(super) fn new(host: &str, port: u16) -> Self {
+    pub(crate) fn new(host: &str, port: u16) -> Self {
         Self {
             host: host.trim_matches(['[', ']']).to_owned(),
             port,
@@ -463,7 +463,7 @@ impl Endpoint {
     }
 
     /// Returns the form that resolvers take.
-    pub(super) fn pair(&self) -> (&str, u16) {
+    pub(crate) fn pair(&self) -> (&str, u16) {
         (&self.host, self.port)
     }
 }

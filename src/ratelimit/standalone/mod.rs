@@ -3,51 +3,43 @@
 //! This module has the container's interface: environment, configuration sources, ports and statistics. Matching and
 //! counting are shared with `weir run`, and the composition root supplies the cluster.
 
-mod client;
+mod config;
 mod endpoints;
 pub(crate) mod environment;
-mod files;
-mod json;
-mod loader;
-mod peers;
+mod grpc_client;
+mod peer_discovery;
 mod problems;
 mod prometheus;
 mod sockets;
 pub(crate) mod state;
-pub(crate) mod stats;
 mod statsd;
 #[cfg(test)]
 mod tests;
-pub(crate) mod tls;
-mod verifiers;
-mod xds;
-mod yaml;
 
 use std::io::{self, Read as _};
 use std::sync::Arc;
 use std::time::Duration;
 
+use self::endpoints::Endpoints;
+use self::environment::{Prometheus, Source};
+use self::prometheus::Mapper;
+use crate::RatelimitService;
+use crate::decision::state::Judge;
+use crate::envoy_stats::{ServiceStat, Stats};
+use crate::server::listener::Server;
+use crate::server::tls::ServerTls;
 use arc_swap::ArcSwapOption;
 use tokio::sync::{mpsc, watch};
 use weir_core::limit::{Limiter, Rule};
 use weir_node::admission::OnDue;
 use weir_settings::config::{Config, ConfigError, FILE_BYTES_MAX};
 
-use self::endpoints::Endpoints;
-use self::environment::{Prometheus, Source};
-use self::prometheus::Mapper;
-use self::stats::{ServiceStat, Stats};
-use self::tls::ServerTls;
-use crate::RatelimitService;
-use crate::judge::Judge;
-use crate::server::Server;
-
 pub use self::environment::Environment;
-pub use self::peers::{PeerList, Replica};
 pub use self::problems::{Problem, Problems};
 pub use self::sockets::Sockets;
 pub use self::state::Standalone;
-pub use crate::tree::Tree;
+pub use crate::descriptors::tree::Tree;
+pub use peer_discovery::{PeerList, Replica};
 
 const CERTIFICATE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -61,7 +53,10 @@ impl Standalone {
     /// A certificate or key cannot be used.
     pub fn new(environment: Environment) -> io::Result<Self> {
         if let Source::Xds(xds) = &environment.source {
-            xds.tls.as_ref().map(tls::client_config).transpose()?;
+            xds.tls
+                .as_ref()
+                .map(crate::server::tls::client_config)
+                .transpose()?;
         }
         Ok(Self {
             problems: Problems::default(),
@@ -82,8 +77,8 @@ impl Standalone {
     /// Sends the initial configuration and every change to `updates`.
     pub async fn follow_configuration(self: Arc<Self>, updates: mpsc::Sender<Update>) {
         match &self.environment.source {
-            Source::Files(settings) => files::follow(&self, settings, updates).await,
-            Source::Xds(settings) => xds::follow(&self, settings, updates).await,
+            Source::Files(settings) => config::files::follow(&self, settings, updates).await,
+            Source::Xds(settings) => config::xds::follow(&self, settings, updates).await,
         }
     }
 
@@ -222,12 +217,16 @@ impl<P: std::ops::Deref<Target: ServiceConfig>> ServiceConfig for P {
 /// Passes `bytes` to every parser of calls and configurations.
 pub fn parse_for_fuzzing(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
-    drop(crate::wire::decode_call(bytes.to_vec().into()));
-    crate::authority::filter_for_fuzzing(bytes);
-    drop(json::decode(bytes));
-    drop(yaml::load(&mut loader::Loader::new(false), "fuzz", &text));
-    drop(xds::load_resource(
-        &mut loader::Loader::new(false),
+    drop(crate::protocol::protobuf::decode_call(bytes.to_vec().into()));
+    crate::server::authority::filter_for_fuzzing(bytes);
+    drop(crate::protocol::json::decode(bytes));
+    drop(config::yaml::load(
+        &mut config::loader::Loader::new(false),
+        "fuzz",
+        &text,
+    ));
+    drop(config::xds::load_resource(
+        &mut config::loader::Loader::new(false),
         bytes.to_vec().into(),
     ));
 }

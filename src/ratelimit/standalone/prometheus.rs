@@ -7,15 +7,15 @@ use std::time::Duration;
 use regex::bytes::{Captures, Regex, RegexBuilder};
 use serde::Deserialize;
 
-use super::stats::{LIMIT_STATS, RESPONSE_TIME};
-use super::yaml;
+use super::config::yaml;
+use crate::envoy_stats::{LIMIT_STATS, RESPONSE_TIME};
 
 /// The default histogram buckets of Prometheus clients.
 const BUCKETS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
 const MAPPINGS_MAX: usize = 1_000;
 
 /// Translates statsd names to Prometheus names and labels.
-pub(super) struct Mapper(Vec<(Regex, Mapping)>);
+pub(crate) struct Mapper(Vec<(Regex, Mapping)>);
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -46,7 +46,7 @@ struct Series {
 
 impl Mapper {
     /// Returns the default mapping of envoyproxy/ratelimit (src/stats/prom/default_mapper.yaml).
-    pub(super) fn standard(in_milliseconds: bool) -> Self {
+    pub(crate) fn standard(in_milliseconds: bool) -> Self {
         let mapping = |pattern: &str, name: &str, labels: &[&str]| Mapping {
             r#match: pattern.to_owned(),
             name: format!("ratelimit_service_{name}"),
@@ -99,7 +99,7 @@ impl Mapper {
     }
 
     /// Reads a statsd_exporter mapping file.
-    pub(super) fn from_yaml(text: &str) -> Result<Self, String> {
+    pub(crate) fn from_yaml(text: &str) -> Result<Self, String> {
         Self::compile(yaml::parse(text)?.into_iter().next().unwrap_or_default())
     }
 
@@ -165,7 +165,7 @@ impl Mapper {
     }
 
     /// Writes `counters` in the Prometheus text format.
-    pub(super) fn write_counters(&self, page: &mut String, counters: &[(String, u64)]) -> fmt::Result {
+    pub(crate) fn write_counters(&self, page: &mut String, counters: &[(String, u64)]) -> fmt::Result {
         let mut metrics: BTreeMap<String, BTreeMap<String, f64>> = BTreeMap::new();
         for (statistic, count) in counters {
             if let Some(Series { name, labels, scale }) = self.map(statistic, &["counter"]) {
@@ -182,7 +182,7 @@ impl Mapper {
     }
 
     /// Writes a histogram of `counts`, the number of calls for each whole number of milliseconds.
-    pub(super) fn write_response_times(
+    pub(crate) fn write_response_times(
         &self,
         page: &mut String,
         counts: &[u64],

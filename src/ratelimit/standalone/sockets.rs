@@ -7,25 +7,24 @@ use std::os::unix::fs::FileTypeExt as _;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 
-use weir_io::sockets;
-
 use super::environment::{Endpoint, Environment};
-use crate::server::Socket;
+use crate::server::listener::Socket;
+use weir_io::sockets;
 
 /// The bound sockets, which do not accept yet.
 pub struct Sockets {
-    pub(super) grpc: Bound,
-    pub(super) http: Bound,
-    pub(super) debug: Bound,
-    pub(super) prometheus: Option<Bound>,
+    pub(crate) grpc: Bound,
+    pub(crate) http: Bound,
+    pub(crate) debug: Bound,
+    pub(crate) prometheus: Option<Bound>,
 }
 
 /// The sockets of one address, one for each thread.
-pub(super) struct Bound {
+pub(crate) struct Bound {
     /// `None` for a Unix socket.
-    pub(super) address: Option<SocketAddr>,
+    pub(crate) address: Option<SocketAddr>,
     name: String,
-    pub(super) sockets: Vec<Socket>,
+    pub(crate) sockets: Vec<Socket>,
 }
 
 impl Sockets {

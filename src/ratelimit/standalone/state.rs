@@ -7,10 +7,10 @@ use arc_swap::ArcSwapOption;
 use super::environment::Environment;
 use super::problems::Problems;
 use super::prometheus::Mapper;
-use super::stats::Stats;
-use super::tls::ServerTls;
+use crate::descriptors::tree::Tree;
+use crate::envoy_stats::Stats;
 use crate::metrics::RatelimitMetrics;
-use crate::tree::Tree;
+use crate::server::tls::ServerTls;
 
 /// The state that outlives configurations.
 #[non_exhaustive]
@@ -24,6 +24,6 @@ pub struct Standalone {
     pub(crate) stats: Stats,
     /// The latest valid configuration. Calls use it from the next reload of the node.
     pub(crate) tree: ArcSwapOption<Tree>,
-    pub(super) tls: Option<Arc<ServerTls>>,
-    pub(super) mapper: Option<Mapper>,
+    pub(crate) tls: Option<Arc<ServerTls>>,
+    pub(crate) mapper: Option<Mapper>,
 }

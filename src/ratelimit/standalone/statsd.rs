@@ -9,12 +9,12 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpStream, UdpSocket};
 
 use super::environment::Statsd;
-use super::stats::{RESPONSE_TIME, Stats};
+use crate::envoy_stats::{RESPONSE_TIME, Stats};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Sends the increase of each statistic since the previous flush.
-pub(super) struct Sink<'a> {
+pub(crate) struct Sink<'a> {
     settings: &'a Statsd,
     counters: HashMap<String, u64>,
     response_times: Vec<u64>,
@@ -22,7 +22,7 @@ pub(super) struct Sink<'a> {
 }
 
 impl<'a> Sink<'a> {
-    pub(super) fn new(settings: &'a Statsd) -> Self {
+    pub(crate) fn new(settings: &'a Statsd) -> Self {
         Self {
             settings,
             counters: HashMap::new(),
@@ -32,7 +32,7 @@ impl<'a> Sink<'a> {
     }
 
     /// Sends `counters` and the response times of `stats`. They are dropped if the server is unreachable.
-    pub(super) async fn flush(&mut self, counters: Vec<(String, u64)>, stats: &Stats) {
+    pub(crate) async fn flush(&mut self, counters: Vec<(String, u64)>, stats: &Stats) {
         let lines = self.lines(counters, stats.response_times().0);
         if lines.is_empty() {
             return;

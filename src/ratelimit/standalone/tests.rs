@@ -1,13 +1,11 @@
 //! Matching, counting and statistics, from a configuration file to the JSON response.
 
+use super::config::loader::Loader;
+use super::*;
+use crate::decision::request_log::RequestLog;
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use weir_core::limit::Significance;
-use weir_core::limit::SyncMode;
-
-use super::loader::Loader;
-use super::*;
-use crate::events::RequestLog;
+use weir_core::limit::{Significance, SyncMode};
 
 struct Service {
     service: Arc<Standalone>,
@@ -25,7 +23,9 @@ fn environment(variables: &[(&str, &str)]) -> Result<Environment, Vec<ConfigErro
 fn load(files: &[&str], merge_domains: bool) -> Result<(Tree, Vec<String>), String> {
     let (mut loader, mut warnings) = (Loader::new(merge_domains), Vec::new());
     for text in files {
-        warnings.extend(yaml::load(&mut loader, "f.yaml", text).map_err(|error| error.to_string())?);
+        warnings.extend(
+            super::config::yaml::load(&mut loader, "f.yaml", text).map_err(|error| error.to_string())?,
+        );
     }
     Ok((loader.finish(), warnings))
 }
@@ -353,7 +353,7 @@ fn values_from_requests_cannot_grow_the_statistics_without_bound() {
     let stats = Stats::new(0.8);
     for value in 0..33_000 {
         let counters = stats.of_override("d", &[("k".to_owned(), value.to_string())]);
-        counters.add(stats::LimitStat::TotalHits, 1);
+        counters.add(crate::envoy_stats::LimitStat::TotalHits, 1);
     }
     let counters = stats.counters();
     assert_eq!(counters.len(), 32_769);

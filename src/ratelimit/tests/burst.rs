@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use super::*;
+use crate::decision::envoy_counting::{Action, Demand};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::runtime::Runtime;
@@ -12,9 +14,6 @@ use weir_core::replication::codec::FRAME_VERSION_NEWEST;
 use weir_core::replication::{Replication, ReplicationConfig};
 use weir_io::clock::wall_clock;
 use weir_node::admission::WaitLog as _;
-
-use super::*;
-use crate::counting::{Action, Demand};
 
 const CALLS: usize = 30;
 /// The number of replicas, the limit, and the cost of a call.

@@ -1,0 +1,118 @@
+//! The gRPC methods: `ShouldRateLimit` of Envoy's rate limit service, and the health service. tonic frames the messages.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, Request, Response};
+use hyper::body::Incoming;
+use prost::Message as _;
+use tonic::body::Body;
+use tonic::codegen::BoxFuture;
+use tonic::server::{Grpc, UnaryService};
+use tonic::{Code, Status};
+
+use crate::decision::request_log::RequestLog;
+use crate::decision::state::Judge;
+use crate::metrics::{Api, Outcome};
+use crate::protocol::messages::{HealthCheckRequest, HealthCheckResponse, Serving};
+use crate::protocol::protobuf;
+use crate::protocol::protobuf::BytesCodec;
+
+/// Where Envoy asks.
+pub(crate) const SHOULD_RATE_LIMIT: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
+/// Where health checks ask.
+pub(crate) const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
+/// The service that [`SHOULD_RATE_LIMIT`] is a method of.
+const SERVICE: &str = "envoy.service.ratelimit.v3.RateLimitService";
+/// Its name in the health service of envoyproxy/ratelimit.
+const SERVICE_ALIAS: &str = "ratelimit";
+
+/// Largest request to a method other than `ShouldRateLimit`.
+pub(crate) const SMALL_MESSAGE_BYTES_MAX: usize = 64 << 10;
+
+/// Answers a call of `ShouldRateLimit`.
+pub(crate) async fn should_rate_limit(
+    judge: &Arc<Judge>,
+    request: Request<Incoming>,
+    log: &RequestLog,
+) -> Response<Body> {
+    let (callee, log) = (Arc::clone(judge), log.clone());
+    let response = unary(request, protobuf::MESSAGE_BYTES_MAX, |message| async move {
+        let reply = callee
+            .should_rate_limit(&protobuf::decode_call(message)?, &log)
+            .await?;
+        Ok(protobuf::encode_reply(&reply))
+    })
+    .await;
+    // Only errors have the status in the headers.
+    if response.headers().contains_key(Status::GRPC_STATUS) {
+        judge.metrics().asked(Api::Envoy, Outcome::Malformed);
+    }
+    response
+}
+
+/// Answers a health check of the server (the empty name) or of the rate limit service.
+pub(crate) async fn health(is_server_up: bool, is_ready: bool, request: Request<Incoming>) -> Response<Body> {
+    unary(request, SMALL_MESSAGE_BYTES_MAX, move |message| async move {
+        let is_serving = match protobuf::decode::<HealthCheckRequest>(message)?.service.as_str() {
+            "" => is_server_up,
+            SERVICE | SERVICE_ALIAS => is_ready,
+            _ => {
+                return Err(Status::not_found(format!(
+                    "unknown service: this server provides `{SERVICE}`"
+                )));
+            }
+        };
+        let status = if is_serving {
+            Serving::Serving
+        } else {
+            Serving::NotServing
+        };
+        Ok(HealthCheckResponse {
+            status: status.into(),
+        }
+        .encode_to_vec()
+        .into())
+    })
+    .await
+}
+
+/// Answers a unary call with `method`.
+pub(crate) async fn unary<F>(
+    request: Request<Incoming>,
+    bytes_max: usize,
+    method: impl FnOnce(Bytes) -> F + Send,
+) -> Response<Body>
+where
+    F: Future<Output = Result<Bytes, Status>> + Send + 'static,
+{
+    let mut grpc = Grpc::new(BytesCodec).max_decoding_message_size(bytes_max);
+    grpc.unary(Method(Some(method)), request).await
+}
+
+struct Method<M>(Option<M>);
+
+impl<M, F> UnaryService<Bytes> for Method<M>
+where
+    M: FnOnce(Bytes) -> F,
+    F: Future<Output = Result<Bytes, Status>> + Send + 'static,
+{
+    type Response = Bytes;
+    type Future = BoxFuture<tonic::Response<Bytes>, Status>;
+
+    fn call(&mut self, request: tonic::Request<Bytes>) -> Self::Future {
+        let reply = self.0.take().expect("a unary method is called once")(request.into_inner());
+        Box::pin(async move { reply.await.map(tonic::Response::new) })
+    }
+}
+
+/// A response of nothing but a status.
+pub(crate) fn refuse(code: Code, message: &str) -> Response<Body> {
+    Status::new(code, message).into_http()
+}
+
+pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
+    let content_type = headers.get(CONTENT_TYPE);
+    content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
+}

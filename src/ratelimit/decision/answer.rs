@@ -1,0 +1,117 @@
+//! What a caller is told. Pure.
+
+use http::HeaderMap;
+
+use crate::descriptors::matcher::{KnownDescriptor, KnownLimit};
+use crate::metrics::Outcome;
+use weir_core::limit::{Period, Rules, UnixMillis, WindowState};
+
+/// What the caller is told.
+#[derive(Debug, Default)]
+pub(crate) struct ServiceAnswer {
+    /// Some enforcing limit has no room.
+    pub(crate) is_denied: bool,
+    /// A denylist or a missing key rejects it, regardless of its usage.
+    pub(crate) is_barred: bool,
+    /// A denial is counted nowhere.
+    pub(crate) is_atomic: bool,
+    /// Why, if it is denied.
+    pub(crate) reason: &'static str,
+    /// Some limit applies.
+    pub(crate) is_limited: bool,
+    /// One for each descriptor.
+    pub(crate) statuses: Vec<Status>,
+    /// For the response to the client.
+    pub(crate) headers: HeaderMap,
+}
+
+/// How one descriptor stands.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Status {
+    pub(crate) is_over: bool,
+    pub(crate) is_unlimited: bool,
+    pub(crate) in_quota_mode: bool,
+    /// The tightest of its windows.
+    pub(crate) window: Option<StatusWindow>,
+    /// What the limit is called by the configuration.
+    pub(crate) name: String,
+    /// The rule that limits it.
+    pub(crate) rule: String,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StatusWindow {
+    pub(crate) limit: u64,
+    pub(crate) period: Period,
+    pub(crate) remaining: u64,
+    pub(crate) reset_seconds: u64,
+    /// `None` for a limit of zero.
+    state: Option<WindowState>,
+}
+
+impl StatusWindow {
+    /// Returns its name as in the access log: the period of a window, `rate` or `ban`.
+    pub(crate) fn label(&self) -> String {
+        self.state
+            .map_or_else(|| self.period.to_string(), |state| state.label())
+    }
+}
+
+impl ServiceAnswer {
+    /// Returns the outcome for metrics.
+    pub(crate) fn outcome(&self) -> Outcome {
+        match self {
+            Self { is_denied: true, .. } => Outcome::Denied,
+            Self { is_limited: true, .. } => Outcome::Admitted,
+            _ => Outcome::Unlimited,
+        }
+    }
+}
+
+impl Status {
+    /// Of a descriptor that is `known`, whose question is denied or not.
+    ///
+    /// A window without room shows nothing left, and one with room what is left: see [`Limiter::check`].
+    pub(crate) fn new(
+        known: &KnownDescriptor,
+        rules: &Rules,
+        windows: &[WindowState],
+        is_denied: bool,
+        now: UnixMillis,
+    ) -> Self {
+        let mut status = Self {
+            name: known.name.clone(),
+            ..Self::default()
+        };
+        match known.limit {
+            KnownLimit::Unlimited => status.is_unlimited = true,
+            KnownLimit::Nothing(period) => {
+                status.is_over = !known.shadow;
+                let end = period.window_at(now).end;
+                status.window = Some(StatusWindow {
+                    limit: 0,
+                    period,
+                    remaining: 0,
+                    reset_seconds: end.0.saturating_sub(now.0).div_ceil(1000).max(1),
+                    state: None,
+                });
+            }
+            KnownLimit::Rule(place) => {
+                status.rule = rules.get(place).map(|rule| rule.name.clone()).unwrap_or_default();
+                let tightest = windows
+                    .iter()
+                    .min_by_key(|w| (w.remaining, std::cmp::Reverse(w.period.nominal())));
+                let is_full = tightest.is_some_and(|state| state.remaining == 0);
+                status.is_over = is_denied && is_full && !known.shadow;
+                status.window = tightest.map(|state| StatusWindow {
+                    limit: state.limit,
+                    period: state.period,
+                    remaining: state.remaining,
+                    reset_seconds: state.reset_seconds,
+                    state: Some(*state),
+                });
+            }
+        }
+        status
+    }
+}

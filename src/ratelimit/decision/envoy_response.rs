@@ -1,0 +1,131 @@
+//! Builds the response to `ShouldRateLimit`. Pure.
+
+use serde_json::{Map, Value, json};
+
+use super::answer::{ServiceAnswer, Status};
+use crate::protocol::call::{Call, CallDescriptor};
+use crate::protocol::messages::{
+    Code, DescriptorStatus, Duration, HeaderValue, RateLimit, RateLimitResponse,
+};
+use crate::protocol::unit::Unit;
+
+/// Returns the response. `header_names` adds the limit, remaining hits and reset of the tightest descriptor.
+pub(crate) fn response(answer: &ServiceAnswer, header_names: Option<&[String; 3]>) -> RateLimitResponse {
+    let headers = answer.headers.iter().map(|(name, value)| HeaderValue {
+        key: name.as_str().to_owned(),
+        value: value.to_str().unwrap_or_default().to_owned(),
+    });
+    let named = header_names.and_then(|names| {
+        // Of several exceeded limits, the original reports the last that is not in quota mode.
+        let over = answer
+            .statuses
+            .iter()
+            .rfind(|status| status.is_over && !status.in_quota_mode)
+            .and_then(|status| status.window);
+        let windows = answer.statuses.iter().filter_map(|status| status.window);
+        let window = over.or_else(|| windows.min_by_key(|window| window.remaining))?;
+        Some(
+            names
+                .iter()
+                .zip([window.limit, window.remaining, window.reset_seconds]),
+        )
+    });
+    let named = named.into_iter().flatten().map(|(name, value)| HeaderValue {
+        key: name.clone(),
+        value: value.to_string(),
+    });
+    RateLimitResponse {
+        overall_code: code(answer.is_denied).into(),
+        statuses: answer.statuses.iter().map(descriptor_status).collect(),
+        response_headers_to_add: headers.chain(named).collect(),
+    }
+}
+
+fn code(is_over: bool) -> Code {
+    if is_over { Code::OverLimit } else { Code::Ok }
+}
+
+fn descriptor_status(status: &Status) -> DescriptorStatus {
+    let unlimited = if status.is_unlimited { u32::MAX } else { 0 };
+    DescriptorStatus {
+        code: code(status.is_over).into(),
+        current_limit: status.window.map(|window| RateLimit {
+            requests_per_unit: saturated(window.limit),
+            unit: Unit::of(window.period).map_or(0, Unit::number),
+            name: status.name.clone(),
+        }),
+        limit_remaining: status
+            .window
+            .map_or(unlimited, |window| saturated(window.remaining)),
+        duration_until_reset: status.window.map(|window| Duration {
+            seconds: i64::try_from(window.reset_seconds).unwrap_or(i64::MAX),
+        }),
+    }
+}
+
+fn saturated(count: u64) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
+}
+
+/// Returns the dynamic metadata: the call, and the merged `metadata` of the descriptors that `passed`.
+pub(crate) fn metadata<'m>(
+    call: &Call,
+    passed: impl Iterator<Item = &'m Map<String, Value>>,
+) -> Map<String, Value> {
+    let mut merged = Map::new();
+    passed.for_each(|metadata| merge(&mut merged, metadata));
+    present([
+        ("domain", Some(call.domain.as_str().into())),
+        (
+            "descriptors",
+            Some(call.descriptors.iter().map(describe).collect()),
+        ),
+        (
+            "hitsAddend",
+            (call.hits_addend > 0).then(|| call.hits_addend.into()),
+        ),
+        ("metadata", (!merged.is_empty()).then(|| merged.into())),
+    ])
+}
+
+fn describe(descriptor: &CallDescriptor) -> Value {
+    let limit = descriptor.limit.map(|limit| {
+        let unit = Unit::from_number(limit.unit).map_or("UNKNOWN", Unit::name);
+        json!(format!(
+            "requests_per_unit:{} unit:{unit}",
+            limit.requests_per_unit
+        ))
+    });
+    Value::Object(present([
+        (
+            "entries",
+            Some(
+                descriptor
+                    .entries
+                    .iter()
+                    .map(|(key, value)| format!("{key}={value}"))
+                    .collect(),
+            ),
+        ),
+        ("limit", limit),
+        ("hitsAddend", descriptor.hits_addend.map(Value::from)),
+    ]))
+}
+
+fn present<const N: usize>(fields: [(&str, Option<Value>); N]) -> Map<String, Value> {
+    fields
+        .into_iter()
+        .filter_map(|(name, value)| Some((name.to_owned(), value?)))
+        .collect()
+}
+
+/// Merges nested maps. For any other value, the first one stays.
+fn merge(into: &mut Map<String, Value>, from: &Map<String, Value>) {
+    for (key, value) in from {
+        match (into.get_mut(key), value) {
+            (Some(Value::Object(into)), Value::Object(from)) => merge(into, from),
+            (Some(_), _) => {}
+            (None, _) => drop(into.insert(key.clone(), value.clone())),
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Bounds the number of limits that come with checks. Pure.
+//!
+//! A name stands for a line of an application's code. A caller that builds names from its input would get a new limit each time.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, PoisonError};
+
+use crate::validation::Unanswerable;
+use weir_core::limit::UnixMillis;
+
+/// The most names in use on a node.
+pub(crate) const NAMES_MAX: usize = 1024;
+
+/// The end of the last window of each name.
+#[derive(Default)]
+pub(crate) struct LimitNames(Mutex<HashMap<String, UnixMillis>>);
+
+impl LimitNames {
+    /// Records that `name` is in use `until` the end of its window.
+    ///
+    /// # Errors
+    /// It is new, and too many others are in use.
+    pub(crate) fn admit(&self, name: &str, until: UnixMillis, now: UnixMillis) -> Result<(), Unanswerable> {
+        let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = names.get_mut(name) {
+            *known = until.max(*known);
+            return Ok(());
+        }
+        names.retain(|_, until| now < *until);
+        if names.len() >= NAMES_MAX {
+            return Err(Unanswerable::TooManyNames);
+        }
+        names.insert(name.to_owned(), until);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_name_waits_for_the_window_of_another_to_end() {
+        let names = LimitNames::default();
+        let admit = |name: usize, until, now| {
+            names
+                .admit(&name.to_string(), UnixMillis(until), UnixMillis(now))
+                .is_ok()
+        };
+        assert!((0..NAMES_MAX).all(|name| admit(name, 10 + name as u64, 0)));
+        assert!(!admit(NAMES_MAX, 20, 9) && admit(1, 5_000, 9));
+        assert!(admit(NAMES_MAX, 20, 11) && !admit(NAMES_MAX + 1, 20, 11));
+    }
+}

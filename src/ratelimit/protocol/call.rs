@@ -1,0 +1,30 @@
+//! The request and the response of `ShouldRateLimit`, in decoded form.
+
+use serde_json::{Map, Value};
+
+use super::messages::{RateLimitOverride, RateLimitResponse};
+use crate::descriptors::tree::Entry;
+
+/// A `RateLimitRequest`.
+pub(crate) struct Call {
+    pub(crate) domain: String,
+    pub(crate) descriptors: Vec<CallDescriptor>,
+    /// The hits of descriptors without their own; 0 means 1.
+    pub(crate) hits_addend: u32,
+}
+
+pub(crate) struct CallDescriptor {
+    pub(crate) entries: Vec<Entry>,
+    /// Replaces the configured limit.
+    pub(crate) limit: Option<RateLimitOverride>,
+    /// 0 only checks the limit.
+    pub(crate) hits_addend: Option<u64>,
+    /// The hits are a refund.
+    pub(crate) is_negative_hits: bool,
+}
+
+/// A `RateLimitResponse`.
+pub(crate) struct Reply {
+    pub(crate) response: RateLimitResponse,
+    pub(crate) metadata: Option<Map<String, Value>>,
+}

@@ -1,0 +1,158 @@
+//! The protobuf JSON form of `ShouldRateLimit`, for `/json` (<https://protobuf.dev/programming-guides/json/>). Pure.
+
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::call::{Call, CallDescriptor, Reply};
+use super::messages::{Code, DescriptorStatus, RateLimitOverride};
+use super::unit::Unit;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Request {
+    domain: Option<String>,
+    descriptors: Option<Vec<Descriptor>>,
+    #[serde(alias = "hitsAddend")]
+    hits_addend: Option<Scalar>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Descriptor {
+    entries: Option<Vec<Entry>>,
+    limit: Option<Override>,
+    #[serde(alias = "hitsAddend")]
+    hits_addend: Option<Scalar>,
+    #[serde(alias = "isNegativeHits")]
+    is_negative_hits: Option<bool>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Entry {
+    key: Option<String>,
+    value: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Override {
+    #[serde(alias = "requestsPerUnit")]
+    requests_per_unit: Option<Scalar>,
+    unit: Option<Scalar>,
+}
+
+/// An integer, which may be quoted, or the name of an enum value.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected a non-negative integer or a string")]
+enum Scalar {
+    Number(u64),
+    Text(String),
+}
+
+/// Reads a `RateLimitRequest`.
+pub(crate) fn decode(body: &[u8]) -> Result<Call, String> {
+    let request: Request = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+    Ok(Call {
+        domain: request.domain.unwrap_or_default(),
+        descriptors: request
+            .descriptors
+            .into_iter()
+            .flatten()
+            .map(descriptor)
+            .collect::<Result<_, _>>()?,
+        hits_addend: number(request.hits_addend, "hitsAddend")?.unwrap_or_default(),
+    })
+}
+
+fn descriptor(descriptor: Descriptor) -> Result<CallDescriptor, String> {
+    let entries = descriptor.entries.into_iter().flatten();
+    Ok(CallDescriptor {
+        entries: entries
+            .map(|entry| (entry.key.unwrap_or_default(), entry.value.unwrap_or_default()))
+            .collect(),
+        limit: descriptor.limit.map(limit).transpose()?,
+        hits_addend: number(descriptor.hits_addend, "hitsAddend")?,
+        is_negative_hits: descriptor.is_negative_hits.unwrap_or_default(),
+    })
+}
+
+fn limit(limit: Override) -> Result<RateLimitOverride, String> {
+    let unit = match limit.unit {
+        Some(Scalar::Text(name)) => Unit::from_name(&name).ok_or("invalid `unit`")?.number(),
+        other => number(other, "unit")?.unwrap_or_default(),
+    };
+    let requests_per_unit = number(limit.requests_per_unit, "requestsPerUnit")?.unwrap_or_default();
+    Ok(RateLimitOverride {
+        requests_per_unit,
+        unit,
+    })
+}
+
+fn number<N: TryFrom<u64>>(scalar: Option<Scalar>, field: &str) -> Result<Option<N>, String> {
+    let number = match scalar {
+        None => return Ok(None),
+        Some(Scalar::Number(number)) => Some(number),
+        Some(Scalar::Text(text)) => text.parse().ok(),
+    };
+    let number = number.and_then(|number| N::try_from(number).ok());
+    number.map(Some).ok_or_else(|| format!("invalid `{field}`"))
+}
+
+/// Writes a `RateLimitResponse`.
+pub(crate) fn encode(reply: Reply) -> Value {
+    let Reply { response, metadata } = reply;
+    let headers = response.response_headers_to_add.iter();
+    object([
+        ("overallCode", code(response.overall_code())),
+        ("statuses", response.statuses.iter().map(status).collect()),
+        (
+            "responseHeadersToAdd",
+            headers
+                .map(|header| json!({"key": header.key, "value": header.value}))
+                .collect(),
+        ),
+        ("dynamicMetadata", metadata.into()),
+    ])
+}
+
+fn status(status: &DescriptorStatus) -> Value {
+    let limit = status.current_limit.as_ref().map(|limit| {
+        object([
+            ("name", limit.name.as_str().into()),
+            ("requestsPerUnit", limit.requests_per_unit.into()),
+            ("unit", Unit::from_number(limit.unit).map(Unit::name).into()),
+        ])
+    });
+    object([
+        ("code", code(status.code())),
+        ("currentLimit", limit.into()),
+        ("limitRemaining", status.limit_remaining.into()),
+        (
+            "durationUntilReset",
+            status
+                .duration_until_reset
+                .map(|reset| format!("{}s", reset.seconds))
+                .into(),
+        ),
+    ])
+}
+
+fn code(code: Code) -> Value {
+    if code == Code::OverLimit {
+        "OVER_LIMIT"
+    } else {
+        "OK"
+    }
+    .into()
+}
+
+/// Omits fields that have their default value.
+fn object<const N: usize>(fields: [(&str, Value); N]) -> Value {
+    let is_default = |value: &Value| value.is_null() || *value == 0 || *value == "" || *value == json!([]);
+    let fields = fields.into_iter().filter(|(_, value)| !is_default(value));
+    fields
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect::<Map<_, _>>()
+        .into()
+}

@@ -1,0 +1,53 @@
+//! Envoy's units of time (`envoy.type.v3.RateLimitUnit`). Pure.
+
+use std::time::Duration;
+
+use weir_core::limit::Period;
+
+const DAY: u64 = 86_400;
+
+/// Protobuf number, name and seconds of each unit, as in envoyproxy/ratelimit (src/utils/utilities.go).
+const UNITS: [Unit; 7] = [
+    Unit(1, "SECOND", 1),
+    Unit(2, "MINUTE", 60),
+    Unit(3, "HOUR", 3_600),
+    Unit(4, "DAY", DAY),
+    Unit(5, "MONTH", 30 * DAY),
+    Unit(6, "YEAR", 365 * DAY),
+    Unit(7, "WEEK", 7 * DAY),
+];
+
+/// A unit of time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Unit(i32, &'static str, u64);
+
+impl Unit {
+    pub(crate) fn from_number(number: i32) -> Option<Self> {
+        UNITS.into_iter().find(|unit| unit.0 == number)
+    }
+
+    /// Ignores case.
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        UNITS.into_iter().find(|unit| unit.1.eq_ignore_ascii_case(name))
+    }
+
+    /// A calendar month or year has the unit of its nominal length.
+    pub(crate) fn of(period: Period) -> Option<Self> {
+        UNITS
+            .into_iter()
+            .find(|unit| Duration::from_secs(unit.2) == period.nominal())
+    }
+
+    pub(crate) fn number(self) -> i32 {
+        self.0
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        self.1
+    }
+
+    /// Returns windows of this length, aligned to the Unix epoch.
+    pub(crate) fn period(self) -> Period {
+        Period::try_every(Duration::from_secs(self.2)).expect("units are between a second and a year")
+    }
+}

@@ -1,0 +1,362 @@
+//! Accepts any `:authority` on HTTP/2 connections, as grpc-go does.
+//!
+//! Envoy sends its cluster name unless `authority` is set, such as Istio's `outbound|8081||ratelimit`. The `h2` crate
+//! resets streams with such a value, and Envoy would then admit every request. The service never reads the authority,
+//! so each literal one is replaced before `h2` sees it. The replacement has the same length, which keeps the HPACK
+//! tables of both ends in step (RFC 7541, section 4.1).
+
+use std::io::{self, IoSlice};
+use std::ops::Range;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::{Buf as _, BufMut as _, BytesMut};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::stream::Stream;
+
+// RFC 9113, sections 3.4, 4.1 and 6.2.
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+const FRAME_HEAD_BYTES: usize = 9;
+const FRAME_BYTES_MAX: usize = 16_384;
+const HEADERS: u8 = 1;
+const PADDED: u8 = 0x08;
+const PRIORITY: u8 = 0x20;
+
+/// The index of `:authority` in HPACK's static table.
+const AUTHORITY: usize = 1;
+/// The number of Huffman codes of each length in bits (RFC 7541, appendix B). The code is canonical, so this suffices
+/// to count the symbols of a string.
+const CODES_BY_LENGTH: [u32; 31] = [
+    0, 0, 0, 0, 0, 10, 26, 32, 6, 0, 5, 3, 2, 6, 2, 3, 0, 0, 0, 3, 8, 13, 26, 29, 12, 4, 15, 19, 29, 0, 4,
+];
+
+/// A connection whose incoming authorities are replaced.
+pub(crate) struct AnyAuthority {
+    stream: Box<dyn Stream>,
+    filter: Filter,
+}
+
+/// Pure. Holds back at most one incomplete frame.
+#[derive(Default)]
+struct Filter {
+    input: BytesMut,
+    output: BytesMut,
+    state: State,
+}
+
+#[derive(Clone, Copy, Default)]
+enum State {
+    #[default]
+    Preface,
+    /// The next frame starts after this many bytes.
+    Frames(usize),
+    Http1,
+}
+
+impl AnyAuthority {
+    pub(crate) fn new(stream: Box<dyn Stream>) -> Self {
+        Self {
+            stream,
+            filter: Filter::default(),
+        }
+    }
+}
+
+impl Filter {
+    fn push(&mut self, bytes: &[u8]) {
+        self.input.extend_from_slice(bytes);
+        while !self.input.is_empty() {
+            self.state = match self.state {
+                State::Preface if self.input.starts_with(PREFACE) => State::Frames(PREFACE.len()),
+                State::Preface if PREFACE.starts_with(&self.input) => return,
+                State::Preface | State::Http1 => {
+                    self.pass(usize::MAX);
+                    State::Http1
+                }
+                State::Frames(0) => match self.start_frame() {
+                    Some(rest) => State::Frames(rest),
+                    None => return,
+                },
+                State::Frames(rest) => State::Frames(rest - self.pass(rest)),
+            };
+        }
+    }
+
+    fn pass(&mut self, bytes_max: usize) -> usize {
+        let count = self.input.len().min(bytes_max);
+        self.output.extend_from_slice(&self.input[..count]);
+        self.input.advance(count);
+        count
+    }
+
+    /// Returns how much of the frame is left to pass unchanged, or `None` if more of it is needed.
+    fn start_frame(&mut self) -> Option<usize> {
+        let &[high, middle, low, kind, flags, ..] = self.input.first_chunk::<FRAME_HEAD_BYTES>()?;
+        let length = usize::from(high) << 16 | usize::from(middle) << 8 | usize::from(low);
+        let end = FRAME_HEAD_BYTES + length;
+        if kind != HEADERS || length > FRAME_BYTES_MAX {
+            return Some(end);
+        }
+        let frame = self.input.get(..end)?;
+        let padding = frame
+            .get(FRAME_HEAD_BYTES)
+            .filter(|_| flags & PADDED != 0)
+            .map(|bytes| usize::from(*bytes));
+        let start =
+            FRAME_HEAD_BYTES + usize::from(padding.is_some()) + if flags & PRIORITY != 0 { 5 } else { 0 };
+        let mut block = Block {
+            bytes: &frame[..end.saturating_sub(padding.unwrap_or(0))],
+            at: start,
+        };
+        let Some((value, characters)) = block.find_authority() else {
+            return Some(end);
+        };
+        let replacement = plain_string(characters);
+        let length = length - value.len() + replacement.len();
+        if length > FRAME_BYTES_MAX {
+            return Some(end);
+        }
+        self.output.put_uint(length as u64, 3);
+        self.output.extend_from_slice(&frame[3..value.start]);
+        self.output.extend_from_slice(&replacement);
+        self.input.advance(value.end);
+        Some(end - value.end)
+    }
+}
+
+/// The start of a header block.
+struct Block<'a> {
+    bytes: &'a [u8],
+    at: usize,
+}
+
+impl<'a> Block<'a> {
+    /// Returns the position and the decoded length of a literal authority (RFC 7541, section 6).
+    fn find_authority(&mut self) -> Option<(Range<usize>, usize)> {
+        loop {
+            let (prefix_bits, is_literal) = match *self.bytes.get(self.at)? {
+                0x80.. => (7, false),
+                0x40.. => (6, true),
+                0x20.. => (5, false),
+                _ => (4, true),
+            };
+            let index = self.integer(prefix_bits)?;
+            if !is_literal {
+                continue;
+            }
+            let is_authority = index == AUTHORITY || (index == 0 && self.string()? == (false, b":authority"));
+            let start = self.at;
+            let (is_huffman, text) = self.string()?;
+            if is_authority {
+                return Some((
+                    start..self.at,
+                    if is_huffman {
+                        count_symbols(text)
+                    } else {
+                        text.len()
+                    },
+                ));
+            }
+        }
+    }
+
+    /// Reads an integer of up to 21 bits beyond its prefix (section 5.1).
+    fn integer(&mut self, prefix_bits: u32) -> Option<usize> {
+        let mask = (1 << prefix_bits) - 1;
+        let mut value = self.byte()? & mask;
+        if value < mask {
+            return Some(value);
+        }
+        for shift in [0, 7, 14] {
+            let byte = self.byte()?;
+            value += (byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Some(value);
+            }
+        }
+        None
+    }
+
+    /// Returns whether a string is Huffman-coded, and its bytes (section 5.2).
+    fn string(&mut self) -> Option<(bool, &'a [u8])> {
+        let is_huffman = *self.bytes.get(self.at)? >= 0x80;
+        let length = self.integer(7)?;
+        self.at += length;
+        Some((is_huffman, self.bytes.get(self.at - length..self.at)?))
+    }
+
+    fn byte(&mut self) -> Option<usize> {
+        self.at += 1;
+        self.bytes.get(self.at - 1).copied().map(usize::from)
+    }
+}
+
+fn count_symbols(huffman: &[u8]) -> usize {
+    let bits = huffman
+        .iter()
+        .flat_map(|byte| (0..8).rev().map(move |shift| u32::from(byte >> shift & 1)));
+    // `rank` is the position of the bits so far among the prefixes of their length that are not shorter codes.
+    let (mut symbols, mut length, mut rank) = (0, 0, 0);
+    for bit in bits {
+        (length, rank) = (length + 1, 2 * rank + bit);
+        match rank.checked_sub(CODES_BY_LENGTH[length]) {
+            Some(beyond) => rank = beyond,
+            None => (symbols, length, rank) = (symbols + 1, 0, 0),
+        }
+    }
+    symbols
+}
+
+/// Encodes a valid authority of this length.
+fn plain_string(length: usize) -> Vec<u8> {
+    let mut bytes = vec![length.min(0x7f) as u8];
+    if let Some(rest) = length.checked_sub(0x7f) {
+        prost::encoding::encode_varint(rest as u64, &mut bytes);
+    }
+    bytes.resize(bytes.len() + length, b'a');
+    bytes
+}
+
+impl AsyncRead for AnyAuthority {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        to: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let Self { stream, filter } = &mut *self;
+        let start = to.filled().len();
+        while filter.output.is_empty() {
+            ready!(Pin::new(&mut *stream).poll_read(context, to))?;
+            if to.filled().len() == start {
+                return Poll::Ready(Ok(()));
+            }
+            filter.push(&to.filled()[start..]);
+            to.set_filled(start);
+        }
+        let count = filter.output.len().min(to.remaining());
+        to.put_slice(&filter.output[..count]);
+        filter.output.advance(count);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for AnyAuthority {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+/// Filters `frames` as the start of an HTTP/2 connection.
+pub(crate) fn filter_for_fuzzing(frames: &[u8]) {
+    Filter::default().push(&[PREFACE, frames].concat());
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn frame(kind: u8, flags: u8, payload: &[u8]) -> Vec<u8> {
+        [
+            &payload.len().to_be_bytes()[5..],
+            &[kind, flags, 0, 0, 0, 1],
+            payload,
+        ]
+        .concat()
+    }
+
+    fn filtered(bytes: &[u8], chunk: usize) -> Vec<u8> {
+        let mut filter = Filter::default();
+        bytes.chunks(chunk).for_each(|chunk| filter.push(chunk));
+        filter.output.to_vec()
+    }
+
+    #[test]
+    fn literal_authorities_are_replaced_by_as_many_letters_however_the_bytes_arrive() {
+        let long = |letter| [&b"\x01\x7f\x49"[..], &[letter; 200]].concat();
+        let cases: [(u8, &[u8], &[u8]); 6] = [
+            // `www.example.com` in RFC 7541, C.4.1.
+            (
+                0,
+                b"\x82\x86\x84\x41\x8c\xf1\xe3\xc2\xe5\xf2\x3a\x6b\xa0\xab\x90\xf4\xff",
+                b"\x82\x86\x84\x41\x0faaaaaaaaaaaaaaa",
+            ),
+            (
+                0,
+                b"\x3f\xe1\x1f\x44\x01/\x41\x03a|b\xbe",
+                b"\x3f\xe1\x1f\x44\x01/\x41\x03aaa\xbe",
+            ),
+            (0, b"\x40\x0a:authority\x02%2", b"\x40\x0a:authority\x02aa"),
+            (
+                PADDED | PRIORITY,
+                b"\x02\0\0\0\0\x10\x11\x01|\0\0",
+                b"\x02\0\0\0\0\x10\x11\x01a\0\0",
+            ),
+            (0, &long(b'|'), &long(b'a')),
+            (0, b"\x83\xbe\x40\x02te\x01|", b"\x83\xbe\x40\x02te\x01|"),
+        ];
+        for (flags, before, after) in cases {
+            let connection = |block| {
+                [
+                    PREFACE,
+                    &frame(0, 0, before),
+                    &frame(HEADERS, flags, block).repeat(2),
+                ]
+                .concat()
+            };
+            for chunk in [1, 7, 1_000] {
+                assert_eq!(
+                    filtered(&connection(before), chunk),
+                    connection(after),
+                    "{before:?}"
+                );
+            }
+        }
+        let http1 = b"POST /v1/check HTTP/1.1\r\nHost: a|b\r\n\r\n";
+        assert_eq!(filtered(http1, 1), http1);
+    }
+
+    #[test]
+    fn the_huffman_code_is_complete() {
+        assert_eq!(CODES_BY_LENGTH.iter().sum::<u32>(), 257);
+        assert_eq!(
+            CODES_BY_LENGTH.iter().fold(0, |leaves, codes| 2 * leaves + codes),
+            1 << 30
+        );
+    }
+
+    proptest! {
+        #[test]
+        fn any_header_block_stays_one_whole_frame(flags: u8, block in prop::collection::vec(any::<u8>(), 0..64)) {
+            let output = filtered(&[PREFACE, &frame(HEADERS, flags, &block)].concat(), 5);
+            let payload = &output[PREFACE.len() + FRAME_HEAD_BYTES..];
+            prop_assert_eq!(&output, &[PREFACE, &frame(HEADERS, flags, payload)].concat());
+        }
+    }
+}
