@@ -10,22 +10,13 @@
 //!
 //! The listener accepts at most [`CONNECTIONS_MAX`] connections, each for a limited time. Nothing here runs on a proxy or gossip thread.
 
+mod limits;
 mod api;
 pub mod audit;
-mod bans;
-mod cluster;
-mod counters;
-mod limits;
-mod lookup;
-mod metered;
 pub mod metrics;
-mod overrides;
 mod page;
-mod preview;
-mod report;
 pub mod status;
 pub mod troubles;
-mod usage;
 pub mod views;
 
 /// The reasons for which burst protection can be degraded.
@@ -54,7 +45,7 @@ use weir_core::replica::NodeId;
 use weir_core::replication::AuditReading;
 use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
 
-pub use self::cluster::{ClientAdmin, Completeness, Selection};
+pub use limits::peer_state::{ClientAdmin, Completeness, Selection};
 use self::metrics::{Metrics, Scrape};
 use self::views::{
     ForgetView, ModeView, PeersView, ResetRequest, ResetView, RosterView, RuleView, StatusView, UnbanView,
@@ -240,7 +231,7 @@ impl AdminListener {
     /// request below `/v1/` must carry it.
     #[must_use]
     pub fn serve(self, node: Arc<dyn Node>, token: Option<&str>) -> Admin {
-        let api = Arc::new(api::Api::new(node, token));
+        let api = Arc::new(api::router::Api::new(node, token));
         let (stop, stopped) = watch::channel(false);
         let task = tokio::spawn(accept_loop(self.listener, api, stopped));
         Admin { stop, task }
@@ -270,7 +261,7 @@ impl Drop for Admin {
     }
 }
 
-async fn accept_loop(listener: TcpListener, api: Arc<api::Api>, mut stop: watch::Receiver<bool>) {
+async fn accept_loop(listener: TcpListener, api: Arc<api::router::Api>, mut stop: watch::Receiver<bool>) {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut connections = tokio::task::JoinSet::new();
     let mut is_exhausted = false;
@@ -314,7 +305,7 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 async fn serve_connection(
     stream: TcpStream,
     caller: SocketAddr,
-    api: Arc<api::Api>,
+    api: Arc<api::router::Api>,
     mut stop: watch::Receiver<bool>,
 ) {
     let service = service_fn(move |request| {

@@ -7,28 +7,26 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::Node;
+use super::counter_rows::{Owners, Sweeps};
+use super::peer_state::Family;
+use weir_core::limit::{Companion, KeyHash, Limiter, Period, RowKey, RowRef, RuleId, Rules, UnixMillis, Window};
 use weir_core::limit::clients::{Terms, family_id, tier_id};
-use weir_core::limit::{
-    Companion, KeyHash, Limiter, Period, RowKey, RowRef, RuleId, Rules, UnixMillis, Window,
-};
 use weir_core::readings::RowCounts;
 
-use super::Node;
-use super::cluster::Family;
-use super::counters::{Owners, Sweeps};
 
 /// The most rows whose counts by replica one call returns.
 const ROWS_MAX: usize = 1_000;
 
 /// The usage of one client under one tier in one window.
 #[derive(Clone)]
-pub(super) struct Entry {
-    pub(super) key: KeyHash,
+pub(crate) struct Entry {
+    pub(crate) key: KeyHash,
     /// The name of the tier or of the rule.
-    pub(super) tier: Arc<str>,
-    pub(super) period: Period,
-    pub(super) used: u64,
-    pub(super) limit: u64,
+    pub(crate) tier: Arc<str>,
+    pub(crate) period: Period,
+    pub(crate) used: u64,
+    pub(crate) limit: u64,
 }
 
 /// A meter row, or a row of the limit that it belongs to. A client that was reset has several of the latter.
@@ -46,7 +44,7 @@ struct Part {
 }
 
 /// Returns the usage under `rule`, sorted by key. `window` selects the window of a period, and those that contain `at` are unfinished.
-pub(super) async fn read(
+pub(crate) async fn read(
     node: &Arc<dyn Node>,
     sweeps: &Sweeps,
     (rules, rule): (Rules, String),

@@ -4,12 +4,12 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use weir_core::limit::clients::{Answer, Question, family_name, tier_id};
+use crate::{Node, Refused};
+use crate::views::{NodeTraffic, ResetRequest, TrafficView};
 use weir_core::limit::{KeyHash, Limiter, Period, Rule, Rules, UnixMillis, Window};
+use weir_core::limit::clients::{Answer, Question, family_name, tier_id};
 use weir_core::replica::ReplicaId;
 
-use super::views::{NodeTraffic, ResetRequest, TrafficView};
-use super::{Node, Refused};
 
 /// The parts of a node that the commands about single clients need, besides its limiter.
 #[async_trait]
@@ -69,16 +69,16 @@ pub struct Selection {
 }
 
 /// A rule with its tiers.
-pub(super) struct Family<'r> {
-    pub(super) place: usize,
-    pub(super) rule: &'r Rule,
+pub(crate) struct Family<'r> {
+    pub(crate) place: usize,
+    pub(crate) rule: &'r Rule,
     /// The tiers and the rule itself, with their places.
-    pub(super) members: Vec<(usize, &'r Rule)>,
+    pub(crate) members: Vec<(usize, &'r Rule)>,
 }
 
 impl<'r> Family<'r> {
     /// Returns all families by name.
-    pub(super) fn all(rules: &'r Rules) -> HashMap<&'r str, Self> {
+    pub(crate) fn all(rules: &'r Rules) -> HashMap<&'r str, Self> {
         let mut families = HashMap::new();
         for (place, rule) in rules.iter() {
             let members = Vec::new();
@@ -94,7 +94,7 @@ impl<'r> Family<'r> {
     }
 
     /// Returns the family of the rule or tier `name`.
-    pub(super) fn find(rules: &'r Rules, name: &str) -> Result<Self, Refused> {
+    pub(crate) fn find(rules: &'r Rules, name: &str) -> Result<Self, Refused> {
         let found = rules.iter().find(|(_, rule)| rule.name == name);
         let family = found.and_then(|(_, rule)| Self::all(rules).remove(family_name(rule)));
         family.ok_or_else(|| {
@@ -103,7 +103,7 @@ impl<'r> Family<'r> {
     }
 
     /// Returns the member that the last request of `key` before `time` counted under, if that is tracked.
-    pub(super) fn tracked(
+    pub(crate) fn tracked(
         &self,
         limiter: &Limiter,
         key: KeyHash,
@@ -119,45 +119,45 @@ impl<'r> Family<'r> {
 
 /// The use of a bucket, a concurrency limit and a queue by one key.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Load {
-    pub(super) own_slots: u64,
-    pub(super) own_queued: u64,
-    pub(super) peer_slots: u64,
+pub(crate) struct Load {
+    pub(crate) own_slots: u64,
+    pub(crate) own_queued: u64,
+    pub(crate) peer_slots: u64,
     /// The longest queue of a peer.
-    pub(super) peer_queued: u64,
+    pub(crate) peer_queued: u64,
     /// The most tokens that are missing on a peer.
-    pub(super) peer_tokens: u64,
+    pub(crate) peer_tokens: u64,
 }
 
 /// Lower bounds of the denials of one key by one limit.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Denials {
-    pub(super) here: u64,
-    pub(super) all: u64,
+pub(crate) struct Denials {
+    pub(crate) here: u64,
+    pub(crate) all: u64,
 }
 
 /// See the module. Rules are given by their places on this node.
 #[derive(Default)]
-pub(super) struct Survey {
+pub(crate) struct Survey {
     denials: HashMap<(usize, KeyHash, Window), Denials>,
-    pub(super) loads: HashMap<(usize, KeyHash), Load>,
+    pub(crate) loads: HashMap<(usize, KeyHash), Load>,
     /// The keys that match the search on a peer.
-    pub(super) matches: Vec<KeyHash>,
-    pub(super) answered: Vec<String>,
-    pub(super) silent: Vec<String>,
+    pub(crate) matches: Vec<KeyHash>,
+    pub(crate) answered: Vec<String>,
+    pub(crate) silent: Vec<String>,
     names: HashMap<KeyHash, String>,
 }
 
 impl Survey {
     /// Puts `question` to the peers of `node`.
-    pub(super) async fn of_peers(node: &dyn Node, question: Question) -> Self {
+    pub(crate) async fn of_peers(node: &dyn Node, question: Question) -> Self {
         let mut survey = Self::default();
         survey.ask(node, question).await;
         survey
     }
 
     /// Adds the answers to another `question`, which must not ask for denials again.
-    pub(super) async fn ask(&mut self, node: &dyn Node, question: Question) {
+    pub(crate) async fn ask(&mut self, node: &dyn Node, question: Question) {
         let Some(admin) = node.client_admin() else { return };
         let replies = admin.ask_peers(question).await;
         let rules = node.limiter().rules();
@@ -204,7 +204,7 @@ impl Survey {
     }
 
     /// Adds the state of this node. Scans its buckets.
-    pub(super) fn add_local(&mut self, limiter: &Limiter, now: UnixMillis) {
+    pub(crate) fn add_local(&mut self, limiter: &Limiter, now: UnixMillis) {
         for it in limiter.denied_keys().read(now) {
             let denials = self.denials_mut(it.rule, it.key, it.window);
             denials.here += it.count;
@@ -217,7 +217,7 @@ impl Survey {
     }
 
     /// Returns the denials of `key` by the limit whose state has `window`.
-    pub(super) fn denials(&self, place: usize, key: KeyHash, window: Window) -> Denials {
+    pub(crate) fn denials(&self, place: usize, key: KeyHash, window: Window) -> Denials {
         self.denials
             .get(&(place, key, limit_of(window)))
             .copied()
@@ -225,7 +225,7 @@ impl Survey {
     }
 
     /// Returns the places and keys that were denied recently.
-    pub(super) fn denied_keys(&self) -> impl Iterator<Item = (usize, KeyHash)> {
+    pub(crate) fn denied_keys(&self) -> impl Iterator<Item = (usize, KeyHash)> {
         self.denials.keys().map(|(place, key, _)| (*place, *key))
     }
 
@@ -234,7 +234,7 @@ impl Survey {
     }
 
     /// Returns the name of `key` from this node, the configuration or a peer, once [`Survey::find_names`] has run.
-    pub(super) fn name(&self, limiter: &Limiter, key: KeyHash) -> Option<String> {
+    pub(crate) fn name(&self, limiter: &Limiter, key: KeyHash) -> Option<String> {
         limiter
             .clients()
             .name(key)
@@ -242,7 +242,7 @@ impl Survey {
     }
 
     /// Looks up the names of those `keys` that this node has not seen. Each comes with the place of its rule.
-    pub(super) async fn find_names(&mut self, node: &Arc<dyn Node>, mut keys: Vec<(usize, KeyHash)>) {
+    pub(crate) async fn find_names(&mut self, node: &Arc<dyn Node>, mut keys: Vec<(usize, KeyHash)>) {
         let limiter = node.limiter();
         keys.retain(|(_, key)| self.name(limiter, *key).is_none());
         if keys.is_empty() {
@@ -258,7 +258,7 @@ impl Survey {
 }
 
 /// Runs [`ClientAdmin::configured_names`] off the thread that answers probes.
-pub(super) async fn configured_names(
+pub(crate) async fn configured_names(
     node: &Arc<dyn Node>,
     keys: HashSet<KeyHash>,
 ) -> HashMap<KeyHash, String> {
@@ -268,7 +268,7 @@ pub(super) async fn configured_names(
 }
 
 /// Returns the question for the names and loads of `keys`.
-pub(super) fn question_about(limiter: &Limiter, keys: &[(usize, KeyHash)]) -> Question {
+pub(crate) fn question_about(limiter: &Limiter, keys: &[(usize, KeyHash)]) -> Question {
     let rules = limiter.rules();
     let keys = keys
         .iter()
@@ -288,7 +288,7 @@ fn limit_of(window: Window) -> Window {
 }
 
 /// Returns the decisions of all nodes.
-pub(super) async fn traffic(admin: &dyn ClientAdmin, now: UnixMillis) -> TrafficView {
+pub(crate) async fn traffic(admin: &dyn ClientAdmin, now: UnixMillis) -> TrafficView {
     let (mut nodes, mut missing) = (vec![admin.traffic().await], Vec::new());
     for (replica, answer) in admin.ask_peers(Question::default()).await {
         let node_id = replica.node.to_string();

@@ -4,16 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use crate::Node;
+use crate::views::{ClientReport, ClientWindowView, LimitView, rfc3339};
+use super::client_overrides;
+use super::counter_rows::{Sweeps, row_view};
+use super::occupancy::Usage;
+use super::peer_state::{ClientAdmin, Family, Survey, question_about};
+use weir_core::limit::{Charge, CountBy, Hits, IpPrefixes, KeyHash, Limiter, Money, RowKey, RowRef, Rule, UnixMillis, WindowState};
 use weir_core::limit::clients::{ClientId, OverrideKind, Question, counts_service, family_id, search_term};
-use weir_core::limit::{
-    Charge, CountBy, Hits, IpPrefixes, KeyHash, Limiter, Money, RowKey, RowRef, Rule, UnixMillis, WindowState,
-};
 
-use super::cluster::{ClientAdmin, Family, Survey, question_about};
-use super::counters::{Sweeps, row_view};
-use super::usage::Usage;
-use super::views::{ClientReport, ClientWindowView, LimitView, rfc3339};
-use super::{Node, overrides};
 
 /// The most keys of one name that are looked at. A client of `ip+path` has one for each path.
 const MATCHES_MAX: usize = 10_000;
@@ -31,7 +30,7 @@ struct Candidates {
 }
 
 /// Returns every limit that the client `name` is counted in.
-pub(super) async fn report(node: &Arc<dyn Node>, sweeps: &Sweeps, name: &str) -> ClientReport {
+pub(crate) async fn report(node: &Arc<dyn Node>, sweeps: &Sweeps, name: &str) -> ClientReport {
     let mut report = ClientReport {
         client: name.to_owned(),
         windows: Vec::new(),
@@ -267,7 +266,7 @@ fn select(
             }
             report
                 .overrides
-                .extend(limits.map(|it| overrides::view(limiter, family.rule, &it)));
+                .extend(limits.map(|it| client_overrides::view(limiter, family.rule, &it)));
         }
     }
     selected.sort_unstable();

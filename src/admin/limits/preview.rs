@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
+use crate::{Node, Refused};
+use crate::views::{PreviewView, PreviewWindowView};
+use super::counter_rows::{Owners, Sweeps, used};
+use super::occupancy::Usage;
+use super::peer_state::Survey;
 use weir_core::limit::WindowLimit;
 use weir_core::limit::clients::{ClientId, OverrideKind, family_id};
 
-use super::cluster::Survey;
-use super::counters::{Owners, Sweeps, used};
-use super::usage::Usage;
-use super::views::{PreviewView, PreviewWindowView};
-use super::{Node, Refused};
 
 /// Returns the effect of `windows` on the current clients of `rule`.
 ///
 /// # Errors
 /// There is no such rule any more.
-pub(super) async fn preview(
+pub(crate) async fn preview(
     node: &Arc<dyn Node>,
     sweeps: &Sweeps,
     rule: &str,

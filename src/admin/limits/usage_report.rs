@@ -8,14 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crate::{Node, Refused};
+use crate::views::{UsagePage, UsageRow, rfc3339};
+use super::usage_rows;
+use super::client_overrides::admin_of;
+use super::counter_rows::Sweeps;
+use super::peer_state::{Completeness, Family, Survey};
+use super::usage_rows::Entry;
 use weir_core::limit::{CountBy, KeyHash, Limiter, Period, Rule, Rules, UnixMillis, Window};
 
-use super::cluster::{Completeness, Family, Survey};
-use super::counters::Sweeps;
-use super::metered::{self, Entry};
-use super::overrides::admin_of;
-use super::views::{UsagePage, UsageRow, rfc3339};
-use super::{Node, Refused};
 
 /// The default and the largest number of rows in a page. A page never splits the rows of a client.
 const PAGE_DEFAULT: usize = 1_000;
@@ -119,11 +120,11 @@ struct Scan {
 
 /// The reports that are being read.
 #[derive(Default)]
-pub(super) struct Reports(Arc<Mutex<Vec<Arc<Scan>>>>);
+pub(crate) struct Reports(Arc<Mutex<Vec<Arc<Scan>>>>);
 
 impl Reports {
     /// Returns the page that `query` asks for.
-    pub(super) async fn page(
+    pub(crate) async fn page(
         &self,
         node: &Arc<dyn Node>,
         sweeps: &Sweeps,
@@ -180,7 +181,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Returns the rules that keep usage reports, each with its periods, longest first.
-pub(super) fn available(limiter: &Limiter) -> BTreeMap<String, Vec<String>> {
+pub(crate) fn available(limiter: &Limiter) -> BTreeMap<String, Vec<String>> {
     let rules = limiter.rules();
     let mut families = Family::all(&rules);
     families.retain(|_, family| limiter.clients().traits(family.rule).reports);
@@ -242,7 +243,7 @@ async fn scan(node: &Arc<dyn Node>, sweeps: &Sweeps, scope: Scope) -> Result<Sca
     let only = only_client(&**node, &rules, &scope)?;
     let (rule, asked) = ((rules.clone(), scope.rule.clone()), scope.clone());
     let window = move |period| asked.has(period).then(|| asked.window(period));
-    let entries = metered::read(node, sweeps, rule, scope.at, window, only).await;
+    let entries = usage_rows::read(node, sweeps, rule, scope.at, window, only).await;
     if periods.is_empty() && entries.is_empty() {
         return Err(Refused::Invalid(format!(
             "rule `{}` has no window of this period",

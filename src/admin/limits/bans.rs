@@ -3,15 +3,15 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
+use crate::Node;
+use crate::views::{BanView, BansView, rfc3339};
+use super::counter_rows::Sweeps;
+use super::peer_state::Survey;
 use weir_core::limit::Ban;
 
-use super::Node;
-use super::cluster::Survey;
-use super::counters::Sweeps;
-use super::views::{BanView, BansView, rfc3339};
 
 /// Returns the `shown` bans that end last. Scans the counter table.
-pub(super) async fn list(node: &Arc<dyn Node>, sweeps: &Sweeps, shown: usize) -> BansView {
+pub(crate) async fn list(node: &Arc<dyn Node>, sweeps: &Sweeps, shown: usize) -> BansView {
     let mut bans = sweeps.run(node, |limiter, now| limiter.bans(now)).await;
     let total = bans.len() as u64;
     bans.sort_by_key(|ban| Reverse(ban.until));

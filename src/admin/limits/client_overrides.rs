@@ -5,21 +5,19 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::{Node, Refused};
+use crate::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView, ResetRequest, rfc3339};
+use super::peer_state::{ClientAdmin, Family};
+use weir_core::limit::{CountBy, KeyHash, LimitKind, Limiter, Money, Rule, RuleError, SyncMode, UnixMillis, WindowLimit};
 use weir_core::limit::clients::{ClientId, Override, OverrideKind, Question, family_id};
-use weir_core::limit::{
-    CountBy, KeyHash, LimitKind, Limiter, Money, Rule, RuleError, SyncMode, UnixMillis, WindowLimit,
-};
 
-use super::cluster::{ClientAdmin, Family};
-use super::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView, ResetRequest, rfc3339};
-use super::{Node, Refused};
 
 /// The longest duration of a temporary override.
 const SECONDS_MAX: u64 = 366 * 86_400;
 
 /// A change for one client.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Change {
+pub(crate) enum Change {
     /// Replace its runtime limits.
     Set,
     /// Add to them.
@@ -43,13 +41,13 @@ impl Change {
 }
 
 /// Returns the interface for single clients.
-pub(super) fn admin_of(node: &dyn Node) -> Result<&dyn ClientAdmin, Refused> {
+pub(crate) fn admin_of(node: &dyn Node) -> Result<&dyn ClientAdmin, Refused> {
     let unsupported = || Refused::Unavailable("this node does not manage single clients".to_owned());
     node.client_admin().ok_or_else(unsupported)
 }
 
 /// Applies `change` to a client of `rule` and its tiers, and waits until it is saved and the peers have confirmed it.
-pub(super) async fn apply(
+pub(crate) async fn apply(
     node: &dyn Node,
     rule: &str,
     (change, request): (Change, OverrideRequest),
@@ -132,7 +130,7 @@ pub(super) async fn apply(
 }
 
 /// Lifts the operator ban of `who`, if there is one, and returns the client's key.
-pub(super) async fn lift_ban(
+pub(crate) async fn lift_ban(
     node: &dyn Node,
     rule: &str,
     who: &ResetRequest,
@@ -280,7 +278,7 @@ fn describe(record: Option<&Override>, now: UnixMillis) -> String {
     }
 }
 
-pub(super) fn view(limiter: &Limiter, rule: &Rule, record: &Override) -> OverrideView {
+pub(crate) fn view(limiter: &Limiter, rule: &Rule, record: &Override) -> OverrideView {
     let key = record.client.key();
     OverrideView {
         rule: rule.name.clone(),
@@ -295,7 +293,7 @@ pub(super) fn view(limiter: &Limiter, rule: &Rule, record: &Override) -> Overrid
 }
 
 /// Returns the `shown` newest runtime limits of the active rules, and their keys.
-pub(super) fn list(
+pub(crate) fn list(
     limiter: &Limiter,
     now: UnixMillis,
     shown: usize,

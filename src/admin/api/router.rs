@@ -19,24 +19,23 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
+use crate::{LimitsChange, Node, Refused, TIMEOUT};
+use crate::limits::{peer_state, client_overrides};
+use crate::limits::client_overrides::Change;
+use crate::limits::counter_rows::Sweeps;
+use crate::limits::peer_state::Survey;
+use crate::limits::preview::preview;
+use crate::limits::ranking::{Order, money_rules, most_used};
+use crate::limits::usage_report::Reports;
+use crate::views::{ErrorView, OverrideRequest, ReadinessView, ResetRequest, UnbanView, UnitsView, WindowsRequest};
+use self::Handler::{Later, Now};
 use weir_core::limit::SyncMode;
 use weir_core::limit::clients::OVERRIDES_MAX;
 use weir_core::replica::NodeId;
 use weir_core::text::plain_json;
 use weir_io::pages;
 
-use super::cluster::{self, Survey};
-use super::counters::Sweeps;
-use super::limits::{Order, money_rules, most_used};
-use super::overrides::{self, Change};
-use super::preview::preview;
-use super::report::Reports;
-use super::views::{
-    ErrorView, OverrideRequest, ReadinessView, ResetRequest, UnbanView, UnitsView, WindowsRequest,
-};
-use super::{LimitsChange, Node, Refused, TIMEOUT};
 
-use self::Handler::{Later, Now};
 
 /// Largest body; the longest sensible one names a client by a header's value or a path.
 const BODY_BYTES_MAX: usize = 16 << 10;
@@ -138,7 +137,7 @@ struct EndpointCall {
 type RequestBody = UnsyncBoxBody<Bytes, io::Error>;
 
 /// Answers admin requests on behalf of a [`Node`].
-pub(super) struct Api {
+pub(crate) struct Api {
     node: Arc<dyn Node>,
     token: Option<TokenDigest>,
     sweeps: Sweeps,
@@ -159,7 +158,7 @@ impl TokenDigest {
 type AdminResponse = Response<Full<Bytes>>;
 
 impl Api {
-    pub(super) fn new(node: Arc<dyn Node>, token: Option<&str>) -> Self {
+    pub(crate) fn new(node: Arc<dyn Node>, token: Option<&str>) -> Self {
         Self {
             node,
             token: token.map(|token| TokenDigest::of(token.as_bytes())),
@@ -169,7 +168,7 @@ impl Api {
     }
 
     /// Answers one request, and logs it with the address of its `caller` if it changed something.
-    pub(super) async fn handle_logged(
+    pub(crate) async fn handle_logged(
         &self,
         mut request: Request<Incoming>,
         caller: SocketAddr,
@@ -186,7 +185,7 @@ impl Api {
     }
 
     /// Answers one request, within [`TIMEOUT`].
-    pub(super) async fn handle<B>(&self, request: Request<B>) -> AdminResponse
+    pub(crate) async fn handle<B>(&self, request: Request<B>) -> AdminResponse
     where
         B: Body<Data = Bytes> + Send + 'static,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
@@ -249,8 +248,8 @@ impl Api {
     }
 
     fn metrics(&self) -> AdminResponse {
-        match super::metrics::scrape(&self.node) {
-            Ok(text) => answer(StatusCode::OK, super::metrics::CONTENT_TYPE, text),
+        match crate::metrics::scrape(&self.node) {
+            Ok(text) => answer(StatusCode::OK, crate::metrics::CONTENT_TYPE, text),
             Err(error) => refuse(StatusCode::INTERNAL_SERVER_ERROR, error),
         }
     }
@@ -273,7 +272,7 @@ impl Api {
     }
 
     fn audit(&self) -> AdminResponse {
-        let view = super::audit::view(&self.node.audit(), self.node.limiter());
+        let view = crate::audit::view(&self.node.audit(), self.node.limiter());
         json(StatusCode::OK, &view)
     }
 
@@ -294,7 +293,7 @@ impl Api {
         match (parameters.next(), parameters.next()) {
             (Some((name, client)), None) if name == "name" && !client.is_empty() => json(
                 StatusCode::OK,
-                &super::lookup::report(&self.node, &self.sweeps, &client).await,
+                &crate::limits::client_lookup::report(&self.node, &self.sweeps, &client).await,
             ),
             _ => refuse(
                 StatusCode::BAD_REQUEST,
@@ -358,7 +357,7 @@ impl Api {
         };
         let mut reset = self.node.reset(&rule, who.clone()).await;
         if let Ok(view) = &mut reset {
-            match overrides::lift_ban(&*self.node, &rule, &who, caller).await {
+            match client_overrides::lift_ban(&*self.node, &rule, &who, caller).await {
                 Ok(lifted) => view.is_counted |= lifted.is_some(),
                 Err(refused) => return refusal(refused),
             }
@@ -372,7 +371,7 @@ impl Api {
             Ok(who) => who,
             Err(refusal) => return refusal,
         };
-        let lifted = overrides::lift_ban(&*self.node, &rule, &who, caller).await;
+        let lifted = client_overrides::lift_ban(&*self.node, &rule, &who, caller).await;
         let automatic = self.node.unban(&rule, who).await;
         outcome(match lifted {
             Ok(Some(key)) => Ok(UnbanView {
@@ -399,7 +398,7 @@ impl Api {
             _ => read_json(request.into_body(), example).await,
         };
         match wanted {
-            Ok(wanted) => outcome(overrides::apply(&*self.node, &rule, (change, wanted), caller).await),
+            Ok(wanted) => outcome(client_overrides::apply(&*self.node, &rule, (change, wanted), caller).await),
             Err(refusal) => refusal,
         }
     }
@@ -410,7 +409,7 @@ impl Api {
             Err(refused) => return refusal(refused),
         };
         let listed = self.sweeps.run(&self.node, move |limiter, now| {
-            overrides::list(limiter, now, shown)
+            client_overrides::list(limiter, now, shown)
         });
         let ((mut view, keys), mut survey) = (listed.await, Survey::default());
         survey.find_names(&self.node, keys.clone()).await;
@@ -431,8 +430,8 @@ impl Api {
     }
 
     async fn traffic(&self) -> AdminResponse {
-        match overrides::admin_of(&*self.node) {
-            Ok(admin) => json(StatusCode::OK, &cluster::traffic(admin, self.node.now()).await),
+        match client_overrides::admin_of(&*self.node) {
+            Ok(admin) => json(StatusCode::OK, &peer_state::traffic(admin, self.node.now()).await),
             Err(refused) => refusal(refused),
         }
     }
@@ -441,7 +440,7 @@ impl Api {
         match read_count(&call.request, LIMITS_MAX) {
             Ok(shown) => json(
                 StatusCode::OK,
-                &super::bans::list(&self.node, &self.sweeps, shown).await,
+                &crate::limits::bans::list(&self.node, &self.sweeps, shown).await,
             ),
             Err(refused) => refusal(refused),
         }
@@ -491,10 +490,10 @@ fn is_foreign(headers: &HeaderMap) -> bool {
 fn page() -> AdminResponse {
     let mut answer = answer(
         StatusCode::OK,
-        super::page::CONTENT_TYPE,
-        super::page::PAGE.to_owned(),
+        crate::page::CONTENT_TYPE,
+        crate::page::PAGE.to_owned(),
     );
-    super::page::guard(answer.headers_mut());
+    crate::page::guard(answer.headers_mut());
     answer
 }
 

@@ -4,21 +4,22 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 
-use weir_core::limit::clients::{Question, family_name};
+use crate::Node;
+use crate::views::{ClusterRanking, ClusterRow, LimitView, RankedView};
+use super::usage_report;
+use super::counter_rows::{Owner, Owners, Sweeps, row_view, used};
+use super::occupancy::Usage;
+use super::peer_state::{Denials, Family, Survey};
 use weir_core::limit::{Charge, CountBy, KeyHash, Limiter, RowRef, RowView, RuleId, UnixMillis};
+use weir_core::limit::clients::{Question, family_name};
 
-use super::cluster::{Denials, Family, Survey};
-use super::counters::{Owner, Owners, Sweeps, row_view, used};
-use super::usage::Usage;
-use super::views::{ClusterRanking, ClusterRow, LimitView, RankedView};
-use super::{Node, report};
 
 /// A full share, in millionths.
 const FULL: u64 = 1_000_000;
 
 /// The order of a ranking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Order {
+pub(crate) enum Order {
     /// By hits.
     Total,
     /// By the used share of the limit, then by denials, then by hits.
@@ -54,7 +55,7 @@ struct Entry {
 }
 
 /// Returns the `shown` most used windows, buckets, concurrency limits and queues. Bans rank as full.
-pub(super) async fn most_used(
+pub(crate) async fn most_used(
     node: &Arc<dyn Node>,
     sweeps: &Sweeps,
     shown: usize,
@@ -116,13 +117,13 @@ pub(super) async fn most_used(
         limits,
         rules: node.rules(),
         answered,
-        reports: report::available(limiter),
+        reports: usage_report::available(limiter),
         money_rules: money_rules(&**node),
     }
 }
 
 /// Returns the names of the rules and tiers that count money.
-pub(super) fn money_rules(node: &dyn Node) -> Vec<String> {
+pub(crate) fn money_rules(node: &dyn Node) -> Vec<String> {
     node.client_admin()
         .map(|admin| admin.money_rules())
         .unwrap_or_default()

@@ -2,30 +2,28 @@
 
 use std::collections::BTreeMap;
 
-use weir_core::limit::{
-    Charge, KeyHash, LimitKind, Limiter, Period, Rule, UnixMillis, WindowLimit, WindowState,
-};
+use crate::views::{LimitView, rfc3339};
+use super::peer_state::{Load, Survey};
+use weir_core::limit::{Charge, KeyHash, LimitKind, Limiter, Period, Rule, UnixMillis, WindowLimit, WindowState};
 
-use super::cluster::{Load, Survey};
-use super::views::{LimitView, rfc3339};
 
 /// The usage of one limit other than a window by one key.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Usage {
+pub(crate) struct Usage {
     /// The place of the rule.
-    pub(super) place: usize,
-    pub(super) key: KeyHash,
+    pub(crate) place: usize,
+    pub(crate) key: KeyHash,
     /// `None` for the rule's queue.
-    pub(super) state: Option<WindowState>,
-    pub(super) limit: u64,
-    pub(super) used: u64,
+    pub(crate) state: Option<WindowState>,
+    pub(crate) limit: u64,
+    pub(crate) used: u64,
     /// The slots or queued requests on this node.
     own: u64,
 }
 
 impl Usage {
     /// Returns the usage of `key` under `rule`, which is at `place`. `load` has its requests on all nodes.
-    pub(super) fn read(
+    pub(crate) fn read(
         limiter: &Limiter,
         (place, rule): (usize, &Rule),
         (key, load): (KeyHash, Option<&Load>),
@@ -73,7 +71,7 @@ impl Usage {
     }
 
     /// Calls `visit` for every bucket, concurrency limit and queue that is in use according to `survey`.
-    pub(super) fn for_each(limiter: &Limiter, survey: &Survey, now: UnixMillis, mut visit: impl FnMut(Self)) {
+    pub(crate) fn for_each(limiter: &Limiter, survey: &Survey, now: UnixMillis, mut visit: impl FnMut(Self)) {
         let rules = limiter.rules();
         for (&(place, key), load) in &survey.loads {
             let Some(rule) = rules.get(place) else {
@@ -86,12 +84,12 @@ impl Usage {
         }
     }
 
-    pub(super) fn remaining(&self) -> u64 {
+    pub(crate) fn remaining(&self) -> u64 {
         self.limit.saturating_sub(self.used)
     }
 
     /// Returns whether the limit would let a request of `rule` pass, or wait in the case of a queue.
-    pub(super) fn admits(&self, rule: &Rule) -> bool {
+    pub(crate) fn admits(&self, rule: &Rule) -> bool {
         match self.state {
             Some(state) if state.is_bucket() => state.remaining >= u64::from(rule.hits.get()),
             Some(state) => state.remaining > 0,
@@ -101,7 +99,7 @@ impl Usage {
     }
 
     /// Returns the size of `changed`, if it would take over this usage.
-    pub(super) fn size_under(&self, changed: WindowLimit) -> Option<u64> {
+    pub(crate) fn size_under(&self, changed: WindowLimit) -> Option<u64> {
         match (changed.kind(), self.state) {
             (LimitKind::Bucket { burst }, Some(state)) if state.is_bucket() => Some(burst),
             (LimitKind::Concurrency, Some(state)) if state.is_concurrency() => Some(changed.limit.hits()),
@@ -110,7 +108,7 @@ impl Usage {
         }
     }
 
-    pub(super) fn view(&self, rule: &Rule, now: UnixMillis) -> LimitView {
+    pub(crate) fn view(&self, rule: &Rule, now: UnixMillis) -> LimitView {
         let is_bucket = self.state.is_some_and(|state| state.is_bucket());
         LimitView {
             rule: Some(rule.name.clone()),

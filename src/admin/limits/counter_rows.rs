@@ -4,28 +4,26 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use tokio::sync::Semaphore;
-use weir_core::limit::{
-    Counters, KeyHash, Limiter, Period, RowKey, RowView, Rule, RuleId, Rules, UnixMillis,
-};
+use crate::Node;
+use crate::views::{LimitView, ReplicaView, rfc3339};
+use super::peer_state::Family;
+use weir_core::limit::{Counters, KeyHash, Limiter, Period, RowKey, RowView, Rule, RuleId, Rules, UnixMillis};
 use weir_core::readings::{RowCount, RowCounts};
 
-use super::Node;
-use super::cluster::Family;
-use super::views::{LimitView, ReplicaView, rfc3339};
 
 /// The counters of this many earlier resets of one client are recognized.
 const RESETS_MAX: u64 = 1_000;
 
 /// Runs one scan of the counter table at a time. A million rows take a good part of a second.
-pub(super) struct Sweeps(Arc<Semaphore>);
+pub(crate) struct Sweeps(Arc<Semaphore>);
 
 impl Sweeps {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(Arc::new(Semaphore::new(1)))
     }
 
     /// Runs `sweep` off the thread that answers probes. An abandoned one still delays the next, so they never pile up.
-    pub(super) async fn run<T: Send + 'static>(
+    pub(crate) async fn run<T: Send + 'static>(
         &self,
         node: &Arc<dyn Node>,
         sweep: impl FnOnce(&Limiter, UnixMillis) -> T + Send + 'static,
@@ -41,9 +39,9 @@ impl Sweeps {
 }
 
 /// The owners of rows.
-pub(super) struct Owners<'r> {
+pub(crate) struct Owners<'r> {
     limiter: &'r Limiter,
-    pub(super) families: HashMap<&'r str, Family<'r>>,
+    pub(crate) families: HashMap<&'r str, Family<'r>>,
     by_id: HashMap<RuleId, (usize, &'r Rule, Period)>,
     /// The client of each row that belongs to a reset client, with the resets before that row and in all.
     resets: HashMap<RowKey, (KeyHash, u64, u64)>,
@@ -51,22 +49,22 @@ pub(super) struct Owners<'r> {
 
 /// The limit and the client of a row.
 #[derive(Clone, Copy)]
-pub(super) struct Owner<'r> {
+pub(crate) struct Owner<'r> {
     /// The place of `rule`.
-    pub(super) place: usize,
+    pub(crate) place: usize,
     /// The rule or tier. If several share the row, the client's.
-    pub(super) rule: &'r Rule,
-    pub(super) period: Period,
-    pub(super) key: KeyHash,
+    pub(crate) rule: &'r Rule,
+    pub(crate) period: Period,
+    pub(crate) key: KeyHash,
     /// The client's resets in this window.
-    pub(super) resets: u64,
+    pub(crate) resets: u64,
     /// False if the client has since been reset, or has moved to a tier with other counters.
-    pub(super) is_current: bool,
+    pub(crate) is_current: bool,
 }
 
 impl<'r> Owners<'r> {
     /// Scans the table if any client has been reset.
-    pub(super) fn new(limiter: &'r Limiter, rules: &'r Rules) -> Self {
+    pub(crate) fn new(limiter: &'r Limiter, rules: &'r Rules) -> Self {
         let windows = rules
             .iter()
             .flat_map(|(place, rule)| rule.counted_windows().map(move |it| (place, rule, it.period)));
@@ -74,7 +72,7 @@ impl<'r> Owners<'r> {
     }
 
     /// Like [`Owners::new`], for these periods of the rules at these places.
-    pub(super) fn of_windows(
+    pub(crate) fn of_windows(
         limiter: &'r Limiter,
         rules: &'r Rules,
         windows: impl Iterator<Item = (usize, &'r Rule, Period)>,
@@ -97,7 +95,7 @@ impl<'r> Owners<'r> {
     }
 
     /// Returns the owner of `row` at `time`; `None` if this node has no such rule.
-    pub(super) fn of(&self, row: &RowKey, time: UnixMillis) -> Option<Owner<'r>> {
+    pub(crate) fn of(&self, row: &RowKey, time: UnixMillis) -> Option<Owner<'r>> {
         let &(place, rule, period) = self.by_id.get(&row.rule)?;
         let (key, earlier, resets) = self.resets.get(row).copied().unwrap_or((row.key, 0, 0));
         let mut owner = Owner {
@@ -144,12 +142,12 @@ fn add_reset(
 }
 
 /// Returns the hits of `row` that were not refunded.
-pub(super) fn used(counters: &Counters, row: &RowView) -> u64 {
+pub(crate) fn used(counters: &Counters, row: &RowView) -> u64 {
     row.total().saturating_sub(counters.refunded(&row.key))
 }
 
 /// Returns the view of `row` by its counts alone, without its rule and client.
-pub(super) fn row_view(counters: &Counters, row: &RowView, counts: RowCounts) -> LimitView {
+pub(crate) fn row_view(counters: &Counters, row: &RowView, counts: RowCounts) -> LimitView {
     let (own, peers) = admitted(row, &counts);
     let replica = |count: RowCount| {
         let view = ReplicaView {
@@ -180,7 +178,7 @@ pub(super) fn row_view(counters: &Counters, row: &RowView, counts: RowCounts) ->
 }
 
 /// Returns the hits that this node and its peers admitted. A bounded row also counts granted and lost tokens.
-pub(super) fn admitted(row: &RowView, counts: &[RowCount]) -> (u64, u64) {
+pub(crate) fn admitted(row: &RowView, counts: &[RowCount]) -> (u64, u64) {
     if !row.bounded || counts.is_empty() {
         return (row.own, row.peers);
     }
