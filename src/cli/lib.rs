@@ -5,10 +5,10 @@
 //! found a problem or `weir usage --require-complete` a gap, and 130 if a second signal interrupted the shutdown.
 
 pub mod args;
-mod commands;
-mod config;
+pub mod commands;
+pub mod config;
 mod log;
-pub mod output;
+mod output;
 mod ratelimit_detection;
 mod terminal;
 

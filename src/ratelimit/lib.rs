@@ -134,3 +134,6 @@ pub fn identity_of<'k>(
 ) -> Result<Identity<'k>, String> {
     validation::identity(rule, key, prefixes).map_err(|error| error.to_string())
 }
+
+pub use protocol::messages;
+

@@ -2,3 +2,7 @@
 
 pub(crate) mod router;
 
+
+#[cfg(test)]
+mod tests;
+

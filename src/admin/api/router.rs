@@ -706,6 +706,4 @@ fn answer(status: StatusCode, content_type: &'static str, mut body: String) -> A
     answer
 }
 
-#[cfg(test)]
-#[path = "api_tests.rs"]
-mod tests;
+

@@ -12,7 +12,7 @@ use http::header::{
 use sha2::{Digest as _, Sha256};
 
 /// The page.
-pub(super) const PAGE: &str = include_str!("page/page.html");
+pub(super) const PAGE: &str = include_str!("page.html");
 
 /// Its media type.
 pub(super) const CONTENT_TYPE: &str = "text/html; charset=utf-8";

@@ -257,6 +257,9 @@ fn ensure_writable(path: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
+
+pub use self::args::CompareArgs;
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -17,8 +17,7 @@ use weir_core::replica::{Generation, ReplicaId};
 use weir_core::replication::AuditReading;
 use weir_io::metrics::{Metric, gauge};
 
-#[path = "metered_tests.rs"]
-mod metered_tests;
+mod usage_rows;
 
 const NOON: UnixMillis = UnixMillis(1_700_000_000_000);
 
