@@ -10,9 +10,9 @@
 //!
 //! The listener accepts at most [`CONNECTIONS_MAX`] connections, each for a limited time. Nothing here runs on a proxy or gossip thread.
 
-mod limits;
 mod api;
 pub mod audit;
+mod limits;
 pub mod metrics;
 mod page;
 pub mod status;
@@ -45,11 +45,11 @@ use weir_core::replica::NodeId;
 use weir_core::replication::AuditReading;
 use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
 
-pub use limits::peer_state::{ClientAdmin, Completeness, Selection};
 use self::metrics::{Metrics, Scrape};
 use self::views::{
     ForgetView, ModeView, PeersView, ResetRequest, ResetView, RosterView, RuleView, StatusView, UnbanView,
 };
+pub use limits::peer_state::{ClientAdmin, Completeness, Selection};
 
 /// Most connections at once; more wait in the kernel's backlog. A few scrapers, probes and operators.
 pub const CONNECTIONS_MAX: usize = 64;

@@ -8,4 +8,4 @@
 
 pub mod admin;
 pub mod http;
-pub mod mode;
+pub mod sync_mode;

@@ -2,7 +2,5 @@
 
 pub(crate) mod router;
 
-
 #[cfg(test)]
 mod tests;
-

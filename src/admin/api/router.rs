@@ -19,23 +19,23 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::{LimitsChange, Node, Refused, TIMEOUT};
-use crate::limits::{peer_state, client_overrides};
+use self::Handler::{Later, Now};
 use crate::limits::client_overrides::Change;
 use crate::limits::counter_rows::Sweeps;
 use crate::limits::peer_state::Survey;
 use crate::limits::preview::preview;
 use crate::limits::ranking::{Order, money_rules, most_used};
 use crate::limits::usage_report::Reports;
-use crate::views::{ErrorView, OverrideRequest, ReadinessView, ResetRequest, UnbanView, UnitsView, WindowsRequest};
-use self::Handler::{Later, Now};
+use crate::limits::{client_overrides, peer_state};
+use crate::views::{
+    ErrorView, OverrideRequest, ReadinessView, ResetRequest, UnbanView, UnitsView, WindowsRequest,
+};
+use crate::{LimitsChange, Node, Refused, TIMEOUT};
 use weir_core::limit::SyncMode;
 use weir_core::limit::clients::OVERRIDES_MAX;
 use weir_core::replica::NodeId;
 use weir_core::text::plain_json;
 use weir_io::pages;
-
-
 
 /// Largest body; the longest sensible one names a client by a header's value or a path.
 const BODY_BYTES_MAX: usize = 16 << 10;
@@ -398,7 +398,9 @@ impl Api {
             _ => read_json(request.into_body(), example).await,
         };
         match wanted {
-            Ok(wanted) => outcome(client_overrides::apply(&*self.node, &rule, (change, wanted), caller).await),
+            Ok(wanted) => {
+                outcome(client_overrides::apply(&*self.node, &rule, (change, wanted), caller).await)
+            }
             Err(refusal) => refusal,
         }
     }
@@ -705,5 +707,3 @@ fn answer(status: StatusCode, content_type: &'static str, mut body: String) -> A
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     answer
 }
-
-

@@ -3,12 +3,11 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use crate::Node;
-use crate::views::{BanView, BansView, rfc3339};
 use super::counter_rows::Sweeps;
 use super::peer_state::Survey;
+use crate::Node;
+use crate::views::{BanView, BansView, rfc3339};
 use weir_core::limit::Ban;
-
 
 /// Returns the `shown` bans that end last. Scans the counter table.
 pub(crate) async fn list(node: &Arc<dyn Node>, sweeps: &Sweeps, shown: usize) -> BansView {

@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use crate::Node;
-use crate::views::{ClientReport, ClientWindowView, LimitView, rfc3339};
 use super::client_overrides;
 use super::counter_rows::{Sweeps, row_view};
 use super::occupancy::Usage;
 use super::peer_state::{ClientAdmin, Family, Survey, question_about};
-use weir_core::limit::{Charge, CountBy, Hits, IpPrefixes, KeyHash, Limiter, Money, RowKey, RowRef, Rule, UnixMillis, WindowState};
+use crate::Node;
+use crate::views::{ClientReport, ClientWindowView, LimitView, rfc3339};
 use weir_core::limit::clients::{ClientId, OverrideKind, Question, counts_service, family_id, search_term};
-
+use weir_core::limit::{
+    Charge, CountBy, Hits, IpPrefixes, KeyHash, Limiter, Money, RowKey, RowRef, Rule, UnixMillis, WindowState,
+};
 
 /// The most keys of one name that are looked at. A client of `ip+path` has one for each path.
 const MATCHES_MAX: usize = 10_000;

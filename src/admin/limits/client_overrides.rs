@@ -5,12 +5,13 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::{Node, Refused};
-use crate::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView, ResetRequest, rfc3339};
 use super::peer_state::{ClientAdmin, Family};
-use weir_core::limit::{CountBy, KeyHash, LimitKind, Limiter, Money, Rule, RuleError, SyncMode, UnixMillis, WindowLimit};
+use crate::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView, ResetRequest, rfc3339};
+use crate::{Node, Refused};
 use weir_core::limit::clients::{ClientId, Override, OverrideKind, Question, family_id};
-
+use weir_core::limit::{
+    CountBy, KeyHash, LimitKind, Limiter, Money, Rule, RuleError, SyncMode, UnixMillis, WindowLimit,
+};
 
 /// The longest duration of a temporary override.
 const SECONDS_MAX: u64 = 366 * 86_400;

@@ -3,13 +3,14 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use tokio::sync::Semaphore;
+use super::peer_state::Family;
 use crate::Node;
 use crate::views::{LimitView, ReplicaView, rfc3339};
-use super::peer_state::Family;
-use weir_core::limit::{Counters, KeyHash, Limiter, Period, RowKey, RowView, Rule, RuleId, Rules, UnixMillis};
+use tokio::sync::Semaphore;
+use weir_core::limit::{
+    Counters, KeyHash, Limiter, Period, RowKey, RowView, Rule, RuleId, Rules, UnixMillis,
+};
 use weir_core::readings::{RowCount, RowCounts};
-
 
 /// The counters of this many earlier resets of one client are recognized.
 const RESETS_MAX: u64 = 1_000;

@@ -1,13 +1,12 @@
 //! TODO: the job of this folder, and its modules in reading order.
 
-mod occupancy;
-pub(crate) mod preview;
+pub(crate) mod bans;
+pub(crate) mod client_lookup;
 pub(crate) mod client_overrides;
+pub(crate) mod counter_rows;
+mod occupancy;
+pub(crate) mod peer_state;
+pub(crate) mod preview;
+pub(crate) mod ranking;
 pub(crate) mod usage_report;
 mod usage_rows;
-pub(crate) mod client_lookup;
-pub(crate) mod ranking;
-pub(crate) mod counter_rows;
-pub(crate) mod peer_state;
-pub(crate) mod bans;
-

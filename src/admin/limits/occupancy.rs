@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::views::{LimitView, rfc3339};
 use super::peer_state::{Load, Survey};
-use weir_core::limit::{Charge, KeyHash, LimitKind, Limiter, Period, Rule, UnixMillis, WindowLimit, WindowState};
-
+use crate::views::{LimitView, rfc3339};
+use weir_core::limit::{
+    Charge, KeyHash, LimitKind, Limiter, Period, Rule, UnixMillis, WindowLimit, WindowState,
+};
 
 /// The usage of one limit other than a window by one key.
 #[derive(Clone, Copy, Debug)]

@@ -3,13 +3,12 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use async_trait::async_trait;
-use crate::{Node, Refused};
 use crate::views::{NodeTraffic, ResetRequest, TrafficView};
-use weir_core::limit::{KeyHash, Limiter, Period, Rule, Rules, UnixMillis, Window};
+use crate::{Node, Refused};
+use async_trait::async_trait;
 use weir_core::limit::clients::{Answer, Question, family_name, tier_id};
+use weir_core::limit::{KeyHash, Limiter, Period, Rule, Rules, UnixMillis, Window};
 use weir_core::replica::ReplicaId;
-
 
 /// The parts of a node that the commands about single clients need, besides its limiter.
 #[async_trait]

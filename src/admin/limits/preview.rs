@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::{Node, Refused};
-use crate::views::{PreviewView, PreviewWindowView};
 use super::counter_rows::{Owners, Sweeps, used};
 use super::occupancy::Usage;
 use super::peer_state::Survey;
+use crate::views::{PreviewView, PreviewWindowView};
+use crate::{Node, Refused};
 use weir_core::limit::WindowLimit;
 use weir_core::limit::clients::{ClientId, OverrideKind, family_id};
-
 
 /// Returns the effect of `windows` on the current clients of `rule`.
 ///

@@ -4,15 +4,14 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 
-use crate::Node;
-use crate::views::{ClusterRanking, ClusterRow, LimitView, RankedView};
-use super::usage_report;
 use super::counter_rows::{Owner, Owners, Sweeps, row_view, used};
 use super::occupancy::Usage;
 use super::peer_state::{Denials, Family, Survey};
-use weir_core::limit::{Charge, CountBy, KeyHash, Limiter, RowRef, RowView, RuleId, UnixMillis};
+use super::usage_report;
+use crate::Node;
+use crate::views::{ClusterRanking, ClusterRow, LimitView, RankedView};
 use weir_core::limit::clients::{Question, family_name};
-
+use weir_core::limit::{Charge, CountBy, KeyHash, Limiter, RowRef, RowView, RuleId, UnixMillis};
 
 /// A full share, in millionths.
 const FULL: u64 = 1_000_000;

@@ -8,15 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::{Node, Refused};
-use crate::views::{UsagePage, UsageRow, rfc3339};
-use super::usage_rows;
 use super::client_overrides::admin_of;
 use super::counter_rows::Sweeps;
 use super::peer_state::{Completeness, Family, Survey};
+use super::usage_rows;
 use super::usage_rows::Entry;
+use crate::views::{UsagePage, UsageRow, rfc3339};
+use crate::{Node, Refused};
 use weir_core::limit::{CountBy, KeyHash, Limiter, Period, Rule, Rules, UnixMillis, Window};
-
 
 /// The default and the largest number of rows in a page. A page never splits the rows of a client.
 const PAGE_DEFAULT: usize = 1_000;

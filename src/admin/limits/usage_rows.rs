@@ -7,13 +7,14 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::Node;
 use super::counter_rows::{Owners, Sweeps};
 use super::peer_state::Family;
-use weir_core::limit::{Companion, KeyHash, Limiter, Period, RowKey, RowRef, RuleId, Rules, UnixMillis, Window};
+use crate::Node;
 use weir_core::limit::clients::{Terms, family_id, tier_id};
+use weir_core::limit::{
+    Companion, KeyHash, Limiter, Period, RowKey, RowRef, RuleId, Rules, UnixMillis, Window,
+};
 use weir_core::readings::RowCounts;
-
 
 /// The most rows whose counts by replica one call returns.
 const ROWS_MAX: usize = 1_000;

@@ -4,7 +4,7 @@ use super::status;
 use crate::args::ModeArgs;
 use crate::output::print;
 use weir_admin::views::{ModeView, StatusView};
-use weir_client::mode::switch;
+use weir_client::sync_mode::switch;
 
 /// Tells the mode of the cluster, or switches the cluster of the node at `--admin`, and prints how many nodes
 /// know, and from when on the mode is in force.

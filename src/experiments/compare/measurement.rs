@@ -19,8 +19,9 @@ use super::relay::{Carried, Relay};
 use super::statistics::{Percentiles, WindowTally};
 use super::testbed::Stage;
 use super::{fault, gossip_traffic};
-use crate::local_cluster::{Processes, Upstream};
-use weir_client::mode;
+use crate::local_cluster::Processes;
+use crate::local_cluster::nodes::Upstream;
+use weir_client::sync_mode;
 use weir_core::limit::{SyncMode, UnixMillis};
 use weir_io::clock::wall_clock;
 use weir_sim::exact::ExactLimiter;
@@ -149,7 +150,7 @@ async fn ready_at(
     let (Contestant::Mode(mode), Some(admin)) = (contestant, &args.admin) else {
         return Ok(now);
     };
-    let (answer, _) = mode::switch(admin, args.token().as_deref(), mode).await?;
+    let (answer, _) = sync_mode::switch(admin, args.token().as_deref(), mode).await?;
     let Some(from) = answer.from else { return Ok(now) };
     let from: jiff::Timestamp = from
         .parse()

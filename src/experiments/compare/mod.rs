@@ -31,7 +31,7 @@ use args::CompareArgs;
 use measurement::ContestantResult;
 use progress::ProgressLine;
 use report::summary::Comparison;
-use weir_client::mode;
+use weir_client::sync_mode;
 use weir_core::limit::{LimitKind, SyncMode, WindowLimit};
 use weir_sim::exact;
 
@@ -63,7 +63,7 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
         writeln!(io::stderr(), "weir: {reason}")?;
     }
     let former = match &args.admin {
-        Some(admin) => Some((admin, mode::in_force(admin, token.as_deref()).await?)),
+        Some(admin) => Some((admin, sync_mode::in_force(admin, token.as_deref()).await?)),
         None => None,
     };
     let progress = ProgressLine::new(modes.len(), args.duration);
@@ -81,7 +81,7 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
     };
     progress.finish();
     if let Some((admin, former)) = former {
-        let back = mode::switch(admin, token.as_deref(), former).await;
+        let back = sync_mode::switch(admin, token.as_deref(), former).await;
         back.with_context(|| {
             format!("failed to switch the cluster back to {former} mode: run `weir mode {former}`")
         })?;
@@ -256,7 +256,6 @@ fn ensure_writable(path: &Path) -> anyhow::Result<()> {
     }
     Ok(())
 }
-
 
 pub use self::args::CompareArgs;
 

@@ -16,7 +16,8 @@ use anyhow::{bail, ensure};
 use http::StatusCode;
 
 use crate::args::DemoArgs;
-use crate::local_cluster::{Cluster, Gossip, Node, Processes, Setup, Upstream, interruption};
+use crate::local_cluster::nodes::{Cluster, Gossip, Node, Setup, Upstream};
+use crate::local_cluster::{Processes, interruption};
 use client::{Burst, NodeAnswer, RoundRobin};
 use report::{ModeResult, Report};
 use scenario::{MODES, Pattern, Scene, config};

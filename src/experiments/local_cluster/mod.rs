@@ -1,12 +1,12 @@
 //! Clusters that a command starts for a while: an upstream and N nodes, each a process of its own on loopback.
 
-mod cluster;
+pub(crate) mod nodes;
 mod process;
 
 use tokio::signal::unix::{SignalKind, signal};
 
-pub(super) use self::cluster::{Cluster, Gossip, Node, Setup, Upstream};
 pub(super) use self::process::Processes;
+pub(super) use nodes::{Cluster, Gossip, Node, Setup, Upstream};
 pub(super) use weir_io::clock::wall_clock;
 
 /// Waits for a request to stop: a signal, or that the terminal is gone.

@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::*;
+use crate::limits::counter_rows::Sweeps;
+use crate::metered;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use weir_core::limit::clients::{ClientId, OverrideKind, RuleTraits, family_id};
 use weir_core::limit::{Amendment, Outcome, Period, Windows};
-
-use super::*;
-use crate::counters::Sweeps;
-use crate::metered;
 
 const PLANS: [&str; 5] = [
     "4/minute",
