@@ -9,7 +9,7 @@ use weir_core::limit::{SyncMode, WindowLimit};
 
 use weir_sim::Pattern;
 
-pub use crate::compare::args::{CompareArgs, ReferenceArgs};
+pub use crate::compare::args::CompareArgs;
 
 /// Flags of `weir echo`.
 #[derive(Clone, Debug, Args)]
@@ -113,4 +113,18 @@ fn share(text: &str) -> Result<f64, String> {
     share
         .filter(|share| (0.0..1.0).contains(share))
         .ok_or_else(|| "expected a fraction of at least 0 and less than 1, such as `0.01` or `1%`".to_owned())
+}
+
+/// Arguments of `weir reference`.
+#[derive(Clone, Debug, Args)]
+pub struct ReferenceArgs {
+    /// Upstream address.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub upstream: String,
+    /// Redis server that stores the counters. Without it, requests are not rate limited.
+    #[arg(long, value_name = "HOST:PORT", requires = "limit")]
+    pub redis: Option<String>,
+    /// Rate limit per client.
+    #[arg(long, value_name = "HITS/PERIOD", requires = "redis")]
+    pub limit: Option<WindowLimit>,
 }

@@ -19,7 +19,7 @@ use redis::aio::MultiplexedConnection;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 
-use crate::compare::args::ReferenceArgs;
+use crate::args::ReferenceArgs;
 use crate::echo::CLIENT_HEADER;
 use weir_core::limit::{UnixMillis, WindowLimit};
 use weir_io::clock::wall_clock;

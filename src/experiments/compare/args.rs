@@ -1,8 +1,10 @@
 //! The flags of `weir compare`.
 
+use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use clap::Args;
 
 use crate::compare::{Contestant, Fault, Pattern};
@@ -111,18 +113,33 @@ fn duration(text: &str) -> Result<Duration, String> {
     crate::args::bounded(text, Duration::from_secs(1), Duration::from_secs(600))
 }
 
-/// Arguments of `weir reference`.
-#[derive(Clone, Debug, Args)]
-pub struct ReferenceArgs {
-    /// Upstream address.
-    #[arg(long, value_name = "HOST:PORT")]
-    pub upstream: String,
-    /// Redis server that stores the counters. Without it, requests are not rate limited.
-    #[arg(long, value_name = "HOST:PORT", requires = "limit")]
-    pub redis: Option<String>,
-    /// Rate limit per client.
-    #[arg(long, value_name = "HITS/PERIOD", requires = "redis")]
-    pub limit: Option<WindowLimit>,
+/// Returns the time in which an empty bucket fills; `None` for other limits.
+pub(super) fn refill_time(limit: WindowLimit) -> Option<Duration> {
+    let LimitKind::Bucket { burst } = limit.kind() else {
+        return None;
+    };
+    Some(
+        limit
+            .period
+            .nominal()
+            .mul_f64(burst as f64 / limit.limit.hits() as f64),
+    )
+}
+
+/// Returns the most requests that wait for the slow upstream of a concurrency limit, if every node counts alone.
+pub(super) fn in_flight_max(args: &CompareArgs) -> u64 {
+    let seconds = args.slot_time().unwrap_or_default().as_secs_f64();
+    let seconds = if args.pattern == Pattern::Burst {
+        seconds.ceil()
+    } else {
+        seconds
+    };
+    let slots = args
+        .limit
+        .limit
+        .hits()
+        .saturating_mul(u64::from(args.clients) * u64::from(args.nodes));
+    slots.min((f64::from(args.rate) * seconds).ceil() as u64)
 }
 
 #[cfg(test)]
