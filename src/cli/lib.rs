@@ -7,6 +7,8 @@
 pub mod args;
 pub mod commands;
 pub mod config;
+mod dispatch;
+mod environment;
 mod log;
 mod output;
 mod ratelimit_detection;
@@ -17,72 +19,10 @@ use std::future::Future;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
+pub use dispatch::main;
+pub use dispatch::run;
 
 #[cfg(feature = "experiments")]
 use weir_experiments::{compare, demo, echo};
 
 use self::args::{Cli, Command};
-
-/// Parses the command line `words` and runs its command. Exits the process for `--help` and for invalid arguments.
-#[must_use]
-pub fn main(words: &[OsString]) -> ExitCode {
-    let is_ratelimit = ratelimit_detection::is_ratelimit(words, args::is_variable_set);
-    if is_ratelimit
-        || words
-            .get(1)
-            .is_some_and(|word| word == "run" || word == "ratelimit")
-    {
-        // Signals must not end a node while it parses its arguments. The command tries again, and reports a failure.
-        drop(weir_gateway::Hangups::heeded());
-    }
-    let ratelimit = ["weir".into(), "ratelimit".into()];
-    run(Cli::read(if is_ratelimit { &ratelimit } else { words }).unwrap_or_else(|error| error.exit()))
-}
-
-/// Runs a parsed command.
-#[must_use]
-pub fn run(cli: Cli) -> ExitCode {
-    let outcome = match cli.command {
-        Command::Run(args) => commands::run::run(&args),
-        Command::Check(args) => commands::check::run(&args),
-        Command::Convert(args) => commands::convert::run(&args.from),
-        #[cfg(feature = "experiments")]
-        Command::Echo(args) => {
-            let echo = async { Ok(echo::run(args.listen, args.delay.unwrap_or_default()).await?) };
-            block_on(echo).map(|()| ExitCode::SUCCESS)
-        }
-        #[cfg(feature = "experiments")]
-        Command::Demo(args) => block_on(demo::run(&args)).map(|()| ExitCode::SUCCESS),
-        #[cfg(feature = "experiments")]
-        Command::Compare(args) => block_on(compare::run(&args)).map(|()| ExitCode::SUCCESS),
-        #[cfg(feature = "experiments")]
-        Command::Reference(args) => {
-            block_on(weir_experiments::reference_gateway::run(&args)).map(|()| ExitCode::SUCCESS)
-        }
-        Command::Status(args) => block_on(commands::status::run(&args)),
-        Command::Mode(args) => block_on(commands::mode::run(&args)).map(|()| ExitCode::SUCCESS),
-        Command::Limits(args) => block_on(commands::limits::run(&args)).map(|()| ExitCode::SUCCESS),
-        Command::Usage(args) => block_on(commands::usage::run(&args)),
-        Command::Roster(args) => block_on(commands::roster::run(&args)).map(|()| ExitCode::SUCCESS),
-        #[cfg(feature = "experiments")]
-        Command::Sim(args) => weir_experiments::sim::run(&args).map(|()| ExitCode::SUCCESS),
-        Command::Keygen(args) => commands::keygen::run(&args).map(|()| ExitCode::SUCCESS),
-        Command::Schema(args) => commands::schema::run(&args).map(|()| ExitCode::SUCCESS),
-        Command::Completions(args) => commands::completions::run(args)
-            .map(|()| ExitCode::SUCCESS)
-            .map_err(Into::into),
-        Command::Man(args) => commands::man::run(&args).map(|()| ExitCode::SUCCESS),
-        Command::Ratelimit(args) => commands::ratelimit::run(&args),
-    };
-    outcome.unwrap_or_else(|error| {
-        log::fatal(&error);
-        ExitCode::FAILURE
-    })
-}
-
-fn block_on<T>(command: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime
-        .context("failed to start the async runtime")?
-        .block_on(command)
-}

@@ -1,13 +1,10 @@
 //! The flags of `weir ratelimit`: those of `weir run` that concern the cluster.
 
 use super::RunArgs;
-use crate::config::load::surroundings;
 use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches};
-use weir_ratelimit::standalone::Environment;
-use weir_settings::config::{Config, ConfigErrors, Layer, Origin};
 
 /// The flags of `weir run` that have no meaning here.
-const UNSUPPORTED: [&str; 22] = [
+pub(crate) const UNSUPPORTED: [&str; 22] = [
     "config",
     "kong",
     "listen",
@@ -31,9 +28,6 @@ const UNSUPPORTED: [&str; 22] = [
     "reload-interval",
     "log-json",
 ];
-
-/// Each worker decides tens of thousands of calls per second, and pods without a CPU limit see all cores of their node.
-const WORKERS_MAX: usize = 4;
 
 /// The default admin address. Port 8001 is a common admin port of Envoy, which may start later in the same pod.
 pub(crate) const ADMIN: &str = "127.0.0.1:17946";
@@ -102,39 +96,6 @@ impl FromArgMatches for RatelimitArgs {
 }
 
 impl RatelimitArgs {
-    /// Returns the configuration of a node without listeners and rules.
-    pub(crate) fn load(&self, environment: &Environment) -> Result<Config, ConfigErrors> {
-        let mut layer = self.run.checked_layer();
-        for flag in UNSUPPORTED {
-            if !self.run.given(&format!("--{flag}")).is_empty() {
-                let origin = Origin::Object(format!("--{flag}").into());
-                layer.refuse(
-                    origin,
-                    "not supported by `weir ratelimit`",
-                    "remove the flag and its variable",
-                );
-            }
-        }
-        let surroundings = surroundings();
-        let workers = surroundings.processors.unwrap_or(1).min(WORKERS_MAX).to_string();
-        let mut defaults = Layer::default();
-        defaults.set_list(&["listen"], &Origin::Nowhere, &[]);
-        for (path, value) in [
-            (["admin", "listen"], ADMIN),
-            (["ratelimit", "insecure"], "true"),
-            (["cluster", "insecure_gossip"], "true"),
-            (["proxy", "workers"], &workers),
-            (["log", "filter"], environment.log_filter),
-            (
-                ["log", "json"],
-                if environment.log_json { "true" } else { "false" },
-            ),
-        ] {
-            defaults.set(&path, Origin::Nowhere, value);
-        }
-        Config::resolve(layer.over(defaults), &surroundings)
-    }
-
     /// Returns whether `flag` or its variable is set.
     pub(crate) fn has(&self, flag: &str) -> bool {
         !self.run.given(flag).is_empty()

@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
-use super::run::{exit_code, start_log};
+use super::run::exit_code;
 use crate::args::RatelimitArgs;
-use crate::log::startup_error;
+use crate::log::{start_log, startup_error};
 use anyhow::Context as _;
 use weir_gateway::{Placement, run_ratelimit};
 use weir_ratelimit::standalone::{Environment, Standalone};

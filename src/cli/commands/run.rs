@@ -4,18 +4,13 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use anyhow::Context as _;
-use tracing_subscriber::{EnvFilter, reload};
-
 use crate::args::RunArgs;
 use crate::config::host_checks::Inspection;
 use crate::config::kong::files as kong_files;
 use crate::config::load::Loaded;
 use crate::config::unknown_variables::UnknownVariables;
-use crate::log;
-use crate::log::{FinalFlush, LineForm, LogLines, startup_error};
+use crate::log::{start_log, startup_error};
 use weir_gateway::{Ending, Gateway, Hangups, Load, Look, Source};
-use weir_settings::config::LogConfig;
 
 /// What a shell reports of a program that SIGINT ended (128 + 2).
 const INTERRUPTED: u8 = 130;
@@ -87,50 +82,4 @@ fn warn(loaded: &Loaded) {
             "loaded routes from the Kong configuration"
         );
     }
-}
-
-/// Logs to standard error: standard output is for what a caller may read.
-pub(crate) fn start_log(config: &LogConfig) -> anyhow::Result<FinalFlush> {
-    let filter = log::filter(&config.filter).with_context(|| {
-        format!(
-            "invalid log filter `{}`: expected a value such as `info` or `weir=debug`",
-            config.filter
-        )
-    })?;
-    let out = weir_io::output::start_log().context("failed to start the log thread")?;
-    let builder = tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        // These would go directly to standard error, which can block or panic.
-        .log_internal_errors(false);
-    let coloured = std::io::IsTerminal::is_terminal(&std::io::stderr());
-    let form = match config.json {
-        true => LineForm::Json,
-        false => LineForm::Text { coloured },
-    };
-    let builder = builder.with_writer(move || LogLines { out, form });
-    let outcome = match config.json {
-        true => {
-            let builder = builder.json().with_filter_reloading();
-            follow_reloads(builder.reload_handle());
-            builder.try_init()
-        }
-        false => {
-            let builder = builder.with_ansi(coloured).with_filter_reloading();
-            follow_reloads(builder.reload_handle());
-            builder.try_init()
-        }
-    };
-    outcome.map_err(|error| anyhow::anyhow!("failed to initialize logging: {error}"))?;
-    log::capture_panics(out);
-    Ok(FinalFlush(out))
-}
-
-/// Replaces the log filter whenever the configuration is reloaded.
-fn follow_reloads<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
-    weir_io::log::on_filter_change(move |text| {
-        // Neither step can fail: the filter was validated with the configuration, and the subscriber is global.
-        if let Ok(filter) = log::filter(text) {
-            let _ = handle.reload(filter);
-        }
-    });
 }

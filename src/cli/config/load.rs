@@ -6,11 +6,14 @@ use super::kong::read_kong;
 use super::secrets;
 use super::text_file::{error, read_text, whole_file};
 use super::unknown_variables::UnknownVariables;
-use crate::args::RunArgs;
+use crate::args::ratelimit::{ADMIN, UNSUPPORTED};
+use crate::args::{RatelimitArgs, RunArgs};
+use crate::environment::{surroundings, variable_value};
 use weir_kong::{Policies, Summary};
+use weir_ratelimit::standalone::Environment;
 use weir_settings::config::{
     ArgumentValues, CONSUMERS_FILE_BYTES_MAX, Config, ConfigError, ConfigErrors, FILE_BYTES_MAX, Layer,
-    Origin, Surroundings, arguments,
+    Origin, arguments,
 };
 
 /// A validated configuration with its sources.
@@ -108,7 +111,7 @@ impl RunArgs {
         }
         upper.expand_secrets(
             &Vec::from_iter(own_files.iter().map(String::as_str)),
-            secrets::SOURCES,
+            crate::environment::SOURCES,
             is_unused,
         );
         Ok((upper, findings, summary))
@@ -221,26 +224,42 @@ fn rejoined(limits: Vec<String>) -> Vec<String> {
     whole
 }
 
-pub(crate) fn surroundings() -> Surroundings {
-    Surroundings {
-        pod_name: variable_value("POD_NAME"),
-        pod_ip: variable_value("POD_IP").and_then(|text| text.parse().ok()),
-        host_name: host_name(),
-        processors: std::thread::available_parallelism().ok().map(usize::from),
-        services: false,
+/// Each worker decides tens of thousands of calls per second, and pods without a CPU limit see all cores of their node.
+const WORKERS_MAX: usize = 4;
+
+impl RatelimitArgs {
+    /// Returns the configuration of a node without listeners and rules.
+    pub(crate) fn load(&self, environment: &Environment) -> Result<Config, ConfigErrors> {
+        let mut layer = self.run.checked_layer();
+        for flag in UNSUPPORTED {
+            if !self.run.given(&format!("--{flag}")).is_empty() {
+                let origin = Origin::Object(format!("--{flag}").into());
+                layer.refuse(
+                    origin,
+                    "not supported by `weir ratelimit`",
+                    "remove the flag and its variable",
+                );
+            }
+        }
+        let surroundings = surroundings();
+        let workers = surroundings.processors.unwrap_or(1).min(WORKERS_MAX).to_string();
+        let mut defaults = Layer::default();
+        defaults.set_list(&["listen"], &Origin::Nowhere, &[]);
+        for (path, value) in [
+            (["admin", "listen"], ADMIN),
+            (["ratelimit", "insecure"], "true"),
+            (["cluster", "insecure_gossip"], "true"),
+            (["proxy", "workers"], &workers),
+            (["log", "filter"], environment.log_filter),
+            (
+                ["log", "json"],
+                if environment.log_json { "true" } else { "false" },
+            ),
+        ] {
+            defaults.set(&path, Origin::Nowhere, value);
+        }
+        Config::resolve(layer.over(defaults), &surroundings)
     }
-}
-
-pub(crate) fn variable_value(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
-}
-
-fn host_name() -> Option<String> {
-    let kernel = std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
-    let name = kernel
-        .map(|name| name.trim().to_owned())
-        .filter(|name| !name.is_empty());
-    name.or_else(|| variable_value("HOSTNAME"))
 }
 
 #[cfg(test)]

@@ -2,29 +2,14 @@
 
 use std::path::Path;
 
-use super::load::variable_value;
 use crate::args::RunArgs;
-use weir_settings::config::{Argument, Layer, Origin, SecretSources, arguments};
-
-/// The environment and file system of this process.
-pub(crate) const SOURCES: SecretSources<'static> = SecretSources {
-    variable: &weir_io::secrets::variable,
-    file: &weir_io::secrets::file,
-};
+use crate::environment::SOURCES;
+use weir_settings::config::{Argument, Layer, Origin, arguments};
 
 /// Returns each secret setting with the variable that names its file, as Docker images do.
 pub(crate) fn file_variables() -> impl Iterator<Item = (&'static Argument, String)> {
     let secrets = arguments().iter().filter(|argument| argument.is_secret);
     secrets.map(|argument| (argument, format!("{}_FILE", argument.variable)))
-}
-
-/// Reads the secret from the file that `{variable}_FILE` names, if that is set.
-pub(crate) fn from_file_variable(variable: &str) -> anyhow::Result<Option<String>> {
-    let variable = format!("{variable}_FILE");
-    let secret = variable_value(&variable).map(|path| SOURCES.read_file(Path::new(&path)));
-    secret
-        .transpose()
-        .map_err(|problem| anyhow::anyhow!("{variable}: {problem}"))
 }
 
 impl RunArgs {

@@ -6,7 +6,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Units, is_window, peers, reset_of, used};
+use super::format::is_window;
+use super::{Units, peers, reset_of, used};
 use crate::args::AdminNode;
 use crate::terminal::{Shown, table, text};
 use http::{Method, StatusCode};

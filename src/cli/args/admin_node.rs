@@ -1,0 +1,76 @@
+//! TODO: the job of this module.
+
+use crate::args::ratelimit;
+use crate::environment::is_variable_set;
+use clap::Args;
+use std::fmt;
+use weir_client::admin::AdminClient;
+
+/// The default of `admin.listen`.
+const GATEWAY_ADMIN: &str = "127.0.0.1:8001";
+
+/// By which node a running cluster is asked or changed.
+#[derive(Clone, Args)]
+pub struct AdminNode {
+    /// Admin address of any node in the cluster.
+    #[arg(
+        long,
+        global = true,
+        env = "WEIR_ADMIN",
+        value_name = "HOST:PORT",
+        default_value = GATEWAY_ADMIN
+    )]
+    pub admin: String,
+    /// Bearer token for the admin API. Alternatively, name a file in `WEIR_ADMIN_TOKEN_FILE`.
+    #[arg(
+        long,
+        alias = "admin-token",
+        global = true,
+        env = "WEIR_ADMIN_TOKEN",
+        value_name = "TOKEN",
+        hide_env_values = true
+    )]
+    pub token: Option<String>,
+}
+
+/// Without the token.
+impl fmt::Debug for AdminNode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AdminNode")
+            .field("admin", &self.admin)
+            .finish_non_exhaustive()
+    }
+}
+
+impl AdminNode {
+    /// What asks this node.
+    ///
+    /// # Errors
+    /// The address or the token is none.
+    pub(crate) fn client(&self) -> anyhow::Result<AdminClient> {
+        AdminClient::new(self.address(), self.bearer_token()?.as_deref())
+    }
+
+    /// Returns the admin address. The default one also stands for that of a local `weir ratelimit`: in its container, where
+    /// port 8001 may be Envoy's, and wherever no gateway listens.
+    pub(crate) fn address(&self) -> &str {
+        let is_bound = |address: &str| {
+            let probed = address.parse().map(weir_io::sockets::probe);
+            matches!(probed, Ok(Err(error)) if error.kind() == std::io::ErrorKind::AddrInUse)
+        };
+        let is_service = self.admin == GATEWAY_ADMIN
+            && !is_variable_set("WEIR_ADMIN")
+            && is_bound(ratelimit::ADMIN)
+            && (crate::ratelimit_detection::has_original_environment(is_variable_set)
+                || !is_bound(GATEWAY_ADMIN));
+        if is_service { ratelimit::ADMIN } else { &self.admin }
+    }
+
+    /// Returns the token from the flag, its variable or `WEIR_ADMIN_TOKEN_FILE`.
+    pub(crate) fn bearer_token(&self) -> anyhow::Result<Option<String>> {
+        match self.token.clone().filter(|token| !token.is_empty()) {
+            Some(token) => Ok(Some(token)),
+            None => crate::environment::from_file_variable("WEIR_ADMIN_TOKEN"),
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! TODO: the job of this module.
+
+use crate::args::{ClientArgs, LimitsArgs, LimitsCommand};
+use crate::commands::limits::format::{amount, path_of, reset_of, show, show_change, used};
+use crate::commands::limits::lookup::of_client;
+use crate::commands::limits::rules::{after_reset, change, forecast, listing};
+use crate::commands::limits::units::Units;
+use crate::commands::limits::{bans, client_overrides, top};
+use crate::output::{complain, print, print_json};
+use crate::terminal;
+use crate::terminal::table;
+use http::Method;
+use serde::Serialize;
+use std::fmt::Write as _;
+use std::time::Duration;
+use weir_admin::status::lasting;
+use weir_admin::views::{
+    ClientReport, ClientWindowView, LimitView, LimitsView, OverrideRequest, PreviewView, ResetRequest,
+    ResetView, RuleView, WindowsRequest,
+};
+use weir_client::admin::AdminClient;
+use weir_core::limit::{LimitKind, WindowLimit};
+use weir_core::text::plain;
+
+/// Shows or changes limits through the node at `--admin`.
+///
+/// # Errors
+/// The node refuses or does not answer, or some live node has not heard of a change after 5 seconds; the change
+/// itself stands, and goes on spreading.
+pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
+    let mut node = args.node.client()?;
+    let units = &Units::of(&mut node).await?;
+    match args.command.clone().unwrap_or(LimitsCommand::List) {
+        LimitsCommand::List => {
+            let limits: LimitsView = node.ask(Method::GET, "/v1/limits?limit=1", None::<()>).await?;
+            show(args, &limits.rules, || listing(&limits.rules, units))
+        }
+        LimitsCommand::Top { count, watch } => {
+            let look = async || Ok((top::look(&args.node, &mut node, count).await?, ()));
+            terminal::show(watch, args.json, look).await
+        }
+        LimitsCommand::Bans { count } => bans::show_all(args, &mut node, count).await,
+        LimitsCommand::Unban { rule, client, key } => {
+            bans::lift(args, &mut node, &rule, ResetRequest { client, key }).await
+        }
+        LimitsCommand::Show { client } => {
+            let name: String = form_urlencoded::byte_serialize(client.as_bytes()).collect();
+            let found: Option<ClientReport> = node.ask_if_known(&format!("/v1/clients?name={name}")).await?;
+            let found = found.ok_or_else(|| {
+                anyhow::anyhow!(
+                    "this node's version does not support client lookup: upgrade it, or select a newer \
+                     node with --admin"
+                )
+            })?;
+            show(args, &found, || of_client(&found, units))
+        }
+        LimitsCommand::Set {
+            rule,
+            windows,
+            only,
+            keep,
+            lasting,
+            dry_run,
+        } => {
+            let method = if keep { Method::PATCH } else { Method::PUT };
+            let request = WindowsRequest {
+                windows,
+                seconds: lasting.map(|lasting| lasting.as_secs()),
+            };
+            if only != ClientArgs::default() {
+                let (WindowsRequest { windows, seconds }, ClientArgs { client, key }) = (request, only);
+                let request = OverrideRequest {
+                    client,
+                    key,
+                    windows,
+                    seconds,
+                };
+                return client_overrides::change(args, units, &mut node, (method, &rule), request).await;
+            }
+            if dry_run {
+                let path = format!("{}/preview", path_of(&rule));
+                let preview: PreviewView = node.ask(method, &path, Some(request)).await?;
+                return show(args, &preview, || forecast(&preview, units));
+            }
+            // A rule that is not there is refused by the change, which knows more to say.
+            let former: Option<RuleView> = match lasting {
+                Some(_) => node.ask(Method::GET, &path_of(&rule), None::<()>).await.ok(),
+                None => None,
+            };
+            change(&mut node, args, units, method, &rule, Some(request)).await?;
+            if let Some(former) = former.filter(|former| former.change.is_some()) {
+                complain(format_args!(
+                    "the previous override ({}) will not be restored when this one expires",
+                    units.limits(&rule, &former.windows)
+                ));
+            }
+            Ok(())
+        }
+        LimitsCommand::Unset { rule, only } if only != ClientArgs::default() => {
+            client_overrides::unset(args, &mut node, &rule, only).await
+        }
+        LimitsCommand::Unset { rule, .. } => {
+            // The change explains an unknown rule better.
+            let current: Option<RuleView> = node.ask(Method::GET, &path_of(&rule), None::<()>).await.ok();
+            if let Some(current) = current.filter(|it| it.change.is_none() && it.unaware.is_empty()) {
+                let windows = units.limits(&rule, &current.windows);
+                anyhow::bail!(
+                    "{rule}: nothing changed, because the rule has no override: {windows} as configured"
+                );
+            }
+            change(&mut node, args, units, Method::DELETE, &rule, None).await
+        }
+        LimitsCommand::Clients { count } => client_overrides::list(args, units, &mut node, count).await,
+        LimitsCommand::Ban {
+            rule,
+            client,
+            key,
+            lasting,
+        } => {
+            let (windows, seconds) = (Vec::new(), Some(lasting.as_secs()));
+            let request = OverrideRequest {
+                client,
+                key,
+                windows,
+                seconds,
+            };
+            client_overrides::change(args, units, &mut node, (Method::POST, &rule), request).await
+        }
+        LimitsCommand::Reset { rule, client, key } => {
+            let path = format!("{}/reset", path_of(&rule));
+            let who = ResetRequest { client, key };
+            let reset: ResetView = node.ask(Method::POST, &path, Some(who)).await?;
+            let failure = "nothing changed, because no usage is recorded under this name: check it with `weir limits top`";
+            show_change(
+                args,
+                &reset,
+                reset
+                    .is_counted
+                    .then(|| after_reset(&reset, units))
+                    .ok_or((&*rule, failure)),
+            )
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! TODO: the job of this module.
+
+use crate::args::LimitsArgs;
+use crate::commands::limits::units::Units;
+use crate::output::{print, print_json};
+use crate::terminal::text;
+use serde::Serialize;
+use std::fmt::Write as _;
+use weir_admin::views::LimitView;
+
+pub(super) fn show(
+    args: &LimitsArgs,
+    answer: &impl Serialize,
+    text: impl FnOnce() -> String,
+) -> anyhow::Result<()> {
+    if args.json {
+        print_json(serde_json::to_string_pretty(answer)?)
+    } else {
+        print(text())
+    }
+}
+
+/// Like [`show`], and fails with the rule and the reason in `outcome` if the command changed nothing.
+pub(super) fn show_change(
+    args: &LimitsArgs,
+    answer: &impl Serialize,
+    outcome: Result<String, (&str, &str)>,
+) -> anyhow::Result<()> {
+    show(args, answer, || outcome.clone().unwrap_or_default())?;
+    outcome
+        .map(drop)
+        .map_err(|(rule, reason)| anyhow::anyhow!("{rule}: {reason}"))
+}
+
+/// The path of a rule, whose name may hold anything.
+pub(super) fn path_of(rule: &str) -> String {
+    let encoded: String = form_urlencoded::byte_serialize(rule.as_bytes()).collect();
+    // Forms write a space as `+`, which a path does not know.
+    format!("/v1/limits/{}", encoded.replace('+', "%20"))
+}
+
+/// Such as `4 of 5/minute`.
+pub(super) fn used(limit: &LimitView, units: &Units) -> String {
+    let period = limit.period.as_deref().unwrap_or("?");
+    match limit.limit {
+        Some(most) => amount(
+            units,
+            limit.rule.as_deref().unwrap_or_default(),
+            (limit.total, most),
+            period,
+        ),
+        None => format!("{} per {period}", limit.total),
+    }
+}
+
+/// Formats `count` of a `limit` in its unit. `period` is that of [`LimitView`].
+pub(super) fn amount(units: &Units, rule: &str, (count, limit): (u64, u64), period: &str) -> String {
+    let [count, limit] = [count, limit].map(|number| units.number(rule, period, number));
+    match period {
+        "rate" if units.counts_money(rule) => format!("{count} of {limit} burst"),
+        "rate" => format!("{count} of {limit} tokens"),
+        "concurrent" => format!("{count} of {limit} slots"),
+        "queue" => format!("{count} of {limit} queued"),
+        "ban" => "banned".to_owned(),
+        period => format!("{count} of {limit}/{period}"),
+    }
+}
+
+pub(super) fn is_window(limit: &LimitView) -> bool {
+    !matches!(
+        limit.period.as_deref(),
+        Some("rate" | "concurrent" | "queue" | "ban")
+    )
+}
+
+/// Returns `reset`, or a dash for limits that free up when requests end.
+pub(super) fn reset_of(limit: &LimitView, reset: String) -> String {
+    match limit.period.as_deref() {
+        Some("concurrent" | "queue") => "-".to_owned(),
+        _ => reset,
+    }
+}

@@ -1,0 +1,193 @@
+//! TODO: the job of this module.
+
+use crate::args::LimitsArgs;
+use crate::commands::limits::format::{amount, path_of, reset_of, show, used};
+use crate::commands::limits::units::Units;
+use crate::output::{print, print_json};
+use crate::terminal::{table, text};
+use http::Method;
+use serde::Serialize;
+use std::fmt::Write as _;
+use std::time::Duration;
+use weir_admin::views::{
+    ClientWindowView, LimitView, PreviewView, ResetView, RuleSource, RuleView, WindowsRequest,
+};
+use weir_client::admin::AdminClient;
+use weir_core::limit::{LimitKind, SyncMode, WindowLimit};
+use weir_core::text::plain;
+
+/// How long a change may take to reach every live node: fifty rounds of gossip at its default pace.
+const SPREAD_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Pause between two looks at who knows.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Changes a rule, and waits until all live nodes know.
+pub(super) async fn change(
+    node: &mut AdminClient,
+    args: &LimitsArgs,
+    units: &Units,
+    method: Method,
+    rule: &str,
+    body: Option<WindowsRequest>,
+) -> anyhow::Result<()> {
+    let path = path_of(rule);
+    let mut view: RuleView = node.ask(method, &path, body).await?;
+    let polling = async {
+        while !view.unaware.is_empty() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            view = node.ask(Method::GET, &path, None::<()>).await?;
+        }
+        anyhow::Ok(())
+    };
+    if let Ok(outcome) = tokio::time::timeout(SPREAD_TIMEOUT, polling).await {
+        outcome?;
+        return show(args, &view, || after_change(&view, units));
+    }
+    anyhow::bail!(
+        "{}: the change is stored and still propagating, but these nodes did not acknowledge it within \
+         {SPREAD_TIMEOUT:?}: {}",
+        after_change(&view, units).trim_end(),
+        view.unaware.join(", ")
+    )
+}
+
+pub(super) fn after_change(view: &RuleView, units: &Units) -> String {
+    if view.windows.is_empty() {
+        return format!(
+            "{}: override removed; this node's configuration has no such rule\n",
+            view.name
+        );
+    }
+    let windows = units.limits(&view.name, &view.windows);
+    let origin = match (view.source, &view.until) {
+        (RuleSource::Configuration, _) => " as configured".to_owned(),
+        (RuleSource::Live, Some(until)) => match &view.change {
+            Some(change) => format!(
+                " until {until} (then {} as configured)",
+                units.limits(&view.name, &change.configured)
+            ),
+            None => format!(" until {until}"),
+        },
+        (RuleSource::Live, None) => String::new(),
+    };
+    match &view.from {
+        None if view.mode == SyncMode::Bounded && !view.unaware.is_empty() => format!(
+            "{}: {windows}{origin}, active once all live nodes acknowledge it; until then, new windows \
+             use the lower limit\n",
+            view.name
+        ),
+        None => format!("{}: {windows}{origin}, active\n", view.name),
+        Some(from) => format!(
+            "{}: {windows}{origin}, active for windows that start after {from}\n",
+            view.name
+        ),
+    }
+}
+
+pub(super) fn after_reset(view: &ResetView, units: &Units) -> String {
+    let left = view.windows.iter().map(|window| {
+        amount(
+            units,
+            &view.rule,
+            (window.remaining, window.limit),
+            &window.period,
+        )
+    });
+    let left: Vec<_> = left.collect();
+    format!("{}: reset; {} remaining\n", view.rule, left.join(", "))
+}
+
+pub(super) fn listing(rules: &[RuleView], units: &Units) -> String {
+    if rules.is_empty() {
+        return "no rate limit rules are configured\n".to_owned();
+    }
+    let mut table = table(["RULE", "BY", "LIMITS", "MODE", "SOURCE"]);
+    for rule in rules {
+        let by = match &rule.scope {
+            Some(scope) => format!("{}, {scope}", rule.by),
+            None => rule.by.clone(),
+        };
+        let windows = units.limits(&rule.name, &rule.windows);
+        let cells = [
+            &rule.name,
+            &by,
+            &windows,
+            &rule.mode.to_string(),
+            &origin(rule, units),
+        ];
+        table.add_row(cells.map(|cell| plain(cell)));
+    }
+    text(&table)
+}
+
+fn origin(rule: &RuleView, units: &Units) -> String {
+    let mut origin = if rule.shadow {
+        "shadow; ".to_owned()
+    } else {
+        String::new()
+    };
+    origin.push_str(&match &rule.change {
+        None => "configuration".to_owned(),
+        Some(change) => format!(
+            "override set on {} at {}; configured: {}",
+            change.by_node,
+            rule.since.as_deref().unwrap_or("?"),
+            units.limits(&rule.name, &change.configured)
+        ),
+    });
+    if let Some(until) = &rule.until {
+        origin.push_str(&format!("; until {until}"));
+    }
+    if let Some(from) = &rule.from {
+        origin.push_str(&format!("; for windows that start after {from}"));
+    }
+    if !rule.unaware.is_empty() {
+        origin.push_str(&format!("; not yet acknowledged by {}", rule.unaware.join(", ")));
+    }
+    origin
+}
+
+pub(super) fn forecast(preview: &PreviewView, units: &Units) -> String {
+    let in_unit = |limit: String| units.limits(&preview.rule, &[limit]);
+    let mut out = format!(
+        "{}: dry run, the limit is still {}. Effect of the change:\n",
+        plain(&preview.rule),
+        units.limits(&preview.rule, &preview.windows)
+    );
+    let mut table = table(["LIMIT", "CLIENTS", "DENIED NOW", "DENIED AFTER"]);
+    let known: Vec<WindowLimit> = preview
+        .windows
+        .iter()
+        .filter_map(|text| text.parse().ok())
+        .collect();
+    let mut dropped = known.clone();
+    for window in &preview.changed {
+        let counts = [window.clients, window.denied, window.would_be_denied].map(|count| count.to_string());
+        let limit = window.window.parse::<WindowLimit>().ok();
+        dropped.retain(|known| limit.is_none_or(|limit| !known.replaces(limit)));
+        let cells = match limit {
+            Some(limit) if matches!(limit.kind(), LimitKind::Ban { .. }) => ["-"; 3],
+            Some(limit) if known.iter().any(|known| keeps_usage(*known, limit)) => {
+                counts.each_ref().map(String::as_str)
+            }
+            _ => ["not counted yet", "-", "unknown"],
+        };
+        table.add_row([&*in_unit(window.window.clone()), cells[0], cells[1], cells[2]]);
+    }
+    out.push_str(&text(&table));
+    for dropped in dropped {
+        // Writing to memory does not fail.
+        let _ = writeln!(
+            out,
+            "{} would be removed; use --keep to retain it.",
+            in_unit(dropped.to_string())
+        );
+    }
+    out
+}
+
+/// Returns whether `changed` takes over the usage of `known`. A bucket with another period starts full.
+fn keeps_usage(known: WindowLimit, changed: WindowLimit) -> bool {
+    known.replaces(changed) && (known.period == changed.period || changed.kind() == LimitKind::Queue)
+}

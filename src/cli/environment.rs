@@ -1,0 +1,46 @@
+//! TODO: the job of this module.
+
+use std::path::Path;
+use weir_settings::config::{SecretSources, Surroundings};
+
+pub(crate) fn surroundings() -> Surroundings {
+    Surroundings {
+        pod_name: variable_value("POD_NAME"),
+        pod_ip: variable_value("POD_IP").and_then(|text| text.parse().ok()),
+        host_name: host_name(),
+        processors: std::thread::available_parallelism().ok().map(usize::from),
+        services: false,
+    }
+}
+
+pub(crate) fn variable_value(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+fn host_name() -> Option<String> {
+    let kernel = std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
+    let name = kernel
+        .map(|name| name.trim().to_owned())
+        .filter(|name| !name.is_empty());
+    name.or_else(|| variable_value("HOSTNAME"))
+}
+
+/// The environment and file system of this process.
+pub(crate) const SOURCES: SecretSources<'static> = SecretSources {
+    variable: &weir_io::secrets::variable,
+    file: &weir_io::secrets::file,
+};
+
+/// Reads the secret from the file that `{variable}_FILE` names, if that is set.
+pub(crate) fn from_file_variable(variable: &str) -> anyhow::Result<Option<String>> {
+    let variable = format!("{variable}_FILE");
+    let secret = variable_value(&variable).map(|path| SOURCES.read_file(Path::new(&path)));
+    secret
+        .transpose()
+        .map_err(|problem| anyhow::anyhow!("{variable}: {problem}"))
+}
+
+/// Returns whether the environment variable `name` has a value.
+pub(crate) fn is_variable_set(name: &str) -> bool {
+    crate::environment::variable_value(name).is_some()
+}
