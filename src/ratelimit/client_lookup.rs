@@ -1,11 +1,21 @@
 //! Whose counters an operator means by the name of a client.
 
+use crate::api::router::Router;
+use crate::client_lookup;
+use crate::decision::state::Judge;
+use crate::server::listener::{Server, Socket};
+use crate::validation::Unanswerable;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
 use thiserror::Error;
-
-use crate::validation::identity;
+use tokio::sync::watch;
 use weir_core::limit::{
-    Charge, CountBy, Hits, Identity, IdentityHasher, KeyHash, Limiter, RowKey, Rule, UnixMillis,
+    Charge, CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, Limiter, RowKey, Rule, UnixMillis,
 };
+use weir_node::admission::OnDue;
 use weir_settings::config::Config;
 use weir_settings::path::{PathError, RequestPath};
 
@@ -127,4 +137,46 @@ impl Clients<'_> {
         self.limiter.names().record(key, &identity);
         Ok(key)
     }
+}
+
+/// Who `key` is to a rule of the file: the same as for a request that the proxy forwards.
+pub(super) fn identity<'k>(
+    rule: &Rule,
+    key: Option<&'k [u8]>,
+    prefixes: IpPrefixes,
+) -> Result<Identity<'k>, Unanswerable> {
+    let name = || rule.name.clone();
+    let by = rule.count_by.to_string();
+    match (&rule.count_by, key) {
+        (CountBy::All, _) => Ok(Identity::All),
+        (CountBy::Ip, Some(key)) => {
+            let address = std::str::from_utf8(key)
+                .ok()
+                .and_then(|text| text.parse::<IpAddr>().ok());
+            let address = address.ok_or_else(|| Unanswerable::NoAddress(name()))?;
+            Ok(rule.prefixes(prefixes).identity(address))
+        }
+        (CountBy::Header(_), Some(key)) => Ok(Identity::Header(key)),
+        (CountBy::Cookie(_), Some(key)) => Ok(Identity::Cookie(key)),
+        (CountBy::Consumer, Some(key)) => match std::str::from_utf8(key) {
+            Ok(consumer) => Ok(Identity::Consumer(consumer)),
+            Err(_) => Err(Unanswerable::KeyMissing { rule: name(), by }),
+        },
+        (CountBy::Ip | CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Consumer | CountBy::Path, None) => {
+            Err(Unanswerable::KeyMissing { rule: name(), by })
+        }
+        _ => Err(Unanswerable::NotAskable { rule: name(), by }),
+    }
+}
+
+/// Who `key` is to a rule of the file, as for `POST /v1/check`. `None` where the rule counts everybody together.
+///
+/// # Errors
+/// Why it is nobody, in a sentence.
+pub fn identity_of<'k>(
+    rule: &Rule,
+    key: Option<&'k [u8]>,
+    prefixes: IpPrefixes,
+) -> Result<Identity<'k>, String> {
+    client_lookup::identity(rule, key, prefixes).map_err(|error| error.to_string())
 }

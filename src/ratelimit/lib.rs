@@ -13,6 +13,7 @@ pub(crate) mod envoy_stats;
 mod metrics;
 mod protocol;
 mod server;
+mod service;
 #[doc(hidden)]
 pub mod standalone;
 #[cfg(test)]
@@ -25,6 +26,10 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+pub use api::router::IsReady;
+pub use client_lookup::identity_of;
+pub use protocol::call::LEASE_WAIT_MAX;
+pub use service::RatelimitService;
 use tokio::sync::watch;
 
 use api::router::Router;
@@ -38,102 +43,4 @@ pub use api::check::{CheckRequest, Malformed};
 pub use client_lookup::{Clients, NoClient};
 pub use metrics::{Api, Outcome, RatelimitMetrics, RatelimitSnapshot};
 
-/// The longest that one of Envoy's calls waits for a lease. Envoy admits the request if the call takes 20 ms.
-pub const LEASE_WAIT_MAX: Duration = Duration::from_millis(10);
-
-/// Whether the node takes requests: what the health service says.
-pub type IsReady = Arc<dyn Fn() -> bool + Send + Sync>;
-
-/// The running service. Dropping it without [`RatelimitService::stop`] leaves its threads to end by themselves.
-pub struct RatelimitService {
-    address: SocketAddr,
-    judge: Arc<Judge>,
-    stop: watch::Sender<bool>,
-    threads: Vec<JoinHandle<()>>,
-}
-
-impl RatelimitService {
-    /// Binds the address that `config` names and starts one thread for each worker; `None` where it names none.
-    ///
-    /// # Errors
-    /// When the address cannot be bound or is in use, or a thread or its runtime cannot be made.
-    pub fn start(
-        config: &Config,
-        limiter: Arc<Limiter>,
-        on_due: OnDue,
-        is_ready: IsReady,
-    ) -> io::Result<Option<Self>> {
-        let Some(address) = config.ratelimit.listen else {
-            return Ok(None);
-        };
-        let threads = config.proxy.workers.max(1);
-        let (address, sockets) = weir_io::sockets::bind(address, threads)?;
-        let judge = Arc::new(Judge::new(limiter, on_due, config, None));
-        let token = config.ratelimit.token.as_deref();
-        let router = Arc::new(Router::new(Arc::clone(&judge), token, address, is_ready));
-        let mut server = Server::new(
-            &router,
-            |router, request| async move { router.answer(request).await },
-        );
-        server.metrics = Some(Arc::clone(judge.metrics()));
-        let (stop, stopped) = watch::channel(false);
-        let threads = server.spawn("ratelimit", sockets.into_iter().map(Socket::Tcp), &stopped)?;
-        Ok(Some(Self {
-            address,
-            judge,
-            stop,
-            threads,
-        }))
-    }
-
-    /// Where it really listens.
-    #[must_use]
-    pub fn address(&self) -> SocketAddr {
-        self.address
-    }
-
-    /// What it counts about itself.
-    #[must_use]
-    pub fn metrics(&self) -> Arc<RatelimitMetrics> {
-        Arc::clone(self.judge.metrics())
-    }
-
-    /// Puts `config` in force for the requests that begin from now on. The limiter has its rules already.
-    pub fn reload(&self, config: &Config) {
-        self.follower()(config);
-    }
-
-    /// What does the same on another thread.
-    pub fn follower(&self) -> impl Fn(&Config) + Send + 'static {
-        let judge = Arc::clone(&self.judge);
-        move |config| judge.follow(config)
-    }
-
-    /// Stops accepting, lets requests in flight finish, for two seconds at most, and ends the threads.
-    pub async fn stop(self) {
-        self.stop.send_replace(true);
-        let threads = self.threads;
-        let join = move || threads.into_iter().for_each(|thread| drop(thread.join()));
-        if tokio::time::timeout(2 * server::listener::CUT_OFF, tokio::task::spawn_blocking(join))
-            .await
-            .is_err()
-        {
-            weir_io::log::warn!("rate limit service drain timed out; aborting in-flight requests");
-        }
-    }
-}
-
-/// Who `key` is to a rule of the file, as for `POST /v1/check`. `None` where the rule counts everybody together.
-///
-/// # Errors
-/// Why it is nobody, in a sentence.
-pub fn identity_of<'k>(
-    rule: &Rule,
-    key: Option<&'k [u8]>,
-    prefixes: IpPrefixes,
-) -> Result<Identity<'k>, String> {
-    validation::identity(rule, key, prefixes).map_err(|error| error.to_string())
-}
-
 pub use protocol::messages;
-

@@ -4,9 +4,7 @@ use std::net::IpAddr;
 
 use thiserror::Error;
 
-use crate::decision::limit_names::NAMES_MAX;
-use crate::decision::rule_selection::Facts;
-use weir_core::limit::{CountBy, Hits, Identity, IpPrefixes, Missing, Rule};
+use weir_core::limit::Hits;
 
 /// Most descriptors of one question. Envoy Gateway sends one for each rule: up to 256 per policy.
 pub(super) const DESCRIPTORS_MAX: usize = 4096;
@@ -23,50 +21,6 @@ pub(super) struct AskedDescriptor {
     pub entries: Vec<(String, String)>,
     /// How much it costs; 0 only looks.
     pub hits: u64,
-}
-
-/// The client of a check of a rule.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Client {
-    pub key: Option<Vec<u8>>,
-    /// There is no `key` because the request has several.
-    pub is_ambiguous: bool,
-    /// The address for selectors and `missing: ip`.
-    pub ip: Option<String>,
-    /// The consumer for selectors; empty for an anonymous client.
-    pub consumer: Option<String>,
-}
-
-impl Client {
-    /// Returns the key for `rule`. The consumer is that of a rule by consumer, unless the check has another.
-    pub(super) fn key_for(&self, rule: &Rule) -> Option<&[u8]> {
-        let consumer = self.consumer.as_deref();
-        let consumer = consumer.filter(|name| rule.count_by == CountBy::Consumer && !name.is_empty());
-        self.key.as_deref().or(consumer.map(str::as_bytes))
-    }
-
-    /// Returns the setting that decides this check, if it lacks a key that a client of `rule` can omit.
-    pub(super) fn missing(&self, rule: &Rule) -> Option<Missing> {
-        let is_optional = matches!(
-            rule.count_by,
-            CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Consumer
-        );
-        (is_optional && self.key_for(rule).is_none()).then_some(match rule.missing {
-            // Repeating a header must not evade the rule.
-            Missing::Skip if self.is_ambiguous => Missing::Ip,
-            missing => missing,
-        })
-    }
-
-    /// Returns the facts that the check has beside its key.
-    pub(super) fn facts(&self) -> Result<Facts<'_>, Unanswerable> {
-        let address = self.ip.as_deref().map(str::parse).transpose();
-        Ok(Facts {
-            address: address.map_err(|_| Unanswerable::InvalidIp)?,
-            consumer: self.consumer.as_deref(),
-            ..Facts::default()
-        })
-    }
 }
 
 /// Why a question cannot be answered, and what to do. Nothing was counted.
@@ -144,32 +98,5 @@ pub(super) fn check_form(domain: &str, asked: &[AskedDescriptor]) -> Result<(), 
     Ok(())
 }
 
-/// Who `key` is to a rule of the file: the same as for a request that the proxy forwards.
-pub(super) fn identity<'k>(
-    rule: &Rule,
-    key: Option<&'k [u8]>,
-    prefixes: IpPrefixes,
-) -> Result<Identity<'k>, Unanswerable> {
-    let name = || rule.name.clone();
-    let by = rule.count_by.to_string();
-    match (&rule.count_by, key) {
-        (CountBy::All, _) => Ok(Identity::All),
-        (CountBy::Ip, Some(key)) => {
-            let address = std::str::from_utf8(key)
-                .ok()
-                .and_then(|text| text.parse::<IpAddr>().ok());
-            let address = address.ok_or_else(|| Unanswerable::NoAddress(name()))?;
-            Ok(rule.prefixes(prefixes).identity(address))
-        }
-        (CountBy::Header(_), Some(key)) => Ok(Identity::Header(key)),
-        (CountBy::Cookie(_), Some(key)) => Ok(Identity::Cookie(key)),
-        (CountBy::Consumer, Some(key)) => match std::str::from_utf8(key) {
-            Ok(consumer) => Ok(Identity::Consumer(consumer)),
-            Err(_) => Err(Unanswerable::KeyMissing { rule: name(), by }),
-        },
-        (CountBy::Ip | CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Consumer | CountBy::Path, None) => {
-            Err(Unanswerable::KeyMissing { rule: name(), by })
-        }
-        _ => Err(Unanswerable::NotAskable { rule: name(), by }),
-    }
-}
+/// The most names in use on a node.
+pub(crate) const NAMES_MAX: usize = 1024;

@@ -12,10 +12,11 @@ use tonic::body::Body;
 
 use crate::decision::answer::ServiceAnswer;
 use crate::decision::request_log::RequestLog;
+use crate::decision::rule_check::Client;
 use crate::decision::state::Judge;
 use crate::metrics::{Api, Outcome};
 use crate::server::listener::json;
-use crate::validation::{AskedDescriptor, Client, Unanswerable};
+use crate::validation::{AskedDescriptor, Unanswerable};
 
 /// Carries the key of a question by query.
 const X_WEIR_KEY: &str = "x-weir-key";

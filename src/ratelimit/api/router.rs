@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use http::header::{ALLOW, AUTHORIZATION, HeaderMap, HeaderValue, WWW_AUTHENTICATE};
 use http::{Method, Request, Response, StatusCode, Version};
@@ -166,3 +167,6 @@ fn unauthorized(api: Api) -> Response<Body> {
         }
     }
 }
+
+/// Whether the node takes requests: what the health service says.
+pub type IsReady = Arc<dyn Fn() -> bool + Send + Sync>;

@@ -5,11 +5,8 @@
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
-use crate::validation::Unanswerable;
+use crate::validation::{NAMES_MAX, Unanswerable};
 use weir_core::limit::UnixMillis;
-
-/// The most names in use on a node.
-pub(crate) const NAMES_MAX: usize = 1024;
 
 /// The end of the last window of each name.
 #[derive(Default)]

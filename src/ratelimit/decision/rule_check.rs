@@ -3,10 +3,12 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use super::answer::{ServiceAnswer, Status};
+use super::check::JudgedDescriptor;
 use super::rule_selection::{Alternatives, Facts, Tier};
-use super::state::{Edition, Judge, JudgedDescriptor};
+use super::state::{Edition, Judge};
+use crate::client_lookup::identity;
 use crate::descriptors::matcher::{KnownDescriptor, KnownLimit};
-use crate::validation::{Client, NAME_BYTES_MAX, Unanswerable, identity};
+use crate::validation::{NAME_BYTES_MAX, Unanswerable};
 use weir_core::limit::{
     Adjustment, CountBy, DenialReason, Identity, LimitKind, Missing, Period, Rule, WindowLimit,
 };
@@ -202,4 +204,48 @@ fn parse_limit(edition: &Edition, text: &str) -> Result<(u64, Period, usize), Un
     let limit = limit.filter(|limit| limit.is_window() && limit.limit.hits() < UNSTATED);
     let found = limit.and_then(|it| Some((it.limit.hits(), it.period, edition.request_rule(it.period)?)));
     found.ok_or_else(|| Unanswerable::Limit(Config::REQUEST_LIMIT_PERIODS.join(", ")))
+}
+
+/// The client of a check of a rule.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Client {
+    pub key: Option<Vec<u8>>,
+    /// There is no `key` because the request has several.
+    pub is_ambiguous: bool,
+    /// The address for selectors and `missing: ip`.
+    pub ip: Option<String>,
+    /// The consumer for selectors; empty for an anonymous client.
+    pub consumer: Option<String>,
+}
+
+impl Client {
+    /// Returns the key for `rule`. The consumer is that of a rule by consumer, unless the check has another.
+    pub(crate) fn key_for(&self, rule: &Rule) -> Option<&[u8]> {
+        let consumer = self.consumer.as_deref();
+        let consumer = consumer.filter(|name| rule.count_by == CountBy::Consumer && !name.is_empty());
+        self.key.as_deref().or(consumer.map(str::as_bytes))
+    }
+
+    /// Returns the setting that decides this check, if it lacks a key that a client of `rule` can omit.
+    pub(crate) fn missing(&self, rule: &Rule) -> Option<Missing> {
+        let is_optional = matches!(
+            rule.count_by,
+            CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Consumer
+        );
+        (is_optional && self.key_for(rule).is_none()).then_some(match rule.missing {
+            // Repeating a header must not evade the rule.
+            Missing::Skip if self.is_ambiguous => Missing::Ip,
+            missing => missing,
+        })
+    }
+
+    /// Returns the facts that the check has beside its key.
+    pub(crate) fn facts(&self) -> Result<Facts<'_>, Unanswerable> {
+        let address = self.ip.as_deref().map(str::parse).transpose();
+        Ok(Facts {
+            address: address.map_err(|_| Unanswerable::InvalidIp)?,
+            consumer: self.consumer.as_deref(),
+            ..Facts::default()
+        })
+    }
 }

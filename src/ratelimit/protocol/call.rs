@@ -1,6 +1,7 @@
 //! The request and the response of `ShouldRateLimit`, in decoded form.
 
 use serde_json::{Map, Value};
+use std::time::Duration;
 
 use super::messages::{RateLimitOverride, RateLimitResponse};
 use crate::descriptors::tree::Entry;
@@ -28,3 +29,6 @@ pub(crate) struct Reply {
     pub(crate) response: RateLimitResponse,
     pub(crate) metadata: Option<Map<String, Value>>,
 }
+
+/// The longest that one of Envoy's calls waits for a lease. Envoy admits the request if the call takes 20 ms.
+pub const LEASE_WAIT_MAX: Duration = Duration::from_millis(10);

@@ -1,13 +1,12 @@
 //! TLS of the gRPC listener, of the xDS client and of peer discovery. Key material never appears in an error.
 
 use std::io::{self, Read as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::client_verifier::ClientOrReplica;
 use super::stream::Stream;
-use crate::standalone::environment::{ClientTlsFiles, KeyPair, ServerTlsFiles};
 use arc_swap::ArcSwap;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -184,4 +183,25 @@ fn explained(error: rustls::Error) -> io::Error {
 
 fn invalid(path: &Path, problem: impl std::fmt::Display) -> io::Error {
     io::Error::other(format!("{}: {problem}", path.display()))
+}
+
+/// A certificate chain and its private key.
+#[derive(Clone)]
+pub(crate) struct KeyPair {
+    pub(crate) cert: PathBuf,
+    pub(crate) key: PathBuf,
+}
+
+#[derive(Clone)]
+pub(crate) struct ServerTlsFiles {
+    pub(crate) identity: KeyPair,
+    pub(crate) client_ca: Option<PathBuf>,
+    pub(crate) client_name: Option<String>,
+}
+
+#[derive(Clone)]
+pub(crate) struct ClientTlsFiles {
+    pub(crate) identity: Option<KeyPair>,
+    pub(crate) ca: Option<PathBuf>,
+    pub(crate) server_name: Option<String>,
 }

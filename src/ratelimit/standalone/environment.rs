@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
+use crate::decision::state::Behavior;
+use crate::server::tls::{ClientTlsFiles, KeyPair, ServerTlsFiles};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use weir_settings::config::{ConfigError, Origin};
 
@@ -66,39 +68,6 @@ pub struct Environment {
 pub(crate) struct Endpoint {
     pub(crate) host: String,
     pub(crate) port: u16,
-}
-
-/// The variables that change responses. The default is the behavior of `weir run`.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Behavior {
-    pub(crate) shadow_mode: bool,
-    pub(crate) quota_mode: bool,
-    pub(crate) dynamic_metadata: bool,
-    /// While one descriptor is over its limit, the others of the call are not counted.
-    pub(crate) stop_increment: bool,
-    /// The names of the headers for the limit, the remaining hits and the reset.
-    pub(crate) headers: Option<[String; 3]>,
-}
-
-/// A certificate chain and its private key.
-#[derive(Clone)]
-pub(crate) struct KeyPair {
-    pub(crate) cert: PathBuf,
-    pub(crate) key: PathBuf,
-}
-
-#[derive(Clone)]
-pub(crate) struct ServerTlsFiles {
-    pub(crate) identity: KeyPair,
-    pub(crate) client_ca: Option<PathBuf>,
-    pub(crate) client_name: Option<String>,
-}
-
-#[derive(Clone)]
-pub(crate) struct ClientTlsFiles {
-    pub(crate) identity: Option<KeyPair>,
-    pub(crate) ca: Option<PathBuf>,
-    pub(crate) server_name: Option<String>,
 }
 
 pub(crate) enum Source {

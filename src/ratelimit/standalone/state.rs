@@ -1,5 +1,6 @@
 //! The state of `weir ratelimit` that outlives configurations.
 
+use std::io::Read as _;
 use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
@@ -26,4 +27,10 @@ pub struct Standalone {
     pub(crate) tree: ArcSwapOption<Tree>,
     pub(crate) tls: Option<Arc<ServerTls>>,
     pub(crate) mapper: Option<Mapper>,
+}
+
+pub(super) async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    tokio::task::spawn_blocking(work)
+        .await
+        .expect("loading does not panic")
 }

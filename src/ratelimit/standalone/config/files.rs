@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use super::loader::{Loader, error};
 use super::yaml;
+use super::yaml::BYTES_MAX;
 use crate::descriptors::tree::Tree;
 use crate::standalone::environment::Files;
 use crate::standalone::state::Standalone;
@@ -21,8 +22,7 @@ use weir_io::problem::ServiceProblem as Problem;
 use weir_settings::config::{ConfigError, Origin};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Bounds of one directory, far above the 1 MiB of a ConfigMap.
-pub(crate) const BYTES_MAX: usize = 64 << 20;
+
 const ENTRIES_MAX: usize = 16_384;
 
 /// The directory at one moment.

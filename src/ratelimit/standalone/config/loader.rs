@@ -3,6 +3,7 @@
 //! The checks are those of envoyproxy/ratelimit (`loadDescriptors` in src/config/config_impl.go).
 
 use std::fmt::Write as _;
+use std::io::Read as _;
 
 use crate::descriptors::tree::{Amount, Descriptor, Duplicate, NodeId, Policy, Tree};
 use crate::protocol::unit::Unit;
@@ -199,3 +200,6 @@ pub(crate) fn error(origin: &Origin, problem: impl Into<String>) -> ConfigError 
         remedy: String::new(),
     }
 }
+
+/// A new configuration, or the reason why it was rejected.
+pub type Update = Result<Tree, ConfigError>;

@@ -6,12 +6,14 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use serde_saphyr::DuplicateKeyPolicy;
+use std::io::Read as _;
+use std::os::unix::fs::MetadataExt as _;
 use weir_settings::config::{ConfigError, Origin};
 use weir_settings::yaml::{Bounds, Budget, serde_options};
 
 /// One file may take all of its directory's size.
 const BOUNDS: Bounds = Bounds {
-    bytes: super::files::BYTES_MAX,
+    bytes: BYTES_MAX,
     nodes: 4_000_000,
 };
 
@@ -177,3 +179,6 @@ impl Section {
         }
     }
 }
+
+/// Bounds of one directory, far above the 1 MiB of a ConfigMap.
+pub(crate) const BYTES_MAX: usize = 64 << 20;

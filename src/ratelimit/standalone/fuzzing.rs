@@ -1,0 +1,21 @@
+//! TODO: the job of this module.
+
+use crate::standalone::config;
+use std::io::Read as _;
+
+/// Passes `bytes` to every parser of calls and configurations.
+pub fn parse_for_fuzzing(bytes: &[u8]) {
+    let text = String::from_utf8_lossy(bytes);
+    drop(crate::protocol::protobuf::decode_call(bytes.to_vec().into()));
+    crate::server::authority::filter_for_fuzzing(bytes);
+    drop(crate::protocol::json::decode(bytes));
+    drop(config::yaml::load(
+        &mut config::loader::Loader::new(false),
+        "fuzz",
+        &text,
+    ));
+    drop(config::xds::load_resource(
+        &mut config::loader::Loader::new(false),
+        bytes.to_vec().into(),
+    ));
+}
