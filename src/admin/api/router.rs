@@ -1,12 +1,27 @@
 //! The endpoints: which there are, who may call them, and what they answer.
 
 use std::fmt::Display;
-use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
+use self::Handler::{Later, Now};
+use crate::limits::client_overrides::Change;
+use crate::limits::counter_rows::Sweeps;
+use crate::limits::peer_state::Survey;
+use crate::limits::preview::preview;
+use crate::limits::ranking::{Order, money_rules, most_used};
+use crate::limits::usage_report::Reports;
+use crate::limits::{client_overrides, peer_state};
+use crate::metrics::{Metrics, Scrape};
+use crate::views::{
+    ErrorView, ForgetView, ModeView, OverrideRequest, PeersView, ReadinessView, ResetRequest, ResetView,
+    RosterView, RuleView, StatusView, UnbanView, UnitsView, WindowsRequest,
+};
+use crate::{LimitsChange, Node, Refused, TIMEOUT};
+use async_trait::async_trait;
 use bytes::Bytes;
 use http::header::{
     ALLOW, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, HeaderMap, HeaderValue, WWW_AUTHENTICATE,
@@ -18,22 +33,11 @@ use hyper::body::{Body, Incoming};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
-
-use self::Handler::{Later, Now};
-use crate::limits::client_overrides::Change;
-use crate::limits::counter_rows::Sweeps;
-use crate::limits::peer_state::Survey;
-use crate::limits::preview::preview;
-use crate::limits::ranking::{Order, money_rules, most_used};
-use crate::limits::usage_report::Reports;
-use crate::limits::{client_overrides, peer_state};
-use crate::views::{
-    ErrorView, OverrideRequest, ReadinessView, ResetRequest, UnbanView, UnitsView, WindowsRequest,
-};
-use crate::{LimitsChange, Node, Refused, TIMEOUT};
-use weir_core::limit::SyncMode;
 use weir_core::limit::clients::OVERRIDES_MAX;
+use weir_core::limit::{KeyHash, Limiter, RowRef, SyncMode, UnixMillis, WindowLimit};
+use weir_core::readings::RowCounts;
 use weir_core::replica::NodeId;
+use weir_core::replication::AuditReading;
 use weir_core::text::plain_json;
 use weir_io::pages;
 
@@ -432,7 +436,7 @@ impl Api {
     }
 
     async fn traffic(&self) -> AdminResponse {
-        match client_overrides::admin_of(&*self.node) {
+        match crate::node::admin_of(&*self.node) {
             Ok(admin) => json(StatusCode::OK, &peer_state::traffic(admin, self.node.now()).await),
             Err(refused) => refusal(refused),
         }
@@ -707,3 +711,6 @@ fn answer(status: StatusCode, content_type: &'static str, mut body: String) -> A
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     answer
 }
+
+/// Longest wait for a request's answer.
+pub const TIMEOUT: Duration = Duration::from_secs(10);

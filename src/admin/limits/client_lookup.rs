@@ -6,9 +6,11 @@ use std::sync::Arc;
 
 use super::client_overrides;
 use super::counter_rows::{Sweeps, row_view};
+use super::family::Family;
 use super::occupancy::Usage;
-use super::peer_state::{ClientAdmin, Family, Survey, question_about};
+use super::peer_state::{Survey, question_about};
 use crate::Node;
+use crate::node::ClientAdmin;
 use crate::views::{ClientReport, ClientWindowView, LimitView, rfc3339};
 use weir_core::limit::clients::{ClientId, OverrideKind, Question, counts_service, family_id, search_term};
 use weir_core::limit::{

@@ -5,7 +5,8 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::peer_state::{ClientAdmin, Family};
+use super::family::Family;
+use crate::node::{ClientAdmin, admin_of};
 use crate::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView, ResetRequest, rfc3339};
 use crate::{Node, Refused};
 use weir_core::limit::clients::{ClientId, Override, OverrideKind, Question, family_id};
@@ -39,12 +40,6 @@ impl Change {
     fn is_removal(self) -> bool {
         matches!(self, Self::Unset | Self::Unban)
     }
-}
-
-/// Returns the interface for single clients.
-pub(crate) fn admin_of(node: &dyn Node) -> Result<&dyn ClientAdmin, Refused> {
-    let unsupported = || Refused::Unavailable("this node does not manage single clients".to_owned());
-    node.client_admin().ok_or_else(unsupported)
 }
 
 /// Applies `change` to a client of `rule` and its tiers, and waits until it is saved and the peers have confirmed it.

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::peer_state::Family;
+use super::family::Family;
 use crate::Node;
 use crate::views::{LimitView, ReplicaView, rfc3339};
 use tokio::sync::Semaphore;

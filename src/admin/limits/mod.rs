@@ -4,6 +4,7 @@ pub(crate) mod bans;
 pub(crate) mod client_lookup;
 pub(crate) mod client_overrides;
 pub(crate) mod counter_rows;
+mod family;
 mod occupancy;
 pub(crate) mod peer_state;
 pub(crate) mod preview;

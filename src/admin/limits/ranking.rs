@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 
 use super::counter_rows::{Owner, Owners, Sweeps, row_view, used};
+use super::family::Family;
 use super::occupancy::Usage;
-use super::peer_state::{Denials, Family, Survey};
+use super::peer_state::{Denials, Survey};
 use super::usage_report;
 use crate::Node;
 use crate::views::{ClusterRanking, ClusterRow, LimitView, RankedView};

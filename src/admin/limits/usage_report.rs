@@ -8,11 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use super::client_overrides::admin_of;
 use super::counter_rows::Sweeps;
-use super::peer_state::{Completeness, Family, Survey};
+use super::family::Family;
+use super::peer_state::Survey;
 use super::usage_rows;
 use super::usage_rows::Entry;
+use crate::node::{Completeness, admin_of};
 use crate::views::{UsagePage, UsageRow, rfc3339};
 use crate::{Node, Refused};
 use weir_core::limit::{CountBy, KeyHash, Limiter, Period, Rule, Rules, UnixMillis, Window};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::counter_rows::{Owners, Sweeps};
-use super::peer_state::Family;
+use super::family::Family;
 use crate::Node;
 use weir_core::limit::clients::{Terms, family_id, tier_id};
 use weir_core::limit::{

@@ -1,6 +1,7 @@
 //! Rules in force, and what is asked and answered where they are changed or a client is reset.
 
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 use weir_core::limit::SyncMode;
 
@@ -189,4 +190,122 @@ pub struct ResetWindowView {
     pub limit: u64,
     /// What is left of them.
     pub remaining: u64,
+}
+
+/// `GET /v1/limits`: the rules in force, and the keys that are counted now. [`RankingView`] has their denials, too.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct LimitsView {
+    /// Counters of windows that have not ended, shown or not.
+    pub live_keys: u64,
+    /// The most used of them, by total, most used first.
+    pub limits: Vec<LimitView>,
+    /// The rules in force.
+    #[serde(default)]
+    pub rules: Vec<RuleView>,
+}
+
+/// One key in one window.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct LimitView {
+    /// Name of the rule; `null` when only other nodes have it.
+    pub rule: Option<String>,
+    /// What the rule counts by.
+    pub by: Option<String>,
+    /// Hash of the identity, 32 hex digits.
+    pub key: String,
+    /// The identity in readable form; `null` on a node that has not seen it lately.
+    pub name: Option<String>,
+    /// Length of the window, such as `minute` or `10s`. For other limits: `rate`, `concurrent`, `queue` or `ban`.
+    pub period: Option<String>,
+    /// First moment of the window, RFC 3339.
+    pub window_start: String,
+    /// First moment after the window, RFC 3339.
+    pub window_end: String,
+    /// Most hits in the window.
+    pub limit: Option<u64>,
+    /// Hits admitted by this node.
+    pub own: u64,
+    /// Hits admitted by the others, as far as known here.
+    pub peers: u64,
+    /// Both together, less refunds. For other limits: the tokens, slots or places in the queue that are in use.
+    pub total: u64,
+    /// What is left of the limit, as clients are told. In bounded mode none, too, once no live node has rights.
+    pub remaining: Option<u64>,
+    /// In bounded mode: what this node may still admit without asking anybody.
+    #[serde(default)]
+    pub rights: Option<u64>,
+    /// How often the client was reset in this window: only hits since then count.
+    #[serde(default)]
+    pub resets: u64,
+    /// By `node/generation`.
+    pub replicas: BTreeMap<String, ReplicaView>,
+}
+
+/// What one replica did with a key in one window.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaView {
+    /// Hits that it admitted.
+    pub admitted: u64,
+    /// In bounded mode: rights that it granted to others.
+    pub granted: u64,
+}
+
+/// `GET /v1/audit`: what the cluster admitted in windows that are over, held against the limits.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct AuditView {
+    /// The newest window of each rule and period that every node has told its counts of; none of a rule that nobody met in
+    /// the last one.
+    pub windows: Vec<WindowAuditView>,
+    /// The keys that went furthest over their limit within the last hour, worst first, each in its worst window.
+    pub worst: Vec<ExcessView>,
+}
+
+/// One window of one rule, over all keys.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct WindowAuditView {
+    /// Name of the rule.
+    pub rule: String,
+    /// Length of the window, such as `minute` or `10s`.
+    pub period: String,
+    /// How it was decided.
+    pub mode: SyncMode,
+    /// First moment of the window, RFC 3339.
+    pub window_start: String,
+    /// First moment after the window, RFC 3339.
+    pub window_end: String,
+    /// Most hits of each key.
+    pub limit: u64,
+    /// Keys that nodes told each other of. What stayed far below its limit is not among them.
+    pub keys: u64,
+    /// Of them, those over the limit.
+    pub keys_over: u64,
+    /// Hits admitted, over all these keys.
+    pub admitted: u64,
+    /// Of them, those beyond the limits: what one exact counter would have denied.
+    pub excess: u64,
+    /// Of the key that went furthest: what was admitted beyond the limit, as a share of it.
+    pub excess_ratio: f64,
+}
+
+/// A key that was over its limit.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ExcessView {
+    /// Name of the rule.
+    pub rule: String,
+    /// Length of the window.
+    pub period: String,
+    /// How it was decided.
+    pub mode: SyncMode,
+    /// Hash of the identity, 32 hex digits.
+    pub key: String,
+    /// The identity in readable form; `null` on a node that has not seen it lately.
+    pub name: Option<String>,
+    /// First moment of the window, RFC 3339.
+    pub window_start: String,
+    /// Most hits.
+    pub limit: u64,
+    /// Hits admitted.
+    pub admitted: u64,
+    /// What was admitted beyond the limit, as a share of it.
+    pub excess_ratio: f64,
 }

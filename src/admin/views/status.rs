@@ -1,6 +1,7 @@
 //! The cluster on one screen: what `GET /v1/status` answers.
 
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 use weir_core::limit::SyncMode;
 use weir_io::problem::{Finding, Urgency};
@@ -57,5 +58,14 @@ pub struct NodeStatusView {
     /// Whether its `/readyz` answers 200; `null` where it does not say, as nodes of the first release.
     pub ready: Option<bool>,
     /// What keeps it from that.
+    pub missing: Vec<String>,
+}
+
+/// `GET /readyz`: whether traffic should come here, and if not, why. `GET /servingz`: whether what comes is served.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadinessView {
+    /// Nothing is missing; for `/servingz`, nothing that a client would notice.
+    pub ready: bool,
+    /// What is missing, one reason each.
     pub missing: Vec<String>,
 }

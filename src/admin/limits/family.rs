@@ -1,0 +1,55 @@
+//! TODO: the job of this module.
+
+use crate::Refused;
+use std::collections::HashMap;
+use weir_core::limit::clients::{family_name, tier_id};
+use weir_core::limit::{KeyHash, Limiter, Rule, Rules, UnixMillis};
+
+/// A rule with its tiers.
+pub(crate) struct Family<'r> {
+    pub(crate) place: usize,
+    pub(crate) rule: &'r Rule,
+    /// The tiers and the rule itself, with their places.
+    pub(crate) members: Vec<(usize, &'r Rule)>,
+}
+
+impl<'r> Family<'r> {
+    /// Returns all families by name.
+    pub(crate) fn all(rules: &'r Rules) -> HashMap<&'r str, Self> {
+        let mut families = HashMap::new();
+        for (place, rule) in rules.iter() {
+            let members = Vec::new();
+            let family = families
+                .entry(family_name(rule))
+                .or_insert(Self { place, rule, members });
+            family.members.push((place, rule));
+            if rule.overrides.is_none() {
+                (family.place, family.rule) = (place, rule);
+            }
+        }
+        families
+    }
+
+    /// Returns the family of the rule or tier `name`.
+    pub(crate) fn find(rules: &'r Rules, name: &str) -> Result<Self, Refused> {
+        let found = rules.iter().find(|(_, rule)| rule.name == name);
+        let family = found.and_then(|(_, rule)| Self::all(rules).remove(family_name(rule)));
+        family.ok_or_else(|| {
+            Refused::NotFound(format!("rule `{name}` not found; `weir limits` lists all rules"))
+        })
+    }
+
+    /// Returns the member that the last request of `key` before `time` counted under, if that is tracked.
+    pub(crate) fn tracked(
+        &self,
+        limiter: &Limiter,
+        key: KeyHash,
+        time: UnixMillis,
+    ) -> Option<(usize, &'r Rule)> {
+        let tier = (self.members.len() > 1).then(|| limiter.clients().tier_at(self.place, key, time))??;
+        self.members
+            .iter()
+            .copied()
+            .find(|(_, rule)| tier_id(rule) == tier)
+    }
+}

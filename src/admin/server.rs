@@ -1,0 +1,175 @@
+//! TODO: the job of this module.
+
+use crate::api;
+use crate::api::router::TIMEOUT;
+use crate::metrics::{Metrics, Scrape};
+use crate::node::Node;
+use crate::views::{
+    ForgetView, ModeView, PeersView, ResetRequest, ResetView, RosterView, RuleView, StatusView, UnbanView,
+};
+use async_trait::async_trait;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, io};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinHandle;
+use weir_core::limit::{KeyHash, Limiter, RowRef, SyncMode, UnixMillis, WindowLimit};
+use weir_core::readings::RowCounts;
+use weir_core::replica::NodeId;
+use weir_core::replication::AuditReading;
+use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
+
+/// Most connections at once; more wait in the kernel's backlog. A few scrapers, probes and operators.
+pub const CONNECTIONS_MAX: usize = 64;
+
+/// Longest wait for a request head: who connects and is silent must not keep probes out for long.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a connection may live, so that a client which stops reading cannot hold it for ever.
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(120);
+
+/// Most headers of a request, and most bytes of its head.
+const HEADERS_MAX: usize = 64;
+
+const HEAD_BYTES_MAX: usize = 16 << 10;
+
+/// The listener, bound but not yet answering: connections wait until [`AdminListener::serve`].
+#[derive(Debug)]
+pub struct AdminListener {
+    listener: TcpListener,
+    address: SocketAddr,
+}
+
+impl AdminListener {
+    /// Binds `address`. Needs a tokio runtime.
+    ///
+    /// # Errors
+    /// The address cannot be bound.
+    pub async fn bind(address: SocketAddr) -> io::Result<Self> {
+        let listener = TcpListener::bind(address).await?;
+        let address = listener.local_addr()?;
+        Ok(Self { listener, address })
+    }
+
+    /// The address that was bound, with its actual port.
+    #[must_use]
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Answers requests on the current runtime until [`Admin::stop`] or drop. With a `token`, every
+    /// request below `/v1/` must carry it.
+    #[must_use]
+    pub fn serve(self, node: Arc<dyn Node>, token: Option<&str>) -> Admin {
+        let api = Arc::new(api::router::Api::new(node, token));
+        let (stop, stopped) = watch::channel(false);
+        let task = tokio::spawn(accept_loop(self.listener, api, stopped));
+        Admin { stop, task }
+    }
+}
+
+/// The running admin API.
+#[derive(Debug)]
+pub struct Admin {
+    stop: watch::Sender<bool>,
+    task: JoinHandle<()>,
+}
+
+impl Admin {
+    /// Stops accepting, lets requests in flight finish for at most `drain`, and closes.
+    pub async fn stop(mut self, drain: Duration) {
+        self.stop.send_replace(true);
+        if tokio::time::timeout(drain, &mut self.task).await.is_err() {
+            weir_io::log::warn!("admin API drain timed out; aborting in-flight requests");
+        }
+    }
+}
+
+impl Drop for Admin {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+async fn accept_loop(listener: TcpListener, api: Arc<api::router::Api>, mut stop: watch::Receiver<bool>) {
+    let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let mut connections = tokio::task::JoinSet::new();
+    let mut is_exhausted = false;
+    loop {
+        while connections.try_join_next().is_some() {}
+        let accepted = async {
+            let slot = Arc::clone(&slots).acquire_owned().await.expect("never closed");
+            (slot, listener.accept().await)
+        };
+        tokio::select! {
+            () = stopped(&mut stop) => break,
+            (slot, accepted) = accepted => match accepted {
+                Ok((stream, caller)) => {
+                    is_exhausted = false;
+                    let serving = serve_connection(stream, caller, Arc::clone(&api), stop.clone());
+                    connections.spawn(async move {
+                        serving.await;
+                        drop(slot);
+                    });
+                }
+                Err(error) if is_of_one_connection(&error) => {}
+                Err(error) => {
+                    // It goes on until something is closed, and is one thing to know.
+                    if !std::mem::replace(&mut is_exhausted, true) {
+                        weir_io::log::warn!(%error, "failed to accept admin connection");
+                    }
+                    tokio::time::sleep(EXHAUSTED_PAUSE).await;
+                }
+            },
+        }
+    }
+    drop(listener);
+    while connections.join_next().await.is_some() {}
+}
+
+/// Returns once [`Admin::stop`] was called, or the [`Admin`] dropped.
+async fn stopped(stop: &mut watch::Receiver<bool>) {
+    let _ = stop.wait_for(|stop| *stop).await;
+}
+
+async fn serve_connection(
+    stream: TcpStream,
+    caller: SocketAddr,
+    api: Arc<api::router::Api>,
+    mut stop: watch::Receiver<bool>,
+) {
+    let service = service_fn(move |request| {
+        let api = Arc::clone(&api);
+        async move { Ok::<_, Infallible>(api.handle_logged(request, caller).await) }
+    });
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEAD_TIMEOUT)
+        .max_headers(HEADERS_MAX)
+        .max_buf_size(HEAD_BYTES_MAX)
+        .serve_connection(TokioIo::new(stream), service);
+    let mut connection = std::pin::pin!(connection);
+    let outcome = tokio::select! {
+        outcome = connection.as_mut() => Ok(outcome),
+        () = stopped(&mut stop) => Err(()),
+        () = tokio::time::sleep(CONNECTION_LIFETIME) => Err(()),
+    };
+    let outcome = match outcome {
+        Ok(outcome) => Ok(outcome),
+        Err(()) => {
+            connection.as_mut().graceful_shutdown();
+            tokio::time::timeout(TIMEOUT, connection).await
+        }
+    };
+    match outcome {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => weir_io::log::debug!(%error, "admin connection failed"),
+        Err(_) => weir_io::log::debug!("admin connection did not close in time; aborting it"),
+    }
+}
