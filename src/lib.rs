@@ -159,11 +159,11 @@ pub mod cli {
     }
 
     pub mod completions {
-        pub use weir_cli::completions::run;
+        pub use weir_cli::commands::completions::run;
     }
 
     pub mod convert {
-        pub use weir_cli::convert::run;
+        pub use weir_cli::commands::convert::run;
     }
 
     #[cfg(feature = "experiments")]
@@ -183,7 +183,7 @@ pub mod cli {
     }
 
     pub mod keygen {
-        pub use weir_cli::keygen::run;
+        pub use weir_cli::commands::keygen::run;
     }
 
     pub mod limits {
@@ -191,15 +191,15 @@ pub mod cli {
     }
 
     pub mod man {
-        pub use weir_cli::man::run;
+        pub use weir_cli::commands::man::run;
     }
 
     pub mod mode {
-        pub use weir_cli::mode::run;
+        pub use weir_cli::commands::mode::run;
     }
 
     pub mod roster {
-        pub use weir_cli::roster::run;
+        pub use weir_cli::commands::roster::run;
     }
 
     pub mod run {
@@ -207,7 +207,7 @@ pub mod cli {
     }
 
     pub mod schema {
-        pub use weir_cli::schema::run;
+        pub use weir_cli::commands::schema::run;
     }
 
     #[cfg(feature = "experiments")]
@@ -216,7 +216,7 @@ pub mod cli {
     }
 
     pub mod status {
-        pub use weir_cli::status::run;
+        pub use weir_cli::commands::status::run;
     }
 }
 

@@ -67,7 +67,7 @@ impl AdminListener {
     /// request below `/v1/` must carry it.
     #[must_use]
     pub fn serve(self, node: Arc<dyn Node>, token: Option<&str>) -> Admin {
-        let api = Arc::new(api::router::Api::new(node, token));
+        let api = Arc::new(crate::api::handlers::Api::new(node, token));
         let (stop, stopped) = watch::channel(false);
         let task = tokio::spawn(accept_loop(self.listener, api, stopped));
         Admin { stop, task }
@@ -97,7 +97,11 @@ impl Drop for Admin {
     }
 }
 
-async fn accept_loop(listener: TcpListener, api: Arc<api::router::Api>, mut stop: watch::Receiver<bool>) {
+async fn accept_loop(
+    listener: TcpListener,
+    api: Arc<crate::api::handlers::Api>,
+    mut stop: watch::Receiver<bool>,
+) {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut connections = tokio::task::JoinSet::new();
     let mut is_exhausted = false;
@@ -141,7 +145,7 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 async fn serve_connection(
     stream: TcpStream,
     caller: SocketAddr,
-    api: Arc<api::router::Api>,
+    api: Arc<crate::api::handlers::Api>,
     mut stop: watch::Receiver<bool>,
 ) {
     let service = service_fn(move |request| {

@@ -10,4 +10,4 @@ pub(crate) mod peer_state;
 pub(crate) mod preview;
 pub(crate) mod ranking;
 pub(crate) mod usage_report;
-mod usage_rows;
+pub(crate) mod usage_rows;

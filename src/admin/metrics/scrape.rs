@@ -2,9 +2,18 @@
 
 use std::fmt;
 
+use crate::api::handlers::scrape;
+use crate::metrics::readings::Metrics;
+use crate::metrics::{cluster, node, requests};
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
-
+use prometheus_client::registry::Registry;
+use weir_core::bounded::EscrowReading;
+use weir_core::limit::SyncMode;
+use weir_core::readings::SnapshotReading;
+use weir_core::replication::{ReplicationStats, TransferStats};
 use weir_io::metrics::{Metric, MetricKind, SampleValue};
 
 /// A scrape that is being answered.
@@ -50,4 +59,44 @@ fn add_sample(to: &mut MetricEncoder<'_>, kind: MetricKind, value: SampleValue<'
         (SampleValue::Whole(number), _) => to.encode_counter::<NoLabelSet, _, u64>(&number, None),
         (SampleValue::Real(number), _) => to.encode_counter::<NoLabelSet, _, u64>(&number, None),
     }
+}
+
+/// Media type of the text (OpenMetrics 1.0, which every Prometheus since 2.5 reads).
+pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+impl Metrics {
+    /// All that a reading is shown as, in the order of a scrape.
+    pub const TABLES: [&'static [Metric<Self>]; 11] = [
+        node::NODE,
+        requests::REQUESTS,
+        requests::SERVICE,
+        node::TRANSPORT,
+        node::KEYS,
+        cluster::GOSSIP,
+        cluster::DISCOVERY,
+        cluster::REPLICATION,
+        cluster::ROSTER,
+        cluster::RIGHTS,
+        cluster::AUDIT,
+    ];
+
+    /// The reading as OpenMetrics text.
+    ///
+    /// # Errors
+    /// A formatter failed; writing to memory does not.
+    pub fn encode(self) -> Result<String, fmt::Error> {
+        text_of(self)
+    }
+
+    fn add_to(&self, scrape: &mut Scrape<'_>) -> fmt::Result {
+        Self::TABLES.iter().try_for_each(|table| scrape.add(table, self))
+    }
+}
+
+pub(crate) fn text_of(collector: impl Collector) -> Result<String, fmt::Error> {
+    let mut registry = Registry::with_prefix("weir");
+    registry.register_collector(Box::new(collector));
+    let mut text = String::with_capacity(8 << 10);
+    encode(&mut text, &registry)?;
+    Ok(text)
 }

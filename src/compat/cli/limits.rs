@@ -93,5 +93,5 @@ limits_command! {
 parse_as!(LimitsCommand: Subcommand = current::LimitsCommand);
 
 pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
-    weir_cli::limits::run(&args.current()).await
+    weir_cli::commands::limits::run(&args.current()).await
 }

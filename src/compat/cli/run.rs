@@ -135,9 +135,9 @@ impl CheckArgs {
 parse_as!(CheckArgs: Args = current::CheckArgs);
 
 pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
-    weir_cli::run::run(&args.current())
+    weir_cli::commands::run::run(&args.current())
 }
 
 pub fn check(args: &CheckArgs) -> anyhow::Result<ExitCode> {
-    weir_cli::check::run(&args.current())
+    weir_cli::commands::check::run(&args.current())
 }

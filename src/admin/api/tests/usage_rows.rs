@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::limits::counter_rows::Sweeps;
-use crate::metered;
+use crate::limits::usage_rows as metered;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};

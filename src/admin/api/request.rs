@@ -1,0 +1,170 @@
+//! TODO: the job of this module.
+
+use super::response::{AdminResponse, refuse};
+use crate::limits::ranking::Order;
+use crate::metrics::{Metrics, Scrape};
+use crate::views::{
+    ForgetView, ModeView, OverrideRequest, PeersView, ResetRequest, ResetView, RosterView, RuleView,
+    StatusView, WindowsRequest,
+};
+use crate::{LimitsChange, Refused};
+use async_trait::async_trait;
+use bytes::Bytes;
+use http::{Method, Request, StatusCode};
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt as _, Limited};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use sha2::Digest as _;
+use std::fmt::Display;
+use std::time::Duration;
+use std::{fmt, io};
+use weir_core::limit::{KeyHash, Limiter, RowRef, SyncMode, UnixMillis, WindowLimit};
+use weir_core::readings::RowCounts;
+use weir_core::replication::AuditReading;
+
+/// Largest body; the longest sensible one names a client by a header's value or a path.
+const BODY_BYTES_MAX: usize = 16 << 10;
+
+/// The default and the maximum number of keys in `/v1/limits`.
+const LIMITS_DEFAULT: usize = 100;
+
+pub(super) const LIMITS_MAX: usize = 1000;
+
+/// For how long a change may hold that ends by itself: what lasts longer belongs into the configuration.
+const SECONDS_MAX: u64 = 30 * 86_400;
+
+/// A request to an endpoint.
+pub(super) struct EndpointCall {
+    /// The rule that the path names, if it does.
+    rule: String,
+    request: Request<RequestBody>,
+}
+
+pub(super) type RequestBody = UnsyncBoxBody<Bytes, io::Error>;
+
+/// Reads what `PUT` or `PATCH` wants of a rule, and for how long.
+pub(super) async fn read_change(
+    request: Request<RequestBody>,
+) -> Result<(LimitsChange, Option<Duration>), AdminResponse> {
+    let amends = request.method() == Method::PATCH;
+    let expected = "{\"windows\":[\"5/minute\"]}";
+    let WindowsRequest { windows, seconds } = read_json(request.into_body(), expected).await?;
+    if seconds.is_some_and(|seconds| !(1..=SECONDS_MAX).contains(&seconds)) {
+        let message = format!("`seconds` must be between 1 and {SECONDS_MAX}");
+        return Err(refuse(StatusCode::BAD_REQUEST, message));
+    }
+    let change = if amends {
+        LimitsChange::Amend(windows)
+    } else {
+        LimitsChange::Replace(windows)
+    };
+    Ok((change, seconds.map(Duration::from_secs)))
+}
+
+/// Reads `client=NAME` or `key=HEX`.
+pub(super) fn client_in_query(query: &str) -> Result<OverrideRequest, Refused> {
+    let mut request = OverrideRequest::default();
+    for (name, value) in form_urlencoded::parse(query.as_bytes()) {
+        match &*name {
+            "client" => request.client = Some(value.into_owned()),
+            "key" => request.key = Some(value.into_owned()),
+            _ => {
+                return Err(Refused::Invalid(format!(
+                    "unknown parameter `{name}`: expected `client` or `key`"
+                )));
+            }
+        }
+    }
+    Ok(request)
+}
+
+pub(super) async fn read_client(request: Request<RequestBody>) -> Result<ResetRequest, AdminResponse> {
+    read_json(request.into_body(), "{\"client\":\"203.0.113.7\"}").await
+}
+
+pub(super) async fn read_json<T: DeserializeOwned>(
+    body: RequestBody,
+    expected: &str,
+) -> Result<T, AdminResponse> {
+    let body = read_body(body).await?;
+    serde_json::from_slice(&body).map_err(|error| {
+        refuse(
+            StatusCode::BAD_REQUEST,
+            format!("invalid request body: {error}; example: {expected}"),
+        )
+    })
+}
+
+pub(super) async fn read_body(body: RequestBody) -> Result<Bytes, AdminResponse> {
+    match Limited::new(body, BODY_BYTES_MAX).collect().await {
+        Ok(body) => Ok(body.to_bytes()),
+        Err(error) if error.is::<http_body_util::LengthLimitError>() => Err(refuse(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("request body exceeds {BODY_BYTES_MAX} bytes"),
+        )),
+        Err(error) => Err(refuse(StatusCode::BAD_REQUEST, error)),
+    }
+}
+
+/// Reads `limit=N` and `sort=share`; every other parameter is an error, since a mistyped one would go unnoticed.
+pub(super) fn limits_shown(query: &str) -> Result<(usize, Order), String> {
+    let (mut shown, mut order) = (LIMITS_DEFAULT, Order::Total);
+    for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
+        if let Some(sort) = parameter.strip_prefix("sort=") {
+            order = match sort {
+                "total" => Order::Total,
+                "share" => Order::Share,
+                _ => return Err("`sort` must be `total` or `share`".to_owned()),
+            };
+            continue;
+        }
+        let number = parameter.strip_prefix("limit=");
+        let number = number.ok_or_else(|| {
+            format!("unknown parameter `{parameter}`: supported parameters are `limit=N` and `sort=share`")
+        })?;
+        shown = read_limit(number, LIMITS_MAX)?;
+    }
+    Ok((shown, order))
+}
+
+/// Reads a query whose only parameter is an optional `limit=N`.
+pub(super) fn read_count<B>(request: &Request<B>, most: usize) -> Result<usize, Refused> {
+    let count = match request.uri().query().unwrap_or_default() {
+        "" => Ok(LIMITS_DEFAULT),
+        query => match query.strip_prefix("limit=") {
+            Some(number) => read_limit(number, most),
+            None => Err("the only supported parameter is `limit=N`".to_owned()),
+        },
+    };
+    count.map_err(Refused::Invalid)
+}
+
+fn read_limit(text: &str, most: usize) -> Result<usize, String> {
+    let number = text.parse().ok().filter(|number| (1..=most).contains(number));
+    number.ok_or_else(|| format!("`limit` must be between 1 and {most}"))
+}
+
+/// Reads `{"mode":"local"}`, or `local` as plain text.
+pub(super) fn read_mode(body: &[u8]) -> Result<SyncMode, String> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct ModeRequest {
+        mode: String,
+    }
+    let text = std::str::from_utf8(body)
+        .map_err(|_| "request body is not valid UTF-8".to_owned())?
+        .trim();
+    let name = match text.starts_with('{') {
+        false => text.to_owned(),
+        true => serde_json::from_str::<ModeRequest>(text)
+            .map_err(|error| {
+                format!(
+                    "invalid request body: {error}; expected {{\"mode\":\"local\"}}, `gossip` or `bounded`"
+                )
+            })?
+            .mode,
+    };
+    name.parse()
+        .map_err(|error: weir_core::limit::RuleError| error.to_string())
+}
