@@ -9,7 +9,7 @@ use weir_core::limit::{SyncMode, WindowLimit};
 
 use weir_sim::Pattern;
 
-pub use crate::compare::args::CompareArgs;
+pub use crate::compare::CompareArgs;
 
 /// Flags of `weir echo`.
 #[derive(Clone, Debug, Args)]

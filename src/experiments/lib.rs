@@ -10,5 +10,4 @@ pub mod demo;
 pub mod echo;
 mod local_cluster;
 pub mod reference_gateway;
-#[cfg(feature = "experiments")]
 pub mod sim;

@@ -7,7 +7,7 @@ use crate::compare::progress::ProgressLine;
 use crate::compare::report::summary::Comparison;
 use crate::compare::validation::{check, contestants, ineffective_flags};
 use crate::compare::{measurement, report};
-use crate::local_cluster::signals::interruption;
+use crate::local_cluster::interruption;
 use anyhow::{Context as _, ensure};
 use std::io::Write as _;
 use std::path::Path;

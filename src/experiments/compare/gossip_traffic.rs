@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-use crate::local_cluster::nodes::Node;
+use crate::local_cluster::Node;
 use weir_client::http::Client;
 
 /// How often it is read.

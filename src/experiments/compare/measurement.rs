@@ -19,8 +19,7 @@ use super::relay::{Carried, Relay};
 use super::statistics::{Percentiles, WindowTally};
 use super::testbed::Stage;
 use super::{fault, gossip_traffic};
-use crate::local_cluster::Processes;
-use crate::local_cluster::nodes::Upstream;
+use crate::local_cluster::{Processes, Upstream};
 use weir_client::sync_mode;
 use weir_core::limit::{SyncMode, UnixMillis};
 use weir_io::clock::wall_clock;
@@ -145,7 +144,7 @@ async fn ready_at(
         cluster.shares(&mut stage.processes).await?;
     }
     // In a running cluster, earlier traffic may have emptied the buckets.
-    let refill = super::refill_time(args.limit).filter(|_| !args.targets.is_empty());
+    let refill = super::args::refill_time(args.limit).filter(|_| !args.targets.is_empty());
     let now = wall_clock().plus(refill.unwrap_or_default());
     let (Contestant::Mode(mode), Some(admin)) = (contestant, &args.admin) else {
         return Ok(now);
@@ -192,7 +191,7 @@ async fn measure(
     let begin = Instant::now() + first.start.since(wall_clock()) + OFFSET;
     let end = begin + args.duration;
     let arrivals = traffic(args, stage.listens.len()).arrivals(first, period);
-    let in_flight = usize::try_from(super::in_flight_max(args))?;
+    let in_flight = usize::try_from(super::args::in_flight_max(args))?;
     let nodes = Nodes::new(stage.listens.clone(), args.limit_by.clone(), period, in_flight);
     nodes.connect(at_once(&arrivals)).await?;
     let before = received(stage.upstream.as_ref()).await?;

@@ -10,7 +10,6 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use tokio::time::{Instant, sleep};
 
 use crate::echo::CLIENT_HEADER;
-use crate::local_cluster::nodes::Node;
 use weir_client::http::Client;
 use weir_core::limit::{Period, Window};
 use weir_io::clock::wall_clock;

@@ -10,8 +10,7 @@ use super::plan::Contestant;
 use super::probes::{NEAR, NEAR_LIMIT};
 use super::relay::Relay;
 use crate::echo::CLIENT_HEADER;
-use crate::local_cluster::Processes;
-use crate::local_cluster::nodes::{Cluster, Gossip, Node, Setup, Upstream};
+use crate::local_cluster::{Cluster, Gossip, Node, Processes, Setup, Upstream};
 use weir_core::limit::SyncMode;
 
 /// Everything that was started for one contestant. Dropping it ends all of it.

@@ -6,7 +6,7 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use tokio::task::JoinSet;
 
 use super::scenario::CLIENT_HEADER;
-use crate::local_cluster::nodes::Node;
+use crate::local_cluster::Node;
 use weir_client::http::{Client, Response};
 
 /// What the names of Kong's headers begin with; the window's name follows.

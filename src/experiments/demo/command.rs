@@ -4,9 +4,7 @@ use crate::args::DemoArgs;
 use crate::demo::client::{Burst, NodeAnswer, RoundRobin};
 use crate::demo::report::{ModeResult, Report};
 use crate::demo::scenario::{MODES, Pattern, Scene, config};
-use crate::local_cluster::Processes;
-use crate::local_cluster::nodes::{Cluster, Gossip, Node, Setup, Upstream};
-use crate::local_cluster::signals::interruption;
+use crate::local_cluster::{Cluster, Gossip, Node, Processes, Setup, Upstream, interruption};
 use anyhow::{bail, ensure};
 use http::StatusCode;
 use std::io;
@@ -170,5 +168,39 @@ impl Scene {
             }
         }
         Ok(answers)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn plan(nodes: u16, limit: &str) -> anyhow::Result<DemoPlan> {
+        DemoPlan::new(&DemoArgs {
+            nodes,
+            limit: limit.parse().unwrap(),
+            json: false,
+        })
+    }
+
+    #[test]
+    fn a_limit_that_does_not_fit_into_the_time_or_the_window_is_refused() {
+        assert_eq!(plan(3, "1000/hour").unwrap().scenes[0].sent, SENT_MAX);
+        assert!(plan(3, "1001/hour").is_err());
+        assert!(plan(3, "5/second").is_ok());
+        assert!(plan(3, "500/second").is_err());
+    }
+
+    #[test]
+    fn limits_other_than_windows_are_refused() {
+        for limit in [
+            "5/minute burst 5",
+            "5 concurrent",
+            "queue 5 for 1m",
+            "ban 1m after 5/minute",
+        ] {
+            let error = plan(3, limit).unwrap_err().to_string();
+            assert!(error.contains("only windows"), "{error}");
+        }
     }
 }

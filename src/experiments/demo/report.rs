@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::client::NodeAnswer;
 use super::scenario::{Pattern, Scene};
-use crate::local_cluster::nodes::{Cluster, Upstream};
+use crate::local_cluster::{Cluster, Upstream};
 use weir_core::limit::SyncMode;
 
 /// The result of one mode.
