@@ -6,7 +6,7 @@ use http::{HeaderMap, Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::http::{Client, Response, admin_headers, success};
+use crate::http::{Client, Response, admin_headers, is_connection_refused, success};
 
 /// Asks one node, over one connection.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ impl AdminClient {
     /// The same.
     pub async fn ask_if_known<T: DeserializeOwned>(&mut self, path: &str) -> anyhow::Result<Option<T>> {
         let answer = self.send(Method::GET, path, None::<()>).await?;
-        if is_unknown(&answer) {
+        if answer.status == StatusCode::METHOD_NOT_ALLOWED || is_unknown_path(&answer) {
             return Ok(None);
         }
         self.read(&answer).await.map(Some)
@@ -110,11 +110,7 @@ impl AdminClient {
     }
 
     fn unanswered(&self, error: anyhow::Error) -> anyhow::Error {
-        let is_refused = |cause: &(dyn std::error::Error + 'static)| {
-            let cause = cause.downcast_ref::<std::io::Error>();
-            cause.is_some_and(|cause| cause.kind() == std::io::ErrorKind::ConnectionRefused)
-        };
-        if !error.chain().any(is_refused) {
+        if !is_connection_refused(&error) {
             return error;
         }
         anyhow!(
@@ -126,27 +122,24 @@ impl AdminClient {
 
     fn wrong_token(&self) -> String {
         let node = self.client.authority();
-        if self.has_token {
-            format!(
-                "{node} rejected the admin token: set WEIR_ADMIN_TOKEN or --token to the node's `admin.token`"
-            )
+        let problem = if self.has_token {
+            "rejected the"
         } else {
-            format!(
-                "{node} requires an admin token: set WEIR_ADMIN_TOKEN or --token to the node's `admin.token`"
-            )
-        }
+            "requires an"
+        };
+        format!("{node} {problem} admin token: set WEIR_ADMIN_TOKEN or --token to the node's `admin.token`")
     }
 }
 
-/// Whether the node does not know the path, or not with this method.
-fn is_unknown(answer: &Response) -> bool {
-    let lists_paths = || {
-        let said = answer.json::<serde_json::Value>();
-        said.is_ok_and(|said| said.get("paths").is_some())
-    };
-    match answer.status {
-        StatusCode::METHOD_NOT_ALLOWED => true,
-        StatusCode::NOT_FOUND => lists_paths(),
-        _ => false,
-    }
+/// Returns whether `answer` is the admin API's 404 for a path that it does not have, rather than for a missing rule or client.
+#[must_use]
+pub fn is_unknown_path(answer: &Response) -> bool {
+    let has_paths = |body: serde_json::Value| body.get("paths").is_some();
+    answer.status == StatusCode::NOT_FOUND && answer.json().is_ok_and(has_paths)
+}
+
+/// Returns the error for a node whose version lacks `feature`.
+#[must_use]
+pub fn unsupported(feature: &str) -> anyhow::Error {
+    anyhow!("this node's version does not support {feature}: upgrade it, or select a newer node with --admin")
 }

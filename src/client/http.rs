@@ -153,7 +153,10 @@ impl Client {
         body: Bytes,
     ) -> anyhow::Result<Response> {
         let what = format!("{method} http://{}{path}", self.authority);
-        let request = self.build(method, path, headers, body).context(what.clone())?;
+        let request = Request::builder().method(method).uri(path);
+        let request = request.header(HOST, &self.authority).body(Full::new(body));
+        let mut request = request.context(what.clone())?;
+        request.headers_mut().extend(headers);
         let outcome = tokio::time::timeout(TIMEOUT, self.exchange(request)).await;
         let outcome = outcome.unwrap_or_else(|_| Err(anyhow!("response timed out after {TIMEOUT:?}")));
         if outcome.is_err() {
@@ -171,32 +174,14 @@ impl Client {
             .await
     }
 
-    fn build(
-        &self,
-        method: Method,
-        path: &str,
-        headers: HeaderMap,
-        body: Bytes,
-    ) -> anyhow::Result<Request<Full<Bytes>>> {
-        let mut request = Request::builder()
-            .method(method)
-            .uri(path)
-            .header(HOST, &self.authority)
-            .body(Full::new(body))?;
-        request.headers_mut().extend(headers);
-        Ok(request)
-    }
-
     async fn exchange(&mut self, request: Request<Full<Bytes>>) -> anyhow::Result<Response> {
         let (head, body) = self.send(request).await?.into_parts();
-        let body = match Limited::new(body, BODY_BYTES_MAX).collect().await {
-            Ok(body) => body.to_bytes(),
-            Err(error) => bail!("failed to read the response: {error}"),
-        };
+        let body = Limited::new(body, BODY_BYTES_MAX).collect().await;
+        let body = body.map_err(|error| anyhow!("failed to read the response: {error}"))?;
         Ok(Response {
             status: head.status,
             headers: head.headers,
-            body,
+            body: body.to_bytes(),
         })
     }
 
@@ -254,6 +239,23 @@ fn authority(address: &str) -> anyhow::Result<String> {
         bail!("address `{address}` has no port: expected HOST:PORT or http://HOST:PORT");
     }
     Ok(bare.to_owned())
+}
+
+/// Returns whether `error` is a refused connection, so that the request was never sent.
+#[must_use]
+pub fn is_connection_refused(error: &anyhow::Error) -> bool {
+    let mut causes = error
+        .chain()
+        .filter_map(|cause| cause.downcast_ref::<std::io::Error>());
+    causes.any(|cause| cause.kind() == std::io::ErrorKind::ConnectionRefused)
+}
+
+/// Returns a client for each of `addresses`.
+///
+/// # Errors
+/// Those of [`Client::new`].
+pub fn clients_for(addresses: impl IntoIterator<Item = impl AsRef<str>>) -> anyhow::Result<Vec<Client>> {
+    addresses.into_iter().map(|it| Client::new(it.as_ref())).collect()
 }
 
 #[cfg(test)]

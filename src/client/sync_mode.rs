@@ -36,11 +36,8 @@ pub async fn switch(admin: &str, token: Option<&str>, mode: SyncMode) -> anyhow:
 pub async fn in_force(admin: &str, token: Option<&str>) -> anyhow::Result<SyncMode> {
     let mut node = AdminClient::new(admin, token)?;
     let peers: PeersView = node.ask(Method::GET, "/v1/peers", None::<()>).await?;
-    peers
-        .this
-        .node
-        .mode
-        .context("the node does not report its sync mode")
+    let mode = peers.this.node.mode;
+    mode.context("the node does not report its sync mode")
 }
 
 /// Polls until no live node lags, and returns how many there are.

@@ -128,3 +128,8 @@ pub struct ReferenceArgs {
     #[arg(long, value_name = "HITS/PERIOD", requires = "redis")]
     pub limit: Option<WindowLimit>,
 }
+
+/// Formats `duration` as one word of a command line, such as `1m30s`.
+pub(crate) fn duration_argument(duration: Duration) -> String {
+    humantime::format_duration(duration).to_string().replace(' ', "")
+}

@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use weir_io::sockets::EXHAUSTED_PAUSE;
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
@@ -29,9 +30,8 @@ const PEAK_PATH: &str = "/_echo/peak";
 pub(crate) const CLIENT_HEADER: HeaderName = HeaderName::from_static("x-client");
 /// Most connections at once.
 const CONNECTIONS_MAX: usize = 4096;
-/// Longest wait for a request head, and pause after an accept that failed for want of resources.
+/// Longest wait for a request head.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
-const EXHAUSTED_PAUSE: Duration = Duration::from_millis(50);
 
 /// Listens on `listen` for HTTP/1.1 and HTTP/2 (prior knowledge), prints `listening on ADDR` to stdout
 /// once it does, and answers each request after `delay` until SIGTERM or SIGINT: the first process of a container would
@@ -48,19 +48,14 @@ pub async fn run(listen: SocketAddr, delay: Duration) -> io::Result<()> {
     })?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
-    announce(listener.local_addr()?)?;
+    writeln!(io::stdout(), "listening on {}", listener.local_addr()?)?;
+    io::stdout().flush()?;
     tokio::select! {
         () = serve(listener, delay) => {}
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
     }
     Ok(())
-}
-
-fn announce(address: SocketAddr) -> io::Result<()> {
-    let mut stdout = io::stdout().lock();
-    writeln!(stdout, "listening on {address}")?;
-    stdout.flush()
 }
 
 /// What all connections share.
@@ -151,10 +146,8 @@ async fn serve_connection(stream: TcpStream, echo: Arc<Echo>) {
 
 async fn answer(request: Request<Incoming>, echo: &Echo) -> Response<Full<Bytes>> {
     if request.uri().path() == COUNT_PATH {
-        return json_response(
-            StatusCode::OK,
-            &json!({ "requests": echo.requests.load(Relaxed) }),
-        );
+        let requests = echo.requests.load(Relaxed);
+        return json_response(StatusCode::OK, &json!({ "requests": requests }));
     }
     if request.uri().path() == PEAK_PATH {
         return json_response(StatusCode::OK, &json!({ "peak": echo.peak.load(Relaxed) }));

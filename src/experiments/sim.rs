@@ -65,10 +65,8 @@ fn table(outcome: &PlanOutcome, limit: WindowLimit) -> Table {
         .map(|peak| ("worst client, peak at the upstream", peak.to_string()));
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED);
-    let [p50, p99] = report
-        .convergence_ms
-        .map_or([None, None], |times| [Some(times.p50), Some(times.p99)])
-        .map(|time| time.map_or("-".to_owned(), |time| format!("{time:.1} ms")));
+    let times = report.convergence_ms;
+    let [p50, p99] = [times.map(|it| it.p50), times.map(|it| it.p99)].map(millis);
     let rows = [
         ("nodes", report.nodes.to_string()),
         ("mode", report.mode.to_string()),
@@ -109,14 +107,17 @@ fn table(outcome: &PlanOutcome, limit: WindowLimit) -> Table {
 
 fn waits(report: &PlanReport) -> impl Iterator<Item = (&'static str, String)> {
     let rows = report.waits.map(|waits| {
-        let time = |time: Option<f64>| time.map_or("-".to_owned(), |time| format!("{time:.1} ms"));
         let share = waits.admitted_share * 100.0;
         [
             ("admitted after waiting", format!("{share:.2} %")),
-            ("wait, p50", time(waits.p50_ms)),
-            ("wait, p99", time(waits.p99_ms)),
+            ("wait, p50", millis(waits.p50_ms)),
+            ("wait, p99", millis(waits.p99_ms)),
             ("denied after waiting", waits.denied.to_string()),
         ]
     });
     rows.into_iter().flatten()
+}
+
+fn millis(time: Option<f64>) -> String {
+    time.map_or("-".to_owned(), |time| format!("{time:.1} ms"))
 }

@@ -118,12 +118,8 @@ pub(super) fn refill_time(limit: WindowLimit) -> Option<Duration> {
     let LimitKind::Bucket { burst } = limit.kind() else {
         return None;
     };
-    Some(
-        limit
-            .period
-            .nominal()
-            .mul_f64(burst as f64 / limit.limit.hits() as f64),
-    )
+    let periods = burst as f64 / limit.limit.hits() as f64;
+    Some(limit.period.nominal().mul_f64(periods))
 }
 
 /// Returns the most requests that wait for the slow upstream of a concurrency limit, if every node counts alone.
@@ -134,11 +130,8 @@ pub(super) fn in_flight_max(args: &CompareArgs) -> u64 {
     } else {
         seconds
     };
-    let slots = args
-        .limit
-        .limit
-        .hits()
-        .saturating_mul(u64::from(args.clients) * u64::from(args.nodes));
+    let counters = u64::from(args.clients) * u64::from(args.nodes);
+    let slots = args.limit.limit.hits().saturating_mul(counters);
     slots.min((f64::from(args.rate) * seconds).ceil() as u64)
 }
 

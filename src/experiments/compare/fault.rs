@@ -28,9 +28,8 @@ pub enum Fault {
 pub(crate) fn objection(faults: &[Fault], nodes: u16, duration: Duration) -> Option<String> {
     let mut killed = BTreeSet::new();
     for fault in faults {
-        let objection = fault.objection(nodes, duration);
-        if objection.is_some() {
-            return objection;
+        if let Some(objection) = fault.objection(nodes, duration) {
+            return Some(objection);
         }
         if let Fault::Kill { node, .. } = fault
             && !killed.insert(node)
@@ -127,7 +126,7 @@ fn read(text: &str) -> Option<Fault> {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let time = |at: Duration| humantime::format_duration(at).to_string().replace(' ', "");
+        let time = crate::args::duration_argument;
         match self {
             Self::Partition(times) => write!(f, "partition:{}..{}", time(times.start), time(times.end)),
             Self::Kill { node, at } => write!(f, "kill:{node}@{}", time(*at)),

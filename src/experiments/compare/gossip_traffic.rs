@@ -1,6 +1,7 @@
 //! What the nodes tell each other, read from their metrics.
 
 use std::time::Duration;
+use weir_client::http::clients_for;
 
 use tokio::time::{Instant, sleep_until};
 
@@ -21,10 +22,7 @@ pub(crate) struct Sample {
 
 /// Reads until `end`, from `begin` on. A node that is gone counts with what it last said.
 pub(crate) async fn watch(nodes: &[Node], begin: Instant, end: Instant) -> anyhow::Result<Vec<Sample>> {
-    let mut clients: Vec<_> = nodes
-        .iter()
-        .map(|node| Client::new(&node.admin))
-        .collect::<Result<_, _>>()?;
+    let mut clients = clients_for(nodes.iter().map(|node| &node.admin))?;
     let mut last = vec![(0.0, 0.0); nodes.len()];
     let mut samples = Vec::new();
     let mut due = begin;

@@ -6,8 +6,9 @@
 )]
 
 use std::io::ErrorKind;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use weir_client::http::is_connection_refused;
 
 use bytes::Bytes;
 use http::header::{COOKIE, HeaderMap, HeaderValue};
@@ -88,7 +89,7 @@ impl Nodes {
             for _ in 0..requests.div_ceil(self.pools.len()).min(CONNECTIONS_MAX) {
                 let mut client = Client::new(&pool.address)?;
                 client.connect().await?;
-                pool.keep(client);
+                pool.idle().push(client);
             }
         }
         Ok(())
@@ -128,7 +129,7 @@ impl Nodes {
                     exchange.window = self.window(&response);
                     return exchange;
                 }
-                Err(error) if was_refused(&error) => {}
+                Err(error) if is_connection_refused(&error) => {}
                 Err(_) => break,
             }
         }
@@ -193,21 +194,15 @@ fn request_of(client: u32, by: &CountBy) -> (String, HeaderMap) {
 impl IdleConnections {
     async fn get(&self, path: &str, headers: HeaderMap) -> anyhow::Result<Response> {
         let _slot = self.slots.acquire().await?;
-        let kept = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
-        let mut client = match kept {
-            Some(client) => client,
-            None => Client::new(&self.address)?,
-        };
+        let kept = self.idle().pop();
+        let mut client = kept.map_or_else(|| Client::new(&self.address), Ok)?;
         let response = client.request(Method::GET, path, headers, Bytes::new()).await?;
-        self.keep(client);
+        self.idle().push(client);
         Ok(response)
     }
 
-    fn keep(&self, client: Client) {
-        self.idle
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(client);
+    fn idle(&self) -> MutexGuard<'_, Vec<Client>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -219,16 +214,6 @@ impl ExchangeOutcome {
             status => Self::Failed(status),
         }
     }
-}
-
-/// Nobody listened, so the request was never sent.
-fn was_refused(error: &anyhow::Error) -> bool {
-    let causes = error
-        .chain()
-        .filter_map(|cause| cause.downcast_ref::<std::io::Error>());
-    causes
-        .into_iter()
-        .any(|cause| cause.kind() == ErrorKind::ConnectionRefused)
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_methods, reason = "answers are timed by a real clock")]
 
 use std::time::Duration;
+use weir_client::http::clients_for;
 
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
@@ -53,10 +54,7 @@ impl Latencies {
 /// other, so that both see the machine in the same state. Clients change when their limit is used up.
 pub(crate) async fn latencies(nodes: &[String], limit: u64) -> anyhow::Result<Latencies> {
     let end = Instant::now() + TIME;
-    let mut clients: Vec<_> = nodes
-        .iter()
-        .map(|node| Client::new(node))
-        .collect::<Result<_, _>>()?;
+    let mut clients = clients_for(nodes)?;
     let mut latencies = Latencies::default();
     for turn in 0..PAIRS_MAX {
         if turn >= PAIRS_MIN && Instant::now() >= end {
@@ -104,10 +102,7 @@ pub(crate) async fn convergence(nodes: &[Node], period: Period) -> anyhow::Resul
             .context("the node does not expose the rate limit service")
     });
     let services: Vec<_> = services.collect::<Result<_, _>>()?;
-    let mut clients: Vec<_> = services
-        .iter()
-        .map(|service| Client::new(service))
-        .collect::<Result<_, _>>()?;
+    let mut clients = clients_for(services)?;
     let mut times = Vec::new();
     for number in 0u64.. {
         if Instant::now() >= end {

@@ -28,9 +28,8 @@ struct Links {
     loss: f64,
     /// The first half does not hear the others, nor they it.
     is_cut: AtomicBool,
-    carried: AtomicU64,
-    lost: AtomicU64,
-    cut: AtomicU64,
+    /// The datagrams that were carried, lost and cut.
+    counts: [AtomicU64; 3],
 }
 
 /// Datagrams that came to the relay, by what became of them.
@@ -62,9 +61,7 @@ impl Relay {
             sockets,
             loss,
             is_cut: AtomicBool::new(false),
-            carried: AtomicU64::new(0),
-            lost: AtomicU64::new(0),
-            cut: AtomicU64::new(0),
+            counts: Default::default(),
         });
         let mut tasks = JoinSet::new();
         for (place, seed) in (0..links.nodes.len()).zip(seed..) {
@@ -81,16 +78,14 @@ impl Relay {
 
     /// What became of the datagrams so far.
     pub(crate) fn carried(&self) -> Carried {
-        Carried {
-            carried: self.links.carried.load(Relaxed),
-            lost: self.links.lost.load(Relaxed),
-            cut: self.links.cut.load(Relaxed),
-        }
+        let [carried, lost, cut] = self.links.counts.each_ref().map(|count| count.load(Relaxed));
+        Carried { carried, lost, cut }
     }
 }
 
 impl Links {
     async fn carry_to(&self, receiver: usize, mut rng: StdRng) {
+        let [carried, lost, cut] = &self.counts;
         let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
         loop {
             // A node that is gone makes the kernel report refused datagrams here, which concerns nobody.
@@ -103,17 +98,13 @@ impl Links {
             let half = self.nodes.len().div_ceil(2);
             let is_across = (sender < half) != (receiver < half);
             let counter = if is_across && self.is_cut.load(Relaxed) {
-                &self.cut
+                cut
             } else if rng.random_bool(self.loss) {
-                &self.lost
+                lost
             } else {
                 let sent = self.sockets[sender].send_to(&buffer[..length], self.nodes[receiver]);
                 // What the kernel does not take is lost, as on any network.
-                if sent.await.is_ok() {
-                    &self.carried
-                } else {
-                    &self.lost
-                }
+                if sent.await.is_ok() { carried } else { lost }
             };
             counter.fetch_add(1, Relaxed);
         }

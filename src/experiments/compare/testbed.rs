@@ -83,14 +83,10 @@ impl Stage {
         }
         let mode = mode.to_string();
         let flags = ["--sync-mode", &mode, "--ratelimit-listen", "127.0.0.1:0"];
-        let flags: Vec<_> = flags
-            .iter()
-            .chain(more_flags)
-            .map(|flag| (*flag).to_owned())
-            .collect();
+
         let setup = Setup {
             config,
-            flags: &flags,
+            flags: &[&flags[..], more_flags].concat(),
             gossip,
         };
         let cluster = Cluster::start(&mut self.processes, setup).await?;
@@ -104,17 +100,17 @@ impl Stage {
             .redis
             .as_deref()
             .context("the mode `redis` requires --redis HOST:PORT")?;
+        let (upstream, limit) = (&*upstream.address, &*args.limit.to_string());
+        let flags = [
+            "reference",
+            "--upstream",
+            upstream,
+            "--redis",
+            redis,
+            "--limit",
+            limit,
+        ];
         for number in 1..=args.nodes {
-            let flags = [
-                "reference",
-                "--upstream",
-                &upstream.address,
-                "--redis",
-                redis,
-                "--limit",
-            ];
-            let mut flags: Vec<_> = flags.map(str::to_owned).into();
-            flags.push(args.limit.to_string());
             let name = gateway_name(number.into());
             let address = self.processes.start(&name, &flags, "listening on ").await?;
             self.listens.push(address);

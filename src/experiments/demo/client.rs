@@ -4,15 +4,16 @@ use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use tokio::task::JoinSet;
+use weir_client::http::clients_for;
 
-use super::scenario::CLIENT_HEADER;
+use crate::echo::CLIENT_HEADER;
 use crate::local_cluster::Node;
 use weir_client::http::{Client, Response};
 
 /// What the names of Kong's headers begin with; the window's name follows.
 const REMAINING: &str = "x-ratelimit-remaining-";
 
-/// One client, counted under its own name by every node: one request after the other, over the nodes in turn.
+/// One client, which every node counts under the same name. Its connections lead to the nodes in turn.
 #[derive(Debug)]
 pub(super) struct RoundRobin {
     path: String,
@@ -37,13 +38,18 @@ pub(super) struct NodeAnswer {
 }
 
 impl RoundRobin {
-    /// A client that is counted as `identity`, and asks for `/path`.
-    pub(super) fn new(identity: &str, nodes: &[Node], path: &str) -> anyhow::Result<Self> {
-        let connections: Result<_, _> = nodes.iter().map(|node| Client::new(&node.listen)).collect();
+    /// A client that is counted as `identity`, and asks for `/path` over so many `connections`.
+    pub(super) fn new(
+        identity: &str,
+        nodes: &[Node],
+        path: &str,
+        connections: usize,
+    ) -> anyhow::Result<Self> {
+        let addresses = nodes.iter().map(|node| &node.listen).cycle();
         Ok(Self {
             path: format!("/{path}"),
-            headers: headers(identity)?,
-            connections: connections?,
+            headers: HeaderMap::from_iter([(CLIENT_HEADER, HeaderValue::from_str(identity)?)]),
+            connections: clients_for(addresses.take(connections))?,
             turn: 0,
         })
     }
@@ -54,39 +60,12 @@ impl RoundRobin {
         self.turn += 1;
         ask(&mut self.connections[turn], &self.path, &self.headers).await
     }
-}
 
-/// Connections over all nodes, each of which carries one request of the same client.
-#[derive(Debug)]
-pub(super) struct Burst {
-    path: String,
-    headers: HeaderMap,
-    connections: Vec<Client>,
-}
-
-impl Burst {
-    /// Connects for `requests` requests, counted as `identity`, for `/path`.
-    pub(super) async fn connect(
-        identity: &str,
-        nodes: &[Node],
-        path: &str,
-        requests: u64,
-    ) -> anyhow::Result<Self> {
-        let mut connections = Vec::new();
-        for (_, node) in (0..requests).zip(nodes.iter().cycle()) {
-            let mut connection = Client::new(&node.listen)?;
+    /// Opens all connections, then sends one request on each at once, and reads all answers.
+    pub(super) async fn burst(mut self) -> anyhow::Result<Vec<NodeAnswer>> {
+        for connection in &mut self.connections {
             connection.connect().await?;
-            connections.push(connection);
         }
-        Ok(Self {
-            path: format!("/{path}"),
-            headers: headers(identity)?,
-            connections,
-        })
-    }
-
-    /// Sends everything at once, and reads all answers.
-    pub(super) async fn send(self) -> anyhow::Result<Vec<NodeAnswer>> {
         let mut asking = JoinSet::new();
         for mut connection in self.connections {
             let (path, headers) = (self.path.clone(), self.headers.clone());
@@ -98,12 +77,6 @@ impl Burst {
         }
         Ok(answers)
     }
-}
-
-fn headers(identity: &str) -> anyhow::Result<HeaderMap> {
-    let mut headers = HeaderMap::new();
-    headers.insert(CLIENT_HEADER, HeaderValue::from_str(identity)?);
-    Ok(headers)
 }
 
 async fn ask(connection: &mut Client, path: &str, headers: &HeaderMap) -> anyhow::Result<NodeAnswer> {

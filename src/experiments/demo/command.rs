@@ -1,7 +1,7 @@
 //! TODO: the job of this module.
 
 use crate::args::DemoArgs;
-use crate::demo::client::{Burst, NodeAnswer, RoundRobin};
+use crate::demo::client::{NodeAnswer, RoundRobin};
 use crate::demo::report::{ModeResult, Report};
 use crate::demo::scenario::{MODES, Pattern, Scene, config};
 use crate::local_cluster::{Cluster, Gossip, Node, Processes, Setup, Upstream, interruption};
@@ -125,8 +125,14 @@ impl Scene {
             let answers = match self.pattern {
                 Pattern::Sequential => self.one_by_one(&identity, &cluster.nodes, report).await?,
                 Pattern::Burst => {
-                    let burst = Burst::connect(&identity, &cluster.nodes, &self.name(), self.sent).await?;
-                    burst.send().await?
+                    RoundRobin::new(
+                        &identity,
+                        &cluster.nodes,
+                        &self.name(),
+                        usize::try_from(self.sent)?,
+                    )?
+                    .burst()
+                    .await?
                 }
             };
             let received = upstream.requests().await? - before;
@@ -156,7 +162,7 @@ impl Scene {
         nodes: &[Node],
         report: &mut Report<Stdout>,
     ) -> anyhow::Result<Vec<NodeAnswer>> {
-        let mut client = RoundRobin::new(identity, nodes, &self.name())?;
+        let mut client = RoundRobin::new(identity, nodes, &self.name(), nodes.len())?;
         let mut answers: Vec<NodeAnswer> = Vec::new();
         for number in 1..=self.sent {
             let answer = client.send().await?;

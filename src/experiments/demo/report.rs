@@ -63,15 +63,12 @@ impl<W: Write> Report<W> {
 
     /// The cluster stands.
     pub(super) fn cluster(&mut self, upstream: &Upstream, cluster: &Cluster) -> io::Result<()> {
-        if self.json {
-            return Ok(());
-        }
-        writeln!(self.out, "upstream http://{}", upstream.address)?;
+        self.line(format_args!("upstream http://{}", upstream.address))?;
         for node in &cluster.nodes {
             let (id, listen, admin) = (&node.id, &node.listen, &node.admin);
-            writeln!(self.out, "node {id:<3} http://{listen}, admin http://{admin}")?;
+            self.line(format_args!("node {id:<3} http://{listen}, admin http://{admin}"))?;
         }
-        writeln!(self.out, "\nAll nodes have joined the cluster.")
+        self.line("\nAll nodes have joined the cluster.")
     }
 
     /// Requests of `scene` begin.
@@ -91,10 +88,8 @@ impl<W: Write> Report<W> {
 
     /// A scene is over.
     pub(super) fn end(&mut self, run: &ModeResult) -> io::Result<()> {
-        self.line(format_args!(
-            "{} of {} requests were admitted.",
-            run.admitted, run.sent
-        ))?;
+        let ModeResult { admitted, sent, .. } = run;
+        self.line(format_args!("{admitted} of {sent} requests were admitted."))?;
         if (run.mode, run.pattern) == (SyncMode::Bounded, Pattern::Sequential) {
             self.line(format_args!(
                 "Remaining is an upper bound in this mode: a node spends its tokens without notifying its \
@@ -116,9 +111,7 @@ impl<W: Write> Report<W> {
 
     /// The requests of a mode met the end of a window, so that its limit began anew.
     pub(super) fn straddled(&mut self) -> io::Result<()> {
-        self.line(format_args!(
-            "The window ended during the run; retrying with a new client."
-        ))
+        self.line("The window ended during the run; retrying with a new client.")
     }
 
     /// All is done.
@@ -129,7 +122,7 @@ impl<W: Write> Report<W> {
         writeln!(self.out, "\n{}\n{}", table(runs), closing(runs))
     }
 
-    fn line(&mut self, text: std::fmt::Arguments<'_>) -> io::Result<()> {
+    fn line(&mut self, text: impl std::fmt::Display) -> io::Result<()> {
         if self.json {
             return Ok(());
         }

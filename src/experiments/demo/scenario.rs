@@ -1,15 +1,13 @@
 //! What the demo shows: each sync mode with each pattern of requests, and the configuration that has it all on one
 //! cluster.
 
+use crate::echo::CLIENT_HEADER;
 use std::fmt::Write as _;
 use std::time::Duration;
 
 use serde::Serialize;
 
 use weir_core::limit::{Limit, Period, SyncMode, UnixMillis, WindowLimit};
-
-/// The request header that tells the demo's clients apart: the nodes count by it.
-pub(super) const CLIENT_HEADER: &str = "x-client";
 
 /// The modes, in the order in which they are shown.
 pub(super) const MODES: [SyncMode; 3] = [SyncMode::Local, SyncMode::Gossip, SyncMode::Bounded];

@@ -58,7 +58,7 @@ pub(crate) struct Setup<'a> {
     /// The configuration file of every node: all but what tells them apart.
     pub(crate) config: &'a str,
     /// More flags of `weir run`.
-    pub(crate) flags: &'a [String],
+    pub(crate) flags: &'a [&'a str],
     /// Where each node gossips.
     pub(crate) gossip: Gossip,
 }
@@ -94,7 +94,7 @@ impl Upstream {
         delay: Duration,
     ) -> anyhow::Result<Self> {
         let delay = humantime::format_duration(delay).to_string();
-        let echo = ["echo", "--listen", "127.0.0.1:0", "--delay", &delay].map(str::to_owned);
+        let echo = ["echo", "--listen", "127.0.0.1:0", "--delay", &delay];
         let address = processes.start(name, &echo, "listening on ").await?;
         Ok(Self {
             address: authority(&address).to_owned(),
@@ -134,7 +134,7 @@ impl Cluster {
         for ((index, port), advertise) in (0..).zip(held).zip(&advertised) {
             let gossip = [port.local_addr()?, *advertise];
             let mut args = node_args(&name(index), gossip, &advertised, cluster._config.path());
-            args.extend_from_slice(setup.flags);
+            args.extend(setup.flags.iter().map(|flag| (*flag).to_owned()));
             // Held until now, so that no other node got it.
             drop(port);
             let what = process_name(&name(index));

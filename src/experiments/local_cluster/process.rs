@@ -1,6 +1,7 @@
 //! Child processes of a command: started, listened to, and never left behind, however the command ends.
 
 use std::collections::VecDeque;
+use std::ffi::OsStr;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -38,7 +39,7 @@ impl Processes {
     pub(crate) async fn start(
         &mut self,
         name: &str,
-        args: &[String],
+        args: &[impl AsRef<OsStr>],
         announcement: &'static str,
     ) -> anyhow::Result<String> {
         let (log, mut lines) = self.spawn(name, args)?;
@@ -60,7 +61,11 @@ impl Processes {
         }
     }
 
-    fn spawn(&mut self, name: &str, args: &[String]) -> anyhow::Result<(Log, mpsc::Receiver<String>)> {
+    fn spawn(
+        &mut self,
+        name: &str,
+        args: &[impl AsRef<OsStr>],
+    ) -> anyhow::Result<(Log, mpsc::Receiver<String>)> {
         let executable = std::env::current_exe().context("failed to locate the weir executable")?;
         let mut command = Command::new(executable);
         command
@@ -113,17 +118,13 @@ impl Processes {
     /// There is none, or it had ended before.
     pub(crate) async fn crash(&mut self, name: &str) -> anyhow::Result<()> {
         let place = self.children.iter().position(|process| process.name == name);
-        let mut process = self
-            .children
-            .swap_remove(place.with_context(|| format!("{name} is not running"))?);
-        if let Some(status) = process.child.try_wait()? {
-            bail!("{name} had already exited ({status}):\n{}", text(&process.log));
+        let place = place.with_context(|| format!("{name} is not running"))?;
+        let Process { mut child, log, .. } = self.children.swap_remove(place);
+        if let Some(status) = child.try_wait()? {
+            bail!("{name} had already exited ({status}):\n{}", text(&log));
         }
-        process
-            .child
-            .kill()
-            .await
-            .with_context(|| format!("failed to kill {name}"))
+        let killed = child.kill().await;
+        killed.with_context(|| format!("failed to kill {name}"))
     }
 
     /// Kills every child and waits until it is gone.

@@ -2,6 +2,7 @@
 //!
 //! Colours are slots: the page says what each is in light, in dark and on paper ([`css`]).
 
+use crate::compare::statistics::millis;
 use std::error::Error;
 use std::fmt::Write as _;
 use std::ops::Range;
@@ -73,8 +74,6 @@ pub(crate) fn css() -> String {
     css
 }
 
-type Drawn = Result<String, Box<dyn Error + Send + Sync>>;
-
 /// A line of a diagram.
 pub(crate) struct DiagramLine {
     /// For the legend.
@@ -87,12 +86,16 @@ pub(crate) struct DiagramLine {
 
 /// How many requests each node had admitted in the window in progress, one upon the other, against the limit. `top` is the
 /// end of the scale, which runs that are compared share.
-pub(crate) fn admitted(run: &ContestantResult, faults: &[Fault], duration: Duration, top: f64) -> Drawn {
-    let mut svg = String::new();
-    {
-        let area = SVGBackend::with_string(&mut svg, SIZE).into_drawing_area();
+pub(crate) fn admitted(
+    run: &ContestantResult,
+    faults: &[Fault],
+    duration: Duration,
+    top: f64,
+) -> anyhow::Result<String> {
+    let label = format!("{}: requests admitted over time, by node", run.mode);
+    render(&label, |area| {
         let seconds = duration.as_secs_f64();
-        let mut chart = chart(&area, 0.0..seconds, 0.0..top)?;
+        let mut chart = chart(area, 0.0..seconds, 0.0..top)?;
         let counted = if run.windows == 0 {
             "admitted so far"
         } else {
@@ -115,12 +118,8 @@ pub(crate) fn admitted(run: &ContestantResult, faults: &[Fault], duration: Durat
         for style in [PAPER.stroke_width(4), LIMIT.stroke_width(2)] {
             chart.draw_series(LineSeries::new(line, style))?;
         }
-        area.present()?;
-    }
-    Ok(labelled(
-        &svg,
-        &format!("{}: requests admitted over time, by node", run.mode),
-    ))
+        Ok(())
+    })
 }
 
 /// When something is broken for `mode` that is whole at other times. A kill takes a moment that can be seen.
@@ -182,50 +181,36 @@ pub(crate) fn distribution(times: &[Duration]) -> Vec<(f64, f64)> {
     let last = times.len().saturating_sub(1);
     let rank = |step: u32| last * step as usize / STEPS as usize;
     let steps = if times.is_empty() { 0..0 } else { 0..STEPS + 1 };
-    steps
-        .map(|step| {
-            (
-                crate::compare::statistics::millis(times[rank(step)]),
-                f64::from(step) * 100.0 / f64::from(STEPS),
-            )
-        })
-        .collect()
+    let percentile = |step: u32| f64::from(step) * 100.0 / f64::from(STEPS);
+    let point = |step| (millis(times[rank(step)]), percentile(step));
+    steps.map(point).collect()
 }
 
 /// Distributions over a logarithmic scale of milliseconds.
-pub(crate) fn distributions(lines: &[DiagramLine], label: &str) -> Drawn {
-    let xs = || {
-        lines
-            .iter()
-            .flat_map(|line| line.points.iter().map(|point| point.0))
-    };
+pub(crate) fn distributions(lines: &[DiagramLine], label: &str) -> anyhow::Result<String> {
+    let xs = || lines.iter().flat_map(|line| &line.points).map(|point| point.0);
     let (least, most) = (xs().fold(f64::MAX, f64::min).max(0.01), xs().fold(0.02, f64::max));
-    let mut svg = String::new();
-    {
-        let area = SVGBackend::with_string(&mut svg, SIZE).into_drawing_area();
-        let mut chart = chart(&area, (least * 0.9..most * 1.1).log_scale(), 0.0..100.0)?;
+    render(label, |area| {
+        let mut chart = chart(area, (least * 0.9..most * 1.1).log_scale(), 0.0..100.0)?;
         mesh(&mut chart, "milliseconds", "percentile")?;
-        draw(&mut chart, lines)?;
-        area.present()?;
-    }
-    Ok(labelled(&svg, label))
+        draw(&mut chart, lines)
+    })
 }
 
 /// Curves over time.
-pub(crate) fn over_time(lines: &[DiagramLine], duration: Duration, unit: &str, label: &str) -> Drawn {
-    let peak = lines
-        .iter()
-        .flat_map(|line| line.points.iter().map(|point| point.1))
-        .fold(1.0, f64::max);
-    let mut svg = String::new();
-    {
-        let area = SVGBackend::with_string(&mut svg, SIZE).into_drawing_area();
-        let mut chart = chart(&area, 0.0..duration.as_secs_f64(), 0.0..peak * 1.1)?;
+pub(crate) fn over_time(
+    lines: &[DiagramLine],
+    duration: Duration,
+    unit: &str,
+    label: &str,
+) -> anyhow::Result<String> {
+    let points = lines.iter().flat_map(|line| &line.points);
+    let peak = points.map(|point| point.1).fold(1.0, f64::max);
+    render(label, |area| {
+        let mut chart = chart(area, 0.0..duration.as_secs_f64(), 0.0..peak * 1.1)?;
         mesh(&mut chart, "seconds", unit)?;
-        draw(&mut chart, lines)?;
-        area.present()?;
-    }
-    Ok(labelled(&svg, label))
+        draw(&mut chart, lines)
+    })
 }
 
 type Area<'a> = DrawingArea<SVGBackend<'a>, plotters::coord::Shift>;
@@ -235,7 +220,7 @@ fn chart<'a, 'b, X: AsRangedCoord>(
     area: &'a Area<'b>,
     x: X,
     y: Range<f64>,
-) -> Result<Chart<'a, 'b, X::CoordDescType>, Box<dyn Error + Send + Sync>> {
+) -> anyhow::Result<Chart<'a, 'b, X::CoordDescType>> {
     let mut builder = ChartBuilder::on(area);
     builder
         .margin(8)
@@ -245,7 +230,7 @@ fn chart<'a, 'b, X: AsRangedCoord>(
     Ok(builder.build_cartesian_2d(x, y)?)
 }
 
-fn mesh<X>(chart: &mut Chart<'_, '_, X>, x: &str, y: &str) -> Result<(), Box<dyn Error + Send + Sync>>
+fn mesh<X>(chart: &mut Chart<'_, '_, X>, x: &str, y: &str) -> anyhow::Result<()>
 where
     X: Ranged<ValueType = f64> + ValueFormatter<f64>,
 {
@@ -267,26 +252,30 @@ where
     Ok(())
 }
 
-fn draw<X>(chart: &mut Chart<'_, '_, X>, lines: &[DiagramLine]) -> Result<(), Box<dyn Error + Send + Sync>>
+fn draw<X>(chart: &mut Chart<'_, '_, X>, lines: &[DiagramLine]) -> anyhow::Result<()>
 where
     X: Ranged<ValueType = f64>,
 {
     for line in lines {
         let colour = line.colour.map_or(INK, series);
         let width = if line.colour.is_some() { 2 } else { 1 };
-        chart.draw_series(LineSeries::new(
-            line.points.iter().copied(),
-            colour.stroke_width(width),
-        ))?;
+        let points = line.points.iter().copied();
+        chart.draw_series(LineSeries::new(points, colour.stroke_width(width)))?;
     }
     Ok(())
 }
 
-/// Says what it shows to those who do not see it, and lets the page decide how large it is.
-fn labelled(svg: &str, label: &str) -> String {
+/// Returns the SVG that `paint` draws. It has `label` for screen readers, and leaves its size to the page.
+fn render(label: &str, paint: impl FnOnce(&Area<'_>) -> anyhow::Result<()>) -> anyhow::Result<String> {
+    let mut svg = String::new();
+    {
+        let area = SVGBackend::with_string(&mut svg, SIZE).into_drawing_area();
+        paint(&area)?;
+        area.present()?;
+    }
     let (width, height) = SIZE;
     let fixed = format!("<svg width=\"{width}\" height=\"{height}\"");
-    svg.replacen(&fixed, &format!("<svg role=\"img\" aria-label=\"{label}\""), 1)
+    Ok(svg.replacen(&fixed, &format!("<svg role=\"img\" aria-label=\"{label}\""), 1))
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ const STYLE: &str = include_str!("page.css");
 /// # Errors
 /// A picture cannot be drawn.
 pub(crate) fn html(comparison: &Comparison) -> anyhow::Result<String> {
-    let pictures = pictures(comparison).map_err(anyhow::Error::from_boxed)?;
+    let pictures = pictures(comparison)?;
     let first = &comparison.runs[0];
     let witness = match first.upstream_received {
         Some(_) => "they reached the upstream",
@@ -112,7 +112,7 @@ fn caption(title: &str, lines: &[DiagramLine]) -> Markup {
 /// A heading, what it shows, and its figures with their captions.
 type PageSection = (&'static str, Markup, Vec<(Markup, String)>);
 
-fn pictures(comparison: &Comparison) -> Result<Vec<PageSection>, Box<dyn Error + Send + Sync>> {
+fn pictures(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
     let runs = &comparison.runs;
     let duration = Duration::from_secs_f64(comparison.duration_s);
     let top = charts::top(runs, duration);
@@ -162,27 +162,17 @@ fn pictures(comparison: &Comparison) -> Result<Vec<PageSection>, Box<dyn Error +
             colour: None,
             points: charts::distribution(&unlimited),
         });
-        let title = "Response latency";
-        costs.push((
-            caption(title, &latencies),
-            charts::distributions(&latencies, title)?,
-        ));
+        costs.push(distribution_figure("Response latency", &latencies)?);
     }
     let convergence = lines(&|run| charts::distribution(&run.details.convergence));
     if !convergence.is_empty() {
-        let title = "Convergence time";
-        costs.push((
-            caption(title, &convergence),
-            charts::distributions(&convergence, title)?,
-        ));
+        costs.push(distribution_figure("Convergence time", &convergence)?);
     }
     let gossip = lines(&|run| bytes_over_time(&run.details.gossip));
     if !gossip.is_empty() {
         let title = "Gossip traffic";
-        costs.push((
-            caption(title, &gossip),
-            charts::over_time(&gossip, duration, "kB/s", title)?,
-        ));
+        let svg = charts::over_time(&gossip, duration, "kB/s", title)?;
+        costs.push((caption(title, &gossip), svg));
     }
     if !costs.is_empty() {
         sections.push((
@@ -208,6 +198,11 @@ fn bytes_over_time(samples: &[Sample]) -> Vec<(f64, f64)> {
         )
     });
     pairs.collect()
+}
+
+/// Returns the caption and the chart of the distributions in `lines`.
+fn distribution_figure(title: &str, lines: &[DiagramLine]) -> anyhow::Result<(Markup, String)> {
+    Ok((caption(title, lines), charts::distributions(lines, title)?))
 }
 
 #[cfg(test)]

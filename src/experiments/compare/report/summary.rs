@@ -1,5 +1,6 @@
 //! The result, as a table for people and as one JSON object for programs.
 
+use crate::args::duration_argument;
 use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
 
@@ -114,7 +115,7 @@ fn cells(run: &ContestantResult) -> Vec<(&'static str, String)> {
 fn command(args: &CompareArgs) -> String {
     let mut words = vec!["weir compare".to_owned()];
     let mut flag = |name: &str, value: String| words.push(format!("--{name} {}", quoted(&value)));
-    let join = |all: Vec<String>| all.join(",");
+
     if args.targets.is_empty() {
         flag("nodes", args.nodes.to_string());
     } else {
@@ -122,35 +123,21 @@ fn command(args: &CompareArgs) -> String {
     }
     flag("limit", args.limit.to_string());
     if let Some(delay) = args.slot_time() {
-        flag(
-            "upstream-delay",
-            humantime::format_duration(delay).to_string().replace(' ', ""),
-        );
+        flag("upstream-delay", duration_argument(delay));
     }
     flag("limit-by", args.limit_by.to_string());
     flag("rate", args.rate.to_string());
-    flag(
-        "duration",
-        humantime::format_duration(args.duration)
-            .to_string()
-            .replace(' ', ""),
-    );
+    flag("duration", duration_argument(args.duration));
     flag("pattern", args.pattern.to_string());
     flag("clients", args.clients.to_string());
-    flag(
-        "modes",
-        join(args.modes.iter().map(ToString::to_string).collect()),
-    );
+    flag("modes", joined(&args.modes));
     for (name, value) in [("redis", &args.redis), ("admin", &args.admin)] {
         if let Some(value) = value {
             flag(name, value.clone());
         }
     }
     if !args.faults.is_empty() {
-        flag(
-            "fault",
-            join(args.faults.iter().map(ToString::to_string).collect()),
-        );
+        flag("fault", joined(&args.faults));
     }
     flag("seed", args.seed.to_string());
     words.join(" ")
@@ -163,4 +150,8 @@ fn quoted(value: &str) -> String {
         return value.to_owned();
     }
     format!("'{}'", value.replace('\'', "'\\''"))
+}
+
+fn joined(values: &[impl ToString]) -> String {
+    Vec::from_iter(values.iter().map(ToString::to_string)).join(",")
 }
