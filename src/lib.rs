@@ -79,7 +79,7 @@ pub mod admin {
     }
 
     pub mod burst_protection {
-        pub use weir_admin::burst_protection::Degradation;
+        pub use weir_io::problem::Degradation;
     }
 
     pub mod metrics {
@@ -98,10 +98,11 @@ pub mod admin {
     }
 
     pub mod views {
-        pub use weir_admin::views::{
-            AuditView, BanView, BansView, ChangeView, ClientView, ClientWindowView, ErrorView, ExcessView,
+        pub use crate::compat::admin::{ClientView, RankingView};
+pub use weir_admin::views::{
+            AuditView, BanView, BansView, ChangeView, ClientWindowView, ErrorView, ExcessView,
             FindingView, ForgetView, LimitView, LimitsView, MemberView, ModeView, NameView, NodeState,
-            NodeStatusView, NodeView, PeersView, PreviewView, PreviewWindowView, RankedView, RankingView,
+            NodeStatusView, NodeView, PeersView, PreviewView, PreviewWindowView, RankedView, 
             ReadinessView, ReplicaView, ResetRequest, ResetView, ResetWindowView, RosterView, RuleSource,
             RuleView, SelfView, ShareView, StatusView, UnbanView, Urgency, WillView, WindowAuditView,
             WindowsRequest, rfc3339,
@@ -138,11 +139,10 @@ pub mod cli {
         pub use crate::compat::cli::run::{CheckArgs, Loaded, RunArgs};
         pub use weir_cli::args::{
             AdminNode, ApiKeyArgs, CompletionsArgs, ConvertArgs, ConvertCommand, KeygenArgs, KeygenCommand,
-            KongArgs, ManArgs, ModeArgs, RosterArgs, RosterCommand, SchemaArgs, StatusArgs, UnknownVariables,
-            read_text,
-        };
+            KongArgs, ManArgs, ModeArgs, RosterArgs, RosterCommand, SchemaArgs, StatusArgs, };
+pub use weir_cli::config::{UnknownVariables, read_text};
         #[cfg(feature = "experiments")]
-        pub use weir_cli::args::{CompareArgs, DemoArgs, EchoArgs, ReferenceArgs, SimArgs};
+        pub use weir_experiments::{args::{DemoArgs, EchoArgs, ReferenceArgs, SimArgs}, compare::CompareArgs};
     }
 
     pub mod check {

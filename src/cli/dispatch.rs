@@ -1,17 +1,17 @@
 //! TODO: the job of this module.
 
-use crate::args::{Cli, Command};
-use crate::{commands, environment, log, ratelimit_detection};
-use anyhow::Context as _;
 use std::ffi::OsString;
-use std::future::Future;
 use std::process::ExitCode;
+
+use anyhow::Context as _;
 #[cfg(feature = "experiments")]
-use weir_experiments::compare;
-#[cfg(feature = "experiments")]
-use weir_experiments::demo;
-#[cfg(feature = "experiments")]
-use weir_experiments::echo;
+use weir_experiments::{compare, demo, echo, reference_gateway, sim};
+
+use crate::args::{Cli, Command};
+use crate::commands::{
+    self, check, completions, convert, keygen, limits, man, mode, ratelimit, roster, schema, status, usage,
+};
+use crate::{environment, log, ratelimit_detection};
 
 /// Parses the command line `words` and runs its command. Exits the process for `--help` and for invalid arguments.
 #[must_use]
@@ -34,8 +34,8 @@ pub fn main(words: &[OsString]) -> ExitCode {
 pub fn run(cli: Cli) -> ExitCode {
     let outcome = match cli.command {
         Command::Run(args) => commands::run::run(&args),
-        Command::Check(args) => commands::check::run(&args),
-        Command::Convert(args) => commands::convert::run(&args.from),
+        Command::Check(args) => check::run(&args),
+        Command::Convert(args) => convert::run(&args.from),
         #[cfg(feature = "experiments")]
         Command::Echo(args) => {
             let echo = async { Ok(echo::run(args.listen, args.delay.unwrap_or_default()).await?) };
@@ -46,23 +46,21 @@ pub fn run(cli: Cli) -> ExitCode {
         #[cfg(feature = "experiments")]
         Command::Compare(args) => block_on(compare::run(&args)).map(|()| ExitCode::SUCCESS),
         #[cfg(feature = "experiments")]
-        Command::Reference(args) => {
-            block_on(weir_experiments::reference_gateway::run(&args)).map(|()| ExitCode::SUCCESS)
-        }
-        Command::Status(args) => block_on(commands::status::run(&args)),
-        Command::Mode(args) => block_on(commands::mode::run(&args)).map(|()| ExitCode::SUCCESS),
-        Command::Limits(args) => block_on(commands::limits::run(&args)).map(|()| ExitCode::SUCCESS),
-        Command::Usage(args) => block_on(commands::usage::run(&args)),
-        Command::Roster(args) => block_on(commands::roster::run(&args)).map(|()| ExitCode::SUCCESS),
+        Command::Reference(args) => block_on(reference_gateway::run(&args)).map(|()| ExitCode::SUCCESS),
+        Command::Status(args) => block_on(status::run(&args)),
+        Command::Mode(args) => block_on(mode::run(&args)).map(|()| ExitCode::SUCCESS),
+        Command::Limits(args) => block_on(limits::run(&args)).map(|()| ExitCode::SUCCESS),
+        Command::Usage(args) => block_on(usage::run(&args)),
+        Command::Roster(args) => block_on(roster::run(&args)).map(|()| ExitCode::SUCCESS),
         #[cfg(feature = "experiments")]
-        Command::Sim(args) => weir_experiments::sim::run(&args).map(|()| ExitCode::SUCCESS),
-        Command::Keygen(args) => commands::keygen::run(&args).map(|()| ExitCode::SUCCESS),
-        Command::Schema(args) => commands::schema::run(&args).map(|()| ExitCode::SUCCESS),
-        Command::Completions(args) => commands::completions::run(args)
+        Command::Sim(args) => sim::run(&args).map(|()| ExitCode::SUCCESS),
+        Command::Keygen(args) => keygen::run(&args).map(|()| ExitCode::SUCCESS),
+        Command::Schema(args) => schema::run(&args).map(|()| ExitCode::SUCCESS),
+        Command::Completions(args) => completions::run(args)
             .map(|()| ExitCode::SUCCESS)
             .map_err(Into::into),
-        Command::Man(args) => commands::man::run(&args).map(|()| ExitCode::SUCCESS),
-        Command::Ratelimit(args) => commands::ratelimit::run(&args),
+        Command::Man(args) => man::run(&args).map(|()| ExitCode::SUCCESS),
+        Command::Ratelimit(args) => ratelimit::run(&args),
     };
     outcome.unwrap_or_else(|error| {
         log::fatal(&error);

@@ -14,15 +14,4 @@ mod output;
 mod ratelimit_detection;
 mod terminal;
 
-use std::ffi::OsString;
-use std::future::Future;
-use std::process::ExitCode;
-
-use anyhow::Context as _;
-pub use dispatch::main;
-pub use dispatch::run;
-
-#[cfg(feature = "experiments")]
-use weir_experiments::{compare, demo, echo};
-
-use self::args::{Cli, Command};
+pub use self::dispatch::{main, run};

@@ -71,6 +71,8 @@ macro_rules! convert_containers {
 }
 
 #[doc(hidden)]
+pub(crate) mod admin;
+#[doc(hidden)]
 pub(crate) mod cli;
 #[doc(hidden)]
 pub(crate) mod cluster;

@@ -9,7 +9,7 @@ mod api;
 mod client_lookup;
 mod decision;
 mod descriptors;
-pub(crate) mod envoy_stats;
+mod envoy_stats;
 mod metrics;
 mod protocol;
 mod server;
@@ -20,27 +20,10 @@ pub mod standalone;
 mod tests;
 mod validation;
 
-use std::io;
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::thread::JoinHandle;
-use std::time::Duration;
-
-pub use api::router::IsReady;
-pub use client_lookup::identity_of;
-pub use protocol::call::LEASE_WAIT_MAX;
-pub use service::RatelimitService;
-use tokio::sync::watch;
-
-use api::router::Router;
-use decision::state::Judge;
-use server::listener::{Server, Socket};
-use weir_core::limit::{Identity, IpPrefixes, Limiter, Rule};
-use weir_node::admission::OnDue;
-use weir_settings::config::Config;
-
-pub use api::check::{CheckRequest, Malformed};
-pub use client_lookup::{Clients, NoClient};
-pub use metrics::{Api, Outcome, RatelimitMetrics, RatelimitSnapshot};
-
-pub use protocol::messages;
+pub use self::api::check::{CheckRequest, Malformed};
+pub use self::api::router::IsReady;
+pub use self::client_lookup::{Clients, NoClient, identity_of};
+pub use self::metrics::{Api, Outcome, RatelimitMetrics, RatelimitSnapshot};
+pub use self::protocol::call::LEASE_WAIT_MAX;
+pub use self::protocol::messages;
+pub use self::service::RatelimitService;

@@ -22,38 +22,9 @@ pub(crate) mod scrape;
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
-use std::sync::Arc;
-
-use prometheus_client::collector::Collector;
-use prometheus_client::encoding::DescriptorEncoder;
-use prometheus_client::encoding::text::encode;
-use prometheus_client::registry::Registry;
-pub use readings::AuditedExcess;
-pub use readings::AuditedWindow;
-pub use readings::DecisionCount;
-pub use readings::DiscoveryReading;
-pub use readings::GossipReading;
-pub use readings::Metrics;
-pub use readings::RouteReading;
-pub use readings::UpstreamReading;
-pub use readings::WaitReading;
-pub use scrape::CONTENT_TYPE;
-use scrape::text_of;
-
-use weir_core::bounded::EscrowReading;
-use weir_core::limit::SyncMode;
-use weir_core::readings::SnapshotReading;
-use weir_core::replication::{ReplicationStats, TransferStats};
-use weir_io::metrics::Metric;
-
-use super::Node;
-
-pub use self::scrape::Scrape;
+pub use self::readings::{
+    AuditedExcess, AuditedWindow, DecisionCount, DiscoveryReading, GossipReading, Metrics, RouteReading,
+    UpstreamReading, WaitReading,
+};
+pub use self::scrape::{CONTENT_TYPE, Scrape};
 pub use weir_io::metrics::HistogramReading;
-
-impl Collector for Metrics {
-    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        self.add_to(&mut Scrape(encoder))
-    }
-}

@@ -100,3 +100,9 @@ pub(crate) fn text_of(collector: impl Collector) -> Result<String, fmt::Error> {
     encode(&mut text, &registry)?;
     Ok(text)
 }
+
+impl Collector for Metrics {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        self.add_to(&mut Scrape(encoder))
+    }
+}

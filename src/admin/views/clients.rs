@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClientWindowView, RankedView, RuleView};
 
-/// All of `GET /v1/limits`, which extends [`super::RankingView`].
+/// All of `GET /v1/limits`, which extends [`super::LimitsView`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ClusterRanking {
     /// The node that was asked.
@@ -48,7 +48,7 @@ pub struct ClusterRow {
     pub denied: u64,
 }
 
-/// All of `GET /v1/clients`, which extends [`super::ClientView`].
+/// All of `GET /v1/clients`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ClientReport {
     /// The name in the request.

@@ -99,21 +99,6 @@ pub struct PreviewWindowView {
     pub would_be_denied: u64,
 }
 
-/// All of `GET /v1/limits`. It can be read as a [`super::LimitsView`], whose fields are promised to stay as they are.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct RankingView {
-    /// The node that was asked. One that does not say so counts no denials.
-    #[serde(default)]
-    pub node_id: Option<String>,
-    /// Counters of windows that have not ended, shown or not.
-    pub live_keys: u64,
-    /// The first of them, in the order that was asked for.
-    pub limits: Vec<RankedView>,
-    /// The rules in force.
-    #[serde(default)]
-    pub rules: Vec<RuleView>,
-}
-
 /// One key in one window, and how it fares.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RankedView {
@@ -126,15 +111,6 @@ pub struct RankedView {
     /// Requests that this node has denied for it, at least.
     #[serde(default)]
     pub denied_here: u64,
-}
-
-/// `GET /v1/clients`: every window that one client is counted in.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ClientView {
-    /// Whom was asked for.
-    pub client: String,
-    /// Its windows, rule by rule. Empty where no rule counts such a client.
-    pub windows: Vec<ClientWindowView>,
 }
 
 /// One window of a client, and what its next request meets there.
@@ -192,7 +168,7 @@ pub struct ResetWindowView {
     pub remaining: u64,
 }
 
-/// `GET /v1/limits`: the rules in force, and the keys that are counted now. [`RankingView`] has their denials, too.
+/// `GET /v1/limits`: the rules in force, and the keys that are counted now. [`super::ClusterRanking`] has their denials, too.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LimitsView {
     /// Counters of windows that have not ended, shown or not.

@@ -69,3 +69,10 @@ pub struct ReadinessView {
     /// What is missing, one reason each.
     pub missing: Vec<String>,
 }
+
+/// Every refusal and failure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErrorView {
+    /// What is wrong and what would be right.
+    pub message: String,
+}

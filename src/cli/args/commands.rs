@@ -13,15 +13,9 @@ use weir_client::admin::AdminClient;
 use weir_core::limit::SyncMode;
 use weir_core::replica::NodeId;
 #[cfg(feature = "experiments")]
-use weir_experiments::args::CompareArgs;
+use weir_experiments::args::{DemoArgs, EchoArgs, ReferenceArgs, SimArgs};
 #[cfg(feature = "experiments")]
-use weir_experiments::args::DemoArgs;
-#[cfg(feature = "experiments")]
-use weir_experiments::args::EchoArgs;
-#[cfg(feature = "experiments")]
-use weir_experiments::args::ReferenceArgs;
-#[cfg(feature = "experiments")]
-use weir_experiments::args::SimArgs;
+use weir_experiments::compare::CompareArgs;
 
 /// An API gateway that enforces one rate limit across a cluster without Redis.
 #[derive(Debug, Parser)]

@@ -7,8 +7,7 @@ use std::sync::atomic::AtomicBool;
 use crate::args::RunArgs;
 use crate::config::host_checks::Inspection;
 use crate::config::kong::files as kong_files;
-use crate::config::load::Loaded;
-use crate::config::unknown_variables::UnknownVariables;
+use crate::config::{Loaded, UnknownVariables};
 use crate::log::{start_log, startup_error};
 use weir_gateway::{Ending, Gateway, Hangups, Load, Look, Source};
 

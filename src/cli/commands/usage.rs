@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use super::limits::Units;
+use super::limits::units::Units;
 use crate::args::{UsageArgs, UsageFormat};
 use crate::output::{complain, print, print_json};
 use crate::terminal::{table, text};

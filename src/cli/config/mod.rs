@@ -2,7 +2,11 @@
 
 pub(crate) mod host_checks;
 pub(crate) mod kong;
-pub(crate) mod load;
-pub(crate) mod secrets;
+mod load;
+mod secrets;
 pub(crate) mod text_file;
-pub(crate) mod unknown_variables;
+mod unknown_variables;
+
+pub use self::load::Loaded;
+pub use self::text_file::read_text;
+pub use self::unknown_variables::UnknownVariables;

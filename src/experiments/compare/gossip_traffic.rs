@@ -1,11 +1,11 @@
 //! What the nodes tell each other, read from their metrics.
 
+use crate::local_cluster::Node;
 use std::time::Duration;
 use weir_client::http::clients_for;
 
 use tokio::time::{Instant, sleep_until};
 
-use crate::local_cluster::Node;
 use weir_client::http::Client;
 
 /// How often it is read.

@@ -2,6 +2,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "a run begins with a real window")]
 
+use crate::local_cluster::{Processes, Upstream};
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
@@ -19,7 +20,6 @@ use super::relay::{Carried, Relay};
 use super::statistics::{Percentiles, WindowTally};
 use super::testbed::Stage;
 use super::{fault, gossip_traffic};
-use crate::local_cluster::{Processes, Upstream};
 use weir_client::sync_mode;
 use weir_core::limit::{SyncMode, UnixMillis};
 use weir_io::clock::wall_clock;

@@ -2,8 +2,10 @@
 
 #![expect(clippy::disallowed_methods, reason = "answers are timed by a real clock")]
 
+use crate::local_cluster::Node;
 use std::time::Duration;
 use weir_client::http::clients_for;
+use weir_io::clock::wall_clock;
 
 use anyhow::{Context as _, bail};
 use bytes::Bytes;

@@ -1,5 +1,6 @@
 //! What one contestant runs on: an upstream, nodes, and a relay between them if gossip is to suffer.
 
+use crate::local_cluster::{Cluster, Gossip, Node, Processes, Setup, Upstream};
 use std::fmt::Write as _;
 
 use anyhow::Context as _;
@@ -10,7 +11,6 @@ use super::plan::Contestant;
 use super::probes::{NEAR, NEAR_LIMIT};
 use super::relay::Relay;
 use crate::echo::CLIENT_HEADER;
-use crate::local_cluster::{Cluster, Gossip, Node, Processes, Setup, Upstream};
 use weir_core::limit::SyncMode;
 
 /// Everything that was started for one contestant. Dropping it ends all of it.

@@ -1,5 +1,6 @@
 //! The clients of the demo: one that waits for each answer, and many that ask at the same moment.
 
+use crate::local_cluster::Node;
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
@@ -7,7 +8,6 @@ use tokio::task::JoinSet;
 use weir_client::http::clients_for;
 
 use crate::echo::CLIENT_HEADER;
-use crate::local_cluster::Node;
 use weir_client::http::{Client, Response};
 
 /// What the names of Kong's headers begin with; the window's name follows.

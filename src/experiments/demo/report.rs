@@ -1,5 +1,6 @@
 //! What the demo prints: each answer as it comes, and the result of every mode.
 
+use crate::local_cluster::{Cluster, Upstream};
 use std::io::{self, Write};
 
 use comfy_table::{CellAlignment, Table, presets};
@@ -7,7 +8,6 @@ use serde::Serialize;
 
 use super::client::NodeAnswer;
 use super::scenario::{Pattern, Scene};
-use crate::local_cluster::{Cluster, Upstream};
 use weir_core::limit::SyncMode;
 
 /// The result of one mode.

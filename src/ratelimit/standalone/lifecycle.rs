@@ -197,3 +197,15 @@ fn mapper(settings: &Prometheus) -> Mapper {
     });
     custom.unwrap_or_else(|| Mapper::standard(settings.in_milliseconds))
 }
+
+/// Keeps calls that relied on deref coercion compiling.
+impl<P: std::ops::Deref<Target: ServiceConfig>> ServiceConfig for P {
+    type Service = <P::Target as ServiceConfig>::Service;
+
+    fn start(
+        &self,
+        start: impl FnOnce(&Config) -> io::Result<RatelimitService>,
+    ) -> io::Result<Self::Service> {
+        P::Target::start(self, start)
+    }
+}

@@ -3,9 +3,15 @@
 use super::config::loader::Loader;
 use super::*;
 use crate::decision::request_log::RequestLog;
+use crate::decision::state::Judge;
 use proptest::prelude::*;
 use serde_json::{Value, json};
+use std::sync::Arc;
+use std::time::Duration;
+use weir_core::limit::{Limiter, Rule};
 use weir_core::limit::{Significance, SyncMode};
+use weir_node::admission::OnDue;
+use weir_settings::config::{Config, ConfigError};
 
 struct Service {
     service: Arc<Standalone>,

@@ -3,7 +3,14 @@
 mod burst;
 mod check;
 
+use crate::decision::state::Judge;
 use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use weir_core::limit::{Identity, IpPrefixes, Limiter, Rule};
+use weir_node::admission::OnDue;
+use weir_settings::config::Config;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use http_body_util::{BodyExt as _, Full};

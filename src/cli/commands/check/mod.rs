@@ -8,8 +8,8 @@ use std::process::ExitCode;
 use serde_json::{Value, json};
 
 use crate::args::CheckArgs;
+use crate::config::UnknownVariables;
 use crate::config::host_checks::Inspection;
-use crate::config::unknown_variables::UnknownVariables;
 use crate::output::{complain, print, print_json};
 use weir_io::clock::wall_clock;
 use weir_kong::Summary;

@@ -2,7 +2,8 @@
 
 use std::collections::HashMap;
 
-use super::{path_of, peers, show, show_change};
+use super::format::{path_of, show_change};
+use super::{peers, show};
 use crate::args::LimitsArgs;
 use crate::terminal::{table, text};
 use http::Method;

@@ -1,6 +1,8 @@
 //! The commands that change or list the runtime limits of single clients, and `weir limits ban`.
 
-use super::{Units, path_of, show};
+use super::format::path_of;
+use super::show;
+use super::units::Units;
 use crate::args::{ClientArgs, LimitsArgs};
 use crate::output::complain;
 use crate::terminal::{table, text};

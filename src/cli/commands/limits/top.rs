@@ -6,8 +6,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::format::is_window;
-use super::{Units, peers, reset_of, used};
+use super::format::{is_window, reset_of, used};
+use super::peers;
+use super::units::Units;
 use crate::args::AdminNode;
 use crate::terminal::{Shown, table, text};
 use http::{Method, StatusCode};
