@@ -11,38 +11,24 @@ use super::views::{AuditView, ExcessView, WindowAuditView, rfc3339};
 
 /// `reading` with the names that the node knows.
 pub(super) fn view(reading: &AuditReading, limiter: &Limiter) -> AuditView {
-    let rules = limiter.rules();
-    let periods = periods_by_id(&rules);
+    let worst = |excess: &Excess, rule, period| worst(excess, rule, period, limiter);
     AuditView {
-        windows: reading
-            .windows
-            .iter()
-            .filter_map(|audit| window(audit, &periods))
-            .collect(),
-        worst: reading
-            .worst
-            .iter()
-            .filter_map(|excess| worst(excess, &periods, limiter))
-            .collect(),
+        windows: labeled(&reading.windows, limiter, |it| it.rule, window),
+        worst: labeled(&reading.worst, limiter, |it| it.rule, worst),
     }
 }
 
 /// Its windows for a scrape: a sample for each rule and period.
 #[must_use]
 pub fn readings(reading: &AuditReading, limiter: &Limiter) -> Vec<AuditedWindow> {
-    let rules = limiter.rules();
-    let periods = periods_by_id(&rules);
-    let audited = |audit: &WindowAudit| {
-        let (rule, period) = periods.get(&audit.rule)?;
-        Some(AuditedWindow {
-            rule: rule.name.clone(),
-            period: period.to_string(),
-            mode: audit.mode,
-            admitted: audit.admitted,
-            excess_ratio: excess_ratio(audit.most, audit.limit),
-        })
+    let audited = |audit: &WindowAudit, rule, period| AuditedWindow {
+        rule,
+        period,
+        mode: audit.mode,
+        admitted: audit.admitted,
+        excess_ratio: excess_ratio(audit.most, audit.limit),
     };
-    reading.windows.iter().filter_map(audited).collect()
+    labeled(&reading.windows, limiter, |it| it.rule, audited)
 }
 
 /// How much of its limit the fullest client of a rule had.
@@ -60,43 +46,46 @@ pub struct Fullest {
 #[must_use]
 #[expect(clippy::cast_precision_loss, reason = "a ratio, to a few digits")]
 pub fn fullest(reading: &AuditReading, limiter: &Limiter) -> Vec<Fullest> {
-    let rules = limiter.rules();
-    let periods = periods_by_id(&rules);
-    let fullest = |audit: &WindowAudit| {
-        let (rule, period) = periods.get(&audit.rule)?;
-        Some(Fullest {
-            rule: rule.name.clone(),
-            period: period.to_string(),
-            ratio: audit.most as f64 / audit.limit.max(1) as f64,
-        })
+    let fullest = |audit: &WindowAudit, rule, period| Fullest {
+        rule,
+        period,
+        ratio: audit.most as f64 / audit.limit.max(1) as f64,
     };
-    reading.windows.iter().filter_map(fullest).collect()
+    labeled(&reading.windows, limiter, |it| it.rule, fullest)
 }
 
 /// What went beyond the limits in all windows since the start, for a scrape: a sample for each rule, period and mode.
 #[must_use]
 pub fn totals(reading: &AuditReading, limiter: &Limiter) -> Vec<AuditedExcess> {
-    let rules = limiter.rules();
-    let periods = periods_by_id(&rules);
-    let audited = |total: &ExcessTotal| {
-        let (rule, period) = periods.get(&total.rule)?;
-        Some(AuditedExcess {
-            rule: rule.name.clone(),
-            period: period.to_string(),
-            mode: total.mode,
-            hits: total.excess,
-        })
+    let audited = |total: &ExcessTotal, rule, period| AuditedExcess {
+        rule,
+        period,
+        mode: total.mode,
+        hits: total.excess,
     };
-    reading.totals.iter().filter_map(audited).collect()
+    labeled(&reading.totals, limiter, |it| it.rule, audited)
 }
 
-type Periods<'a> = HashMap<RuleId, (&'a Rule, Period)>;
+/// Converts each of `items` with the name and the period of its rule. Items of rules that this node does not have are omitted.
+fn labeled<T, U>(
+    items: &[T],
+    limiter: &Limiter,
+    id: fn(&T) -> RuleId,
+    convert: impl Fn(&T, String, String) -> U,
+) -> Vec<U> {
+    let rules = limiter.rules();
+    let periods = periods_by_id(&rules);
+    let label = |item| {
+        let (rule, period) = periods.get(&id(item))?;
+        Some(convert(item, rule.name.clone(), period.to_string()))
+    };
+    items.iter().filter_map(label).collect()
+}
 
-fn window(audit: &WindowAudit, periods: &Periods<'_>) -> Option<WindowAuditView> {
-    let (rule, period) = periods.get(&audit.rule)?;
-    Some(WindowAuditView {
-        rule: rule.name.clone(),
-        period: period.to_string(),
+fn window(audit: &WindowAudit, rule: String, period: String) -> WindowAuditView {
+    WindowAuditView {
+        rule,
+        period,
         mode: audit.mode,
         window_start: rfc3339(audit.window.start),
         window_end: rfc3339(audit.window.end),
@@ -106,14 +95,13 @@ fn window(audit: &WindowAudit, periods: &Periods<'_>) -> Option<WindowAuditView>
         admitted: audit.admitted,
         excess: audit.excess,
         excess_ratio: excess_ratio(audit.most, audit.limit),
-    })
+    }
 }
 
-fn worst(excess: &Excess, periods: &Periods<'_>, limiter: &Limiter) -> Option<ExcessView> {
-    let (rule, period) = periods.get(&excess.rule)?;
-    Some(ExcessView {
-        rule: rule.name.clone(),
-        period: period.to_string(),
+fn worst(excess: &Excess, rule: String, period: String, limiter: &Limiter) -> ExcessView {
+    ExcessView {
+        rule,
+        period,
         mode: excess.mode,
         key: excess.key.to_string(),
         name: limiter.clients().name(excess.key),
@@ -121,7 +109,7 @@ fn worst(excess: &Excess, periods: &Periods<'_>, limiter: &Limiter) -> Option<Ex
         limit: excess.limit,
         admitted: excess.admitted,
         excess_ratio: excess_ratio(excess.admitted, excess.limit),
-    })
+    }
 }
 
 /// What went beyond the limit, as a share of it: 2 where three times the limit was admitted.

@@ -48,17 +48,11 @@ pub struct Insight {
 #[must_use]
 pub fn status(peers: &PeersView, insight: &Insight) -> StatusView {
     let published = insight.troubles.iter().map(|(node, troubles)| {
-        (
-            node.clone(),
-            troubles.iter().filter_map(Trouble::to_problem).collect(),
-        )
+        let problems = troubles.iter().filter_map(Trouble::to_problem);
+        (node.clone(), problems.collect())
     });
-    status_with(
-        peers,
-        insight,
-        &cluster_state(peers, insight).problems(),
-        &published.collect(),
-    )
+    let cluster = cluster_state(peers, insight).problems();
+    status_with(peers, insight, &cluster, &published.collect())
 }
 
 /// Returns the status with the problems that a monitor has detected: those of the `cluster`, and the `local` ones of each node.

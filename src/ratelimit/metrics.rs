@@ -236,12 +236,10 @@ impl RatelimitMetrics {
         self.shadow_denied.fetch_add(1, Relaxed);
     }
 
-    pub(super) fn connected(&self) {
+    /// Counts a connection as open until the result is dropped.
+    pub(crate) fn connection(&self) -> OpenConnection<'_> {
         self.connections.fetch_add(1, Relaxed);
-    }
-
-    pub(super) fn disconnected(&self) {
-        self.connections.fetch_sub(1, Relaxed);
+        OpenConnection(&self.connections)
     }
 }
 
@@ -260,5 +258,14 @@ impl WaitLog for RatelimitMetrics {
 
     fn confirmations(&self) -> &ConfirmationWaits {
         self.decisions.waits().leases()
+    }
+}
+
+/// The result of [`RatelimitMetrics::connection`].
+pub(crate) struct OpenConnection<'m>(&'m AtomicU64);
+
+impl Drop for OpenConnection<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
     }
 }

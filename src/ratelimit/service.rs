@@ -46,7 +46,7 @@ impl RatelimitService {
             &router,
             |router, request| async move { router.answer(request).await },
         );
-        server.metrics = Some(Arc::clone(judge.metrics()));
+        server.metrics = Some(Arc::clone(&judge.metrics));
         let (stop, stopped) = watch::channel(false);
         let threads = server.spawn("ratelimit", sockets.into_iter().map(Socket::Tcp), &stopped)?;
         Ok(Some(Self {
@@ -66,7 +66,7 @@ impl RatelimitService {
     /// What it counts about itself.
     #[must_use]
     pub fn metrics(&self) -> Arc<RatelimitMetrics> {
-        Arc::clone(self.judge.metrics())
+        Arc::clone(&self.judge.metrics)
     }
 
     /// Puts `config` in force for the requests that begin from now on. The limiter has its rules already.

@@ -1,27 +1,20 @@
 //! TODO: the job of this module.
 
-use super::response::{AdminResponse, refuse};
-use crate::limits::ranking::Order;
-use crate::metrics::{Metrics, Scrape};
-use crate::views::{
-    ForgetView, ModeView, OverrideRequest, PeersView, ResetRequest, ResetView, RosterView, RuleView,
-    StatusView, WindowsRequest,
-};
-use crate::{LimitsChange, Refused};
-use async_trait::async_trait;
+use std::io;
+use std::time::Duration;
+
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Limited};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use sha2::Digest as _;
-use std::fmt::Display;
-use std::time::Duration;
-use std::{fmt, io};
-use weir_core::limit::{KeyHash, Limiter, RowRef, SyncMode, UnixMillis, WindowLimit};
-use weir_core::readings::RowCounts;
-use weir_core::replication::AuditReading;
+use weir_core::limit::{RuleError, SyncMode};
+
+use super::response::{ApiError, ApiResult};
+use crate::limits::ranking::Order;
+use crate::views::{OverrideRequest, ResetRequest, WindowsRequest};
+use crate::{LimitsChange, Refused};
 
 /// Largest body; the longest sensible one names a client by a header's value or a path.
 const BODY_BYTES_MAX: usize = 16 << 10;
@@ -37,8 +30,9 @@ const SECONDS_MAX: u64 = 30 * 86_400;
 /// A request to an endpoint.
 pub(super) struct EndpointCall {
     /// The rule that the path names, if it does.
-    rule: String,
-    request: Request<RequestBody>,
+    pub(super) rule: String,
+    pub(super) query: String,
+    pub(super) request: Request<RequestBody>,
 }
 
 pub(super) type RequestBody = UnsyncBoxBody<Bytes, io::Error>;
@@ -46,13 +40,13 @@ pub(super) type RequestBody = UnsyncBoxBody<Bytes, io::Error>;
 /// Reads what `PUT` or `PATCH` wants of a rule, and for how long.
 pub(super) async fn read_change(
     request: Request<RequestBody>,
-) -> Result<(LimitsChange, Option<Duration>), AdminResponse> {
+) -> ApiResult<(LimitsChange, Option<Duration>)> {
     let amends = request.method() == Method::PATCH;
     let expected = "{\"windows\":[\"5/minute\"]}";
     let WindowsRequest { windows, seconds } = read_json(request.into_body(), expected).await?;
     if seconds.is_some_and(|seconds| !(1..=SECONDS_MAX).contains(&seconds)) {
         let message = format!("`seconds` must be between 1 and {SECONDS_MAX}");
-        return Err(refuse(StatusCode::BAD_REQUEST, message));
+        return Err(Refused::Invalid(message).into());
     }
     let change = if amends {
         LimitsChange::Amend(windows)
@@ -79,31 +73,24 @@ pub(super) fn client_in_query(query: &str) -> Result<OverrideRequest, Refused> {
     Ok(request)
 }
 
-pub(super) async fn read_client(request: Request<RequestBody>) -> Result<ResetRequest, AdminResponse> {
+pub(super) async fn read_client(request: Request<RequestBody>) -> ApiResult<ResetRequest> {
     read_json(request.into_body(), "{\"client\":\"203.0.113.7\"}").await
 }
 
-pub(super) async fn read_json<T: DeserializeOwned>(
-    body: RequestBody,
-    expected: &str,
-) -> Result<T, AdminResponse> {
+pub(super) async fn read_json<T: DeserializeOwned>(body: RequestBody, expected: &str) -> ApiResult<T> {
     let body = read_body(body).await?;
-    serde_json::from_slice(&body).map_err(|error| {
-        refuse(
-            StatusCode::BAD_REQUEST,
-            format!("invalid request body: {error}; example: {expected}"),
-        )
-    })
+    let invalid = |error| Refused::Invalid(format!("invalid request body: {error}; example: {expected}"));
+    Ok(serde_json::from_slice(&body).map_err(invalid)?)
 }
 
-pub(super) async fn read_body(body: RequestBody) -> Result<Bytes, AdminResponse> {
+pub(super) async fn read_body(body: RequestBody) -> ApiResult<Bytes> {
     match Limited::new(body, BODY_BYTES_MAX).collect().await {
         Ok(body) => Ok(body.to_bytes()),
-        Err(error) if error.is::<http_body_util::LengthLimitError>() => Err(refuse(
+        Err(error) if error.is::<http_body_util::LengthLimitError>() => Err(ApiError(
             StatusCode::PAYLOAD_TOO_LARGE,
             format!("request body exceeds {BODY_BYTES_MAX} bytes"),
         )),
-        Err(error) => Err(refuse(StatusCode::BAD_REQUEST, error)),
+        Err(error) => Err(Refused::Invalid(error.to_string()).into()),
     }
 }
 
@@ -129,8 +116,8 @@ pub(super) fn limits_shown(query: &str) -> Result<(usize, Order), String> {
 }
 
 /// Reads a query whose only parameter is an optional `limit=N`.
-pub(super) fn read_count<B>(request: &Request<B>, most: usize) -> Result<usize, Refused> {
-    let count = match request.uri().query().unwrap_or_default() {
+pub(super) fn read_count(query: &str, most: usize) -> Result<usize, Refused> {
+    let count = match query {
         "" => Ok(LIMITS_DEFAULT),
         query => match query.strip_prefix("limit=") {
             Some(number) => read_limit(number, most),
@@ -152,19 +139,12 @@ pub(super) fn read_mode(body: &[u8]) -> Result<SyncMode, String> {
     struct ModeRequest {
         mode: String,
     }
-    let text = std::str::from_utf8(body)
-        .map_err(|_| "request body is not valid UTF-8".to_owned())?
-        .trim();
-    let name = match text.starts_with('{') {
-        false => text.to_owned(),
-        true => serde_json::from_str::<ModeRequest>(text)
-            .map_err(|error| {
-                format!(
-                    "invalid request body: {error}; expected {{\"mode\":\"local\"}}, `gossip` or `bounded`"
-                )
-            })?
-            .mode,
-    };
-    name.parse()
-        .map_err(|error: weir_core::limit::RuleError| error.to_string())
+    let text = std::str::from_utf8(body).map_err(|_| "request body is not valid UTF-8")?;
+    let mut name = text.trim().to_owned();
+    if name.starts_with('{') {
+        let expected = r#"expected {"mode":"local"}, `gossip` or `bounded`"#;
+        let invalid = |error| format!("invalid request body: {error}; {expected}");
+        name = serde_json::from_str::<ModeRequest>(&name).map_err(invalid)?.mode;
+    }
+    name.parse().map_err(|error: RuleError| error.to_string())
 }

@@ -1,40 +1,43 @@
 //! TODO: the job of this module.
 
-use crate::Refused;
-use crate::metrics::{Metrics, Scrape};
-use crate::views::{ErrorView, ForgetView, ModeView, PeersView, ResetView, RosterView, RuleView, StatusView};
-use async_trait::async_trait;
+use std::fmt::Display;
+
 use bytes::Bytes;
 use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
 use http::{Method, Response, StatusCode};
-use http_body_util::{BodyExt as _, Full};
+use http_body_util::Full;
 use serde::Serialize;
-use sha2::Digest as _;
-use std::fmt;
-use std::fmt::Display;
-use weir_core::limit::{KeyHash, Limiter, RowRef, UnixMillis, WindowLimit};
-use weir_core::readings::RowCounts;
-use weir_core::replication::AuditReading;
 use weir_core::text::plain_json;
+
+use crate::views::ErrorView;
+use crate::{Refused, page};
 
 pub(super) type AdminResponse = Response<Full<Bytes>>;
 
-pub(super) fn refusal(refused: Refused) -> AdminResponse {
-    match refused {
-        Refused::Invalid(message) => refuse(StatusCode::BAD_REQUEST, message),
-        Refused::NotFound(message) => refuse(StatusCode::NOT_FOUND, message),
-        Refused::Conflict(message) => refuse(StatusCode::CONFLICT, message),
-        Refused::Unavailable(message) => refuse(StatusCode::SERVICE_UNAVAILABLE, message),
+/// A request that failed: its status, and the message of the response.
+pub(super) struct ApiError(pub(super) StatusCode, pub(super) String);
+
+pub(super) type ApiResult<T = AdminResponse> = Result<T, ApiError>;
+
+impl From<Refused> for ApiError {
+    fn from(refused: Refused) -> Self {
+        match refused {
+            Refused::Invalid(message) => Self(StatusCode::BAD_REQUEST, message),
+            Refused::NotFound(message) => Self(StatusCode::NOT_FOUND, message),
+            Refused::Conflict(message) => Self(StatusCode::CONFLICT, message),
+            Refused::Unavailable(message) => Self(StatusCode::SERVICE_UNAVAILABLE, message),
+        }
     }
 }
 
+/// Returns a 200 response with `body` as JSON.
+pub(super) fn ok(body: &impl Serialize) -> AdminResponse {
+    json(StatusCode::OK, body)
+}
+
 pub(super) fn page() -> AdminResponse {
-    let mut answer = answer(
-        StatusCode::OK,
-        crate::page::CONTENT_TYPE,
-        crate::page::PAGE.to_owned(),
-    );
-    crate::page::guard(answer.headers_mut());
+    let mut answer = answer(StatusCode::OK, page::CONTENT_TYPE, page::PAGE.to_owned());
+    page::guard(answer.headers_mut());
     answer
 }
 
@@ -62,12 +65,8 @@ pub(super) fn wrong_method(method: &Method, allowed: &'static str) -> AdminRespo
 }
 
 pub(super) fn refuse(status: StatusCode, message: impl Display) -> AdminResponse {
-    json(
-        status,
-        &ErrorView {
-            message: message.to_string(),
-        },
-    )
+    let message = message.to_string();
+    json(status, &ErrorView { message })
 }
 
 pub(super) fn json(status: StatusCode, body: &impl Serialize) -> AdminResponse {

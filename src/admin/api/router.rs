@@ -1,36 +1,25 @@
 //! The endpoints: which there are, who may call them, and what they answer.
 
-use std::fmt::Display;
+use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::time::Duration;
-use std::{fmt, io};
 
-use self::Handler::{Later, Now};
-use super::auth::{carries, is_foreign};
-use super::handlers::Api;
-use super::request::{EndpointCall, RequestBody};
-use super::response::{AdminResponse, answer, json, page, refusal, refuse, unauthorized, wrong_method};
-use crate::TIMEOUT;
-use crate::limits::preview::preview;
-use crate::metrics::{Metrics, Scrape};
-use crate::views::{ForgetView, ModeView, PeersView, ResetView, RosterView, RuleView, StatusView};
-use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body, Incoming};
-use sha2::Digest as _;
-use weir_core::limit::{KeyHash, Limiter, RowRef, UnixMillis, WindowLimit};
-use weir_core::readings::RowCounts;
-use weir_core::replication::AuditReading;
-use weir_io::pages;
+
+use self::Handler::{Later, Now};
+use super::auth::refusal;
+use super::handlers::Api;
+use super::request::{EndpointCall, RequestBody};
+use super::response::{AdminResponse, ApiError, ApiResult, json, ok, page, refuse, wrong_method};
 
 /// Every endpoint: its path, the methods that it allows, and what answers it.
 static ENDPOINTS: [(&str, &str, Handler); 25] = [
     ("/", GET, Now(|_| page())),
-    ("/livez", GET, Now(Api::liveness)),
+    ("/livez", GET, Now(|_| ok(&serde_json::json!({"alive": true})))),
     (
         "/readyz",
         GET,
@@ -38,12 +27,8 @@ static ENDPOINTS: [(&str, &str, Handler); 25] = [
     ),
     ("/servingz", GET, Now(|api| api.readiness(api.node.serves()))),
     ("/metrics", GET, Now(Api::metrics)),
-    (
-        "/v1/status",
-        GET,
-        Now(|api| json(StatusCode::OK, &api.node.status())),
-    ),
-    ("/v1/peers", GET, Now(Api::peers)),
+    ("/v1/status", GET, Now(|api| ok(&api.node.status()))),
+    ("/v1/peers", GET, Now(|api| ok(&api.node.peers()))),
     ("/v1/limits", GET, Later(|api, call| Box::pin(api.limits(call)))),
     (
         RULE,
@@ -97,7 +82,7 @@ enum Handler {
     Later(for<'a> fn(&'a Api, EndpointCall) -> ResponseFuture<'a>),
 }
 
-type ResponseFuture<'a> = Pin<Box<dyn Future<Output = AdminResponse> + Send + 'a>>;
+type ResponseFuture<'a> = Pin<Box<dyn Future<Output = ApiResult> + Send + 'a>>;
 
 /// Templates for the paths of a rule. The actual paths contain its percent-encoded name.
 const RULE: &str = "/v1/limits/RULE";
@@ -140,7 +125,7 @@ impl Api {
     async fn dispatch(&self, request: Request<RequestBody>) -> AdminResponse {
         let path = request.uri().path();
         if path.starts_with("/v1/")
-            && let Some(refusal) = self.refusal(&request)
+            && let Some(refusal) = refusal(self.token.as_ref(), request.headers())
         {
             return refusal;
         }
@@ -154,23 +139,11 @@ impl Api {
         }
         match handler {
             Now(answer) => answer(self),
-            Later(answer) => answer(self, EndpointCall { rule, request }).await,
-        }
-    }
-
-    /// Why this caller may not use `/v1/`.
-    fn refusal<B>(&self, request: &Request<B>) -> Option<AdminResponse> {
-        match &self.token {
-            Some(token) => (!carries(request.headers(), token)).then(unauthorized),
-            None if is_foreign(request.headers()) => Some(refuse(
-                StatusCode::FORBIDDEN,
-                "cross-origin browser requests require a token: set `admin.token`, or use the `weir` CLI or curl",
-            )),
-            // Without a token it listens on loopback.
-            None => (!pages::names_loopback(request.headers())).then(|| {
-                let message = "invalid Host header: use an IP address or `localhost`, or set `admin.token`";
-                refuse(StatusCode::MISDIRECTED_REQUEST, message)
-            }),
+            Later(answer) => {
+                let query = request.uri().query().unwrap_or_default().to_owned();
+                let result = answer(self, EndpointCall { rule, query, request }).await;
+                result.unwrap_or_else(|ApiError(status, message)| refuse(status, message))
+            }
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Looks up one client by name: its keys, its tier, and the state of each of its limits.
 
+use super::occupancy::peek;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -52,19 +53,9 @@ pub(crate) async fn report(node: &Arc<dyn Node>, sweeps: &Sweeps, name: &str) ->
                 entries: 0,
                 ..question
             };
-            matches.extend(
-                limiter
-                    .clients()
-                    .answer(&search, now)
-                    .matches
-                    .into_iter()
-                    .map(KeyHash),
-            );
-            matches.extend(
-                limiter
-                    .clients()
-                    .find_shared(|name| search.matches(name), MATCHES_MAX),
-            );
+            let clients = limiter.clients();
+            matches.extend(clients.answer(&search, now).matches.into_iter().map(KeyHash));
+            matches.extend(clients.find_shared(|name| search.matches(name), MATCHES_MAX));
         }
         survey.add_local(limiter, now);
         let candidates = candidates(&*asked, &survey, &client, &matches);
@@ -130,12 +121,9 @@ fn candidates(node: &dyn Node, survey: &Survey, name: &str, matches: &[KeyHash])
                 .denied_keys()
                 .filter(|(place, _)| family.members.iter().any(|it| it.0 == *place));
             others = denied.map(|(_, key)| key).collect();
-            others.extend(
-                admin
-                    .keys_under(family.rule, "all")
-                    .into_iter()
-                    .filter(|_| family.rule.count_by == CountBy::All),
-            );
+            if family.rule.count_by == CountBy::All {
+                others.extend(admin.keys_under(family.rule, "all"));
+            }
         }
         others.extend(admin.group_key(family.rule, name));
         Candidates {
@@ -182,18 +170,8 @@ fn standing(
     key: KeyHash,
     now: UnixMillis,
 ) -> Standing {
-    let charge = Charge {
-        rule: place,
-        key,
-        hits: Hits::ONE,
-    };
-    let windows = limiter.peek(&[charge], now).windows;
-    let usages = Usage::read(
-        limiter,
-        (place, rule),
-        (key, survey.loads.get(&(place, key))),
-        now,
-    );
+    let windows = peek(limiter, place, key, Hits::ONE, now);
+    let usages = Usage::read(limiter, (place, rule), key, survey.load(place, key), now);
     let states = windows
         .iter()
         .copied()
@@ -237,13 +215,7 @@ fn select(
         };
         let selection = admin.select(family.rule, &name);
         report.rejected_by = report.rejected_by.take().or(selection.rejected_by);
-        let member = |tier: &String| {
-            family
-                .members
-                .iter()
-                .copied()
-                .find(|(_, rule)| rule.name == *tier)
-        };
+        let member = |tier: &String| family.members.iter().copied().find(|it| it.1.name == *tier);
         let tiers: Vec<_> = selection.tiers.iter().filter_map(member).collect();
         let is_expected = selection.is_configured == Some(true) || family.rule.count_by == CountBy::Ip;
         let keys = it
@@ -277,11 +249,10 @@ fn select(
     let mut keys: Vec<_> = selected.into_iter().map(|(_, place, key)| (place, key)).collect();
     keys.sort_by_key(|(place, _)| *place);
     for &(place, key) in &keys {
-        report.notes.extend(
-            rules
-                .get(place)
-                .and_then(|rule| cost_note(limiter, admin, (place, rule), key, now)),
-        );
+        let Some(rule) = rules.get(place) else { continue };
+        report
+            .notes
+            .extend(cost_note(limiter, admin, (place, rule), key, now));
     }
     keys
 }
@@ -324,14 +295,7 @@ fn cost_note(
     key: KeyHash,
     now: UnixMillis,
 ) -> Option<String> {
-    let charge = Charge {
-        rule: place,
-        key,
-        hits: rule.hits,
-    };
-    let states = limiter
-        .peek(&[charge], now)
-        .windows
+    let states = peek(limiter, place, key, rule.hits, now)
         .into_iter()
         .filter(|state| !state.is_concurrency());
     let left = states
@@ -350,23 +314,15 @@ fn cost_note(
         .map(|(method, hits)| (method.to_string(), hits.get().into()));
     let denied = routes.chain(methods).filter(|(_, cost)| *cost > left);
     let counts_money = admin.money_rules().contains(&rule.name);
-    let in_unit = |hits: u64| {
-        if counts_money {
-            Money(hits).to_string()
-        } else {
-            hits.to_string()
-        }
+    let in_unit = |hits: u64| match counts_money {
+        true => Money(hits).to_string(),
+        false => hits.to_string(),
     };
     let denied: Vec<_> = denied
         .map(|(what, cost)| format!("{what} (cost {})", in_unit(cost)))
         .collect();
-    let (name, left) = (&rule.name, in_unit(left));
-    (!denied.is_empty()).then(|| {
-        format!(
-            "Rule \"{name}\" has {left} left, and denies {}.",
-            denied.join(", ")
-        )
-    })
+    let (name, left, list) = (&rule.name, in_unit(left), denied.join(", "));
+    (!denied.is_empty()).then(|| format!("Rule \"{name}\" has {left} left, and denies {list}."))
 }
 
 /// Returns the limits of `keys`: first their windows, then their other limits.
@@ -386,14 +342,7 @@ async fn views(node: &dyn Node, survey: &Survey, keys: &[(usize, KeyHash)]) -> V
             admits,
             reset_seconds,
         };
-        let charge = Charge {
-            rule: place,
-            key,
-            hits: rule.hits,
-        };
-        for state in limiter
-            .peek(&[charge], now)
-            .windows
+        for state in peek(limiter, place, key, rule.hits, now)
             .into_iter()
             .filter(WindowState::is_window)
         {
@@ -401,12 +350,7 @@ async fn views(node: &dyn Node, survey: &Survey, keys: &[(usize, KeyHash)]) -> V
             let admits = state.remaining >= u64::from(rule.hits.get());
             windows.push((view(counted, admits, state.reset_seconds), row));
         }
-        for usage in Usage::read(
-            limiter,
-            (place, rule),
-            (key, survey.loads.get(&(place, key))),
-            now,
-        ) {
+        for usage in Usage::read(limiter, (place, rule), key, survey.load(place, key), now) {
             let reset_seconds = usage.state.map_or(0, |state| state.reset_seconds);
             others.push(view(usage.view(rule, now), usage.admits(rule), reset_seconds));
         }

@@ -68,17 +68,9 @@ pub(crate) async fn apply(
     let (limits, until) = if !change.is_removal() {
         check_client(admin, rule, &request, is_counted || previous.is_some())?;
         let kept = previous.as_ref().filter(|_| change == Change::Amend);
-        (
-            read_limits(
-                limiter,
-                (&family, counts_money),
-                key,
-                (change, &request),
-                kept,
-                now,
-            )?,
-            read_end(change, &request, now)?,
-        )
+        let rules = (&family, counts_money);
+        let limits = read_limits(limiter, rules, key, (change, &request), kept, now)?;
+        (limits, read_end(change, &request, now)?)
     } else if previous.is_some() {
         (Vec::new(), UnixMillis(0))
     } else {
@@ -300,22 +292,15 @@ pub(crate) fn list(
         .map(|(place, rule)| (family_id(rule), (place, rule)))
         .collect();
     limiter.clients().for_each(OverrideKind::Limits, now, |record| {
-        all.extend(
-            owners
-                .get(&record.client.family())
-                .map(|owner| (*owner, record.clone())),
-        );
+        let owner = owners.get(&record.client.family());
+        all.extend(owner.map(|owner| (*owner, record.clone())));
     });
     let total = all.len() as u64;
     all.sort_by_key(|(_, record)| Reverse(record.since()));
     all.truncate(shown);
-    let overrides = all
+    let entries = all
         .iter()
-        .map(|((_, rule), record)| view(limiter, rule, record))
-        .collect();
-    let keys = all
-        .iter()
-        .map(|((place, _), record)| (*place, record.client.key()))
-        .collect();
+        .map(|((place, rule), record)| (view(limiter, rule, record), (*place, record.client.key())));
+    let (overrides, keys) = entries.unzip();
     (OverridesView { total, overrides }, keys)
 }

@@ -1,6 +1,7 @@
 //! The usage of token buckets, concurrency limits, queues and bans, in the form of a window's counter.
 
 use std::collections::BTreeMap;
+use weir_core::limit::Hits;
 
 use super::peer_state::{Load, Survey};
 use crate::views::{LimitView, rfc3339};
@@ -27,16 +28,11 @@ impl Usage {
     pub(crate) fn read(
         limiter: &Limiter,
         (place, rule): (usize, &Rule),
-        (key, load): (KeyHash, Option<&Load>),
+        key: KeyHash,
+        load: Load,
         now: UnixMillis,
     ) -> Vec<Self> {
-        let load = load.copied().unwrap_or_default();
-        let charge = Charge {
-            rule: place,
-            key,
-            hits: rule.hits,
-        };
-        let states = limiter.peek(&[charge], now).windows.into_iter();
+        let states = peek(limiter, place, key, rule.hits, now).into_iter();
         let of_states = states.filter(|state| !state.is_window()).map(|mut state| {
             // A node without requests of the key has an older level, and knows of no slots.
             let elsewhere = match () {
@@ -78,7 +74,7 @@ impl Usage {
             let Some(rule) = rules.get(place) else {
                 continue;
             };
-            let all = Self::read(limiter, (place, rule), (key, Some(load)), now);
+            let all = Self::read(limiter, (place, rule), key, *load, now);
             all.into_iter()
                 .filter(|usage| usage.used > 0)
                 .for_each(&mut visit);
@@ -134,4 +130,15 @@ impl Usage {
             replicas: BTreeMap::new(),
         }
     }
+}
+
+/// Returns the state of each limit of `rule` for a request of `key` that costs `hits`. Counts nothing.
+pub(super) fn peek(
+    limiter: &Limiter,
+    rule: usize,
+    key: KeyHash,
+    hits: Hits,
+    now: UnixMillis,
+) -> Vec<WindowState> {
+    limiter.peek(&[Charge { rule, key, hits }], now).windows
 }

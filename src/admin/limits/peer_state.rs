@@ -116,6 +116,11 @@ impl Survey {
             .unwrap_or_default()
     }
 
+    /// Returns the use of the rule at `place` by `key`.
+    pub(super) fn load(&self, place: usize, key: KeyHash) -> Load {
+        self.loads.get(&(place, key)).copied().unwrap_or_default()
+    }
+
     /// Returns the places and keys that were denied recently.
     pub(crate) fn denied_keys(&self) -> impl Iterator<Item = (usize, KeyHash)> {
         self.denials.keys().map(|(place, key, _)| (*place, *key))

@@ -1,5 +1,7 @@
 //! The ranking of the most used limits in the cluster.
 
+use super::occupancy::peek;
+use super::peer_state::Load;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
@@ -83,15 +85,8 @@ pub(crate) async fn most_used(
     let rows = entries.iter().filter_map(|entry| Some(entry.row?.0)).collect();
     let mut counts = node.row_counts(rows).await.into_iter();
     let (limiter, mut limits) = (node.limiter(), Vec::new());
-    for Entry {
-        client,
-        row,
-        mut view,
-        shadow,
-        denials,
-        ..
-    } in entries
-    {
+    for entry in entries {
+        let (client, row, mut view) = (entry.client, entry.row, entry.view);
         if let Some((_, row)) = row {
             let counted = row_view(limiter.counters(), &row, counts.next().unwrap_or_default());
             (view.own, view.peers, view.total) = (counted.own, counted.peers, counted.total);
@@ -102,13 +97,11 @@ pub(crate) async fn most_used(
         if !is_superseded(&**node, client, &view) {
             let ranked = RankedView {
                 counted: view,
-                shadow,
-                denied_here: denials.here,
+                shadow: entry.shadow,
+                denied_here: entry.denials.here,
             };
-            limits.push(ClusterRow {
-                ranked,
-                denied: denials.all,
-            });
+            let denied = entry.denials.all;
+            limits.push(ClusterRow { ranked, denied });
         }
     }
     ClusterRanking {
@@ -196,30 +189,17 @@ fn top_rows(
         .filter_map(|(Reverse(rank), row)| {
             // The row may have been evicted since.
             let counted = counters.view(row)?;
-            let (owner, mut view) = (
-                owners.of(&counted.key, now),
-                row_view(counters, &counted, Vec::new()),
-            );
-            if let Some(Owner {
-                place,
-                rule,
-                period,
-                key,
-                resets,
-                ..
-            }) = owner
-            {
-                let charge = Charge {
-                    rule: place,
-                    key,
-                    hits: rule.hits,
-                };
-                let states = limiter.peek(&[charge], now).windows;
+            let owner = owners.of(&counted.key, now);
+            let mut view = row_view(counters, &counted, Vec::new());
+            if let Some(owner) = owner {
+                let (place, rule, period, key) = (owner.place, owner.rule, owner.period, owner.key);
+                let states = peek(limiter, place, key, rule.hits, now);
                 let state = states
                     .iter()
                     .find(|state| state.is_window() && state.period == period)?;
                 (view.rule, view.by) = (Some(rule.name.clone()), Some(rule.count_by.to_string()));
-                (view.key, view.period, view.resets) = (key.to_string(), Some(period.to_string()), resets);
+                (view.key, view.period, view.resets) =
+                    (key.to_string(), Some(period.to_string()), owner.resets);
                 (view.limit, view.remaining) = (Some(state.limit), Some(state.remaining));
             }
             Some(Entry {
@@ -258,15 +238,8 @@ fn top_usages(
     let (mut live, mut top) = (0, BTreeMap::new());
     let mut add = |usage: Usage| {
         let rank = order.rank(usage.used, Some(usage.limit), || denials_of(&usage).all);
-        top.insert(
-            (
-                Reverse(rank),
-                usage.place,
-                usage.key,
-                usage.state.map(|it| it.window),
-            ),
-            usage,
-        );
+        let window = usage.state.map(|it| it.window);
+        top.insert((Reverse(rank), usage.place, usage.key, window), usage);
         if top.len() > shown {
             top.pop_last();
         }
@@ -277,7 +250,7 @@ fn top_usages(
     });
     for ban in limiter.bans(now).into_iter().filter(|_| order == Order::Share) {
         let Some(rule) = rules.get(ban.rule) else { continue };
-        let usages = Usage::read(limiter, (ban.rule, rule), (ban.key, None), now).into_iter();
+        let usages = Usage::read(limiter, (ban.rule, rule), ban.key, Load::default(), now).into_iter();
         usages
             .filter(|usage| usage.state.is_some_and(|it| it.is_ban()))
             .for_each(&mut add);

@@ -234,13 +234,11 @@ fn check(
 async fn scan(node: &Arc<dyn Node>, sweeps: &Sweeps, scope: Scope) -> Result<Scan, Refused> {
     let rules = node.limiter().rules();
     let mut periods = check(node.limiter(), &rules, &scope, node.now())?;
-    let mut configured = node
-        .limiter()
-        .clients()
-        .reported_periods(Family::find(&rules, &scope.rule)?.rule);
+    let rule = Family::find(&rules, &scope.rule)?.rule;
+    let mut configured = node.limiter().clients().reported_periods(rule);
     configured.retain(|period| scope.has(*period));
-    let mut completeness = completeness(&**node, &rules, &scope, &configured).await?;
-    let only = only_client(&**node, &rules, &scope)?;
+    let mut completeness = completeness(&**node, rule, &scope, &configured).await?;
+    let only = only_client(&**node, rule, &scope)?;
     let (rule, asked) = ((rules.clone(), scope.rule.clone()), scope.clone());
     let window = move |period| asked.has(period).then(|| asked.window(period));
     let entries = usage_rows::read(node, sweeps, rule, scope.at, window, only).await;
@@ -269,16 +267,16 @@ async fn scan(node: &Arc<dyn Node>, sweeps: &Sweeps, scope: Scope) -> Result<Sca
 /// Waits for the counts that the peers have now, and returns the gaps of the report.
 async fn completeness(
     node: &dyn Node,
-    rules: &Rules,
+    rule: &Rule,
     scope: &Scope,
     periods: &[Period],
 ) -> Result<Completeness, Refused> {
-    let (admin, family) = (admin_of(node)?, Family::find(rules, &scope.rule)?);
+    let admin = admin_of(node)?;
     let windows: Vec<_> = periods
         .iter()
         .map(|period| (*period, scope.window(*period)))
         .collect();
-    let mut found = admin.completeness(family.rule, &windows).await;
+    let mut found = admin.completeness(rule, &windows).await;
     found.notes.extend(admin.gaps());
     for (period, window) in windows {
         if scope.is_previous && window.end.plus(SETTLING) > scope.at {
@@ -292,10 +290,10 @@ async fn completeness(
 /// Returns the filter for the `client` of `scope`.
 fn only_client(
     node: &dyn Node,
-    rules: &Rules,
+    rule: &Rule,
     scope: &Scope,
 ) -> Result<impl Fn(&Limiter, KeyHash) -> bool + use<>, Refused> {
-    let (admin, rule) = (admin_of(node)?, Family::find(rules, &scope.rule)?.rule);
+    let admin = admin_of(node)?;
     let only = scope.client.clone().map(|name| {
         let shown = name.trim_end_matches(')').rsplit_once("key:");
         let shown = shown.and_then(|(_, key)| u128::from_str_radix(key, 16).ok());
@@ -344,7 +342,7 @@ async fn rows_of(node: &Arc<dyn Node>, scan: Arc<Scan>, entries: Vec<Entry>) -> 
     survey.find_names(node, keys.collect()).await;
     let node = Arc::clone(node);
     let rows = tokio::task::spawn_blocking(move || {
-        let clients = node.limiter().clients();
+        let (clients, gaps) = (node.limiter().clients(), &scan.completeness.gaps);
         let row = |entry: &Entry| {
             let (rule, window) = (scan.rules.get(place)?, scan.scope.window(entry.period));
             let name = clients
@@ -364,11 +362,7 @@ async fn rows_of(node: &Arc<dyn Node>, scan: Arc<Scan>, entries: Vec<Entry>) -> 
                 window_end: rfc3339(window.end),
                 used: entry.used,
                 limit: entry.limit,
-                complete: scan
-                    .completeness
-                    .gaps
-                    .iter()
-                    .all(|(period, _)| *period != entry.period),
+                complete: gaps.iter().all(|(period, _)| *period != entry.period),
             })
         };
         entries.iter().filter_map(row).collect()

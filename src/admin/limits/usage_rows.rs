@@ -108,15 +108,11 @@ fn parts(
     let meters =
         meters.map(|&(place, rule, period)| (meter_of(rule.id(period)), (Some(place), with_window(period))));
     let mut meters: HashMap<_, _> = meters.collect();
-    let (owners, mut parts) = (
-        Owners::of_windows(limiter, rules, configured.into_iter()),
-        Vec::new(),
-    );
+    let owners = Owners::of_windows(limiter, rules, configured.into_iter());
+    let mut parts = Vec::new();
     limiter.counters().for_each_live(|row, view| {
-        let (found, is_meter) = (
-            view.key,
-            view.key.rule.companion_kind() == Some(Companion::Metered),
-        );
+        let found = view.key;
+        let is_meter = found.rule.companion_kind() == Some(Companion::Metered);
         let owner = owners.of(&found, last_moment(found.window));
         if !is_meter && owner.is_none() {
             return;
@@ -128,12 +124,8 @@ fn parts(
         };
         // The meter of a tier or a period that was removed.
         let recorded = || {
-            (
-                None,
-                clients
-                    .label(id, meter.rule)
-                    .and_then(|it| with_window(it.parse().ok()?)),
-            )
+            let label = clients.label(id, meter.rule);
+            (None, label.and_then(|it| with_window(it.parse().ok()?)))
         };
         if let (place, Some((period, wanted))) = *meters.entry(meter.rule).or_insert_with(recorded)
             && wanted == found.window
@@ -199,11 +191,8 @@ fn entries<'p>(
         let tier = tier.unwrap_or(part.meter.rule);
         let removed = || {
             let name = clients.label(id, tier);
-            (
-                None,
-                name.unwrap_or_else(|| format!("{}/{tier}", family.rule.name))
-                    .into(),
-            )
+            let name = name.unwrap_or_else(|| format!("{}/{tier}", family.rule.name));
+            (None, name.into())
         };
         let (place, tier) = tiers.entry(tier).or_insert_with(removed).clone();
         let limit = match (terms, place) {

@@ -34,9 +34,7 @@ pub(super) const GOSSIP: &[Metric<Metrics>] = &[
         "gossip_dropped",
         &["reason"],
         "Gossip datagrams dropped",
-        |it, to| {
-            to.each(&it.gossip.dropped);
-        },
+        |it, to| to.each(&it.gossip.dropped),
     ),
     gauge("peers_live", &[], "Number of live peers", |it, to| {
         to.one(it.peers_live);
@@ -111,9 +109,7 @@ pub(super) const REPLICATION: &[Metric<Metrics>] = &[
         "replication_rows",
         &[],
         "Number of replicated counter rows stored, across all replicas",
-        |it, to| {
-            to.one(it.replication.rows);
-        },
+        |it, to| to.one(it.replication.rows),
     ),
     counter(
         "replication_frames",
@@ -254,9 +250,7 @@ pub(super) const RIGHTS: &[Metric<Metrics>] = &[
         "rights_waits",
         &["outcome"],
         "Completed waits for tokens",
-        |it, to| {
-            to.each(&it.waits.ended);
-        },
+        |it, to| to.each(&it.waits.ended),
     ),
     histogram(
         "rights_wait_seconds",

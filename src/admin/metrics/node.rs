@@ -14,17 +14,13 @@ pub(super) const NODE: &[Metric<Metrics>] = &[
         "build_info",
         &["version"],
         "Weir version; the value is always 1",
-        |_, to| {
-            to.of([env!("CARGO_PKG_VERSION")], 1);
-        },
+        |_, to| to.of([env!("CARGO_PKG_VERSION")], 1),
     ),
     gauge(
         "ready",
         &[],
         "1 if the node is ready to receive traffic",
-        |it, to| {
-            to.one(it.ready);
-        },
+        |it, to| to.one(it.ready),
     ),
     gauge(
         "sync_mode",
@@ -55,9 +51,7 @@ pub(super) const TRANSPORT: &[Metric<Metrics>] = &[
         "tls_handshakes",
         &[],
         "Completed TLS handshakes with clients",
-        |it, to| {
-            to.one(it.tls_handshakes);
-        },
+        |it, to| to.one(it.tls_handshakes),
     ),
     counter(
         "transport_failures",
@@ -69,9 +63,7 @@ pub(super) const TRANSPORT: &[Metric<Metrics>] = &[
         "certificate_reloads",
         &["outcome"],
         "Reloads of changed certificate files",
-        |it, to| {
-            to.each(&it.certificate_reloads);
-        },
+        |it, to| to.each(&it.certificate_reloads),
     ),
     gauge(
         "certificates_refused",
@@ -84,9 +76,7 @@ pub(super) const TRANSPORT: &[Metric<Metrics>] = &[
         "config_reloads",
         &["outcome"],
         "Configuration reloads",
-        |it, to| {
-            to.each(&it.config_reloads);
-        },
+        |it, to| to.each(&it.config_reloads),
     ),
     gauge(
         "config_last_reload_successful",
@@ -120,9 +110,7 @@ pub(super) const TRANSPORT: &[Metric<Metrics>] = &[
         "snapshot_counts",
         &[],
         "Number of counters in the last snapshot",
-        |it: &Metrics, to| {
-            to.one(it.snapshots.unwrap_or_default().rows);
-        },
+        |it: &Metrics, to| to.one(it.snapshots.unwrap_or_default().rows),
     )
     .only_where(keeps_snapshots),
     gauge(
@@ -151,17 +139,13 @@ pub(super) const KEYS: &[Metric<Metrics>] = &[
         "keys_evicted",
         &[],
         "Counters evicted from the counter table to free space",
-        |it, to| {
-            to.one(it.keys_evicted);
-        },
+        |it, to| to.one(it.keys_evicted),
     ),
     counter(
         "keys_refused",
         &[],
         "Counters not created because the counter table was full",
-        |it, to| {
-            to.one(it.keys_refused);
-        },
+        |it, to| to.one(it.keys_refused),
     ),
     counter(
         "keys_overflowed",

@@ -146,17 +146,13 @@ pub(super) const REQUESTS: &[Metric<Metrics>] = &[
         "requests_in_flight",
         &[],
         "Number of in-flight client requests",
-        |it, to| {
-            to.one(it.requests_in_flight);
-        },
+        |it, to| to.one(it.requests_in_flight),
     ),
     gauge(
         "connections",
         &[],
         "Number of open client connections",
-        |it, to| {
-            to.one(it.connections);
-        },
+        |it, to| to.one(it.connections),
     ),
 ];
 

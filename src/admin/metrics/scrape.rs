@@ -18,7 +18,7 @@ use weir_io::metrics::{Metric, MetricKind, SampleValue};
 
 /// A scrape that is being answered.
 #[derive(Debug)]
-pub struct Scrape<'a>(pub(super) DescriptorEncoder<'a>);
+pub struct Scrape<'a>(pub(crate) DescriptorEncoder<'a>);
 
 impl Scrape<'_> {
     /// Adds the metrics of a part of the node, or of a reading.
@@ -88,7 +88,7 @@ impl Metrics {
         text_of(self)
     }
 
-    fn add_to(&self, scrape: &mut Scrape<'_>) -> fmt::Result {
+    pub(crate) fn add_to(&self, scrape: &mut Scrape<'_>) -> fmt::Result {
         Self::TABLES.iter().try_for_each(|table| scrape.add(table, self))
     }
 }

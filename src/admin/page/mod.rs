@@ -30,12 +30,9 @@ static POLICY: LazyLock<HeaderValue> = LazyLock::new(|| {
 
 /// Adds what keeps the page from harm.
 pub(super) fn guard(headers: &mut HeaderMap) {
-    let fields: [(HeaderName, HeaderValue); 3] = [
-        (CONTENT_SECURITY_POLICY, POLICY.clone()),
-        (X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
-        (REFERRER_POLICY, HeaderValue::from_static("no-referrer")),
-    ];
-    headers.extend(fields);
+    headers.insert(CONTENT_SECURITY_POLICY, POLICY.clone());
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
 }
 
 /// What stands in the first `element` of `page`.

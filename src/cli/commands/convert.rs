@@ -18,13 +18,8 @@ use weir_settings::config::FILE_BYTES_MAX;
 /// # Errors
 /// When the result cannot be written.
 pub fn run(command: &ConvertCommand) -> anyhow::Result<ExitCode> {
-    let ConvertCommand::Kong(KongArgs {
-        file,
-        more,
-        output,
-        strict,
-    }) = command;
-    let files = [std::slice::from_ref(file), more].concat();
+    let ConvertCommand::Kong(args) = command;
+    let files = [std::slice::from_ref(&args.file), &args.more].concat();
     let conversion = match export_kong(&files) {
         Ok(conversion) => conversion,
         Err(errors) => {
@@ -32,12 +27,7 @@ pub fn run(command: &ConvertCommand) -> anyhow::Result<ExitCode> {
             return Ok(ExitCode::FAILURE);
         }
     };
-    let Conversion {
-        yaml,
-        findings,
-        summary,
-        ..
-    } = conversion;
+    let (yaml, summary) = (conversion.yaml, conversion.summary);
     if yaml.len() > FILE_BYTES_MAX {
         complain(format_args!(
             "the converted configuration exceeds the maximum file size of {FILE_BYTES_MAX} bytes; run the \
@@ -45,15 +35,15 @@ pub fn run(command: &ConvertCommand) -> anyhow::Result<ExitCode> {
         ));
         return Ok(ExitCode::FAILURE);
     }
-    match output {
+    match &args.output {
         Some(output) => {
             std::fs::write(output, yaml).with_context(|| format!("failed to write {}", output.display()))?;
         }
         None => std::io::stdout().write_all(yaml.as_bytes())?,
     }
-    findings.iter().for_each(complain);
+    conversion.findings.iter().for_each(complain);
     complain(&summary);
-    Ok(if *strict && summary.closed_count() > 0 {
+    Ok(if args.strict && summary.closed_count() > 0 {
         ExitCode::FAILURE
     } else {
         ExitCode::SUCCESS

@@ -37,24 +37,19 @@ fn listing(roster: &RosterView) -> String {
     }
     let mut out = String::new();
     for member in &roster.members {
-        line(&mut out, &label(member, &roster.members), &describe(member));
+        out += &line(&label(member, &roster.members), &describe(member));
     }
     if roster.shares.is_empty() {
         out.push_str("no rule uses bounded mode anymore; there are no shares\n");
     }
     for share in &roster.shares {
-        line(
-            &mut out,
-            &format!("window/{}", share.period),
-            &describe_share(share),
-        );
+        out += &line(&format!("window/{}", share.period), &describe_share(share));
     }
     for replica in &roster.inherited {
-        line(&mut out, replica, "handed off its tokens to this node");
+        out += &line(replica, "handed off its tokens to this node");
     }
     for will in roster.wills.iter().filter(|will| !will.executed) {
-        line(
-            &mut out,
+        out += &line(
             &will.leaver,
             &format!("is handing off its tokens to {}", will.heir),
         );
@@ -62,9 +57,8 @@ fn listing(roster: &RosterView) -> String {
     out
 }
 
-fn line(out: &mut String, what: &str, text: &str) {
-    // Writing to memory does not fail.
-    let _ = writeln!(out, "{:<24} {}", plain(what), plain(text));
+fn line(what: &str, text: &str) -> String {
+    format!("{:<24} {}\n", plain(what), plain(text))
 }
 
 /// The node, with its generation where several of its lives are listed.

@@ -63,12 +63,8 @@ fn screen(status: &StatusView) -> String {
 
 fn headline(status: &StatusView) -> String {
     let nodes = status.nodes.len();
-    let ready = status
-        .nodes
-        .iter()
-        .filter(|node| node.ready == Some(true))
-        .count();
-    let untold = status.nodes.iter().filter(|node| node.ready.is_none()).count();
+    let count = |ready| status.nodes.iter().filter(|node| node.ready == ready).count();
+    let (ready, untold) = (count(Some(true)), count(None));
     let noun = if nodes == 1 { "node" } else { "nodes" };
     let ready = match (nodes - ready, untold) {
         (0, _) => "all ready".to_owned(),

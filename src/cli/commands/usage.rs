@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
+use weir_client::admin::unsupported;
 
 use super::limits::units::Units;
 use crate::args::{UsageArgs, UsageFormat};
@@ -78,9 +79,7 @@ async fn fetch(args: &UsageArgs) -> anyhow::Result<UsagePage> {
     let mut node = args.node.client()?;
     let mut ask = async |cursor: Option<String>| {
         let page: Option<UsagePage> = node.ask_if_known(&path(args, cursor.as_deref())).await?;
-        page.ok_or_else(|| {
-            anyhow::anyhow!("this node's version does not support usage reports: upgrade it, or select a newer node with --admin")
-        })
+        page.ok_or_else(|| unsupported("usage reports"))
     };
     let mut all = ask(None).await?;
     while all.next.is_some() {
@@ -114,11 +113,8 @@ fn path(args: &UsageArgs, cursor: Option<&str>) -> String {
 fn json_lines(rows: &[UsageRow], is_first: bool, is_last: bool) -> serde_json::Result<String> {
     let lines: Vec<_> = rows.iter().map(serde_json::to_string).collect::<Result<_, _>>()?;
     let start = if is_first { "[" } else { "," };
-    Ok(format!(
-        "{start}{}{}",
-        lines.join(",\n"),
-        if is_last { "]" } else { "" }
-    ))
+    let end = if is_last { "]" } else { "" };
+    Ok(format!("{start}{}{end}", lines.join(",\n")))
 }
 
 fn as_table(rows: &[UsageRow], units: &Units) -> String {

@@ -56,16 +56,13 @@ pub(crate) fn files(path: &Path) -> Result<Vec<PathBuf>, ConfigErrors> {
         let extension = path.extension().and_then(|extension| extension.to_str());
         extension.is_some_and(|extension| ["yaml", "yml", "json"].contains(&extension)) && path.is_file()
     };
-    let mut files: Vec<_> = listed
-        .into_iter()
-        .map(|entry| entry.path())
-        .filter(is_configuration)
-        .collect();
+    let mut files = Vec::from_iter(listed.iter().map(std::fs::DirEntry::path));
+    files.retain(is_configuration);
     files.sort_unstable();
     match files.len() {
         0 => Err(error(
             &name,
-            "the directory contains no .yaml, .yml or .json files".to_owned(),
+            "the directory contains no .yaml, .yml or .json files",
             "",
         )),
         1..=FILES_MAX => Ok(files),

@@ -54,21 +54,6 @@ impl RunArgs {
         had_settings: &AtomicBool,
         is_unused: fn(&str) -> bool,
     ) -> Result<Loaded, ConfigErrors> {
-        let (layer, findings, summary) = self.merged(had_settings, is_unused)?;
-        Ok(Loaded {
-            config: Config::resolve(layer.clone(), &surroundings())?,
-            layer,
-            findings,
-            summary,
-        })
-    }
-
-    /// Returns the unvalidated settings of all sources, the differences from Kong, and the summary of Kong's routes.
-    fn merged(
-        &self,
-        had_settings: &AtomicBool,
-        is_unused: fn(&str) -> bool,
-    ) -> Result<(Layer, Vec<ConfigError>, Option<Summary>), ConfigErrors> {
         let mut upper = self.checked_layer();
         let (mut findings, mut summary) = (Vec::new(), None);
         // Only these files can refer to secrets. Kong files have their own syntax.
@@ -80,7 +65,7 @@ impl RunArgs {
                 had_settings.store(true, Relaxed);
             } else if had_settings.load(Relaxed) {
                 let remedy = "restore it, or restart Weir to run without its settings";
-                return Err(error(&name, "the file is empty".to_owned(), remedy));
+                return Err(error(&name, "the file is empty", remedy));
             } else {
                 upper.warn(
                     whole_file(&name),
@@ -109,12 +94,14 @@ impl RunArgs {
             upper.add_consumers(&name, &text)?;
             own_files.push(name);
         }
-        upper.expand_secrets(
-            &Vec::from_iter(own_files.iter().map(String::as_str)),
-            crate::environment::SOURCES,
-            is_unused,
-        );
-        Ok((upper, findings, summary))
+        let own_files = Vec::from_iter(own_files.iter().map(String::as_str));
+        upper.expand_secrets(&own_files, crate::environment::SOURCES, is_unused);
+        Ok(Loaded {
+            config: Config::resolve(upper.clone(), &surroundings())?,
+            layer: upper,
+            findings,
+            summary,
+        })
     }
 
     /// The layer of the flags and their variables, in which misspelled variables are errors.
@@ -251,10 +238,7 @@ impl RatelimitArgs {
             (["cluster", "insecure_gossip"], "true"),
             (["proxy", "workers"], &workers),
             (["log", "filter"], environment.log_filter),
-            (
-                ["log", "json"],
-                if environment.log_json { "true" } else { "false" },
-            ),
+            (["log", "json"], &environment.log_json.to_string()),
         ] {
             defaults.set(&path, Origin::Nowhere, value);
         }

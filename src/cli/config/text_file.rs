@@ -14,15 +14,9 @@ use weir_settings::config::{ConfigError, ConfigErrors, Origin};
 /// When it cannot be read or is no text. What is larger than `bytes_max` is cut behind that, so that its reader refuses it.
 pub fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String), ConfigErrors> {
     let name = path.display().to_string();
-    let bytes = read(path, bytes_max).map_err(|error| refused(&name, &error))?;
-    let text = decoded(&bytes).ok_or_else(|| {
-        let remedy = "save it as UTF-8";
-        error(
-            &name,
-            "the file is not valid UTF-8 or UTF-16 text".to_owned(),
-            remedy,
-        )
-    })?;
+    let bytes = read(&name, File::open(path), bytes_max)?;
+    let problem = "the file is not valid UTF-8 or UTF-16 text";
+    let text = decoded(&bytes).ok_or_else(|| error(&name, problem, "save it as UTF-8"))?;
     Ok((name, text))
 }
 
@@ -30,7 +24,7 @@ pub fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String), Conf
 /// Latin-1 is a part.
 pub(crate) fn read_foreign_text(path: &Path, bytes_max: usize) -> Result<(String, String), ConfigErrors> {
     let name = path.display().to_string();
-    let bytes = read(path, bytes_max).map_err(|error| refused(&name, &error))?;
+    let bytes = read(&name, File::open(path), bytes_max)?;
     Ok((name, decoded_leniently(&bytes)))
 }
 
@@ -40,9 +34,7 @@ pub(crate) fn read_foreign_input(path: &Path, bytes_max: usize) -> Result<(Strin
     if path != "-" {
         return read_foreign_text(path, bytes_max);
     }
-    let mut bytes = Vec::new();
-    let read = io::stdin().take(bytes_max as u64 + 1).read_to_end(&mut bytes);
-    read.map_err(|error| refused("stdin", &error))?;
+    let bytes = read("stdin", Ok(io::stdin()), bytes_max)?;
     Ok(("stdin".to_owned(), decoded_leniently(&bytes)))
 }
 
@@ -51,12 +43,13 @@ fn decoded_leniently(bytes: &[u8]) -> String {
 }
 
 /// One byte above the bound tells a file that is too large from one that just fits.
-fn read(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
+fn read(name: &str, source: io::Result<impl io::Read>, bytes_max: usize) -> Result<Vec<u8>, ConfigErrors> {
     let mut bytes = Vec::new();
-    File::open(path)?
-        .take(bytes_max as u64 + 1)
-        .read_to_end(&mut bytes)?;
-    Ok(bytes)
+    match source.and_then(|source| source.take(bytes_max as u64 + 1).read_to_end(&mut bytes)) {
+        Ok(_) => Ok(bytes),
+        Err(cause) if cause.kind() == io::ErrorKind::NotFound => Err(error(name, "file not found", "")),
+        Err(cause) => Err(error(name, format!("failed to read the file: {cause}"), "")),
+    }
 }
 
 /// By the mark that editors put before a text, or else by the zeros that every second byte of plain letters is in UTF-16.
@@ -70,14 +63,6 @@ fn decoded(bytes: &[u8]) -> Option<String> {
     text.map(std::borrow::Cow::into_owned)
 }
 
-fn refused(name: &str, source: &io::Error) -> ConfigErrors {
-    let problem = match source.kind() {
-        io::ErrorKind::NotFound => "file not found".to_owned(),
-        _ => format!("failed to read the file: {source}"),
-    };
-    error(name, problem, "")
-}
-
 pub(crate) fn whole_file(name: &str) -> Origin {
     Origin::File {
         file: name.into(),
@@ -86,11 +71,11 @@ pub(crate) fn whole_file(name: &str) -> Origin {
     }
 }
 
-pub(crate) fn error(name: &str, problem: String, remedy: &str) -> ConfigErrors {
+pub(crate) fn error(name: &str, problem: impl Into<String>, remedy: &str) -> ConfigErrors {
     ConfigErrors::from(ConfigError {
         origin: whole_file(name),
         key: String::new(),
-        problem,
+        problem: problem.into(),
         remedy: remedy.to_owned(),
     })
 }

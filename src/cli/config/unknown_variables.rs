@@ -63,10 +63,7 @@ fn known() -> BTreeSet<String> {
         names.extend(variables.map(str::to_owned));
         command.get_subcommands().for_each(|command| add(command, names));
     }
-    let mut names: BTreeSet<_> = arguments()
-        .iter()
-        .map(|argument| argument.variable.clone())
-        .collect();
+    let mut names = BTreeSet::from_iter(arguments().iter().map(|it| it.variable.clone()));
     add(&Cli::command(), &mut names);
     names.extend(super::secrets::file_variables().map(|(_, name)| name));
     let words = names.iter().filter_map(|name| name.strip_prefix(PREFIX));

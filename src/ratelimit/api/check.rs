@@ -120,18 +120,14 @@ impl CheckRequest {
         question.hits = parsed(hits, |_| Malformed::Hits)?;
         question.queue = parsed(queue, |text| Malformed::Unknown(format!("queue={text:.64}")))?;
         question.denied_status = parsed(denied_status, |_| Malformed::DeniedStatus)?;
-        match (
-            question.domain.is_some() && question.rule.is_none(),
-            entries.is_empty(),
-        ) {
+        let has_domain = question.domain.is_some() && question.rule.is_none();
+        match (has_domain, entries.is_empty()) {
             (true, true) => return Err(Malformed::NoEntries),
-            (true, false) => question.descriptors.push(Descriptor {
-                entries: entries
-                    .into_iter()
-                    .map(|text| entry(text, headers))
-                    .collect::<Result<_, _>>()?,
-                hits: None,
-            }),
+            (true, false) => {
+                let entries = entries.iter().map(|text| entry(text, headers));
+                let entries = entries.collect::<Result<_, _>>()?;
+                question.descriptors.push(Descriptor { entries, hits: None });
+            }
             (false, true) => {}
             (false, false) => return Err(Malformed::Which),
         }
@@ -193,7 +189,7 @@ impl CheckRequest {
         };
         match answer {
             Ok(answer) => {
-                judge.metrics().asked(Api::Check, answer.outcome());
+                judge.metrics.asked(Api::Check, answer.outcome());
                 let (domain, asked) = match &self.about {
                     About::Rule { .. } | About::Limit { .. } => (None, &[][..]),
                     About::Descriptors { domain, asked } => (Some(domain.as_str()), &asked[..]),
@@ -202,7 +198,7 @@ impl CheckRequest {
                 self.respond(&answer)
             }
             Err(why) => {
-                judge.metrics().asked(Api::Check, Outcome::Malformed);
+                judge.metrics.asked(Api::Check, Outcome::Malformed);
                 let status = match why {
                     Unanswerable::NoRule(_) => StatusCode::NOT_FOUND,
                     _ => StatusCode::BAD_REQUEST,
@@ -220,12 +216,7 @@ impl CheckRequest {
             false => StatusCode::OK,
         };
         let limited = answer.statuses.iter().filter(|status| status.window.is_some());
-        let tightest = limited.min_by_key(|status| {
-            (
-                !status.is_over,
-                status.window.map_or(u64::MAX, |window| window.remaining),
-            )
-        });
+        let tightest = limited.min_by_key(|it| (!it.is_over, it.window.map(|window| window.remaining)));
         let window = tightest.and_then(|status| status.window);
         let view = AnswerView {
             allowed: !answer.is_denied,
@@ -246,11 +237,7 @@ impl CheckRequest {
 
 /// A refusal in words.
 pub(crate) fn refuse(status: StatusCode, message: &str) -> Response<Body> {
-    #[derive(Serialize)]
-    struct CheckErrorView<'a> {
-        message: &'a str,
-    }
-    json(status, &CheckErrorView { message })
+    json(status, &serde_json::json!({ "message": message }))
 }
 
 #[derive(Serialize)]
@@ -315,21 +302,12 @@ fn sole(headers: &HeaderMap) -> Option<&[u8]> {
 }
 
 /// `KEY:VALUE`, or `KEY` whose value is in the header.
-fn entry(text: String, headers: &HeaderMap) -> Result<EntryBody, Malformed> {
-    if let Some((key, value)) = text.split_once(':') {
-        return Ok(EntryBody {
-            key: key.to_owned(),
-            value: value.to_owned(),
-        });
-    }
-    let value = sole(headers).and_then(|value| std::str::from_utf8(value).ok());
-    match value {
-        Some(value) => Ok(EntryBody {
-            key: text,
-            value: value.to_owned(),
-        }),
-        None => Err(Malformed::NoValue(text.chars().take(64).collect())),
-    }
+fn entry(text: &str, headers: &HeaderMap) -> Result<EntryBody, Malformed> {
+    let from_header = || Some((text, std::str::from_utf8(sole(headers)?).ok()?));
+    let found = text.split_once(':').or_else(from_header);
+    let (key, value) = found.ok_or_else(|| Malformed::NoValue(text.chars().take(64).collect()))?;
+    let (key, value) = (key.to_owned(), value.to_owned());
+    Ok(EntryBody { key, value })
 }
 
 fn parsed<T: FromStr>(text: Option<String>, invalid: fn(&str) -> Malformed) -> Result<Option<T>, Malformed> {

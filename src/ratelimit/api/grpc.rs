@@ -47,7 +47,7 @@ pub(crate) async fn should_rate_limit(
     .await;
     // Only errors have the status in the headers.
     if response.headers().contains_key(Status::GRPC_STATUS) {
-        judge.metrics().asked(Api::Envoy, Outcome::Malformed);
+        judge.metrics.asked(Api::Envoy, Outcome::Malformed);
     }
     response
 }
@@ -64,16 +64,11 @@ pub(crate) async fn health(is_server_up: bool, is_ready: bool, request: Request<
                 )));
             }
         };
-        let status = if is_serving {
-            Serving::Serving
-        } else {
-            Serving::NotServing
+        let status = match is_serving {
+            true => Serving::Serving.into(),
+            false => Serving::NotServing.into(),
         };
-        Ok(HealthCheckResponse {
-            status: status.into(),
-        }
-        .encode_to_vec()
-        .into())
+        Ok(HealthCheckResponse { status }.encode_to_vec().into())
     })
     .await
 }

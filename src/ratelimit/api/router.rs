@@ -76,7 +76,7 @@ impl Router {
         };
         let is_health = request.uri().path() == grpc::HEALTH_CHECK;
         if !is_health && !self.admits(request.headers()) {
-            self.judge.metrics().asked(api, Outcome::Unauthorized);
+            self.judge.metrics.asked(api, Outcome::Unauthorized);
             return unauthorized(api);
         }
         // A question counts, a GET too: no page may have a browser use up what others have left.
@@ -84,7 +84,7 @@ impl Router {
             && self.token.is_none()
             && pages::may_be_from_page(version, request.headers(), self.on_loopback)
         {
-            self.judge.metrics().asked(api, Outcome::Unauthorized);
+            self.judge.metrics.asked(api, Outcome::Unauthorized);
             let message = "browser requests require a token: set `ratelimit.token`; a proxy that checks on behalf of a \
              browser must send the key in `X-Weir-Key`";
             return check::refuse(StatusCode::FORBIDDEN, message);
@@ -100,14 +100,14 @@ impl Router {
             grpc::should_rate_limit(&self.judge, request, log).await
         };
         timeout(REQUEST_TIMEOUT, answer).await.unwrap_or_else(|_| {
-            self.judge.metrics().asked(api, Outcome::Malformed);
+            self.judge.metrics.asked(api, Outcome::Malformed);
             grpc::refuse(GrpcCode::DeadlineExceeded, "request timed out")
         })
     }
 
     async fn check(&self, request: Request<Incoming>, log: &RequestLog) -> Response<Body> {
         let malformed = |status, message: &str| {
-            self.judge.metrics().asked(Api::Check, Outcome::Malformed);
+            self.judge.metrics.asked(Api::Check, Outcome::Malformed);
             check::refuse(status, message)
         };
         let question = match *request.method() {

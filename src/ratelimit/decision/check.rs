@@ -7,6 +7,7 @@ use crate::validation::{AskedDescriptor, Unanswerable, check_form};
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::time::Duration;
+use weir_core::limit::UnixMillis;
 use weir_core::limit::{Charge, Decision, Hits, Identity, KeyHash, Outcome, WindowState, headers};
 use weir_io::clock::wall_clock;
 use weir_node::WaitBudget;
@@ -113,9 +114,7 @@ impl Judge {
             edition
                 .counters
                 .admitted(charges.map(|charge| charge.rule), SHARD);
-            for charge in &counted {
-                self.limiter().clients().meter(charge, &decision, None, now);
-            }
+            self.meter(&counted, &decision, now);
         }
         if is_new {
             let charged = items.iter().filter(|item| item.charged().is_some());
@@ -158,6 +157,13 @@ impl Judge {
         })
     }
 
+    /// Counts the `charges` of `decision` for usage reports.
+    fn meter(&self, charges: &[Charge], decision: &Decision, now: UnixMillis) {
+        for charge in charges {
+            self.limiter().clients().meter(charge, decision, None, now);
+        }
+    }
+
     /// Counts the charge of a shadow rule, unless the check is denied.
     fn shadow(
         &self,
@@ -173,7 +179,7 @@ impl Judge {
         let mut decision = limiter.check(&[charge], now);
         limiter.settle_in_full(&[charge], &mut decision, now);
         if item.hits > 0 {
-            limiter.clients().meter(&charge, &decision, None, now);
+            self.meter(&[charge], &decision, now);
         }
         drop(self.decider.announce(decision.due));
         if decision.created {
@@ -222,14 +228,10 @@ fn by_key<'d>(charges: &[Charge], decision: &'d Decision) -> States<'d> {
         let limit =
             |state: &WindowState| (state.period, state.is_window(), state.is_bucket(), state.is_ban());
         let first = rest.first().map(limit);
-        let is_own = |(at, state): (usize, &WindowState)| {
+        let is_own = |&(at, state): &(usize, &WindowState)| {
             state.rule == charge.rule && (at == 0 || Some(limit(state)) != first)
         };
-        let count = rest
-            .iter()
-            .enumerate()
-            .take_while(|(at, state)| is_own((*at, state)))
-            .count();
+        let count = rest.iter().enumerate().take_while(is_own).count();
         let (own, others) = rest.split_at(count);
         states.insert((charge.rule, charge.key), own);
         rest = others;

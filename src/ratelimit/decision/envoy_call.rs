@@ -39,7 +39,8 @@ impl Judge {
         log: &RequestLog,
     ) -> Result<Reply, Unanswerable> {
         let edition = self.edition();
-        let stats = self.standalone().map(|standalone| &standalone.stats);
+        let standalone = self.standalone.as_ref();
+        let stats = standalone.map(|standalone| &*standalone.stats);
         let descriptors =
             check_call(&call.domain, call.descriptors.len()).and_then(|()| edition.descriptors());
         let descriptors = descriptors.inspect_err(|_| {
@@ -57,9 +58,7 @@ impl Judge {
         let limits = limits(self.limiter(), &edition, descriptors, domain, call);
         let demands = limits.iter().flatten().filter_map(|limited| self.demand(limited));
         let default = Behavior::default();
-        let behavior = self
-            .standalone()
-            .map_or(&default, |standalone| &standalone.environment.behavior);
+        let behavior = standalone.map_or(&default, |standalone| &standalone.behavior);
         let has_zero_limit = limits.iter().flatten().any(Limited::is_over_zero);
         let spare = behavior.stop_increment.then_some(has_zero_limit);
         let mut counts = self.count_each(demands.collect(), spare).await.into_iter();
@@ -75,12 +74,8 @@ impl Judge {
                 .flatten();
             let (status, hit) = self.conclude(&edition, limited, counted.as_ref());
             if let Some(counted) = &counted {
-                self.record(
-                    &edition,
-                    limited,
-                    counted,
-                    limited.known.shadow || behavior.shadow_mode,
-                );
+                let is_shadow = limited.known.shadow || behavior.shadow_mode;
+                self.record(&edition, limited, counted, is_shadow);
             }
             if let (Some(stats), Some(hit)) = (stats, hit) {
                 limited.record(stats, descriptors, (&call.domain, &asked.entries), hit);
@@ -108,13 +103,13 @@ impl Judge {
             is_atomic: false,
             reason: enforced.reason.label(),
             is_limited: statuses.iter().any(|status| status.window.is_some()),
-            headers: match self.standalone() {
+            headers: match standalone {
                 Some(_) => http::HeaderMap::new(),
                 None => edition.headers(enforced, Decision::default()),
             },
             statuses,
         };
-        self.metrics().asked(Api::Envoy, answer.outcome());
+        self.metrics.asked(Api::Envoy, answer.outcome());
         let entries = call.descriptors.iter().map(|asked| &asked.entries[..]);
         log.decided(&answer, Some(&call.domain), entries);
         let passed = limits
@@ -136,9 +131,7 @@ impl Judge {
         };
         Some(Demand {
             rule,
-            key: self
-                .hasher()
-                .hash(&Identity::Descriptor(&limited.counted_entries)),
+            key: self.hasher.hash(&Identity::Descriptor(&limited.counted_entries)),
             limit: limited.requested_limit,
             action: limited.action,
         })
@@ -177,10 +170,10 @@ impl Judge {
         let now = wall_clock();
         let is_over = counted.map_or(limited.is_over_zero(), Counted::is_over);
         let windows = counted.map_or(&[][..], |counted| &counted.decision.windows);
-        let mut status = Status::new(&limited.known, edition.rules(), windows, is_over, now);
+        let mut status = Status::new(&limited.known, &edition.rules, windows, is_over, now);
         status.is_over = is_over && !limited.known.shadow;
         if is_over && limited.known.shadow {
-            self.metrics().shadow_denied();
+            self.metrics.shadow_denied();
         }
         let hits = limited.action.hits();
         let hit = status.window.map(|window| Hit {

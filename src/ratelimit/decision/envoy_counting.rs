@@ -96,7 +96,7 @@ impl Judge {
             .iter()
             .map(|counted| counted.decision.due)
             .fold(self.due_by_volume(counts.len() as u64), Due::max);
-        if let Some(announcement) = self.decider().announce(due) {
+        if let Some(announcement) = self.decider.announce(due) {
             announcement
                 .sent_within(WAITS_MAX.saturating_sub(started.elapsed()))
                 .await;
@@ -105,7 +105,7 @@ impl Judge {
     }
 
     fn due_by_volume(&self, descriptors: u64) -> Due {
-        let before = self.descriptors_counted().fetch_add(descriptors, Relaxed);
+        let before = self.descriptors_counted.fetch_add(descriptors, Relaxed);
         if before % DESCRIPTORS_PER_WAKE + descriptors >= DESCRIPTORS_PER_WAKE {
             Due::Wake
         } else {
@@ -120,7 +120,7 @@ impl Judge {
         started: Instant,
     ) -> Vec<Counted> {
         let charges = demands.iter().map(|demand| demand.charge(Hits::ONE));
-        self.decider()
+        self.decider
             .resync(charges, WaitBudget::brief(PAUSE_WAIT_MAX, LEASE_WAIT_MAX))
             .await;
         if let Some(is_any_over) = spare {
@@ -195,7 +195,7 @@ impl Judge {
         let now = self.state_limit(demand);
         // The pause check has already run for the whole call.
         let budget = WaitBudget::brief(Duration::ZERO, LEASE_WAIT_MAX.saturating_sub(started.elapsed()));
-        let mut decision = self.decider().decide_without_slots(&charges, now, budget).await;
+        let mut decision = self.decider.decide_without_slots(&charges, now, budget).await;
         if decision.outcome == Outcome::Admitted {
             let tightest = decision.windows.iter().min_by_key(|state| state.remaining);
             let count = tightest.map_or(0, |state| state.limit.saturating_sub(state.remaining));
@@ -225,7 +225,7 @@ impl Judge {
     /// Counts hits that were denied at `now` because other calls hold the rest of the limit, after those calls. If their counts
     /// do not arrive, as when a node has failed, the hits are counted after the last pause.
     fn count_later(&self, demand: Demand, hits: u64, now: UnixMillis) {
-        let decider = self.decider().clone();
+        let decider = self.decider.clone();
         tokio::spawn(async move {
             let limiter = decider.limiter();
             for pause in RECOUNT_PAUSES {

@@ -24,11 +24,8 @@ pub(crate) fn response(answer: &ServiceAnswer, header_names: Option<&[String; 3]
             .and_then(|status| status.window);
         let windows = answer.statuses.iter().filter_map(|status| status.window);
         let window = over.or_else(|| windows.min_by_key(|window| window.remaining))?;
-        Some(
-            names
-                .iter()
-                .zip([window.limit, window.remaining, window.reset_seconds]),
-        )
+        let values = [window.limit, window.remaining, window.reset_seconds];
+        Some(names.iter().zip(values))
     });
     let named = named.into_iter().flatten().map(|(name, value)| HeaderValue {
         key: name.clone(),
@@ -74,16 +71,12 @@ pub(crate) fn metadata<'m>(
 ) -> Map<String, Value> {
     let mut merged = Map::new();
     passed.for_each(|metadata| merge(&mut merged, metadata));
+    let descriptors = call.descriptors.iter().map(describe).collect();
+    let hits = (call.hits_addend > 0).then(|| call.hits_addend.into());
     present([
         ("domain", Some(call.domain.as_str().into())),
-        (
-            "descriptors",
-            Some(call.descriptors.iter().map(describe).collect()),
-        ),
-        (
-            "hitsAddend",
-            (call.hits_addend > 0).then(|| call.hits_addend.into()),
-        ),
+        ("descriptors", Some(descriptors)),
+        ("hitsAddend", hits),
         ("metadata", (!merged.is_empty()).then(|| merged.into())),
     ])
 }
@@ -91,22 +84,11 @@ pub(crate) fn metadata<'m>(
 fn describe(descriptor: &CallDescriptor) -> Value {
     let limit = descriptor.limit.map(|limit| {
         let unit = Unit::from_number(limit.unit).map_or("UNKNOWN", Unit::name);
-        json!(format!(
-            "requests_per_unit:{} unit:{unit}",
-            limit.requests_per_unit
-        ))
+        format!("requests_per_unit:{} unit:{unit}", limit.requests_per_unit).into()
     });
+    let entry = |(key, value): &(String, String)| format!("{key}={value}");
     Value::Object(present([
-        (
-            "entries",
-            Some(
-                descriptor
-                    .entries
-                    .iter()
-                    .map(|(key, value)| format!("{key}={value}"))
-                    .collect(),
-            ),
-        ),
+        ("entries", Some(descriptor.entries.iter().map(entry).collect())),
         ("limit", limit),
         ("hitsAddend", descriptor.hits_addend.map(Value::from)),
     ]))

@@ -30,7 +30,7 @@ impl Judge {
         queue: Option<bool>,
     ) -> Result<ServiceAnswer, Unanswerable> {
         let edition = self.edition();
-        let found = edition.rules().iter().find(|(_, rule)| rule.name == name);
+        let found = edition.rules.iter().find(|(_, rule)| rule.name == name);
         let (_, rule) = found.ok_or_else(|| Unanswerable::NoRule(name.to_owned()))?;
         let (key, mut facts) = (client.key_for(rule), client.facts()?);
         let path;
@@ -66,16 +66,16 @@ impl Judge {
             Ok(selected) => selected,
             Err(answer) => return Ok(*answer),
         };
-        let rule = edition.rules().get(tier.place).unwrap_or(rule);
+        let rule = edition.rules.get(tier.place).unwrap_or(rule);
         if is_shared {
-            self.metrics().without_key(name);
+            self.metrics.without_key(name);
         }
         if tier.has_variable_cost && hits.is_none() {
-            self.metrics()
+            self.metrics
                 .incomplete(|| format!("the `hits` of rule `{name}` without the cost of each request"));
         }
         let item = JudgedDescriptor {
-            key: self.hasher().hash(&identity),
+            key: self.hasher.hash(&identity),
             identity,
             hits: hits.unwrap_or(u64::from(rule.hits.get())),
             known: Some(KnownDescriptor {
@@ -86,7 +86,7 @@ impl Judge {
         };
         let answer = self.decide(&edition, &[item], queue == Some(true)).await?;
         if answer.is_denied && queue.is_none() && has_queue(rule) {
-            self.metrics()
+            self.metrics
                 .incomplete(|| format!("the `queue` of rule `{name}` without the parameter `queue`"));
         }
         Ok(answer)
@@ -110,11 +110,11 @@ impl Judge {
             return Ok(*answer);
         }
         let now = wall_clock();
-        self.limit_names().admit(name, period.window_at(now).end, now)?;
+        self.limit_names.admit(name, period.window_at(now).end, now)?;
         // Envoy's descriptors under the same rule begin with `domain`.
         let entries = [("name".to_owned(), name.to_owned()), ("key".to_owned(), key)];
         let identity = Identity::Descriptor(&entries);
-        let (limiter, key, hits) = (self.limiter(), self.hasher().hash(&identity), hits.unwrap_or(1));
+        let (limiter, key, hits) = (self.limiter(), self.hasher.hash(&identity), hits.unwrap_or(1));
         let known = Some(KnownDescriptor {
             limit: KnownLimit::Rule(place),
             name: name.to_owned(),
@@ -133,7 +133,7 @@ impl Judge {
         if !answer.is_denied && answer.statuses.iter().any(is_unlimited) {
             let now = wall_clock();
             drop(
-                self.decider()
+                self.decider
                     .announce(limiter.adjust(place, key, Adjustment::Refund(hits), now).due),
             );
             limiter.state_limit(place, key, Some(limit), now);
@@ -160,14 +160,14 @@ impl Judge {
     ) -> Result<(&'t Tier, K), Box<ServiceAnswer>> {
         let selected = edition.selection.select(tiers, &facts, key);
         if let Some((list, fact)) = facts.unknown.into_inner() {
-            self.metrics()
+            self.metrics
                 .incomplete(|| format!("`{list}` to checks of `{name}` without {fact}"));
         }
         let mut answer = ServiceAnswer::default();
         match selected {
             Ok(Some((tier, Some(key)))) => return Ok((tier, key)),
             Ok(Some((tier, None))) => {
-                self.metrics().shadow_denied();
+                self.metrics.shadow_denied();
                 edition.counters.shadowed(tier.place);
             }
             Ok(None) => {}
@@ -176,7 +176,7 @@ impl Judge {
                     Barred::Listed => DenialReason::DenyList,
                     Barred::Unidentified => DenialReason::Unidentified,
                 };
-                let rule = tier.and_then(|tier| edition.rules().get(tier.place));
+                let rule = tier.and_then(|tier| edition.rules.get(tier.place));
                 edition
                     .counters
                     .rejected(rule.map_or(RuleCounters::ALL_RULES, |rule| &rule.name), reason);

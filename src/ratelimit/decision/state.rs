@@ -3,13 +3,14 @@
 //! A check is counted in all enforcing limits or in none, like a proxied request. Shadow limits are counted after that,
 //! if the check was admitted.
 
+use crate::envoy_stats::Stats;
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use http::HeaderMap;
 
 use super::limit_names::LimitNames;
@@ -18,7 +19,6 @@ use crate::descriptors::matcher::Descriptors;
 use crate::descriptors::tree::Tree;
 use crate::metrics::RatelimitMetrics;
 use crate::protocol::unit::Unit;
-use crate::standalone::Standalone;
 use crate::validation::Unanswerable;
 use weir_core::limit::{
     Decision, HeaderNames, HeaderSettings, IdentityHasher, IpPrefixes, Limiter, Outcome, Period, Rules,
@@ -36,7 +36,7 @@ pub(crate) const SHARD: usize = 0;
 pub(crate) struct Edition {
     /// `None` until `weir ratelimit` has a valid configuration.
     descriptors: Option<Descriptors>,
-    rules: Rules,
+    pub(super) rules: Rules,
     pub(crate) counters: RuleCounters,
     pub(crate) selection: Selection,
     /// See [`Config::lists_ignored_by_descriptors`].
@@ -50,7 +50,7 @@ pub(crate) struct Edition {
 
 impl Edition {
     /// The limiter already has the rules of `config`.
-    fn new(config: &Config, decider: &Decider, standalone: Option<&Standalone>) -> Self {
+    fn new(config: &Config, decider: &Decider, standalone: Option<&StandaloneInputs>) -> Self {
         let limiter = decider.limiter();
         let rules = limiter.rules();
         let tree = match standalone {
@@ -79,10 +79,6 @@ impl Edition {
         self.descriptors.as_ref().ok_or(Unanswerable::NoConfiguration)
     }
 
-    pub(crate) fn rules(&self) -> &Rules {
-        &self.rules
-    }
-
     /// Returns whether the rule at `place` can enforce a limit per `unit` that comes with a request.
     pub(crate) fn takes_limit(&self, place: usize, unit: Unit, cluster_mode: SyncMode) -> bool {
         self.rules.get(place).is_some_and(|rule| {
@@ -100,15 +96,15 @@ impl Edition {
 
 /// Decides the calls of all APIs.
 pub(crate) struct Judge {
-    decider: Decider,
-    hasher: IdentityHasher,
+    pub(super) decider: Decider,
+    pub(super) hasher: IdentityHasher,
     edition: ArcSwap<Edition>,
-    metrics: Arc<RatelimitMetrics>,
+    pub(crate) metrics: Arc<RatelimitMetrics>,
     /// Of all of Envoy's calls.
-    descriptors_counted: AtomicU64,
-    limit_names: LimitNames,
+    pub(super) descriptors_counted: AtomicU64,
+    pub(super) limit_names: LimitNames,
     /// Set in `weir ratelimit`.
-    standalone: Option<Arc<Standalone>>,
+    pub(super) standalone: Option<StandaloneInputs>,
 }
 
 impl Judge {
@@ -116,29 +112,37 @@ impl Judge {
         limiter: Arc<Limiter>,
         on_due: OnDue,
         config: &Config,
-        standalone: Option<Arc<Standalone>>,
+        standalone: Option<StandaloneInputs>,
     ) -> Self {
         let metrics = standalone
             .as_ref()
             .map_or_else(Arc::default, |standalone| Arc::clone(&standalone.metrics));
-        metrics.set_serves_envoy(standalone.is_some() || !config.ratelimit.domains.is_empty());
+
         let decider = Decider::new(config, limiter, on_due, Arc::clone(metrics.decisions()));
-        Self {
-            edition: ArcSwap::from_pointee(Edition::new(config, &decider, standalone.as_deref())),
+        let judge = Self {
+            edition: ArcSwap::from_pointee(Edition::new(config, &decider, standalone.as_ref())),
             metrics,
             descriptors_counted: AtomicU64::new(0),
             limit_names: LimitNames::default(),
             hasher: IdentityHasher::new(config.identity_key()),
             decider,
             standalone,
-        }
+        };
+        judge.report_envoy_use(config);
+        judge
     }
 
     /// Applies `config`. The limiter has its rules already.
     pub(crate) fn follow(&self, config: &Config) {
-        (self.metrics).set_serves_envoy(self.standalone.is_some() || !config.ratelimit.domains.is_empty());
-        self.edition
-            .store(Arc::new(Edition::new(config, &self.decider, self.standalone())));
+        self.report_envoy_use(config);
+        let edition = Edition::new(config, &self.decider, self.standalone.as_ref());
+        self.edition.store(Arc::new(edition));
+    }
+
+    /// Records in the metrics whether any limit of `config` can apply to Envoy's calls.
+    fn report_envoy_use(&self, config: &Config) {
+        let serves_envoy = self.standalone.is_some() || !config.ratelimit.domains.is_empty();
+        self.metrics.set_serves_envoy(serves_envoy);
     }
 
     pub(crate) fn edition(&self) -> Arc<Edition> {
@@ -149,32 +153,8 @@ impl Judge {
         Some(Arc::clone(&self.edition.load().descriptors.as_ref()?.tree))
     }
 
-    pub(crate) fn standalone(&self) -> Option<&Standalone> {
-        self.standalone.as_deref()
-    }
-
-    pub(crate) fn hasher(&self) -> &IdentityHasher {
-        &self.hasher
-    }
-
-    pub(crate) fn descriptors_counted(&self) -> &AtomicU64 {
-        &self.descriptors_counted
-    }
-
-    pub(crate) fn limit_names(&self) -> &LimitNames {
-        &self.limit_names
-    }
-
-    pub(crate) fn decider(&self) -> &Decider {
-        &self.decider
-    }
-
     pub(crate) fn limiter(&self) -> &Arc<Limiter> {
         self.decider.limiter()
-    }
-
-    pub(crate) fn metrics(&self) -> &Arc<RatelimitMetrics> {
-        &self.metrics
     }
 
     /// Reports a call with descriptors if the configuration has a list that cannot apply to it.
@@ -209,4 +189,13 @@ pub(crate) struct Behavior {
     pub(crate) stop_increment: bool,
     /// The names of the headers for the limit, the remaining hits and the reset.
     pub(crate) headers: Option<[String; 3]>,
+}
+
+/// The parts of `weir ratelimit` that decisions use.
+pub(crate) struct StandaloneInputs {
+    pub(crate) behavior: Behavior,
+    pub(crate) metrics: Arc<RatelimitMetrics>,
+    pub(crate) stats: Arc<Stats>,
+    /// The latest valid configuration.
+    pub(crate) tree: Arc<ArcSwapOption<Tree>>,
 }

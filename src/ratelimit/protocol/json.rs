@@ -53,14 +53,10 @@ enum Scalar {
 /// Reads a `RateLimitRequest`.
 pub(crate) fn decode(body: &[u8]) -> Result<Call, String> {
     let request: Request = serde_json::from_slice(body).map_err(|error| error.to_string())?;
+    let descriptors = request.descriptors.into_iter().flatten();
     Ok(Call {
         domain: request.domain.unwrap_or_default(),
-        descriptors: request
-            .descriptors
-            .into_iter()
-            .flatten()
-            .map(descriptor)
-            .collect::<Result<_, _>>()?,
+        descriptors: descriptors.map(descriptor).collect::<Result<_, _>>()?,
         hits_addend: number(request.hits_addend, "hitsAddend")?.unwrap_or_default(),
     })
 }
@@ -103,15 +99,11 @@ fn number<N: TryFrom<u64>>(scalar: Option<Scalar>, field: &str) -> Result<Option
 pub(crate) fn encode(reply: Reply) -> Value {
     let Reply { response, metadata } = reply;
     let headers = response.response_headers_to_add.iter();
+    let headers = headers.map(|header| json!({"key": header.key, "value": header.value}));
     object([
         ("overallCode", code(response.overall_code())),
         ("statuses", response.statuses.iter().map(status).collect()),
-        (
-            "responseHeadersToAdd",
-            headers
-                .map(|header| json!({"key": header.key, "value": header.value}))
-                .collect(),
-        ),
+        ("responseHeadersToAdd", headers.collect()),
         ("dynamicMetadata", metadata.into()),
     ])
 }
@@ -124,35 +116,25 @@ fn status(status: &DescriptorStatus) -> Value {
             ("unit", Unit::from_number(limit.unit).map(Unit::name).into()),
         ])
     });
+    let reset = status.duration_until_reset.map(|it| format!("{}s", it.seconds));
     object([
         ("code", code(status.code())),
         ("currentLimit", limit.into()),
         ("limitRemaining", status.limit_remaining.into()),
-        (
-            "durationUntilReset",
-            status
-                .duration_until_reset
-                .map(|reset| format!("{}s", reset.seconds))
-                .into(),
-        ),
+        ("durationUntilReset", reset.into()),
     ])
 }
 
 fn code(code: Code) -> Value {
-    if code == Code::OverLimit {
-        "OVER_LIMIT"
-    } else {
-        "OK"
+    match code {
+        Code::OverLimit => "OVER_LIMIT".into(),
+        _ => "OK".into(),
     }
-    .into()
 }
 
 /// Omits fields that have their default value.
 fn object<const N: usize>(fields: [(&str, Value); N]) -> Value {
     let is_default = |value: &Value| value.is_null() || *value == 0 || *value == "" || *value == json!([]);
     let fields = fields.into_iter().filter(|(_, value)| !is_default(value));
-    fields
-        .map(|(name, value)| (name.to_owned(), value))
-        .collect::<Map<_, _>>()
-        .into()
+    fields.collect()
 }

@@ -181,7 +181,8 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 }
 
 async fn serve(mut stream: Box<dyn Stream>, server: Arc<Server>, mut stop: watch::Receiver<bool>) {
-    let _counted = server.metrics.as_ref().map(CountedConnection::new);
+    let metrics = server.metrics.clone();
+    let _counted = metrics.as_deref().map(RatelimitMetrics::connection);
     if let Some(tls) = &server.tls {
         stream = match tls.accept(stream).await {
             Ok(stream) => stream,
@@ -251,22 +252,6 @@ async fn idle(asked: &AtomicU64) {
             return;
         }
         before = now;
-    }
-}
-
-/// Counts a connection while it lives.
-struct CountedConnection(Arc<RatelimitMetrics>);
-
-impl CountedConnection {
-    fn new(metrics: &Arc<RatelimitMetrics>) -> Self {
-        metrics.connected();
-        Self(Arc::clone(metrics))
-    }
-}
-
-impl Drop for CountedConnection {
-    fn drop(&mut self) {
-        self.0.disconnected();
     }
 }
 

@@ -76,7 +76,7 @@ impl Endpoints {
             "/healthcheck" if self.is_healthy() => text(StatusCode::OK, "OK"),
             "/healthcheck" => text(StatusCode::INTERNAL_SERVER_ERROR, ""),
             "/json" => self.json(request).await.unwrap_or_else(|problem| {
-                self.judge.metrics().asked(Api::Envoy, Outcome::Malformed);
+                self.judge.metrics.asked(Api::Envoy, Outcome::Malformed);
                 text(StatusCode::BAD_REQUEST, format!("Bad Request: {problem}\n"))
             }),
             _ => not_found("/healthcheck or /json"),
@@ -108,12 +108,8 @@ impl Endpoints {
 
     /// `PROMETHEUS_ADDR`.
     pub(crate) async fn prometheus(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
-        let path = self
-            .service
-            .environment
-            .prometheus
-            .as_ref()
-            .map_or("", |settings| &settings.path);
+        let settings = self.service.environment.prometheus.as_ref();
+        let path = settings.map_or("", |settings| &settings.path);
         match &self.service.mapper {
             Some(mapper) if request.uri().path() == path => {
                 let page = self.metrics(mapper).expect("writing to a String cannot fail");
@@ -157,18 +153,11 @@ impl Endpoints {
         mapper.write_counters(&mut page, &stats.counters())?;
         let (counts, total) = stats.response_times();
         mapper.write_response_times(&mut page, &counts, total)?;
-        writeln!(
-            page,
-            "# TYPE weir_peers_live gauge\nweir_peers_live {}",
-            self.replica.live_peers()
-        )?;
+        let live = self.replica.live_peers();
+        writeln!(page, "# TYPE weir_peers_live gauge\nweir_peers_live {live}")?;
         writeln!(page, "# TYPE weir_ratelimit_problem gauge")?;
-        let own = self
-            .service
-            .problems
-            .current()
-            .into_keys()
-            .map(|problem| problem.code());
+        let problems = self.service.problems.current();
+        let own = problems.into_keys().map(|problem| problem.code());
         for code in own.chain(self.replica.problem_codes()).collect::<BTreeSet<_>>() {
             writeln!(page, "weir_ratelimit_problem{{code=\"{code}\"}} 1")?;
         }

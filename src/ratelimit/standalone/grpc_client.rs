@@ -52,30 +52,16 @@ pub(crate) async fn handshake(
     let (scheme, stream): (_, Box<dyn Stream>) = match tls {
         Some((config, name)) => {
             let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
-            (
-                "https",
-                Box::new(
-                    TlsConnector::from(config)
-                        .connect(name, socket)
-                        .await
-                        .map_err(weir_tls::explain_io)?,
-                ),
-            )
+            let stream = TlsConnector::from(config).connect(name, socket).await;
+            ("https", Box::new(stream.map_err(weir_tls::explain_io)?))
         }
         None => ("http", Box::new(socket)),
     };
     let origin = Uri::try_from(format!("{scheme}://{server}")).map_err(io::Error::other)?;
     let handshake = http2::handshake(TokioExecutor::new(), TokioIo::new(stream));
     let (sender, connection) = handshake.await.map_err(io::Error::other)?;
-    let mut driver = JoinSet::new();
-    driver.spawn(connection);
-    let mut client = Grpc::with_origin(
-        Connection {
-            sender,
-            _driver: driver,
-        },
-        origin,
-    );
+    let _driver = JoinSet::from_iter([connection]);
+    let mut client = Grpc::with_origin(Connection { sender, _driver }, origin);
     client.ready().await.map_err(io::Error::other)?;
     Ok(client)
 }

@@ -8,6 +8,7 @@ use super::sockets::Sockets;
 use super::state::Standalone;
 use crate::RatelimitService;
 use crate::decision::state::Judge;
+use crate::decision::state::StandaloneInputs;
 use crate::envoy_stats::{ServiceStat, Stats};
 use crate::server::listener::Server;
 use crate::server::tls::ServerTls;
@@ -40,17 +41,13 @@ impl Standalone {
                 .map(crate::server::tls::client_config)
                 .transpose()?;
         }
+        let tls = environment.tls.as_ref().map(ServerTls::load).transpose()?;
         Ok(Self {
             problems: Problems::default(),
             metrics: Arc::default(),
-            stats: Stats::new(environment.near_limit_ratio),
-            tree: ArcSwapOption::empty(),
-            tls: environment
-                .tls
-                .as_ref()
-                .map(ServerTls::load)
-                .transpose()?
-                .map(Arc::new),
+            stats: Arc::new(Stats::new(environment.near_limit_ratio)),
+            tree: Arc::default(),
+            tls: tls.map(Arc::new),
             mapper: environment.prometheus.as_ref().map(mapper),
             environment,
         })
@@ -109,6 +106,15 @@ impl Standalone {
         }
     }
 
+    pub(super) fn decision_inputs(&self) -> StandaloneInputs {
+        StandaloneInputs {
+            behavior: self.environment.behavior.clone(),
+            metrics: Arc::clone(&self.metrics),
+            stats: Arc::clone(&self.stats),
+            tree: Arc::clone(&self.tree),
+        }
+    }
+
     /// Starts to answer on `sockets`. `limiter` has the rules of the staged configuration.
     ///
     /// # Errors
@@ -137,7 +143,7 @@ impl Standalone {
         on_due: OnDue,
         replica: Arc<dyn Replica>,
     ) -> io::Result<RatelimitService> {
-        let judge = Arc::new(Judge::new(limiter, on_due, config, Some(Arc::clone(self))));
+        let judge = Arc::new(Judge::new(limiter, on_due, config, Some(self.decision_inputs())));
         let endpoints = Arc::new(Endpoints {
             service: Arc::clone(self),
             judge: Arc::clone(&judge),
@@ -150,16 +156,10 @@ impl Standalone {
         grpc.age_max = Some(self.environment.connection_age_max);
         // Each port has its own threads, so that a large scrape delays no call.
         let mut threads = grpc.spawn("ratelimit", sockets.grpc.sockets, &stopped)?;
-        threads.extend(Server::new(&endpoints, Endpoints::http).spawn(
-            "http",
-            sockets.http.sockets,
-            &stopped,
-        )?);
-        threads.extend(Server::new(&endpoints, Endpoints::debug).spawn(
-            "debug",
-            sockets.debug.sockets,
-            &stopped,
-        )?);
+        let http = Server::new(&endpoints, Endpoints::http);
+        threads.extend(http.spawn("http", sockets.http.sockets, &stopped)?);
+        let debug = Server::new(&endpoints, Endpoints::debug);
+        threads.extend(debug.spawn("debug", sockets.debug.sockets, &stopped)?);
         let metrics = sockets.prometheus.into_iter().flat_map(|bound| bound.sockets);
         threads.extend(Server::new(&endpoints, Endpoints::prometheus).spawn("metrics", metrics, &stopped)?);
         Ok(RatelimitService {

@@ -57,33 +57,21 @@ impl Mapper {
                 .collect(),
             ..Mapping::default()
         };
+        let errors = "ratelimit.service.call.should_rate_limit.*";
+        let of_method =
+            |stat: &str, name: &str| mapping(&format!("ratelimit_server.*.{stat}"), name, &["grpc_method"]);
         let mut mappings = vec![
-            mapping(
-                "ratelimit.service.call.should_rate_limit.*",
-                "should_rate_limit_error",
-                &["err_type"],
-            ),
-            mapping(
-                "ratelimit_server.*.total_requests",
-                "total_requests",
-                &["grpc_method"],
-            ),
+            mapping(errors, "should_rate_limit_error", &["err_type"]),
+            of_method("total_requests", "total_requests"),
             Mapping {
                 scale: (!in_milliseconds).then_some(0.001),
-                ..mapping(
-                    "ratelimit_server.*.response_time",
-                    "response_time_seconds",
-                    &["grpc_method"],
-                )
+                ..of_method("response_time", "response_time_seconds")
             },
         ];
         for stat in LIMIT_STATS.into_iter().filter(|stat| *stat != "domain_not_found") {
             let name = format!("rate_limit_{stat}");
-            mappings.push(mapping(
-                &format!("ratelimit.service.rate_limit.*.*.{stat}"),
-                &name,
-                &["domain", "key1"],
-            ));
+            let flat = format!("ratelimit.service.rate_limit.*.*.{stat}");
+            mappings.push(mapping(&flat, &name, &["domain", "key1"]));
             let nested =
                 format!(r"^ratelimit\.service\.rate_limit\.([^.]*)\.([^.]*)\.([^.]*)(\..*)?\.{stat}$");
             mappings.push(Mapping {
@@ -91,11 +79,8 @@ impl Mapper {
                 ..mapping(&nested, &name, &["domain", "key1", "key2"])
             });
         }
-        Self::compile(MapperFile {
-            mappings,
-            ..MapperFile::default()
-        })
-        .expect("the standard patterns are valid")
+        let defaults = Mapping::default();
+        Self::compile(MapperFile { defaults, mappings }).expect("the standard patterns are valid")
     }
 
     /// Reads a statsd_exporter mapping file.
@@ -108,11 +93,8 @@ impl Mapper {
             return Err(format!("more than {MAPPINGS_MAX} mappings"));
         }
         let is_regex = |mapping: &Mapping| {
-            mapping
-                .match_type
-                .as_ref()
-                .or(file.defaults.match_type.as_ref())
-                .is_some_and(|kind| kind == "regex")
+            let default = file.defaults.match_type.as_deref();
+            mapping.match_type.as_deref().or(default) == Some("regex")
         };
         let mut mappings = file.mappings;
         // Globs are tried before regular expressions.
@@ -203,13 +185,9 @@ impl Mapper {
         }
         let calls: u64 = counts.iter().sum();
         writeln!(page, "{name}_bucket{{{labels}{comma}le=\"+Inf\"}} {calls}")?;
-        writeln!(
-            page,
-            "{name}_sum{} {}",
-            braced(&labels),
-            total.as_secs_f64() * 1000.0 * scale
-        )?;
-        writeln!(page, "{name}_count{} {calls}", braced(&labels))
+        let (labels, sum) = (braced(&labels), total.as_secs_f64() * 1000.0 * scale);
+        writeln!(page, "{name}_sum{labels} {sum}")?;
+        writeln!(page, "{name}_count{labels} {calls}")
     }
 }
 

@@ -22,9 +22,9 @@ pub struct Standalone {
     pub problems: Problems,
     /// Weir's own metrics of the service.
     pub metrics: Arc<RatelimitMetrics>,
-    pub(crate) stats: Stats,
+    pub(crate) stats: Arc<Stats>,
     /// The latest valid configuration. Calls use it from the next reload of the node.
-    pub(crate) tree: ArcSwapOption<Tree>,
+    pub(crate) tree: Arc<ArcSwapOption<Tree>>,
     pub(crate) tls: Option<Arc<ServerTls>>,
     pub(crate) mapper: Option<Mapper>,
 }

@@ -86,7 +86,7 @@ impl Service {
             Arc::new(limiter),
             on_due,
             &config,
-            Some(Arc::clone(&service)),
+            Some(service.decision_inputs()),
         ));
         Self { service, judge }
     }

@@ -223,7 +223,7 @@ fn lease_timeouts_add_at_most_one_call_each_and_never_reduce_the_limit() {
         for seed in (0..30).chain(MUTUAL_DENIAL_SEEDS) {
             let mut replicas = Replicas::new(count, limit);
             let admitted = replicas.burst(cost, true, &mut StdRng::seed_from_u64(seed));
-            let overdue = |replica: &Replica| replica.judge.metrics().confirmations().overdue();
+            let overdue = |replica: &Replica| replica.judge.metrics.confirmations().overdue();
             let timeouts: u64 = replicas.all.iter().map(overdue).sum();
             assert!(
                 (limit / cost..=limit / cost + timeouts).contains(&admitted),
@@ -241,12 +241,7 @@ fn a_call_waits_ten_milliseconds_for_a_frozen_arbiter_and_counts_the_timeout() {
     let mut replicas = Replicas::new(3, 2);
     let asked = &mut replicas.all[1];
     asked.call(1);
-    let state = |replica: &Replica| {
-        (
-            replica.is_done(),
-            replica.judge.metrics().confirmations().overdue(),
-        )
-    };
+    let state = |replica: &Replica| (replica.is_done(), replica.judge.metrics.confirmations().overdue());
     asked.run_calls(Duration::from_millis(9));
     assert_eq!(state(asked), (false, 0));
     asked.run_calls(Duration::from_millis(2));

@@ -4,15 +4,27 @@ use std::sync::{Arc, Mutex};
 use async_trait::async_trait;
 use http::header::{HOST, ORIGIN};
 
-use super::*;
+use super::handlers::Api;
+use super::request::{BODY_BYTES_MAX, LIMITS_DEFAULT, LIMITS_MAX, limits_shown};
+use super::response::AdminResponse;
+use crate::limits::ranking::Order;
 use crate::metrics::{Metrics, Scrape};
+use crate::views::ResetRequest;
 use crate::views::{
     ForgetView, LimitsView, ModeView, NodeState, NodeView, PeersView, ResetView, RosterView, RuleSource,
     RuleView, SelfView,
 };
+use crate::{LimitsChange, Node, Refused};
+use bytes::Bytes;
+use http::header::{ALLOW, AUTHORIZATION, CONTENT_TYPE, WWW_AUTHENTICATE};
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt as _, Full};
+use std::time::Duration;
 use weir_core::limit::Significance;
+use weir_core::limit::SyncMode;
 use weir_core::limit::{Adjustment, Charge, Hits, KeyHash, Limiter, RowRef, Rule, UnixMillis};
 use weir_core::readings::{RowCount, RowCounts};
+use weir_core::replica::NodeId;
 use weir_core::replica::{Generation, ReplicaId};
 use weir_core::replication::AuditReading;
 use weir_io::metrics::{Metric, gauge};

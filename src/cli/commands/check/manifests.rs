@@ -135,14 +135,10 @@ fn text(report: &ManifestReport) -> Result<String, std::fmt::Error> {
         writeln!(text, "Assumed: {}", printable(assumption))?;
     }
     if !report.unchecked.is_empty() {
-        let (shown, others) = report
-            .unchecked
-            .split_at(report.unchecked.len().min(UNCHECKED_SHOWN));
-        write!(
-            text,
-            "Not in the input, so not checked: {}",
-            printable(&shown.join(", "))
-        )?;
+        let unchecked = &report.unchecked;
+        let (shown, others) = unchecked.split_at(unchecked.len().min(UNCHECKED_SHOWN));
+        let shown = printable(&shown.join(", "));
+        write!(text, "Not in the input, so not checked: {shown}")?;
         match others.len() {
             0 => writeln!(text)?,
             more => writeln!(text, " and {more} more")?,

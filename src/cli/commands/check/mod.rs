@@ -87,23 +87,18 @@ struct Checked {
 }
 
 fn check(args: &CheckArgs) -> Checked {
-    let mut warnings: Vec<_> = UnknownVariables::of_process()
-        .strange
-        .into_iter()
-        .map(|name| ConfigError {
-            origin: Origin::Variable(name.into()),
-            key: String::new(),
-            problem: "ignoring unknown environment variable".to_owned(),
-            remedy: String::new(),
-        })
-        .collect();
+    let warning = |name: String, problem: &str, remedy: &str| ConfigError {
+        origin: Origin::Variable(name.into()),
+        key: String::new(),
+        problem: problem.to_owned(),
+        remedy: remedy.to_owned(),
+    };
+    let unknown = |name| warning(name, "ignoring unknown environment variable", "");
+    let mut warnings = Vec::from_iter(UnknownVariables::of_process().strange.into_iter().map(unknown));
     if args.strict && args.run.kong.is_none() && args.manifests.is_empty() {
-        warnings.push(ConfigError {
-            origin: Origin::Variable("--strict".into()),
-            key: String::new(),
-            problem: "has no effect without --kong or --manifests".to_owned(),
-            remedy: "to fail on warnings, test the `warnings` list of --json".to_owned(),
-        });
+        let problem = "has no effect without --kong or --manifests";
+        let remedy = "to fail on warnings, test the `warnings` list of --json";
+        warnings.push(warning("--strict".to_owned(), problem, remedy));
     }
     let mut run = args.run.clone();
     if !args.manifests.is_empty() {

@@ -1,14 +1,15 @@
 //! `weir limits bans` and `weir limits unban`.
 
+use super::format::truncated_table;
 use std::collections::HashMap;
 
 use super::format::{path_of, show_change};
-use super::{peers, show};
+use super::{peers, format::show};
 use crate::args::LimitsArgs;
 use crate::terminal::{table, text};
 use http::Method;
 use weir_admin::views::{BansView, ResetRequest, UnbanView};
-use weir_client::admin::AdminClient;
+use weir_client::admin::{AdminClient, unsupported};
 use weir_core::text::plain;
 
 /// Prints up to `count` active bans.
@@ -16,10 +17,8 @@ pub(super) async fn show_all(args: &LimitsArgs, node: &mut AdminClient, count: u
     let mut view = list(node, count).await?;
     if view.bans.iter().any(|ban| ban.name.is_none()) {
         let ask = move |mut peer: AdminClient| async move { list(&mut peer, count).await };
-        add_names(
-            &mut view,
-            peers::ask(&args.node, node, |_| true, ask).await?.answers,
-        );
+        let peers = peers::ask(&args.node, node, |_| true, ask).await?;
+        add_names(&mut view, peers.answers);
     }
     show(args, &view, || listing(&view))
 }
@@ -39,20 +38,13 @@ pub(super) async fn lift(
     );
     let failure =
         "nothing changed, because this client is not banned: check the name with `weir limits bans`";
-    show_change(
-        args,
-        &view,
-        view.was_banned.then_some(lifted).ok_or((rule, failure)),
-    )
+    let outcome = view.was_banned.then_some(lifted).ok_or((rule, failure));
+    show_change(args, &view, outcome)
 }
 
 async fn list(node: &mut AdminClient, count: u16) -> anyhow::Result<BansView> {
     let view = node.ask_if_known(&format!("/v1/bans?limit={count}")).await?;
-    view.ok_or_else(|| {
-        anyhow::anyhow!(
-            "this node's version does not support bans: upgrade it, or select a newer node with --admin"
-        )
-    })
+    view.ok_or_else(|| unsupported("bans"))
 }
 
 /// A node knows the names of the clients that it has seen.
@@ -74,15 +66,7 @@ fn listing(view: &BansView) -> String {
         let rule = format!("{}{}", ban.rule, if ban.shadow { " (shadow)" } else { "" });
         table.add_row([&client, &rule, &ban.until].map(|cell| plain(cell)));
     }
-    let mut out = text(&table);
-    if view.total > view.bans.len() as u64 {
-        let shown = view.bans.len();
-        out.push_str(&format!(
-            "\nShowing {shown} of {} bans; see --count.\n",
-            view.total
-        ));
-    }
-    out
+    truncated_table(&table, view.bans.len(), view.total, "bans")
 }
 
 #[cfg(test)]

@@ -1,17 +1,18 @@
 //! The commands that change or list the runtime limits of single clients, and `weir limits ban`.
 
 use super::format::path_of;
-use super::show;
+use super::format::truncated_table;
+use super::format::show;
 use super::units::Units;
 use crate::args::{ClientArgs, LimitsArgs};
 use crate::output::complain;
 use crate::terminal::{table, text};
 use http::{Method, StatusCode};
 use weir_admin::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView};
-use weir_client::admin::AdminClient;
+use weir_client::admin::{AdminClient, is_unknown_path, unsupported};
 use weir_core::text::plain;
 
-const UNSUPPORTED: &str = "this node's version does not support changes for single clients: upgrade it, or select a newer node with --admin";
+const FEATURE: &str = "changes for single clients";
 
 /// Sets the limits of a client with `PUT` or `PATCH`, or bans it with `POST`.
 pub(super) async fn change(
@@ -21,11 +22,8 @@ pub(super) async fn change(
     (method, rule): (Method, &str),
     request: OverrideRequest,
 ) -> anyhow::Result<()> {
-    let path = format!(
-        "{}/{}",
-        path_of(rule),
-        if method == Method::POST { "ban" } else { "client" }
-    );
+    let endpoint = if method == Method::POST { "ban" } else { "client" };
+    let path = format!("{}/{endpoint}", path_of(rule));
     let change = send(node, method, &path, Some(request)).await?;
     let (current, name) = (&change.current, name_of(&change.current));
     show(args, &change, || match current.windows.is_empty() {
@@ -65,19 +63,11 @@ pub(super) async fn unset(
     let query = form_urlencoded::Serializer::new(String::new())
         .extend_pairs(pairs)
         .finish();
-    let change = send(
-        node,
-        Method::DELETE,
-        &format!("{}/client?{query}", path_of(rule)),
-        None,
-    )
-    .await?;
+    let path = format!("{}/client?{query}", path_of(rule));
+    let change = send(node, Method::DELETE, &path, None).await?;
+    let (rule, name) = (&change.current.rule, name_of(&change.current));
     show(args, &change, || {
-        format!(
-            "{}: {} has the limits of its tier again\n",
-            change.current.rule,
-            name_of(&change.current)
-        )
+        format!("{rule}: {name} has the limits of its tier again\n")
     })?;
     require_confirmation(&change)
 }
@@ -90,7 +80,7 @@ pub(super) async fn list(
     count: u16,
 ) -> anyhow::Result<()> {
     let view: Option<OverridesView> = node.ask_if_known(&format!("/v1/overrides?limit={count}")).await?;
-    let view = view.ok_or_else(|| anyhow::anyhow!(UNSUPPORTED))?;
+    let view = view.ok_or_else(|| unsupported(FEATURE))?;
     show(args, &view, || {
         if view.overrides.is_empty() {
             return "no client has runtime limits\n".to_owned();
@@ -106,14 +96,7 @@ pub(super) async fn list(
             ];
             table.add_row(cells.map(|cell| plain(cell).into_owned()));
         }
-        match view.overrides.len() as u64 {
-            shown if shown < view.total => format!(
-                "{}\nShowing {shown} of {} clients; see --count.\n",
-                text(&table),
-                view.total
-            ),
-            _ => text(&table),
-        }
+        truncated_table(&table, view.overrides.len(), view.total, "clients")
     })
 }
 
@@ -124,15 +107,7 @@ async fn send(
     body: Option<OverrideRequest>,
 ) -> anyhow::Result<OverrideChange> {
     let response = node.send(method, path, body).await?;
-    let lists_paths = || {
-        response
-            .json::<serde_json::Value>()
-            .is_ok_and(|body| body.get("paths").is_some())
-    };
-    anyhow::ensure!(
-        response.status != StatusCode::NOT_FOUND || !lists_paths(),
-        UNSUPPORTED
-    );
+    anyhow::ensure!(!is_unknown_path(&response), unsupported(FEATURE));
     weir_client::http::success(&response)?.json()
 }
 

@@ -19,6 +19,7 @@ use weir_admin::views::{
     ResetView, RuleView, WindowsRequest,
 };
 use weir_client::admin::AdminClient;
+use weir_client::admin::unsupported;
 use weir_core::limit::{LimitKind, WindowLimit};
 use weir_core::text::plain;
 
@@ -46,12 +47,7 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
         LimitsCommand::Show { client } => {
             let name: String = form_urlencoded::byte_serialize(client.as_bytes()).collect();
             let found: Option<ClientReport> = node.ask_if_known(&format!("/v1/clients?name={name}")).await?;
-            let found = found.ok_or_else(|| {
-                anyhow::anyhow!(
-                    "this node's version does not support client lookup: upgrade it, or select a newer \
-                     node with --admin"
-                )
-            })?;
+            let found = found.ok_or_else(|| unsupported("client lookup"))?;
             show(args, &found, || of_client(&found, units))
         }
         LimitsCommand::Set {
@@ -63,20 +59,17 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             dry_run,
         } => {
             let method = if keep { Method::PATCH } else { Method::PUT };
-            let request = WindowsRequest {
-                windows,
-                seconds: lasting.map(|lasting| lasting.as_secs()),
-            };
+            let seconds = lasting.map(|lasting| lasting.as_secs());
             if only != ClientArgs::default() {
-                let (WindowsRequest { windows, seconds }, ClientArgs { client, key }) = (request, only);
                 let request = OverrideRequest {
-                    client,
-                    key,
+                    client: only.client,
+                    key: only.key,
                     windows,
                     seconds,
                 };
                 return client_overrides::change(args, units, &mut node, (method, &rule), request).await;
             }
+            let request = WindowsRequest { windows, seconds };
             if dry_run {
                 let path = format!("{}/preview", path_of(&rule));
                 let preview: PreviewView = node.ask(method, &path, Some(request)).await?;
@@ -131,14 +124,8 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             let who = ResetRequest { client, key };
             let reset: ResetView = node.ask(Method::POST, &path, Some(who)).await?;
             let failure = "nothing changed, because no usage is recorded under this name: check it with `weir limits top`";
-            show_change(
-                args,
-                &reset,
-                reset
-                    .is_counted
-                    .then(|| after_reset(&reset, units))
-                    .ok_or((&*rule, failure)),
-            )
+            let outcome = reset.is_counted.then(|| after_reset(&reset, units));
+            show_change(args, &reset, outcome.ok_or((&*rule, failure)))
         }
     }
 }

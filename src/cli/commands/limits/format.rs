@@ -4,6 +4,8 @@ use crate::args::LimitsArgs;
 use crate::commands::limits::units::Units;
 use crate::output::{print, print_json};
 use crate::terminal::text;
+use crate::terminal::text;
+use comfy_table::Table;
 use serde::Serialize;
 use std::fmt::Write as _;
 use weir_admin::views::LimitView;
@@ -42,13 +44,9 @@ pub(super) fn path_of(rule: &str) -> String {
 /// Such as `4 of 5/minute`.
 pub(super) fn used(limit: &LimitView, units: &Units) -> String {
     let period = limit.period.as_deref().unwrap_or("?");
+    let rule = limit.rule.as_deref().unwrap_or_default();
     match limit.limit {
-        Some(most) => amount(
-            units,
-            limit.rule.as_deref().unwrap_or_default(),
-            (limit.total, most),
-            period,
-        ),
+        Some(most) => amount(units, rule, (limit.total, most), period),
         None => format!("{} per {period}", limit.total),
     }
 }
@@ -78,5 +76,14 @@ pub(super) fn reset_of(limit: &LimitView, reset: String) -> String {
     match limit.period.as_deref() {
         Some("concurrent" | "queue") => "-".to_owned(),
         _ => reset,
+    }
+}
+
+/// Returns the text of `table`, with a note if it has only `shown` of `total` rows.
+pub(super) fn truncated_table(table: &Table, shown: usize, total: u64, noun: &str) -> String {
+    let text = text(table);
+    match (shown as u64) < total {
+        true => format!("{text}\nShowing {shown} of {total} {noun}; see --count.\n"),
+        false => text,
     }
 }

@@ -88,15 +88,10 @@ pub(super) fn of_client(view: &ClientReport, units: &Units) -> String {
             client_overrides::until(it)
         )
     });
-    let lines = [verdict(view)]
-        .into_iter()
-        .chain(overrides)
-        .chain(view.notes.iter().cloned());
-    let mut out = lines
-        .map(|line| plain(&line).into_owned())
-        .collect::<Vec<_>>()
-        .join("\n")
-        + "\n\n";
+    let lines = [verdict(view)].into_iter().chain(overrides);
+    let lines = lines.chain(view.notes.iter().cloned());
+    let mut out: String = lines.map(|line| plain(&line).into_owned() + "\n").collect();
+    out.push('\n');
     let mut table = table(["RULE", "USED", "REMAINING", "RESETS IN", "MODE", "ADMITTED BY"]);
     for window in &view.windows {
         let counted = &window.counted;

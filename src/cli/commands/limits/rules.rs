@@ -9,6 +9,7 @@ use http::Method;
 use serde::Serialize;
 use std::fmt::Write as _;
 use std::time::Duration;
+use weir_admin::views::ResetWindowView;
 use weir_admin::views::{
     ClientWindowView, LimitView, PreviewView, ResetView, RuleSource, RuleView, WindowsRequest,
 };
@@ -86,15 +87,8 @@ pub(super) fn after_change(view: &RuleView, units: &Units) -> String {
 }
 
 pub(super) fn after_reset(view: &ResetView, units: &Units) -> String {
-    let left = view.windows.iter().map(|window| {
-        amount(
-            units,
-            &view.rule,
-            (window.remaining, window.limit),
-            &window.period,
-        )
-    });
-    let left: Vec<_> = left.collect();
+    let left = |it: &ResetWindowView| amount(units, &view.rule, (it.remaining, it.limit), &it.period);
+    let left: Vec<_> = view.windows.iter().map(left).collect();
     format!("{}: reset; {} remaining\n", view.rule, left.join(", "))
 }
 
@@ -122,12 +116,8 @@ pub(super) fn listing(rules: &[RuleView], units: &Units) -> String {
 }
 
 fn origin(rule: &RuleView, units: &Units) -> String {
-    let mut origin = if rule.shadow {
-        "shadow; ".to_owned()
-    } else {
-        String::new()
-    };
-    origin.push_str(&match &rule.change {
+    let mut parts = Vec::from_iter(rule.shadow.then(|| "shadow".to_owned()));
+    parts.push(match &rule.change {
         None => "configuration".to_owned(),
         Some(change) => format!(
             "override set on {} at {}; configured: {}",
@@ -136,16 +126,14 @@ fn origin(rule: &RuleView, units: &Units) -> String {
             units.limits(&rule.name, &change.configured)
         ),
     });
-    if let Some(until) = &rule.until {
-        origin.push_str(&format!("; until {until}"));
-    }
+    parts.extend(rule.until.iter().map(|until| format!("until {until}")));
     if let Some(from) = &rule.from {
-        origin.push_str(&format!("; for windows that start after {from}"));
+        parts.push(format!("for windows that start after {from}"));
     }
     if !rule.unaware.is_empty() {
-        origin.push_str(&format!("; not yet acknowledged by {}", rule.unaware.join(", ")));
+        parts.push(format!("not yet acknowledged by {}", rule.unaware.join(", ")));
     }
-    origin
+    parts.join("; ")
 }
 
 pub(super) fn forecast(preview: &PreviewView, units: &Units) -> String {
@@ -156,11 +144,8 @@ pub(super) fn forecast(preview: &PreviewView, units: &Units) -> String {
         units.limits(&preview.rule, &preview.windows)
     );
     let mut table = table(["LIMIT", "CLIENTS", "DENIED NOW", "DENIED AFTER"]);
-    let known: Vec<WindowLimit> = preview
-        .windows
-        .iter()
-        .filter_map(|text| text.parse().ok())
-        .collect();
+    let known = preview.windows.iter().filter_map(|text| text.parse().ok());
+    let known: Vec<WindowLimit> = known.collect();
     let mut dropped = known.clone();
     for window in &preview.changed {
         let counts = [window.clients, window.denied, window.would_be_denied].map(|count| count.to_string());
@@ -177,12 +162,8 @@ pub(super) fn forecast(preview: &PreviewView, units: &Units) -> String {
     }
     out.push_str(&text(&table));
     for dropped in dropped {
-        // Writing to memory does not fail.
-        let _ = writeln!(
-            out,
-            "{} would be removed; use --keep to retain it.",
-            in_unit(dropped.to_string())
-        );
+        let dropped = in_unit(dropped.to_string());
+        out += &format!("{dropped} would be removed; use --keep to retain it.\n");
     }
     out
 }
@@ -195,7 +176,7 @@ fn keeps_usage(known: WindowLimit, changed: WindowLimit) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weir_admin::views::{ChangeView, ResetWindowView};
+    use weir_admin::views::ChangeView;
 
     fn rule() -> RuleView {
         RuleView {

@@ -3,6 +3,7 @@
 //! Contents are compared, so a swapped ConfigMap is detected like any other change. A change is loaded once two polls
 //! agree, because a partially written file can be valid.
 
+use super::loader::whole_file;
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
 use std::io::{self, Read as _};
@@ -136,11 +137,7 @@ fn read_directory(settings: &Files) -> Result<Contents, ConfigError> {
                 contents.warnings.push(format!("{}: {cause}", path.display()));
             }
             _ => {
-                let origin = Origin::File {
-                    file: path.display().to_string().into(),
-                    line: 0,
-                    column: 0,
-                };
+                let origin = whole_file(&path.display().to_string());
                 return Err(error(&origin, format!("failed to read: {cause}")));
             }
         }

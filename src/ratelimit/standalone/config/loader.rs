@@ -91,11 +91,7 @@ impl Loader {
         depth: usize,
         written: Written<C>,
     ) -> Result<(NodeId, Vec<C>), String> {
-        let Written {
-            mut descriptor,
-            limit,
-            children,
-        } = written;
+        let (mut descriptor, limit) = (written.descriptor, written.limit);
         self.descriptors += 1;
         if self.descriptors > DESCRIPTORS_MAX || depth > ENTRIES_MAX {
             return Err(format!(
@@ -120,7 +116,7 @@ impl Loader {
             .tree
             .add(parent, descriptor)
             .map_err(|Duplicate| invalid("defined twice"))?;
-        Ok((id, children))
+        Ok((id, written.children))
     }
 
     fn policy(
@@ -129,12 +125,7 @@ impl Loader {
         descriptor: &Descriptor,
         limit: WrittenLimit,
     ) -> Result<Policy, String> {
-        let WrittenLimit {
-            unit,
-            requests_per_unit,
-            unlimited,
-            policy,
-        } = limit;
+        let (unit, policy) = (limit.unit, limit.policy);
         if policy
             .replaces
             .iter()
@@ -142,11 +133,8 @@ impl Loader {
         {
             return Err("each entry of `replaces` must name another limit".to_owned());
         }
-        let amount = match (
-            unlimited,
-            Unit::from_name(&unit),
-            Limit::try_new(requests_per_unit.into()),
-        ) {
+        let hits = Limit::try_new(limit.requests_per_unit.into());
+        let amount = match (limit.unlimited, Unit::from_name(&unit), hits) {
             (true, None, _) => Amount::Unlimited,
             (true, Some(_), _) => return Err("`unit` cannot be combined with `unlimited`".to_owned()),
             (false, None, _) => {
@@ -159,13 +147,8 @@ impl Loader {
             (false, Some(unit), Some(limit)) => {
                 let mut path = self.tree.path(parent);
                 path.push(descriptor);
-                let mut rule = Rule::new(
-                    rule_name(&path),
-                    [WindowLimit {
-                        limit,
-                        period: unit.period(),
-                    }],
-                );
+                let period = unit.period();
+                let mut rule = Rule::new(rule_name(&path), [WindowLimit { limit, period }]);
                 rule.count_by = CountBy::Descriptor;
                 self.tree.add_rule(rule)
             }
@@ -203,3 +186,12 @@ pub(crate) fn error(origin: &Origin, problem: impl Into<String>) -> ConfigError 
 
 /// A new configuration, or the reason why it was rejected.
 pub type Update = Result<Tree, ConfigError>;
+
+/// Returns the origin of an error that has no line in the file `name`.
+pub(super) fn whole_file(name: &str) -> Origin {
+    Origin::File {
+        file: name.into(),
+        line: 0,
+        column: 0,
+    }
+}

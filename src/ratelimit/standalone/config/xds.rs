@@ -197,21 +197,16 @@ async fn subscribe(
 
     let mut rejected = None;
     while let Some(message) = responses.message().await? {
-        let DiscoveryResponse {
-            version_info,
-            resources,
-            type_url,
-            nonce,
-        } = DiscoveryResponse::decode(message)?;
-        if type_url != TYPE_URL {
+        let response = DiscoveryResponse::decode(message)?;
+        if response.type_url != TYPE_URL {
             continue;
         }
         *pause = BACKOFF.0;
         service.problems.set(Problem::XdsDisconnected, None);
         let merge_domains = service.environment.merge_domains;
-        let update = off_thread(move || load(resources, merge_domains)).await;
+        let update = off_thread(move || load(response.resources, merge_domains)).await;
         let error = update.as_ref().err().map(ToString::to_string);
-        let rejection = error.clone().map(|error| (version_info.clone(), error));
+        let rejection = error.clone().map(|error| (response.version_info.clone(), error));
         if rejection.is_some() && rejection == rejected {
             tokio::time::sleep(REPEATED_NACK_DELAY).await;
         } else {
@@ -219,9 +214,9 @@ async fn subscribe(
         }
         rejected = rejection;
         if error.is_none() {
-            request.version_info = version_info;
+            request.version_info = response.version_info;
         }
-        request.response_nonce = nonce;
+        request.response_nonce = response.nonce;
         request.error_detail = error.map(|message| ErrorDetail {
             code: tonic::Code::InvalidArgument.into(),
             message,

@@ -1,5 +1,6 @@
 //! The configuration file format of envoyproxy/ratelimit. Pure.
 
+use super::loader::whole_file;
 use super::loader::{Loader, Written, WrittenLimit, error};
 use crate::descriptors::tree::{Descriptor, Policy};
 use serde::Deserialize;
@@ -56,24 +57,15 @@ struct Section {
 
 /// Adds the domain of one file, and returns warnings about the parts that have no effect.
 pub(crate) fn load(loader: &mut Loader, name: &str, text: &str) -> Result<Vec<String>, ConfigError> {
-    let origin = Origin::File {
-        file: name.into(),
-        line: 0,
-        column: 0,
-    };
+    let origin = whole_file(name);
     let mut warnings = Vec::new();
     let documents: Vec<Section> = match parse_with(text, DuplicateKeyPolicy::Error) {
         Ok(documents) => documents,
         Err(duplicate) => {
             let documents = parse(text).map_err(|problem| error(&origin, problem))?;
-            let duplicate = duplicate.lines().next().unwrap_or_default();
-            let duplicate = duplicate
-                .split(", set DuplicateKeyPolicy")
-                .next()
-                .unwrap_or_default();
-            warnings.push(format!(
-                "only the last value of a repeated key is used ({duplicate})"
-            ));
+            let line = duplicate.lines().next().unwrap_or_default();
+            let cause = line.split(", set DuplicateKeyPolicy").next().unwrap_or_default();
+            warnings.push(format!("only the last value of a repeated key is used ({cause})"));
             documents
         }
     };
@@ -82,18 +74,13 @@ pub(crate) fn load(loader: &mut Loader, name: &str, text: &str) -> Result<Vec<St
     }
     let root = documents.into_iter().next().unwrap_or_default();
     warnings.extend(root.misplaced(DOMAIN_KEYS, "at the top level"));
-    let (domain, descriptors) = (
-        root.domain.unwrap_or_default(),
-        root.descriptors.unwrap_or_default(),
-    );
+    let domain = root.domain.unwrap_or_default();
+    let descriptors = root.descriptors.unwrap_or_default();
     loader.add(&origin, &domain, descriptors, |section| {
         warnings.extend(section.misplaced(DESCRIPTOR_KEYS, "in a descriptor"));
-        warnings.extend(
-            section
-                .rate_limit
-                .iter()
-                .flat_map(|limit| limit.misplaced(LIMIT_KEYS, "in `rate_limit`")),
-        );
+        if let Some(limit) = &section.rate_limit {
+            warnings.extend(limit.misplaced(LIMIT_KEYS, "in `rate_limit`"));
+        }
         Ok(section.into_written())
     })?;
     warnings.sort_unstable();
