@@ -13,7 +13,7 @@ use super::response::{AdminResponse, refuse, unauthorized};
 pub(super) struct TokenDigest([u8; 32]);
 
 impl TokenDigest {
-    fn of(token: &[u8]) -> Self {
+    pub(super) fn of(token: &[u8]) -> Self {
         Self(Sha256::digest(token).into())
     }
 }

@@ -17,10 +17,10 @@ use crate::views::{OverrideRequest, ResetRequest, WindowsRequest};
 use crate::{LimitsChange, Refused};
 
 /// Largest body; the longest sensible one names a client by a header's value or a path.
-const BODY_BYTES_MAX: usize = 16 << 10;
+pub(super) const BODY_BYTES_MAX: usize = 16 << 10;
 
 /// The default and the maximum number of keys in `/v1/limits`.
-const LIMITS_DEFAULT: usize = 100;
+pub(super) const LIMITS_DEFAULT: usize = 100;
 
 pub(super) const LIMITS_MAX: usize = 1000;
 

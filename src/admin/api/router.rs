@@ -17,7 +17,7 @@ use super::request::{EndpointCall, RequestBody};
 use super::response::{AdminResponse, ApiError, ApiResult, json, ok, page, refuse, wrong_method};
 
 /// Every endpoint: its path, the methods that it allows, and what answers it.
-static ENDPOINTS: [(&str, &str, Handler); 25] = [
+pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [
     ("/", GET, Now(|_| page())),
     ("/livez", GET, Now(|_| ok(&serde_json::json!({"alive": true})))),
     (
@@ -86,7 +86,7 @@ type ResponseFuture<'a> = Pin<Box<dyn Future<Output = ApiResult> + Send + 'a>>;
 
 /// Templates for the paths of a rule. The actual paths contain its percent-encoded name.
 const RULE: &str = "/v1/limits/RULE";
-const RESET: &str = "/v1/limits/RULE/reset";
+pub(super) const RESET: &str = "/v1/limits/RULE/reset";
 const UNBAN: &str = "/v1/limits/RULE/unban";
 const BAN: &str = "/v1/limits/RULE/ban";
 const CLIENT: &str = "/v1/limits/RULE/client";
@@ -149,7 +149,7 @@ impl Api {
 }
 
 /// The endpoint below `/v1/limits/` that `path` names, and the rule in it.
-fn rule_of(path: &str) -> Option<(&'static str, String)> {
+pub(super) fn rule_of(path: &str) -> Option<(&'static str, String)> {
     let rest = path.strip_prefix("/v1/limits/").filter(|rest| !rest.is_empty())?;
     let (endpoint, name) = match rest.split_once('/') {
         None => (RULE, rest),

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::api::handlers::scrape;
+
 use crate::metrics::readings::Metrics;
 use crate::metrics::{cluster, node, requests};
 use prometheus_client::collector::Collector;

@@ -1,3 +1,7 @@
+use weir_core::replication::TransferStats;
+use weir_core::readings::SnapshotReading;
+use weir_core::bounded::EscrowReading;
+use weir_core::limit::SyncMode;
 use super::*;
 
 fn line_of<'a>(text: &'a str, start: &str) -> Option<&'a str> {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use weir_core::limit::SyncMode;
 
-use super::LimitView;
+
 
 /// One rule in force: an element of `rules` in `GET /v1/limits`, and the answer to `GET`, `PUT`, `PATCH` and `DELETE
 /// /v1/limits/RULE`.

@@ -15,7 +15,7 @@ use tonic::body::Body;
 
 use super::check::CheckRequest;
 use super::{check, grpc};
-use crate::IsReady;
+
 use crate::decision::request_log::RequestLog;
 use crate::decision::state::Judge;
 use crate::metrics::{Api, Outcome};

@@ -98,7 +98,7 @@ impl Edition {
 pub(crate) struct Judge {
     pub(super) decider: Decider,
     pub(super) hasher: IdentityHasher,
-    edition: ArcSwap<Edition>,
+    pub(super) edition: ArcSwap<Edition>,
     pub(crate) metrics: Arc<RatelimitMetrics>,
     /// Of all of Envoy's calls.
     pub(super) descriptors_counted: AtomicU64,
