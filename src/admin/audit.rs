@@ -1,4 +1,4 @@
-//! What windows that are over came to, in the operator's terms.
+//! Converts the audit of completed windows to JSON views and metrics, labeled with rule names.
 
 use std::collections::HashMap;
 

@@ -1,14 +1,14 @@
-//! Serves health checks, metrics, the admin API and the admin page.
+//! Serves health checks, metrics, the admin API and the admin page. Nothing here runs on a proxy or gossip thread.
 //!
-//! Start at [`AdminListener`], which binds the HTTP/1.1 listener. This crate sees the rest of the process only through the [`Node`]
-//! trait, which `weir-gateway-node` implements.
-//!
-//! - `api` routes requests; `lookup`, `limits`, `bans`, `overrides`, `preview` and `report` handle those about clients.
-//! - `counters` and `usage` read the state of this node for them, and `cluster` that of its peers.
-//! - [`views`] defines the JSON bodies, and [`status`] assembles the report of `weir status`.
-//! - [`metrics`] encodes the Prometheus metrics, and `page` serves the admin page.
-//!
-//! The listener accepts at most [`CONNECTIONS_MAX`] connections, each for a limited time. Nothing here runs on a proxy or gossip thread.
+//! - `node`: the [`Node`] trait, this crate's only view of the process. `weir-gateway-node` implements it.
+//! - `server`: [`AdminListener`], the HTTP/1.1 listener. It accepts at most [`CONNECTIONS_MAX`] connections, each for a limited time.
+//! - `api`: routes, authenticates and answers requests.
+//! - `limits`: queries and changes the usage, overrides and bans of clients.
+//! - [`status`], [`troubles`]: the report of `weir status`, and the released form of its problems.
+//! - [`audit`]: the accuracy of completed windows.
+//! - [`views`]: the JSON bodies.
+//! - [`metrics`]: the Prometheus metrics.
+//! - `page`: the admin page.
 
 mod api;
 pub mod audit;

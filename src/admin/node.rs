@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The traits through which the admin API reads and changes the node, with their arguments and errors.
 
 use crate::limits::peer_state::{configured_names, traffic};
 use crate::metrics::{Metrics, Scrape};

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The admin listener: accepts HTTP/1.1 connections, bounds their number and lifetime, and drains them at shutdown.
 
 use crate::api;
 use crate::api::router::TIMEOUT;

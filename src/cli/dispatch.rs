@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Parses the command line, runs its command, and turns the result into an exit code.
 
 use std::ffi::OsString;
 use std::process::ExitCode;

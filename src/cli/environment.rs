@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Reads the environment of this process: variables, secret files and facts about the host.
 
 use std::path::Path;
 use weir_settings::config::{SecretSources, Surroundings};

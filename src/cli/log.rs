@@ -1,4 +1,4 @@
-//! The log filter, the log writer, which escapes control characters in untrusted text, and the last messages of a process.
+//! Sets up the log: its filter, its writer, which escapes control characters in untrusted text, and the last messages of a process.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, Write};

@@ -1,4 +1,4 @@
-//! What a command answers, on standard output.
+//! Writes the output of commands to standard output and their warnings to standard error, with control characters escaped.
 
 use std::fmt::Display;
 use std::io::{self, Write as _};

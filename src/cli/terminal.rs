@@ -1,4 +1,4 @@
-//! Tables as wide as the terminal, and screens that are drawn again.
+//! Tables that fit the terminal, and the refresh loop of `--watch`.
 
 use std::io::IsTerminal as _;
 use std::time::Duration;

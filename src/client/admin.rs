@@ -1,4 +1,4 @@
-//! The admin API of one node, as commands ask it.
+//! The client of one node's admin API. Its errors tell the user which flag or variable to correct.
 
 use anyhow::{anyhow, bail};
 use bytes::Bytes;

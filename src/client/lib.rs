@@ -1,10 +1,8 @@
-//! The HTTP clients and the output of the commands.
+//! HTTP clients for commands and tests that talk to a running node.
 //!
-//! Start at [`admin`], the client for one node's admin API.
-//!
-//! - [`http`] is a small HTTP/1.1 client, also used for test traffic.
-//! - [`mode`] changes the sync mode of a cluster and waits for all nodes.
-//! - [`output`] writes results to standard output and errors to standard error.
+//! - [`http`]: a small HTTP/1.1 client, also used for test traffic.
+//! - [`admin`]: the client of one node's admin API.
+//! - [`sync_mode`]: switches the sync mode of a cluster, and waits for all nodes.
 
 pub mod admin;
 pub mod http;

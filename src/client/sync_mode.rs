@@ -1,4 +1,4 @@
-//! The switch of a running cluster's sync mode, which ends once every node knows of it.
+//! Reads or switches the sync mode of a running cluster. A switch ends once every live node has applied it.
 
 use std::time::Duration;
 

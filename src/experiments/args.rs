@@ -1,4 +1,4 @@
-//! The flags of the commands that try things out.
+//! The flags of `weir echo`, `weir demo`, `weir sim` and `weir reference`, and the value parsers that all experiments share.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! `weir echo`: an upstream that answers 200 with what it received. For demonstrations and tests.
+//! `weir echo`: an upstream for demonstrations and tests, which answers 200 with a description of the request.
 
 use std::collections::HashMap;
 use std::convert::Infallible;

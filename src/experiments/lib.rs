@@ -1,8 +1,12 @@
-//! The commands that demonstrate and compare clusters. No gateway node depends on this crate.
+//! The commands that demonstrate, compare and simulate clusters. No gateway node depends on this crate.
 //!
-//! - [`demo`] and [`compare`] start real nodes and send the same traffic in each sync mode.
-//! - [`echo`] is their upstream.
-//! - [`args`] has the flags of these commands, and of `weir sim`.
+//! - [`args`]: the flags of all commands but `weir compare`.
+//! - [`echo`]: `weir echo`, the test upstream.
+//! - `local_cluster`: starts an upstream and nodes as child processes.
+//! - [`demo`]: `weir demo`, one limit in each sync mode.
+//! - [`compare`]: `weir compare`, the accuracy and overhead of each sync mode.
+//! - [`reference_gateway`]: the Redis-based gateway that `weir compare` measures too.
+//! - [`sim`]: `weir sim`, the front end of the simulator.
 
 pub mod args;
 pub mod compare;

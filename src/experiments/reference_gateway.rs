@@ -1,5 +1,5 @@
-//! The gateway that Weir is compared with: it increments a counter in Redis for each request before it forwards it, as
-//! gateways with a central store do, and has nothing else to do.
+//! `weir reference`: the baseline for `weir compare`. Like gateways with a central store, it increments a counter in Redis before
+//! it forwards a request.
 
 use std::io::Write as _;
 use std::sync::Arc;

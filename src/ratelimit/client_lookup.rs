@@ -1,4 +1,4 @@
-//! Whose counters an operator means by the name of a client.
+//! Finds the identity and the counter key that a rule uses for a client's name.
 
 use crate::api::router::Router;
 use crate::client_lookup;

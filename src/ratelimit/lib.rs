@@ -2,8 +2,16 @@
 //!
 //! This crate owns the listeners and their threads. It translates calls into charges, which `weir-node` decides.
 //!
-//! Start at [`RatelimitService::start`]. `server` accepts connections, `router` dispatches to `envoy` or `check`, and both call `judge`.
-//! [`messages`] has the protobuf types, and `standalone` has the interface of envoyproxy/ratelimit for `weir ratelimit`.
+//! - `service`: [`RatelimitService`], the entry point for `weir run`.
+//! - `server`: listeners, connections and TLS.
+//! - `api`: routes and parses requests.
+//! - `decision`: decides and counts them.
+//! - `descriptors`: matches descriptors against the configured ones.
+//! - `protocol`: Envoy's [`messages`] and their encodings.
+//! - `validation`: the bounds and errors of calls.
+//! - `metrics`, `envoy_stats`: Weir's metrics, and the statistics of envoyproxy/ratelimit.
+//! - `client_lookup`: finds the counter key for a client's name.
+//! - `standalone`: `weir ratelimit`, the replacement for the envoyproxy/ratelimit container.
 
 mod api;
 mod client_lookup;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Starts, reloads and stops the rate limit service.
 
 use crate::api::router::{IsReady, Router};
 use crate::decision::state::Judge;

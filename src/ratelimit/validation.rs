@@ -1,4 +1,4 @@
-//! What is asked, and what keeps it from being answered. Pure.
+//! The bounds of a call, and the errors for calls that cannot be decided. Pure.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Authenticates requests below `/v1/` by the admin token. Without a token, it rejects cross-origin and DNS rebinding requests.
 
 use http::StatusCode;
 use http::header::{AUTHORIZATION, HeaderMap, HeaderValue};

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The handlers of the endpoints.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The HTTP endpoints of the admin listener.
+//!
+//! - `router`: the table of endpoints, and dispatch.
+//! - `auth`: the token and the checks against browser requests.
+//! - `handlers`: one method for each endpoint.
+//! - `request`, `response`: parse queries and bodies, and build responses and errors.
 
 mod auth;
 pub(crate) mod handlers;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Parses the queries and bodies of admin requests, within their bounds.
 
 use std::io;
 use std::time::Duration;

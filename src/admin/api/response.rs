@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Builds the responses of the admin API, and maps errors to status codes.
 
 use std::fmt::Display;
 

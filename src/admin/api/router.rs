@@ -1,4 +1,4 @@
-//! The endpoints: which there are, who may call them, and what they answer.
+//! The table of endpoints. Dispatches each request to its handler within a timeout, and logs changes.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Maps the rows of the counter table to rules, tiers and clients.
+//! Scans the counter table, and maps its rows to rules, tiers and clients.
 
 use std::collections::HashMap;
 use std::sync::Arc;

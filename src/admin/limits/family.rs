@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Groups each rule with its tiers.
 
 use crate::Refused;
 use std::collections::HashMap;

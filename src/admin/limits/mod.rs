@@ -1,4 +1,17 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Queries and changes the state of limits for the admin API.
+//!
+//! The sources:
+//!
+//! - `family`: a rule with its tiers.
+//! - `counter_rows`: scans the counter table, and maps rows to rules and clients.
+//! - `peer_state`: collects denials, names and requests in flight from the peers.
+//! - `occupancy`: the usage of buckets, concurrency limits and queues.
+//!
+//! The endpoints:
+//!
+//! - `ranking`, `client_lookup`, `bans`: the most used limits, one client's limits, and the active bans.
+//! - `preview`, `client_overrides`: the dry run of a change, and changes for single clients.
+//! - `usage_report`, `usage_rows`: the pages of a usage report, and its rows.
 
 pub(crate) mod bans;
 pub(crate) mod client_lookup;

@@ -1,4 +1,4 @@
-//! Gossip, replication, and the members, shares and rights of bounded mode.
+//! The metrics of gossip, discovery, replication, bounded mode and the audit.
 
 use std::time::Duration;
 

@@ -1,18 +1,19 @@
-//! What a node measures, as OpenMetrics text.
+//! Encodes a node's metrics as OpenMetrics text.
 //!
-//! The counters themselves live where they are counted, in whatever form is cheapest there. Each metric is one entry in
-//! a table: its name, kind, labels and meaning, and where its samples come from. The lines of a scrape follow from it,
-//! and its row in `docs/metrics.md`, which `./scripts/reference` writes.
+//! Counters live where they are counted, in whatever form is cheapest there. Each metric is one entry in a table: its name, kind,
+//! labels, help and source. The entry determines the lines of a scrape, and the row in `docs/metrics.md` that `./scripts/reference`
+//! writes.
+//!
+//! - `readings`: [`Metrics`], one snapshot of all values. It gets no new fields, because its users name all of them.
+//! - `node`, `requests`, `cluster`: the tables for that snapshot.
+//! - `scrape`: the encoder.
 //!
 //! **A new metric** is an entry in the table of the part that counts it:
 //!
-//! - `ProxyMetrics::METRICS` in `src/proxy/metrics.rs`, for the way of a request;
+//! - `ProxyMetrics::METRICS` in `src/proxy/metrics.rs`, for the request path;
 //! - `RatelimitMetrics::METRICS` in `src/ratelimit/metrics.rs`, for the rate limit service;
-//! - `ApiserverMetrics::METRICS` in `src/apiserver/metrics.rs`, for what is read of Kubernetes;
-//! - for what the core says of itself in a reading that [`Metrics`] has, such as [`ReplicationStats`], the table of its
-//!   subject in `src/admin/metrics/`.
-//!
-//! [`Metrics`] itself stays as it is: who builds one names all of its fields.
+//! - `ApiserverMetrics::METRICS` in `src/apiserver/metrics.rs`, for Kubernetes;
+//! - a table in this folder, for a value that [`Metrics`] already contains, such as a field of its `replication`.
 
 mod cluster;
 mod node;

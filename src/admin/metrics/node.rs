@@ -1,4 +1,4 @@
-//! The node itself: its version, whether it is ready, its mode, its table, its certificates and reloads.
+//! The metrics of the node itself: version, readiness, sync mode, counter table, certificates and reloads.
 
 use std::sync::atomic::Ordering::Relaxed;
 

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! One snapshot of everything that a node measures.
 
 use weir_core::bounded::EscrowReading;
 use weir_core::limit::SyncMode;

@@ -1,4 +1,4 @@
-//! Requests, decisions and upstreams.
+//! The metrics of requests, decisions, upstreams and the rate limit service.
 
 use weir_io::metrics::{Metric, counter, gauge, histogram};
 

@@ -1,4 +1,4 @@
-//! The text of a scrape, written metric by metric.
+//! Encodes the metric tables as the text of a scrape.
 
 use std::fmt;
 

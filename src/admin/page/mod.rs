@@ -1,6 +1,6 @@
-//! The page for people who prefer a browser: one file without outside parts.
+//! The admin page, `page.html`: one file without external resources.
 //!
-//! It holds no data, so everybody may have it. What it shows it asks for below `/v1/`, like any other client.
+//! It contains no data, so it needs no token. It queries `/v1/` like any other client.
 
 use std::sync::LazyLock;
 

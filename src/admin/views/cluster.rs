@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The bodies of `/v1/peers`, `/v1/mode` and `/v1/roster`.
 
 use serde::{Deserialize, Serialize};
 use weir_core::limit::SyncMode;

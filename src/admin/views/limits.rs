@@ -1,4 +1,4 @@
-//! Rules in force, and what is asked and answered where they are changed or a client is reset.
+//! The bodies for rules, their counters and changes, client resets, and `/v1/audit`.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

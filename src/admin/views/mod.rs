@@ -1,4 +1,10 @@
-//! The JSON that the admin API speaks, read by the commands that call it.
+//! The JSON bodies of the admin API, shared with the commands that call it.
+//!
+//! - `status`: readiness, findings and errors.
+//! - `cluster`: peers, the sync mode and the roster.
+//! - `limits`: rules, counters, changes and the audit.
+//! - `clients`: rankings, lookups, overrides, usage reports and traffic.
+//! - `bans`: active bans.
 
 mod bans;
 mod clients;

@@ -1,4 +1,4 @@
-//! The cluster on one screen: what `GET /v1/status` answers.
+//! The bodies of `/v1/status`, of the readiness probes, and of errors.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

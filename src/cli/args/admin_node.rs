@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The flags that select the node whose admin API a command uses.
 
 use crate::args::ratelimit;
 use crate::environment::is_variable_set;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The commands of `weir`, and the flags of those that have few.
 
 use super::limits::{LimitsArgs, UsageArgs};
 use super::ratelimit::RatelimitArgs;

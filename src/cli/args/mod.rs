@@ -1,7 +1,13 @@
-//! The command line of `weir`: every command, flag and environment variable, and nothing else.
+//! Declares the command line of `weir`: every command, flag and environment variable. The doc comments of these types are the
+//! `--help` text.
 //!
-//! The flags of `weir run` stay texts here; [`weir_settings::config`] reads them together with the file, so that
-//! every error of both is reported at once. A flag beats its environment variable, which beats the file.
+//! The flags of `weir run` stay texts here; [`weir_settings::config`] reads them together with the file, so that every error of both
+//! is reported at once. A flag overrides its environment variable, which overrides the file.
+//!
+//! - `commands`: the list of commands, and the flags of the small ones.
+//! - `run`, `ratelimit`, `limits`: the flags of the large ones.
+//! - `admin_node`: `--admin` and `--token`.
+//! - `suggestions`: tips for rejected command lines.
 
 mod admin_node;
 mod commands;

@@ -1,7 +1,7 @@
 //! The flags of `weir run`.
 //!
-//! What the flag of a setting is called, takes and says, its entry in the configuration has. Only where it stands in the help
-//! is said here, and what flags there are beside the settings.
+//! A setting's entry in the configuration defines the name, values and help of its flag. This file defines only the order of the help,
+//! and the flags that are not settings.
 
 use std::fmt;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! What somebody may have meant by a command line that is refused, where clap cannot know.
+//! Adds tips to the errors for rejected command lines, where clap has none.
 
 use std::ffi::OsString;
 

@@ -1,4 +1,4 @@
-//! `weir completions`: prints what makes a shell complete commands and flags.
+//! `weir completions`: prints a shell completion script.
 
 use std::io::{self, Write as _};
 

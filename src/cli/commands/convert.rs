@@ -1,4 +1,4 @@
-//! `weir convert`: another gateway's configuration to Weir's.
+//! `weir convert`: converts another gateway's configuration to Weir's.
 
 use std::io::Write as _;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! `weir keygen`: makes keys, of gossip and of consumers.
+//! `weir keygen`: generates gossip keys and consumer API keys.
 
 use std::io::{self, Read as _, Write};
 

@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! One module for each command, named after it, with a `run` function. The experimental commands are in `weir-experiments`.
+//!
+//! - [`run`], `ratelimit`: start a node.
+//! - [`check`], [`convert`]: validate or convert a configuration.
+//! - [`status`], [`mode`], [`limits`], `usage`, [`roster`]: query or change a running cluster through the admin API.
+//! - [`keygen`], [`schema`], [`completions`], [`man`]: generate keys and reference files.
 
 pub mod check;
 pub mod completions;

@@ -1,4 +1,4 @@
-//! `weir mode`: tells the sync mode, or switches the sync mode of a whole running cluster, and waits until every node knows.
+//! `weir mode`: prints the sync mode, or switches it in a running cluster and waits for all nodes.
 
 use super::status;
 use crate::args::ModeArgs;

@@ -1,4 +1,4 @@
-//! `weir roster`: who shares limits in bounded mode, and who is given up.
+//! `weir roster`: lists the members of the bounded mode roster, or removes one.
 
 use std::fmt::Write as _;
 

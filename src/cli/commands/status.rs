@@ -1,4 +1,4 @@
-//! `weir status`: the cluster on one screen, and what needs attention in it.
+//! `weir status`: prints the nodes of the cluster, and the problems that need attention.
 
 use std::process::ExitCode;
 

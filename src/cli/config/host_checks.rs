@@ -1,4 +1,4 @@
-//! What a configuration names on this machine, judged alike for `weir check` and `weir run`.
+//! Checks the files and addresses that a configuration references on this host, for both `weir check` and `weir run`.
 
 #![expect(
     clippy::disallowed_methods,

@@ -1,4 +1,4 @@
-//! Kong's files, as the command line names them: one, or a folder of several.
+//! Reads and converts the Kong files or directories that the command line names.
 
 use std::path::{Path, PathBuf};
 

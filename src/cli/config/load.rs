@@ -1,4 +1,4 @@
-//! Merges the flags, variables and files of `weir run` into a validated configuration.
+//! Merges the flags, variables and files of `weir run` and `weir ratelimit` into a validated configuration.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 

@@ -1,4 +1,11 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Loads a node's configuration from flags, environment variables and files.
+//!
+//! - `load`: merges and validates all sources.
+//! - `text_file`: reads and decodes a file.
+//! - `kong`: reads Kong files and directories.
+//! - `secrets`: the `WEIR_*_FILE` variables.
+//! - `unknown_variables`: finds misspelled `WEIR_` variables.
+//! - `host_checks`: checks the files and addresses that the configuration references.
 
 pub(crate) mod host_checks;
 pub(crate) mod kong;

@@ -1,4 +1,4 @@
-//! Files as editors save them, to texts.
+//! Reads text files of a bounded size, in the encodings that editors use.
 
 use std::fs::File;
 use std::io::{self, Read as _};

@@ -1,4 +1,4 @@
-//! Variables that begin like Weir's own and say nothing to it: misspelt ones would be ignored in silence.
+//! Finds `WEIR_` environment variables that no command reads, so that misspelled ones are not silently ignored.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;

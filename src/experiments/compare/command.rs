@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Runs `weir compare`: measures each mode in turn, restores the mode of a running cluster, and prints the result.
 
 use super::args::CompareArgs;
 use crate::compare::args::{CompareArgs, in_flight_max, refill_time};

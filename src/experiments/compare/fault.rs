@@ -1,4 +1,4 @@
-//! What goes wrong during a run. Pure.
+//! The faults of `--fault`: their syntax, validation and timing. Pure.
 
 use std::collections::BTreeSet;
 use std::fmt;

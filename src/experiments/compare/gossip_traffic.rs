@@ -1,4 +1,4 @@
-//! What the nodes tell each other, read from their metrics.
+//! Samples the gossip bytes and datagrams that the nodes send, from their metrics.
 
 use crate::local_cluster::Node;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Sends requests on time, whatever becomes of those before (an open loop), and notes what came of each.
+//! An open-loop load generator: sends requests on schedule without waiting for earlier responses, and records each outcome.
 
 #![expect(
     clippy::disallowed_methods,

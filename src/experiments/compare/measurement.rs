@@ -1,4 +1,4 @@
-//! One contestant, from the start of its nodes to what it came to.
+//! Measures one mode, from the start of its nodes to its result.
 
 #![expect(clippy::disallowed_methods, reason = "a run begins with a real window")]
 

@@ -1,8 +1,17 @@
-//! `weir compare`: the sync modes under the same traffic, judged by what an upstream received.
+//! `weir compare`: measures the sync modes under identical traffic, by the requests that reach the upstream.
 //!
-//! For each mode it starts an upstream and N nodes as children of itself, or drives a cluster that runs already. It sends
-//! the same requests at the same times from the start of a window on, breaks what it is told to, and says what was
-//! admitted, what the limit costs, and what the nodes told each other.
+//! For each mode it starts an upstream and N nodes as child processes, or drives a running cluster. It sends the same requests at
+//! the same times from the start of a window, injects faults, and reports admissions, added latency and gossip traffic.
+//!
+//! - `args`, `validation`: the flags, and the checks of their combinations.
+//! - `command`: measures each mode in turn, and prints the result.
+//! - `plan`: the modes, the traffic patterns and the request schedule.
+//! - `fault`, `relay`: the faults, and the UDP relay that injects partitions and loss.
+//! - `testbed`: the processes of one mode.
+//! - `measurement`: the run of one mode, from startup to its result.
+//! - `probes`, `load_generator`, `gossip_traffic`: measure latency and convergence, admissions, and gossip volume.
+//! - `statistics`: admission ratios and percentiles.
+//! - `progress`, `report`: the progress bar, and the output formats.
 
 mod args;
 mod command;

@@ -1,5 +1,4 @@
-//! What is compared, and which request is sent when, to which node, by which client. Pure: the same seed gives the same
-//! requests.
+//! The modes to compare, and the schedule of requests: their time, node and client. Pure: the same seed gives the same schedule.
 
 use std::fmt;
 use std::str::FromStr;

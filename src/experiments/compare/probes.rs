@@ -1,4 +1,4 @@
-//! What a limit costs and how soon peers know of a request, asked before the traffic that is judged.
+//! Measures the latency that a limit adds and the convergence time of counts, before the main traffic starts.
 
 #![expect(clippy::disallowed_methods, reason = "answers are timed by a real clock")]
 

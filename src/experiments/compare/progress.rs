@@ -1,4 +1,4 @@
-//! How far a comparison is, for whoever watches a terminal.
+//! The progress bar on standard error.
 
 #![expect(clippy::disallowed_methods, reason = "it shows real time")]
 

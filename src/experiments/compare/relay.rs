@@ -1,4 +1,4 @@
-//! Carries the gossip between nodes, and loses of it what it is told to.
+//! A UDP relay for the gossip between nodes, which injects partitions and packet loss.
 //!
 //! Each node advertises a socket of the relay in place of its own. What arrives there goes on to the node, from the
 //! relay's socket of whoever sent it, so that an answer takes the same way back.

@@ -1,4 +1,4 @@
-//! What a run came to. Pure.
+//! Computes the admission ratios and percentiles of a run. Pure.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What one contestant runs on: an upstream, nodes, and a relay between them if gossip is to suffer.
+//! Starts the processes for one mode: an upstream, the nodes, and a relay if there are network faults.
 
 use crate::local_cluster::{Cluster, Gossip, Node, Processes, Setup, Upstream};
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Selects the modes to measure, and rejects or warns about flags that cannot work together.
 
 use super::args::CompareArgs;
 use super::plan::{Contestant, Pattern};

@@ -1,4 +1,4 @@
-//! The clients of the demo: one that waits for each answer, and many that ask at the same moment.
+//! The demo's client, which sends its requests sequentially or all at once.
 
 use crate::local_cluster::Node;
 use anyhow::{Context as _, bail};

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Runs `weir demo`: validates the limit, starts the cluster, and runs each scenario within one window.
 
 use crate::args::DemoArgs;
 use crate::demo::client::{NodeAnswer, RoundRobin};

@@ -1,9 +1,12 @@
-//! `weir demo`: one limit across several nodes, shown with real processes in a few seconds.
+//! `weir demo`: shows one limit across several nodes, with real processes, in a few seconds.
 //!
-//! It starts an upstream and N nodes as children of itself on free loopback ports, and sends the same requests once
-//! for each sync mode: with the nodes counting alone, as Kong's `policy: local` does, counting together, and spending
-//! shares of the limit; first from a client that waits for each answer, then all at the same moment. It judges by what
-//! the upstream received, and leaves nothing behind.
+//! It starts an upstream and N nodes on free loopback ports, and sends the same requests in each sync mode: first sequentially,
+//! then all at once. It counts the requests that reach the upstream, and leaves no process behind.
+//!
+//! - `scenario`: the combinations of mode and traffic pattern, and the node configuration.
+//! - `command`: starts the cluster and runs each scenario.
+//! - `client`: sends the requests.
+//! - `report`: prints the responses and the results.
 
 mod client;
 mod command;

@@ -1,4 +1,4 @@
-//! What the demo prints: each answer as it comes, and the result of every mode.
+//! Prints each response of the demo as it arrives, and the result of every mode.
 
 use crate::local_cluster::{Cluster, Upstream};
 use std::io::{self, Write};

@@ -1,5 +1,4 @@
-//! What the demo shows: each sync mode with each pattern of requests, and the configuration that has it all on one
-//! cluster.
+//! The demo's scenarios, one for each sync mode and traffic pattern, and the configuration that serves all of them on one cluster.
 
 use crate::echo::CLIENT_HEADER;
 use std::fmt::Write as _;

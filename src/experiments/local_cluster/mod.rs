@@ -1,4 +1,8 @@
-//! Clusters that a command starts for a while: an upstream and N nodes, each a process of its own on loopback.
+//! A temporary cluster on loopback: an upstream and N nodes, each in its own process.
+//!
+//! - `process`: starts and kills child processes.
+//! - `nodes`: starts the upstream and the nodes, and waits until they are ready.
+//! - `signals`: detects that the command was interrupted.
 
 mod nodes;
 mod process;

@@ -1,4 +1,4 @@
-//! An upstream and N nodes on free loopback ports.
+//! Starts an upstream and N nodes on free loopback ports, and waits until they are ready.
 
 #![expect(clippy::disallowed_methods, reason = "a shell that waits for real processes")]
 

@@ -1,4 +1,4 @@
-//! Child processes of a command: started, listened to, and never left behind, however the command ends.
+//! Starts child processes, captures their output, and kills them however the command ends.
 
 use std::collections::VecDeque;
 use std::ffi::OsStr;

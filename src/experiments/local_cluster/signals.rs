@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Waits for a signal that interrupts the command.
 
 use tokio::signal::unix::{SignalKind, signal};
 

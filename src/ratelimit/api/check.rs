@@ -1,4 +1,4 @@
-//! `/v1/check`: the same questions over plain HTTP, for nginx's `auth_request` and for programs. The reading is pure.
+//! `/v1/check`: rate limit checks over plain HTTP, for nginx's `auth_request` and for programs. Parsing is pure.
 //!
 //! Text from a client belongs in `X-Weir-Key` or in the body, never among the query parameters: a value with
 //! `&hits=0` in it must not become a parameter, and a header that a client sends must not change what is asked.

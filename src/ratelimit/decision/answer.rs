@@ -1,4 +1,4 @@
-//! What a caller is told. Pure.
+//! The result of a decision, with the status of each descriptor, before an API encodes it. Pure.
 
 use http::HeaderMap;
 

@@ -1,4 +1,7 @@
-//! TODO: the job of this module.
+//! Decides a call of `/v1/check`.
+//!
+//! A check is counted in all enforcing limits or in none, like a proxied request. Shadow limits are counted after that,
+//! if the check was admitted.
 
 use super::answer::{ServiceAnswer, Status};
 use crate::decision::state::{Edition, Judge, SHARD};

@@ -1,7 +1,4 @@
-//! The state that all APIs decide with, and the decision of `/v1/check`. Envoy's calls are decided in `envoy`.
-//!
-//! A check is counted in all enforcing limits or in none, like a proxied request. Shadow limits are counted after that,
-//! if the check was admitted.
+//! The state that all APIs decide with: the limiter, the metrics, and the rules of the active configuration generation.
 
 use crate::envoy_stats::Stats;
 use std::borrow::Cow;

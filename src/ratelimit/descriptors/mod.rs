@@ -1,4 +1,8 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Finds the configured limit for the descriptor of a request. Pure.
+//!
+//! - `tree`: the configured descriptors, and the matching order.
+//! - `wildcard`: patterns with `*`.
+//! - `matcher`: binds the tree to the active rules.
 
 pub(crate) mod matcher;
 pub(crate) mod tree;

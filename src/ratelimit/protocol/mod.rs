@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The messages of Envoy's rate limit service protocol, and their encodings. Pure.
+//!
+//! - `call`: a decoded request and response.
+//! - [`messages`]: the released protobuf types.
+//! - `protobuf`, `json`: the two encodings.
+//! - `unit`: Envoy's units of time.
 
 pub(crate) mod call;
 pub(crate) mod json;

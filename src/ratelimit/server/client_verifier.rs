@@ -1,4 +1,4 @@
-//! Certificate checks that let replicas call each other with the server certificate that they already have.
+//! Verifies client certificates. Replicas may call each other with the server certificate that they already have.
 
 use std::sync::Arc;
 

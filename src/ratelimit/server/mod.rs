@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Accepts connections and serves HTTP on them, for any request handler.
+//!
+//! - `listener`: listener threads, connection limits and timeouts.
+//! - `stream`: a connection of any transport.
+//! - `authority`: accepts any HTTP/2 `:authority`.
+//! - `tls`, `client_verifier`: TLS configuration, and the check of client certificates.
 
 pub(crate) mod authority;
 mod client_verifier;

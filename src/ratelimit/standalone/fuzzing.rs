@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The entry point of the fuzz target for the parsers of this crate.
 
 use crate::standalone::config;
 use std::io::Read as _;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Creates `weir ratelimit`, starts its listeners, and runs its background tasks.
 
 use super::endpoints::Endpoints;
 use super::environment::{Environment, Prometheus, Source};

@@ -1,7 +1,16 @@
 //! `weir ratelimit`: a replacement for the envoyproxy/ratelimit container. Not a stable API.
 //!
-//! This module has the container's interface: environment, configuration sources, ports and statistics. Matching and
-//! counting are shared with `weir run`, and the composition root supplies the cluster.
+//! This module has the container's interface. Matching and counting are shared with `weir run`, and `weir-gateway-node` supplies the
+//! cluster.
+//!
+//! - `environment`: the environment variables.
+//! - `state`, `lifecycle`: the state of the service, its startup and its background tasks.
+//! - `config`: the descriptor configuration, from files or xDS.
+//! - `sockets`, `endpoints`: the ports, and the requests that each answers.
+//! - `prometheus`, `statsd`: export the statistics.
+//! - `peer_discovery`, `grpc_client`: find other replicas, and connect to gRPC servers.
+//! - `problems`: conditions that need an operator.
+//! - `fuzzing`: the entry point of the fuzz target.
 
 mod config;
 mod endpoints;

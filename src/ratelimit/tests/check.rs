@@ -1,4 +1,4 @@
-//! The same over plain HTTP.
+//! Tests `/v1/check` over plain HTTP.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! The service over real sockets, and what it decides.
+//! Tests the service and its decisions over real sockets.
 
 mod burst;
 mod check;

@@ -1,3 +1,4 @@
+//! Tests the endpoints against a fake node.
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 

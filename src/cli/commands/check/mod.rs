@@ -1,4 +1,6 @@
-//! `weir check`: says whether a configuration is valid, and the files that it names, without starting anything.
+//! `weir check`: validates a configuration and the files that it references, without starting a node.
+//!
+//! - `manifests`: `--manifests`, the check of Kubernetes objects.
 
 #[cfg(feature = "kubernetes")]
 mod manifests;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Dispatches the subcommands of `weir limits`.
 
 use crate::args::{ClientArgs, LimitsArgs, LimitsCommand};
 use crate::commands::limits::format::{amount, path_of, reset_of, show, show_change, used};

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The output, amounts and request paths that the subcommands of `weir limits` share.
 
 use crate::args::LimitsArgs;
 use crate::commands::limits::units::Units;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Formats the output of `weir limits show`: one client's usage, and the outcome of its next request.
 
 use crate::commands::limits::client_overrides;
 use crate::commands::limits::format::{reset_of, used};

@@ -1,4 +1,11 @@
-//! `weir limits`: what is limited, by how much, who has used it up, and how to change that while the cluster runs.
+//! `weir limits`: shows limits and their usage, and changes them in a running cluster.
+//!
+//! - `command`: dispatches the subcommands.
+//! - `rules`: `list`, `set`, `unset` and the output of `reset`.
+//! - `lookup`, `top`: `show` and `top`.
+//! - `client_overrides`, `bans`: runtime limits and bans of single clients.
+//! - `peers`: queries the other nodes.
+//! - `format`, `units`: shared output, in hits or in dollars.
 
 mod bans;
 mod client_overrides;

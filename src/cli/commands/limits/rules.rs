@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Lists and changes the limits of whole rules, and formats the results of changes, dry runs and resets.
 
 use crate::args::LimitsArgs;
 use crate::commands::limits::format::{amount, path_of, reset_of, show, used};

@@ -1,4 +1,4 @@
-//! `weir limits top`: the fullest limits.
+//! `weir limits top`: lists the clients that are closest to their limits.
 //!
 //! A node collects the denials and names of its peers by gossip. The command asks their admin APIs only for the rest: the denials on
 //! older versions, and names that gossip does not carry.

@@ -1,4 +1,4 @@
-//! The pictures of the report, as SVG. Pure.
+//! Draws the charts of the HTML report as SVG. Pure.
 //!
 //! Colours are slots: the page says what each is in light, in dark and on paper ([`css`]).
 

@@ -1,4 +1,4 @@
-//! The report as one page that needs no network: pictures, and their numbers as a table.
+//! The HTML report: one page with the charts and the table, which needs no network.
 
 use std::error::Error;
 use std::time::Duration;

@@ -1,4 +1,8 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Formats the result of a comparison.
+//!
+//! - `summary`: the terminal table and the JSON object.
+//! - `charts`: the SVG charts.
+//! - `html`: the self-contained page, styled by `page.css`.
 
 mod charts;
 pub(super) mod html;

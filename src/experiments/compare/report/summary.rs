@@ -1,4 +1,4 @@
-//! The result, as a table for people and as one JSON object for programs.
+//! The result of a comparison, as a terminal table and as a JSON object.
 
 use crate::args::duration_argument;
 use comfy_table::{CellAlignment, Table, presets};
