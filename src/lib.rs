@@ -99,13 +99,12 @@ pub mod admin {
 
     pub mod views {
         pub use crate::compat::admin::{ClientView, RankingView};
-pub use weir_admin::views::{
-            AuditView, BanView, BansView, ChangeView, ClientWindowView, ErrorView, ExcessView,
-            FindingView, ForgetView, LimitView, LimitsView, MemberView, ModeView, NameView, NodeState,
-            NodeStatusView, NodeView, PeersView, PreviewView, PreviewWindowView, RankedView, 
-            ReadinessView, ReplicaView, ResetRequest, ResetView, ResetWindowView, RosterView, RuleSource,
-            RuleView, SelfView, ShareView, StatusView, UnbanView, Urgency, WillView, WindowAuditView,
-            WindowsRequest, rfc3339,
+        pub use weir_admin::views::{
+            AuditView, BanView, BansView, ChangeView, ClientWindowView, ErrorView, ExcessView, FindingView,
+            ForgetView, LimitView, LimitsView, MemberView, ModeView, NameView, NodeState, NodeStatusView,
+            NodeView, PeersView, PreviewView, PreviewWindowView, RankedView, ReadinessView, ReplicaView,
+            ResetRequest, ResetView, ResetWindowView, RosterView, RuleSource, RuleView, SelfView, ShareView,
+            StatusView, UnbanView, Urgency, WillView, WindowAuditView, WindowsRequest, rfc3339,
         };
     }
 }
@@ -139,10 +138,14 @@ pub mod cli {
         pub use crate::compat::cli::run::{CheckArgs, Loaded, RunArgs};
         pub use weir_cli::args::{
             AdminNode, ApiKeyArgs, CompletionsArgs, ConvertArgs, ConvertCommand, KeygenArgs, KeygenCommand,
-            KongArgs, ManArgs, ModeArgs, RosterArgs, RosterCommand, SchemaArgs, StatusArgs, };
-pub use weir_cli::config::{UnknownVariables, read_text};
+            KongArgs, ManArgs, ModeArgs, RosterArgs, RosterCommand, SchemaArgs, StatusArgs,
+        };
+        pub use weir_cli::config::{UnknownVariables, read_text};
         #[cfg(feature = "experiments")]
-        pub use weir_experiments::{args::{DemoArgs, EchoArgs, ReferenceArgs, SimArgs}, compare::CompareArgs};
+        pub use weir_experiments::{
+            args::{DemoArgs, EchoArgs, ReferenceArgs, SimArgs},
+            compare::CompareArgs,
+        };
     }
 
     pub mod check {

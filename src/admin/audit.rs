@@ -1,8 +1,6 @@
 //! Converts the audit of completed windows to JSON views and metrics, labeled with rule names.
 
-use std::collections::HashMap;
-
-use weir_core::limit::{Limiter, Period, Rule, RuleId};
+use weir_core::limit::{Limiter, RuleId};
 use weir_core::replication::{AuditReading, Excess, ExcessTotal, WindowAudit};
 use weir_node::periods_by_id;
 

@@ -1,6 +1,5 @@
 //! The traits through which the admin API reads and changes the node, with their arguments and errors.
 
-use crate::limits::peer_state::{configured_names, traffic};
 use crate::metrics::{Metrics, Scrape};
 use crate::status;
 use crate::views::{

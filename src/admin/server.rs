@@ -1,28 +1,18 @@
 //! The admin listener: accepts HTTP/1.1 connections, bounds their number and lifetime, and drains them at shutdown.
 
-use crate::api;
 use crate::api::router::TIMEOUT;
-use crate::metrics::{Metrics, Scrape};
 use crate::node::Node;
-use crate::views::{
-    ForgetView, ModeView, PeersView, ResetRequest, ResetView, RosterView, RuleView, StatusView, UnbanView,
-};
-use async_trait::async_trait;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fmt, io};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
-use weir_core::limit::{KeyHash, Limiter, RowRef, SyncMode, UnixMillis, WindowLimit};
-use weir_core::readings::RowCounts;
-use weir_core::replica::NodeId;
-use weir_core::replication::AuditReading;
 use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
 
 /// Most connections at once; more wait in the kernel's backlog. A few scrapers, probes and operators.

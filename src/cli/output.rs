@@ -10,7 +10,7 @@ use weir_core::text::{plain_json, plain_lines};
 ///
 /// # Errors
 /// Standard output cannot be written, since a disk is full for example.
-pub fn print(text: impl Display) -> anyhow::Result<()> {
+pub(crate) fn print(text: impl Display) -> anyhow::Result<()> {
     write_out(&plain_lines(&text.to_string()))
 }
 
@@ -18,7 +18,7 @@ pub fn print(text: impl Display) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// As [`print()`].
-pub fn print_json(document: impl Display) -> anyhow::Result<()> {
+pub(crate) fn print_json(document: impl Display) -> anyhow::Result<()> {
     write_out(&plain_json(&format!("{document}\n")))
 }
 
@@ -26,7 +26,7 @@ pub fn print_json(document: impl Display) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// As [`print()`].
-pub fn clear() -> anyhow::Result<()> {
+pub(crate) fn clear() -> anyhow::Result<()> {
     write_out("\x1b[2J\x1b[H")
 }
 
@@ -41,6 +41,6 @@ fn write_out(text: &str) -> anyhow::Result<()> {
 }
 
 /// Prints a line for people to standard error. A terminal that is gone takes none.
-pub fn complain(line: impl Display) {
+pub(crate) fn complain(line: impl Display) {
     let _ = writeln!(io::stderr().lock(), "{}", plain_lines(&line.to_string()));
 }

@@ -1,21 +1,12 @@
 //! Finds the identity and the counter key that a rule uses for a client's name.
 
-use crate::api::router::Router;
 use crate::client_lookup;
-use crate::decision::state::Judge;
-use crate::server::listener::{Server, Socket};
 use crate::validation::Unanswerable;
-use std::io;
-use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
-use std::thread::JoinHandle;
-use std::time::Duration;
+use std::net::IpAddr;
 use thiserror::Error;
-use tokio::sync::watch;
 use weir_core::limit::{
     Charge, CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, Limiter, RowKey, Rule, UnixMillis,
 };
-use weir_node::admission::OnDue;
 use weir_settings::config::Config;
 use weir_settings::path::{PathError, RequestPath};
 

@@ -9,7 +9,6 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::Duration;
 use tokio::sync::watch;
 use weir_core::limit::Limiter;
 use weir_node::admission::OnDue;
@@ -17,10 +16,10 @@ use weir_settings::config::Config;
 
 /// The running service. Dropping it without [`RatelimitService::stop`] leaves its threads to end by themselves.
 pub struct RatelimitService {
-    address: SocketAddr,
-    judge: Arc<Judge>,
-    stop: watch::Sender<bool>,
-    threads: Vec<JoinHandle<()>>,
+    pub(crate) address: SocketAddr,
+    pub(crate) judge: Arc<Judge>,
+    pub(crate) stop: watch::Sender<bool>,
+    pub(crate) threads: Vec<JoinHandle<()>>,
 }
 
 impl RatelimitService {

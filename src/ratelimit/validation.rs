@@ -1,7 +1,5 @@
 //! The bounds of a call, and the errors for calls that cannot be decided. Pure.
 
-use std::net::IpAddr;
-
 use thiserror::Error;
 
 use weir_core::limit::Hits;

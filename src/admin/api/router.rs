@@ -75,7 +75,7 @@ pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [
 
 const GET: &str = "GET, HEAD";
 
-enum Handler {
+pub(super) enum Handler {
     /// From what the node knows by itself.
     Now(fn(&Api) -> AdminResponse),
     /// By what was asked, or by what others say.

@@ -1,6 +1,6 @@
 //! Looks up one client by name: its keys, its tier, and the state of each of its limits.
 
-use super::occupancy::peek;
+use super::occupancy::{Usage, peek};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -8,14 +8,13 @@ use std::sync::Arc;
 use super::client_overrides;
 use super::counter_rows::{Sweeps, row_view};
 use super::family::Family;
-use super::occupancy::Usage;
 use super::peer_state::{Survey, question_about};
 use crate::Node;
 use crate::node::ClientAdmin;
 use crate::views::{ClientReport, ClientWindowView, LimitView, rfc3339};
 use weir_core::limit::clients::{ClientId, OverrideKind, Question, counts_service, family_id, search_term};
 use weir_core::limit::{
-    Charge, CountBy, Hits, IpPrefixes, KeyHash, Limiter, Money, RowKey, RowRef, Rule, UnixMillis, WindowState,
+    CountBy, Hits, IpPrefixes, KeyHash, Limiter, Money, RowKey, RowRef, Rule, UnixMillis, WindowState,
 };
 
 /// The most keys of one name that are looked at. A client of `ip+path` has one for each path.

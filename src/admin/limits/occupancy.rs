@@ -1,7 +1,7 @@
 //! The usage of token buckets, concurrency limits, queues and bans, in the form of a window's counter.
 
 use std::collections::BTreeMap;
-use weir_core::limit::{Hits, Windows};
+use weir_core::limit::Hits;
 
 use super::peer_state::{Load, Survey};
 use crate::views::{LimitView, rfc3339};
@@ -139,6 +139,9 @@ pub(super) fn peek(
     key: KeyHash,
     hits: Hits,
     now: UnixMillis,
-) -> Windows {
-    limiter.peek(&[Charge { rule, key, hits }], now).windows
+) -> Vec<WindowState> {
+    limiter
+        .peek(&[Charge { rule, key, hits }], now)
+        .windows
+        .into_vec()
 }

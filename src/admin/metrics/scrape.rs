@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-
 use crate::metrics::readings::Metrics;
 use crate::metrics::{cluster, node, requests};
 use prometheus_client::collector::Collector;
@@ -10,10 +9,6 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
-use weir_core::bounded::EscrowReading;
-use weir_core::limit::SyncMode;
-use weir_core::readings::SnapshotReading;
-use weir_core::replication::{ReplicationStats, TransferStats};
 use weir_io::metrics::{Metric, MetricKind, SampleValue};
 
 /// A scrape that is being answered.

@@ -1,8 +1,8 @@
-use weir_core::replication::TransferStats;
-use weir_core::readings::SnapshotReading;
+use super::*;
 use weir_core::bounded::EscrowReading;
 use weir_core::limit::SyncMode;
-use super::*;
+use weir_core::readings::SnapshotReading;
+use weir_core::replication::TransferStats;
 
 fn line_of<'a>(text: &'a str, start: &str) -> Option<&'a str> {
     text.lines().find(|line| line.starts_with(start))

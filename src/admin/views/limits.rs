@@ -5,8 +5,6 @@ use std::collections::BTreeMap;
 
 use weir_core::limit::SyncMode;
 
-
-
 /// One rule in force: an element of `rules` in `GET /v1/limits`, and the answer to `GET`, `PUT`, `PATCH` and `DELETE
 /// /v1/limits/RULE`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

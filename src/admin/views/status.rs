@@ -1,7 +1,6 @@
 //! The bodies of `/v1/status`, of the readiness probes, and of errors.
 
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 use weir_core::limit::SyncMode;
 use weir_io::problem::{Finding, Urgency};

@@ -4,12 +4,9 @@ use super::limits::{LimitsArgs, UsageArgs};
 use super::ratelimit::RatelimitArgs;
 use super::run::RunArgs;
 use crate::args::admin_node::AdminNode;
-use crate::environment::is_variable_set;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand};
-use std::fmt;
 use std::path::PathBuf;
-use weir_client::admin::AdminClient;
 use weir_core::limit::SyncMode;
 use weir_core::replica::NodeId;
 #[cfg(feature = "experiments")]

@@ -5,10 +5,9 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 
-use crate::args::{ConvertCommand, KongArgs};
+use crate::args::ConvertCommand;
 use crate::config::kong::export_kong;
 use crate::output::complain;
-use weir_kong::Conversion;
 use weir_settings::config::FILE_BYTES_MAX;
 
 /// Writes the converted file to standard output or where it is told to, and on standard error what has no equivalent, and

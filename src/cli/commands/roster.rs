@@ -1,7 +1,5 @@
 //! `weir roster`: lists the members of the bounded mode roster, or removes one.
 
-use std::fmt::Write as _;
-
 use http::Method;
 
 use crate::args::{RosterArgs, RosterCommand};

@@ -9,6 +9,7 @@ use crate::config::host_checks::Inspection;
 use crate::config::kong::files as kong_files;
 use crate::config::{Loaded, UnknownVariables};
 use crate::log::{start_log, startup_error};
+use anyhow::Context as _;
 use weir_gateway::{Ending, Gateway, Hangups, Load, Look, Source};
 
 /// What a shell reports of a program that SIGINT ended (128 + 2).

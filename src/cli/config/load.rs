@@ -3,7 +3,6 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use super::kong::read_kong;
-use super::secrets;
 use super::text_file::{error, read_text, whole_file};
 use super::unknown_variables::UnknownVariables;
 use crate::args::ratelimit::{ADMIN, UNSUPPORTED};

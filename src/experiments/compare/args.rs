@@ -1,10 +1,8 @@
 //! The flags of `weir compare`.
 
-use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Context as _;
 use clap::Args;
 
 use crate::compare::{Contestant, Fault, Pattern};

@@ -1,21 +1,16 @@
 //! Runs `weir compare`: measures each mode in turn, restores the mode of a running cluster, and prints the result.
 
-use super::args::CompareArgs;
-use crate::compare::args::{CompareArgs, in_flight_max, refill_time};
+use crate::compare::args::CompareArgs;
 use crate::compare::measurement::ContestantResult;
 use crate::compare::progress::ProgressLine;
 use crate::compare::report::summary::Comparison;
 use crate::compare::validation::{check, contestants, ineffective_flags};
 use crate::compare::{measurement, report};
 use crate::local_cluster::interruption;
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use std::io::Write as _;
-use std::path::Path;
-use std::time::Duration;
 use std::{fs, io};
 use weir_client::sync_mode;
-use weir_core::limit::{LimitKind, SyncMode, WindowLimit};
-use weir_sim::exact;
 
 /// Compares, and prints the result. All processes that it started are gone when this returns.
 ///

@@ -6,8 +6,6 @@ use weir_client::http::clients_for;
 
 use tokio::time::{Instant, sleep_until};
 
-use weir_client::http::Client;
-
 /// How often it is read.
 const INTERVAL: Duration = Duration::from_millis(500);
 

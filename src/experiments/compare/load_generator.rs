@@ -5,10 +5,9 @@
     reason = "requests are sent and timed by a real clock"
 )]
 
-use std::io::ErrorKind;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use weir_client::http::is_connection_refused;
+use weir_client::http::{Client, Response, is_connection_refused};
 
 use bytes::Bytes;
 use http::header::{COOKIE, HeaderMap, HeaderValue};
@@ -18,7 +17,6 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::plan::Arrival;
-use weir_client::http::{Client, Response};
 use weir_core::limit::{CountBy, Period, UnixMillis};
 use weir_io::clock::wall_clock;
 

@@ -5,7 +5,6 @@
 use crate::local_cluster::Node;
 use std::time::Duration;
 use weir_client::http::clients_for;
-use weir_io::clock::wall_clock;
 
 use anyhow::{Context as _, bail};
 use bytes::Bytes;

@@ -1,15 +1,13 @@
 //! Selects the modes to measure, and rejects or warns about flags that cannot work together.
 
-use super::args::CompareArgs;
 use super::plan::{Contestant, Pattern};
 use crate::compare::args::{CompareArgs, in_flight_max, refill_time};
 use crate::compare::{fault, load_generator};
 use anyhow::{Context as _, ensure};
 use std::fs;
-use std::io::Write as _;
 use std::path::Path;
 use std::time::Duration;
-use weir_core::limit::{LimitKind, SyncMode, WindowLimit};
+use weir_core::limit::SyncMode;
 use weir_sim::exact;
 
 /// Longest window: each run waits for one to begin, in bounded mode for two.

@@ -10,8 +10,7 @@ use crate::validation::{AskedDescriptor, Unanswerable, check_form};
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::time::Duration;
-use weir_core::limit::UnixMillis;
-use weir_core::limit::{Charge, Decision, Hits, Identity, KeyHash, Outcome, WindowState, headers};
+use weir_core::limit::{Charge, Decision, Hits, Identity, KeyHash, Outcome, UnixMillis, WindowState};
 use weir_io::clock::wall_clock;
 use weir_node::WaitBudget;
 

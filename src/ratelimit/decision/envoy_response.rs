@@ -1,6 +1,6 @@
 //! Builds the response to `ShouldRateLimit`. Pure.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use super::answer::{ServiceAnswer, Status};
 use crate::protocol::call::{Call, CallDescriptor};

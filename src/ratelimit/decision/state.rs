@@ -1,11 +1,8 @@
 //! The state that all APIs decide with: the limiter, the metrics, and the rules of the active configuration generation.
 
 use crate::envoy_stats::Stats;
-use std::borrow::Cow;
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use http::HeaderMap;

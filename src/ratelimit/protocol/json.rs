@@ -1,7 +1,7 @@
 //! The protobuf JSON form of `ShouldRateLimit`, for `/json` (<https://protobuf.dev/programming-guides/json/>). Pure.
 
 use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::call::{Call, CallDescriptor, Reply};
 use super::messages::{Code, DescriptorStatus, RateLimitOverride};

@@ -1,7 +1,6 @@
 //! The entry point of the fuzz target for the parsers of this crate.
 
 use crate::standalone::config;
-use std::io::Read as _;
 
 /// Passes `bytes` to every parser of calls and configurations.
 pub fn parse_for_fuzzing(bytes: &[u8]) {

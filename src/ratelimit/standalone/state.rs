@@ -1,6 +1,5 @@
 //! The state of `weir ratelimit` that outlives configurations, and the thread pool call that keeps its loading off the runtime.
 
-use std::io::Read as _;
 use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;

@@ -1,18 +1,17 @@
 //! Matching, counting and statistics, from a configuration file to the JSON response.
 
-use crate::protocol::json;
-use crate::envoy_stats::Stats;
-use super::prometheus::Mapper;
-use super::environment::Source;
 use super::config::loader::Loader;
+use super::environment::Source;
+use super::prometheus::Mapper;
 use super::*;
 use crate::decision::request_log::RequestLog;
 use crate::decision::state::Judge;
+use crate::envoy_stats::Stats;
+use crate::protocol::json;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use std::sync::Arc;
-use std::time::Duration;
-use weir_core::limit::{Limiter, Rule, Significance, SyncMode};
+use weir_core::limit::{Limiter, Significance, SyncMode};
 use weir_node::admission::OnDue;
 use weir_settings::config::{Config, ConfigError};
 

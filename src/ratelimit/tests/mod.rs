@@ -8,8 +8,8 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use weir_core::limit::{Identity, IpPrefixes, Limiter, Rule};
-use weir_node::admission::OnDue;
+use weir_core::limit::Limiter;
+use weir_node::admission::{Announced, OnDue};
 use weir_settings::config::Config;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -26,7 +26,6 @@ use crate::protocol::messages::{
     Code, Entry, RateLimitDescriptor, RateLimitOverride, RateLimitRequest, RateLimitResponse, UInt64Value,
     Unit,
 };
-use weir_node::admission::Announced;
 
 const DOMAIN: &str = "
 ratelimit:

@@ -2,24 +2,28 @@
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 
-use http::header::{HeaderValue, HOST, ORIGIN, ALLOW, AUTHORIZATION, CONTENT_TYPE, WWW_AUTHENTICATE};
 use async_trait::async_trait;
+use http::header::{ALLOW, AUTHORIZATION, HOST, HeaderValue, ORIGIN, WWW_AUTHENTICATE};
 
-use super::router::{ENDPOINTS, RESET, rule_of};
 use super::handlers::Api;
 use super::request::{BODY_BYTES_MAX, LIMITS_DEFAULT, LIMITS_MAX, limits_shown};
 use super::response::AdminResponse;
+use super::router::{ENDPOINTS, RESET, rule_of};
 use crate::limits::ranking::Order;
 use crate::metrics::{Metrics, Scrape};
-use crate::views::{ResetRequest, ForgetView, LimitsView, ModeView, NodeState, NodeView, PeersView, ResetView, RosterView, RuleSource, RuleView, SelfView};
+use crate::views::{
+    ForgetView, LimitsView, ModeView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
+    RuleSource, RuleView, SelfView,
+};
 use crate::{LimitsChange, Node, Refused};
 use bytes::Bytes;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full};
-use std::time::Duration;
-use weir_core::limit::{Significance, SyncMode, Adjustment, Charge, Hits, KeyHash, Limiter, RowRef, Rule, UnixMillis};
+use weir_core::limit::{
+    Adjustment, Charge, Hits, KeyHash, Limiter, RowRef, Rule, Significance, SyncMode, UnixMillis,
+};
 use weir_core::readings::{RowCount, RowCounts};
-use weir_core::replica::{NodeId, Generation, ReplicaId};
+use weir_core::replica::{Generation, NodeId, ReplicaId};
 use weir_core::replication::AuditReading;
 use weir_io::metrics::{Metric, gauge};
 

@@ -1,12 +1,11 @@
 //! `weir limits bans` and `weir limits unban`.
 
-use super::format::truncated_table;
+use super::format::{path_of, show_change, truncated_table};
 use std::collections::HashMap;
 
-use super::format::{path_of, show_change};
-use super::{peers, format::show};
+use super::{format::show, peers};
 use crate::args::LimitsArgs;
-use crate::terminal::{table, text};
+use crate::terminal::table;
 use http::Method;
 use weir_admin::views::{BansView, ResetRequest, UnbanView};
 use weir_client::admin::{AdminClient, unsupported};

@@ -1,27 +1,18 @@
 //! Dispatches the subcommands of `weir limits`.
 
 use crate::args::{ClientArgs, LimitsArgs, LimitsCommand};
-use crate::commands::limits::format::{amount, path_of, reset_of, show, show_change, used};
+use crate::commands::limits::format::{path_of, show, show_change};
 use crate::commands::limits::lookup::of_client;
 use crate::commands::limits::rules::{after_reset, change, forecast, listing};
 use crate::commands::limits::units::Units;
 use crate::commands::limits::{bans, client_overrides, top};
-use crate::output::{complain, print, print_json};
+use crate::output::complain;
 use crate::terminal;
-use crate::terminal::table;
 use http::Method;
-use serde::Serialize;
-use std::fmt::Write as _;
-use std::time::Duration;
-use weir_admin::status::lasting;
 use weir_admin::views::{
-    ClientReport, ClientWindowView, LimitView, LimitsView, OverrideRequest, PreviewView, ResetRequest,
-    ResetView, RuleView, WindowsRequest,
+    ClientReport, LimitsView, OverrideRequest, PreviewView, ResetRequest, ResetView, RuleView, WindowsRequest,
 };
-use weir_client::admin::AdminClient;
 use weir_client::admin::unsupported;
-use weir_core::limit::{LimitKind, WindowLimit};
-use weir_core::text::plain;
 
 /// Shows or changes limits through the node at `--admin`.
 ///

@@ -4,10 +4,8 @@ use crate::args::LimitsArgs;
 use crate::commands::limits::units::Units;
 use crate::output::{print, print_json};
 use crate::terminal::text;
-use crate::terminal::text;
 use comfy_table::Table;
 use serde::Serialize;
-use std::fmt::Write as _;
 use weir_admin::views::LimitView;
 
 pub(super) fn show(

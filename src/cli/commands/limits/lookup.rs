@@ -3,10 +3,7 @@
 use crate::commands::limits::client_overrides;
 use crate::commands::limits::format::{reset_of, used};
 use crate::commands::limits::units::Units;
-use crate::output::{print, print_json};
 use crate::terminal::{table, text};
-use serde::Serialize;
-use std::fmt::Write as _;
 use std::time::Duration;
 use weir_admin::status::lasting;
 use weir_admin::views::{ClientReport, ClientWindowView, LimitView};

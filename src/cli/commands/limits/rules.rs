@@ -1,18 +1,12 @@
 //! Lists and changes the limits of whole rules, and formats the results of changes, dry runs and resets.
 
 use crate::args::LimitsArgs;
-use crate::commands::limits::format::{amount, path_of, reset_of, show, used};
+use crate::commands::limits::format::{amount, path_of, show};
 use crate::commands::limits::units::Units;
-use crate::output::{print, print_json};
 use crate::terminal::{table, text};
 use http::Method;
-use serde::Serialize;
-use std::fmt::Write as _;
 use std::time::Duration;
-use weir_admin::views::ResetWindowView;
-use weir_admin::views::{
-    ClientWindowView, LimitView, PreviewView, ResetView, RuleSource, RuleView, WindowsRequest,
-};
+use weir_admin::views::{PreviewView, ResetView, ResetWindowView, RuleSource, RuleView, WindowsRequest};
 use weir_client::admin::AdminClient;
 use weir_core::limit::{LimitKind, SyncMode, WindowLimit};
 use weir_core::text::plain;

@@ -3,7 +3,6 @@
 //! Colours are slots: the page says what each is in light, in dark and on paper ([`css`]).
 
 use crate::compare::statistics::millis;
-use std::error::Error;
 use std::fmt::Write as _;
 use std::ops::Range;
 use std::time::Duration;

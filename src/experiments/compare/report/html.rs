@@ -1,6 +1,5 @@
 //! The HTML report: one page with the charts and the table, which needs no network.
 
-use std::error::Error;
 use std::time::Duration;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};

@@ -3,7 +3,7 @@
 //! Contents are compared, so a swapped ConfigMap is detected like any other change. A change is loaded once two polls
 //! agree, because a partially written file can be valid.
 
-use super::loader::whole_file;
+use super::loader::{Loader, error, whole_file};
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
 use std::io::{self, Read as _};
@@ -11,7 +11,6 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::loader::{Loader, error};
 use super::yaml;
 use super::yaml::BYTES_MAX;
 use crate::descriptors::tree::Tree;
@@ -20,7 +19,7 @@ use crate::standalone::environment::Files;
 use crate::standalone::state::{Standalone, off_thread};
 use tokio::sync::mpsc;
 use weir_io::problem::ServiceProblem as Problem;
-use weir_settings::config::{ConfigError, Origin};
+use weir_settings::config::ConfigError;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 

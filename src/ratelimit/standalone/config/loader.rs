@@ -3,7 +3,6 @@
 //! The checks are those of envoyproxy/ratelimit (`loadDescriptors` in src/config/config_impl.go).
 
 use std::fmt::Write as _;
-use std::io::Read as _;
 
 use crate::descriptors::tree::{Amount, Descriptor, Duplicate, NodeId, Policy, Tree};
 use crate::protocol::unit::Unit;

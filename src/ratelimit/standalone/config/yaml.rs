@@ -1,15 +1,12 @@
 //! The configuration file format of envoyproxy/ratelimit. Pure.
 
-use super::loader::whole_file;
-use super::loader::{Loader, Written, WrittenLimit, error};
+use super::loader::{Loader, Written, WrittenLimit, error, whole_file};
 use crate::descriptors::tree::{Descriptor, Policy};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use serde_saphyr::DuplicateKeyPolicy;
-use std::io::Read as _;
-use std::os::unix::fs::MetadataExt as _;
-use weir_settings::config::{ConfigError, Origin};
+use weir_settings::config::ConfigError;
 use weir_settings::yaml::{Bounds, Budget, serde_options};
 
 /// One file may take all of its directory's size.
