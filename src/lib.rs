@@ -142,10 +142,9 @@ pub mod cli {
         };
         pub use weir_cli::config::{UnknownVariables, read_text};
         #[cfg(feature = "experiments")]
-        pub use weir_experiments::{
-            args::{DemoArgs, EchoArgs, ReferenceArgs, SimArgs},
-            compare::CompareArgs,
-        };
+        pub use weir_experiments::args::{DemoArgs, EchoArgs, ReferenceArgs, SimArgs};
+        #[cfg(feature = "experiments")]
+        pub use weir_experiments::compare::CompareArgs;
     }
 
     pub mod check {
@@ -157,7 +156,7 @@ pub mod cli {
         pub use weir_experiments::compare::{Contestant, Fault, Pattern, run};
 
         pub mod reference {
-            pub use weir_experiments::compare::reference::run;
+            pub use weir_experiments::reference_gateway::run;
         }
     }
 
@@ -215,7 +214,7 @@ pub mod cli {
 
     #[cfg(feature = "experiments")]
     pub mod sim {
-        pub use weir_cli::sim::run;
+        pub use weir_experiments::sim::run;
     }
 
     pub mod status {
