@@ -19,50 +19,29 @@
 //! `check` runs the same translation on manifest files. [`references`] lists the Secrets and `ConfigMap`s to load, and
 //! [`endpoints`](mod@endpoints) finds the addresses of backends.
 
-pub mod answer;
-mod attachment;
-mod backends;
-mod certificates;
+mod backend;
 mod check;
-mod conditions;
-pub mod endpoints;
-mod enforcement;
-mod events;
-mod filters;
-mod gateways;
-mod grants;
-mod hostname;
+mod gateway_api;
 mod ingress;
-mod isolation;
-mod judge;
 mod kong;
-mod limit_schema;
-mod limits;
-mod listener_sets;
-mod manifest;
-mod matches;
-pub mod objects;
-mod policies;
+mod limit_policy;
 mod references;
-mod routes;
-mod rule;
-mod salvage;
-mod services;
-mod statuses;
-mod table;
-mod tenancy;
+mod report;
+mod resources;
+mod route;
+mod route_table;
 #[cfg(test)]
 mod tests;
-mod types;
-mod unenforced;
+mod translate;
+mod validation;
 
-pub use answer::{Answer, Options as ControllerOptions, Status, answer};
+pub use backend::endpoints::{endpoints, endpoints_with};
 pub use check::{CheckedObject, MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict};
-pub use endpoints::{endpoints, endpoints_with};
-pub use events::Event;
 pub use ingress::NginxConfigMap;
-pub use isolation::ReservedNames;
-pub use manifest::{Json, Manifest};
-pub use objects::{Kind, Name, Objects};
 pub use references::references;
-pub use unenforced::Unenforced;
+pub use report::events::Event;
+pub use report::unenforced::Unenforced;
+pub use resources::manifest::{Json, Manifest};
+pub use resources::objects::{Kind, Name, Objects};
+pub use translate::pipeline::{Answer, Options as ControllerOptions, Status, answer};
+pub use validation::repair::ReservedNames;

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use crate::answer::Options;
-use crate::gateways;
-use crate::grants::Grants;
+use crate::backend::kong_annotations;
+use crate::gateway_api::{gateways, listener_sets};
 use crate::ingress::Ingresses;
-use crate::kong::service_annotations;
-use crate::listener_sets;
-use crate::objects::{Kind, Name, Objects};
-use crate::types::gateway::{BackendTlsPolicySpec, GatewaySpec, Listener};
-use crate::types::kong::{Consumer, Plugin};
-use crate::types::{self, Part, Reference};
-use crate::unenforced::Gaps;
+use crate::report::unenforced::Gaps;
+use crate::resources::objects::{Kind, Name, Objects};
+use crate::resources::parse;
+use crate::resources::parse::{Part, Reference};
+use crate::resources::reference_grants::Grants;
+use crate::resources::spec::gateway::{BackendTlsPolicySpec, GatewaySpec, Listener};
+use crate::resources::spec::kong::{Consumer, Plugin};
+use crate::translate::pipeline::Options;
 
 /// The longest name of an object (RFC 1123 subdomain).
 const NAME_BYTES_MAX: usize = 253;
@@ -56,26 +56,26 @@ pub fn references(objects: &Objects, options: &Options) -> BTreeSet<(Kind, Name)
             .contains("nginx")
             .then(|| (Kind::ConfigMap, options.nginx_config_map.name())),
     );
-    for policy in types::each::<BackendTlsPolicySpec>(objects, Kind::BackendTlsPolicy, notes) {
+    for policy in parse::each::<BackendTlsPolicySpec>(objects, Kind::BackendTlsPolicy, notes) {
         let authorities = policy.spec.validation.ca_certificate_refs.iter();
         found.extend(authorities.map(|one| (Kind::ConfigMap, one.target(&policy.name.namespace))));
     }
     for kind in [Kind::KongPlugin, Kind::KongClusterPlugin] {
-        for plugin in types::all_flat::<Plugin>(objects, kind, notes) {
+        for plugin in parse::all_flat::<Plugin>(objects, kind, notes) {
             let patches = plugin.spec.config_patches.iter().map(|patch| &patch.value_from);
             let sources = plugin.spec.config_from.iter().chain(patches);
             found.extend(sources.map(|source| (Kind::Secret, source.secret(&plugin.name.namespace))));
         }
     }
-    for consumer in types::all_flat::<Consumer>(objects, Kind::KongConsumer, notes) {
+    for consumer in parse::all_flat::<Consumer>(objects, Kind::KongConsumer, notes) {
         if options.is_own(&consumer.metadata.annotations) {
             let secrets = consumer.spec.credentials.iter();
             found.extend(secrets.map(|name| (Kind::Secret, Name::new(&*consumer.name.namespace, name))));
         }
     }
     for (service, object) in objects.of(Kind::Service) {
-        let annotations = types::metadata(object).unwrap_or_default().annotations;
-        let named = service_annotations::references(&annotations);
+        let annotations = parse::metadata(object).unwrap_or_default().annotations;
+        let named = kong_annotations::references(&annotations);
         found.extend(named.map(|(_, kind, name)| (kind, Name::new(&*service.namespace, name))));
     }
     found.retain(|(_, name)| is_valid(&name.namespace) && is_valid(&name.name));
@@ -87,7 +87,7 @@ fn of_gateways(objects: &Objects, options: &Options, notes: &mut Vec<String>) ->
     let classes = gateways::classes(objects, options, notes);
     let sets = listener_sets::by_parent(objects, notes);
     let mut found = BTreeSet::new();
-    for gateway in types::each::<GatewaySpec>(objects, Kind::Gateway, notes) {
+    for gateway in parse::each::<GatewaySpec>(objects, Kind::Gateway, notes) {
         if classes
             .iter()
             .all(|class| class.name.name != gateway.spec.gateway_class_name)

@@ -4,9 +4,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
+use super::admission::validate;
 use super::syntax::{Parsed, parse};
-use super::validation::validate;
-use crate::objects::{Kind, Name};
+use crate::resources::objects::{Kind, Name};
 
 /// The largest input: 10,000 Ingresses with their Services and Secrets take about half of it.
 pub const MANIFEST_BYTES_MAX: usize = 256 << 20;
@@ -26,27 +26,27 @@ const UNSUPPORTED: [&str; 7] = [
 ];
 
 /// One object of the input that concerns Weir.
-pub(super) struct Document {
+pub(crate) struct Document {
     /// As it was written.
-    pub(super) kind: String,
-    pub(super) name: Name,
+    pub(crate) kind: String,
+    pub(crate) name: Name,
     /// The kind and the object, or why Weir cannot read it.
-    pub(super) content: Result<(Kind, Value), String>,
+    pub(crate) content: Result<(Kind, Value), String>,
 }
 
 /// The content of one file.
 #[derive(Default)]
-pub(super) struct Input {
-    pub(super) documents: Vec<Document>,
+pub(crate) struct Input {
+    pub(crate) documents: Vec<Document>,
     /// The number of all Kubernetes objects in it.
-    pub(super) count: usize,
+    pub(crate) count: usize,
     /// Why some parts cannot be checked.
-    pub(super) errors: Vec<String>,
-    pub(super) warnings: Vec<String>,
+    pub(crate) errors: Vec<String>,
+    pub(crate) warnings: Vec<String>,
 }
 
 /// Reads the objects in `text`. An invalid YAML document or an object without a name does not affect the others.
-pub(super) fn read(text: &str) -> Input {
+pub(crate) fn read(text: &str) -> Input {
     let mut input = Input::default();
     if text.len() > MANIFEST_BYTES_MAX {
         input.errors.push(format!(

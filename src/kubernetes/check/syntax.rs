@@ -13,16 +13,16 @@ const BOUNDS: Bounds = Bounds {
 };
 
 /// The values of one document.
-pub(super) struct Parsed {
+pub(crate) struct Parsed {
     /// Its first line, if the input is YAML.
-    pub(super) line: Option<u64>,
-    pub(super) values: Vec<Value>,
+    pub(crate) line: Option<u64>,
+    pub(crate) values: Vec<Value>,
     /// Describes its first duplicate key.
-    pub(super) duplicate: Option<String>,
+    pub(crate) duplicate: Option<String>,
 }
 
 /// Each document of `text`, or its syntax error.
-pub(super) fn parse(text: &str) -> Box<dyn Iterator<Item = Result<Parsed, String>> + '_> {
+pub(crate) fn parse(text: &str) -> Box<dyn Iterator<Item = Result<Parsed, String>> + '_> {
     // Several JSON values in a row are not YAML.
     if let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect() {
         return Box::new(std::iter::once(Ok(Parsed {

@@ -1,10 +1,10 @@
 //! The differences from ingress-nginx that no Event reports. `weir check --manifests` and docs/from-ingress-nginx.md both come from
 //! this table.
 
-use super::encoding::has_too_many_spellings;
-use super::path::PathOf;
+use super::routes::builder::PathOf;
+use super::routes::encoding::has_too_many_spellings;
 use super::{Ingress, NGINX_PREFIX};
-use crate::answer::Options;
+use crate::translate::pipeline::Options;
 use Scope::{All, Paths};
 
 struct Difference {
@@ -90,7 +90,7 @@ pub(crate) fn common() -> impl Iterator<Item = &'static str> {
 }
 
 /// The further differences for an Ingress of ingress-nginx with these `paths`.
-pub(super) fn of(ingress: &Ingress<'_>, paths: &[PathOf<'_>], options: &Options) -> Vec<&'static str> {
+pub(crate) fn of(ingress: &Ingress<'_>, paths: &[PathOf<'_>], options: &Options) -> Vec<&'static str> {
     let applies = |row: &&Difference| match row.scope {
         All => false,
         Paths(_, test) => paths.iter().any(|path| test(ingress, path, options)),

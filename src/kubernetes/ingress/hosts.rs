@@ -4,15 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weir_settings::document::Item;
-
 use super::Ingress;
 use super::passthrough::Passthrough;
-use super::path::is_root;
-use crate::hostname::Hostname;
-use crate::objects::Name;
-use crate::tenancy::Tenancy;
-use crate::types::ingress::IngressPath;
+use super::routes::builder::is_root;
+use crate::gateway_api::tenancy::Tenancy;
+use crate::resources::hostname::Hostname;
+use crate::resources::objects::Name;
+use crate::resources::spec::ingress::IngressPath;
+use weir_settings::document::Item;
 
 /// The Ingresses of one host that are merged: those of one namespace, or on a shared host all those of ingress-nginx.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,35 +23,35 @@ struct Group<'i> {
 type Groups<'i> = BTreeMap<Group<'i>, Host<'i>>;
 
 /// All hosts of the Ingresses, by name.
-pub(super) struct Hosts<'i> {
+pub(crate) struct Hosts<'i> {
     by_name: BTreeMap<&'i str, Groups<'i>>,
     tenancy: &'i Tenancy,
 }
 
 /// The settings of one host, for one group.
 #[derive(Default)]
-pub(super) struct Host<'i> {
+pub(crate) struct Host<'i> {
     /// The age of its oldest Ingress, and of its oldest one with TLS.
     age: Option<usize>,
     tls_age: Option<usize>,
     tenant: &'i str,
     /// The oldest Ingress of another namespace that had the host before this one.
-    pub(super) senior: Option<&'i Name>,
+    pub(crate) senior: Option<&'i Name>,
     /// Such a namespace has `tls` for the host.
-    pub(super) senior_has_tls: bool,
+    pub(crate) senior_has_tls: bool,
     /// The Ingress of such a namespace that gets the TLS connections.
-    pub(super) relayed_by: Option<&'i Name>,
+    pub(crate) relayed_by: Option<&'i Name>,
     /// All of its paths are regular expressions.
-    pub(super) has_patterns: bool,
-    pub(super) has_tls: bool,
+    pub(crate) has_patterns: bool,
+    pub(crate) has_tls: bool,
     /// Some of its paths may redirect to HTTPS.
-    pub(super) may_redirect: bool,
+    pub(crate) may_redirect: bool,
     /// Why all of its paths are closed.
-    pub(super) closed: Option<String>,
-    pub(super) aliases: Vec<Hostname>,
+    pub(crate) closed: Option<String>,
+    pub(crate) aliases: Vec<Hostname>,
     /// The redirect of `app-root`.
-    pub(super) app_root: Option<&'i Item>,
-    pub(super) passthrough: Passthrough<'i>,
+    pub(crate) app_root: Option<&'i Item>,
+    pub(crate) passthrough: Passthrough<'i>,
     /// Its paths as they are written, with their lengths, which order regular expressions.
     paths: BTreeSet<(usize, &'i str)>,
     /// The oldest Ingress with each path, by [`owner_key`], and with a default backend.
@@ -68,7 +67,7 @@ pub(super) struct Host<'i> {
 
 impl<'i> Hosts<'i> {
     /// Merges `ingresses`, which are sorted oldest first.
-    pub(super) fn new(ingresses: &'i [Ingress<'i>], tenancy: &'i Tenancy) -> Self {
+    pub(crate) fn new(ingresses: &'i [Ingress<'i>], tenancy: &'i Tenancy) -> Self {
         let mut hosts = Self {
             by_name: BTreeMap::new(),
             tenancy,
@@ -97,14 +96,14 @@ impl<'i> Hosts<'i> {
 
     /// Whether an Ingress with the host `name` cancels the redirect that `ingress` has from it. A newer Ingress of another namespace
     /// does not.
-    pub(super) fn cancels_redirect(&self, ingress: &Ingress<'_>, name: &str) -> bool {
+    pub(crate) fn cancels_redirect(&self, ingress: &Ingress<'_>, name: &str) -> bool {
         let tenant = self.tenancy.tenant_by_name(name, &ingress.object.name.namespace);
         let mut hosts = self.by_name.get(name).into_iter().flat_map(BTreeMap::values);
         hosts.any(|host| host.tenant == tenant || host.age.is_some_and(|age| age < ingress.age))
     }
 
     /// The settings of a host that `ingress` has.
-    pub(super) fn get(&self, ingress: &'i Ingress<'i>, name: &str) -> Option<&Host<'i>> {
+    pub(crate) fn get(&self, ingress: &'i Ingress<'i>, name: &str) -> Option<&Host<'i>> {
         self.by_name.get(name)?.get(&self.group(ingress, name))
     }
 
@@ -299,7 +298,7 @@ impl<'i> Host<'i> {
 
     /// The other Ingress that takes all requests of `path`, or of the default backend. ingress-nginx then drops it, along with
     /// its redirects.
-    pub(super) fn shadowed_by(
+    pub(crate) fn shadowed_by(
         &self,
         ingress: &Ingress<'_>,
         path: Option<&'i IngressPath>,
@@ -332,7 +331,7 @@ impl<'i> Host<'i> {
 
     /// ingress-nginx turns the plain Prefix path `/a` into `/a/` and `/a`. Among regular expressions, the first is longer and so
     /// ranks higher. Returns whether any other path ranks between the two.
-    pub(super) fn needs_slash_variant(&self, ingress: &Ingress<'_>, one: &IngressPath) -> bool {
+    pub(crate) fn needs_slash_variant(&self, ingress: &Ingress<'_>, one: &IngressPath) -> bool {
         let (ways, path) = (&ingress.ways, &*one.path);
         let is_plain = one.path_type == "Prefix" && !ways.has_patterns && ways.target_for(one).is_none();
         if !(ways.is_nginx && self.has_patterns && is_plain) || path.ends_with('/') {
@@ -344,22 +343,22 @@ impl<'i> Host<'i> {
     }
 
     /// Its paths, each with its Ingress.
-    pub(super) fn owned_paths(&self) -> impl Iterator<Item = (&'i Ingress<'i>, &'i IngressPath)> {
+    pub(crate) fn owned_paths(&self) -> impl Iterator<Item = (&'i Ingress<'i>, &'i IngressPath)> {
         self.owners.values().copied()
     }
 
-    pub(super) fn has_path(&self, path: &str) -> bool {
+    pub(crate) fn has_path(&self, path: &str) -> bool {
         self.paths.contains(&(path.len(), path))
     }
 
     /// Whether `ingress` must answer the requests that match no path. nginx never passes them on to a wildcard or catch-all host.
-    pub(super) fn leaves_rest_to(&self, ingress: &Ingress<'_>, name: &str) -> bool {
+    pub(crate) fn leaves_rest_to(&self, ingress: &Ingress<'_>, name: &str) -> bool {
         let is_needed = !name.is_empty() || self.app_root.is_some() || ingress.ways.redirect.is_some();
         ingress.ways.is_nginx && is_needed && !self.is_covered && self.first == Some(ingress.object.name)
     }
 
     /// The canary of `path`, and its own entry for that path.
-    pub(super) fn canary(&self, path: &'i IngressPath) -> Option<(&'i Ingress<'i>, &'i IngressPath)> {
+    pub(crate) fn canary(&self, path: &'i IngressPath) -> Option<(&'i Ingress<'i>, &'i IngressPath)> {
         self.canaries.get(&(&*path.path, &*path.path_type)).copied()
     }
 }

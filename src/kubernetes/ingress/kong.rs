@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::ways::Ways;
+use super::settings::annotations::Ways;
 
-pub(super) fn read(annotations: &BTreeMap<String, String>, ways: &mut Ways) {
+pub(crate) fn read(annotations: &BTreeMap<String, String>, ways: &mut Ways) {
     let get = |key: &str| annotations.get(key).filter(|value| !value.is_empty());
     ways.strips = get("konghq.com/strip-path").is_some_and(|value| value.eq_ignore_ascii_case("true"));
     ways.regex_prefix = get("konghq.com/regex-prefix").cloned();

@@ -1,17 +1,17 @@
 //! Decides for each host whether `ssl-passthrough` applies. It never does if it would bypass an access control.
 
-use super::path::{ACME_PREFIX, PathOf, is_root};
+use super::routes::builder::{ACME_PREFIX, PathOf, is_root};
 use super::{Ingress, Told};
-use crate::objects::{Kind, Name};
-use crate::types::ingress::IngressPath;
-use crate::unenforced::Gaps;
+use crate::report::unenforced::Gaps;
+use crate::resources::objects::{Kind, Name};
+use crate::resources::spec::ingress::IngressPath;
 
 /// What the Ingresses of one host say about TLS passthrough.
 #[derive(Default)]
-pub(super) struct Passthrough<'i> {
+pub(crate) struct Passthrough<'i> {
     is_requested: bool,
     /// An Ingress of another namespace that had the host first.
-    pub(super) senior: Option<&'i Name>,
+    pub(crate) senior: Option<&'i Name>,
     /// The oldest Ingress with the path `/`, whose backend gets the connections.
     owner: Option<&'i Name>,
     /// The oldest Ingress with a default backend, which takes its place.
@@ -20,7 +20,7 @@ pub(super) struct Passthrough<'i> {
 }
 
 impl<'i> Passthrough<'i> {
-    pub(super) fn add(&mut self, ingress: &'i Ingress<'i>, paths: &[IngressPath]) {
+    pub(crate) fn add(&mut self, ingress: &'i Ingress<'i>, paths: &[IngressPath]) {
         // cert-manager's temporary solver must not change who terminates TLS.
         if !paths.is_empty() && paths.iter().all(|one| one.path.starts_with(ACME_PREFIX)) {
             return;
@@ -35,7 +35,7 @@ impl<'i> Passthrough<'i> {
     }
 
     /// Adds a protected Ingress of another class or namespace, which passthrough must not bypass.
-    pub(super) fn guard(&mut self, ingress: &'i Ingress<'i>) {
+    pub(crate) fn guard(&mut self, ingress: &'i Ingress<'i>) {
         self.ingresses.push(ingress);
     }
 
@@ -43,7 +43,7 @@ impl<'i> Passthrough<'i> {
     ///
     /// # Errors
     /// Why TLS is terminated anyway.
-    pub(super) fn owner(&self, host: &str) -> Result<Option<&'i Name>, String> {
+    pub(crate) fn owner(&self, host: &str) -> Result<Option<&'i Name>, String> {
         // ingress-nginx compares the server name literally.
         if !self.is_requested || host.is_empty() || host.starts_with('*') {
             return Ok(None);
@@ -74,7 +74,7 @@ impl<'i> Passthrough<'i> {
 
 impl Ingress<'_> {
     /// Reports where passthrough for the host of a path differs from ingress-nginx, or defeats a limit.
-    pub(super) fn report_passthrough(&self, of: &PathOf<'_>, told: &mut Told, gaps: &mut Gaps) {
+    pub(crate) fn report_passthrough(&self, of: &PathOf<'_>, told: &mut Told, gaps: &mut Gaps) {
         let (key, host) = ((Kind::Ingress, self.object.name.clone()), of.host_name);
         if let Some(relay) = of.host.relayed_by {
             let message = format!(

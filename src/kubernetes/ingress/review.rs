@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use super::hosts::Hosts;
 use super::{Ingresses, Told, differences};
-use crate::answer::Options;
-use crate::objects::{Name, Objects};
-use crate::unenforced::Gaps;
+use crate::report::unenforced::Gaps;
+use crate::resources::objects::{Name, Objects};
+use crate::translate::pipeline::Options;
 
 /// An Ingress of one of Weir's classes.
 pub(crate) struct Review {

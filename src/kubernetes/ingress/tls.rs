@@ -2,14 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weir_settings::config::maxima;
-
 use super::hosts::Hosts;
 use super::{Ingress, Ingresses, Told};
-use crate::certificates::{Certificate, Keychain};
-use crate::hostname::Hostname;
-use crate::objects::{Kind, Name};
-use crate::tenancy::{Owners, Tenancy};
+use crate::gateway_api::tenancy::{Owners, Tenancy};
+use crate::resources::certificates::{Certificate, Keychain};
+use crate::resources::hostname::Hostname;
+use crate::resources::objects::{Kind, Name};
+use weir_settings::config::maxima;
 
 impl Ingresses<'_> {
     /// The default certificate, which must come first, and those that they name. Reports TLS hosts that have neither.

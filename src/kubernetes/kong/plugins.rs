@@ -2,23 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use super::UNREADABLE;
+use crate::report::conditions::Problem;
+use crate::resources::objects::{Kind, Name, ObjectKey, Objects, origin};
+use crate::resources::parse;
+use crate::resources::reference_grants::Grants;
+use crate::resources::spec::core::Texts;
+use crate::resources::spec::kong::{ConfigSource, Plugin};
+use crate::translate::pipeline::Options;
+use crate::validation::dry_run::told;
+use crate::validation::enforcement::has_all_addresses;
 use serde_json::Value;
-use weir_settings::yaml;
-
 use weir_kong::{LIMITING, WATCHING};
 use weir_settings::config::ConfigError;
 use weir_settings::document::Item;
-
-use super::UNREADABLE;
-use crate::answer::Options;
-use crate::conditions::Problem;
-use crate::enforcement::has_all_addresses;
-use crate::grants::Grants;
-use crate::judge::told;
-use crate::objects::{Kind, Name, ObjectKey, Objects, origin};
-use crate::types;
-use crate::types::core::Texts;
-use crate::types::kong::{ConfigSource, Plugin};
+use weir_settings::yaml;
 
 /// By it an object names plugins.
 const NAMED: &str = "konghq.com/plugins";
@@ -72,19 +70,19 @@ const WINDOWS: [&str; 8] = [
 ];
 
 /// A plugin that an object names, if it is there and the object may.
-pub(super) type Reference = Result<ObjectKey, Missing>;
+pub(crate) type Reference = Result<ObjectKey, Missing>;
 
 /// There is none that the object may name.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Missing;
+pub(crate) struct Missing;
 
 /// All plugins.
 #[derive(Default)]
-pub(super) struct Plugins {
+pub(crate) struct Plugins {
     known: BTreeMap<ObjectKey, Known>,
     broken: BTreeMap<ObjectKey, Problem>,
     /// The settings that were removed from rate limiting plugins, as messages.
-    pub(super) reduced: Vec<(ObjectKey, String)>,
+    pub(crate) reduced: Vec<(ObjectKey, String)>,
     everywhere: Vec<ObjectKey>,
 }
 
@@ -95,10 +93,10 @@ struct Known {
 }
 
 impl Plugins {
-    pub(super) fn read(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> Self {
+    pub(crate) fn read(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> Self {
         let mut plugins = Self::default();
         for kind in [Kind::KongPlugin, Kind::KongClusterPlugin] {
-            for object in types::all_flat::<Plugin>(objects, kind, notes) {
+            for object in parse::all_flat::<Plugin>(objects, kind, notes) {
                 let key = (kind, object.name.clone());
                 let config = config(&object.spec, &object.name.namespace, objects);
                 let is_global = object
@@ -138,27 +136,27 @@ impl Plugins {
     }
 
     /// Those for all requests.
-    pub(super) fn everywhere(&self) -> impl Iterator<Item = &ObjectKey> {
+    pub(crate) fn everywhere(&self) -> impl Iterator<Item = &ObjectKey> {
         self.everywhere.iter()
     }
 
     /// Those whose configuration is not there.
-    pub(super) fn broken(&self) -> &BTreeMap<ObjectKey, Problem> {
+    pub(crate) fn broken(&self) -> &BTreeMap<ObjectKey, Problem> {
         &self.broken
     }
 
     /// What Kong calls the one at `key`.
-    pub(super) fn kind(&self, key: &ObjectKey) -> &str {
+    pub(crate) fn kind(&self, key: &ObjectKey) -> &str {
         self.known.get(key).map_or(UNREADABLE, |plugin| &plugin.kind)
     }
 
     /// Whether it is a rate limiting plugin.
-    pub(super) fn is_limit(&self, key: &ObjectKey) -> bool {
+    pub(crate) fn is_limit(&self, key: &ObjectKey) -> bool {
         LIMITING.contains(&self.kind(key))
     }
 
     /// Whether it is known to limit or restrict requests.
-    pub(super) fn protects(&self, key: &ObjectKey) -> bool {
+    pub(crate) fn protects(&self, key: &ObjectKey) -> bool {
         self.is_limit(key) || self.authenticates(key) || RESTRICTING.contains(&self.kind(key))
     }
 
@@ -187,30 +185,30 @@ impl Plugins {
     }
 
     /// Whether it cannot be scoped to a consumer.
-    pub(super) fn authenticates(&self, key: &ObjectKey) -> bool {
+    pub(crate) fn authenticates(&self, key: &ObjectKey) -> bool {
         AUTHENTICATING.contains(&self.kind(key))
     }
 
     /// Whether a consumer's reference may remove it for the other clients of a route. Any other type may restrict access.
-    pub(super) fn is_scopable(&self, key: &ObjectKey) -> bool {
+    pub(crate) fn is_scopable(&self, key: &ObjectKey) -> bool {
         self.is_limit(key) || TRANSFORMING.contains(&self.kind(key))
     }
 
     /// Whether a plugin treats unauthenticated clients as the consumer with this name or ID.
-    pub(super) fn is_anonymous(&self, consumer: &str) -> bool {
+    pub(crate) fn is_anonymous(&self, consumer: &str) -> bool {
         let mut configs = self.known.values().map(|plugin| &plugin.config);
         !consumer.is_empty() && configs.any(|config| config["anonymous"] == consumer)
     }
 
     /// Whether it takes effect. One that does not must not override a plugin of the same type at a wider scope.
-    pub(super) fn is_active(&self, key: &ObjectKey, broken: &BTreeMap<ObjectKey, Problem>) -> bool {
+    pub(crate) fn is_active(&self, key: &ObjectKey, broken: &BTreeMap<ObjectKey, Problem>) -> bool {
         let is_disabled = self.known.get(key).is_some_and(|plugin| plugin.is_disabled);
         !(is_disabled || broken.contains_key(key) && self.is_limit(key))
     }
 
     /// Removes the settings that `errors` name from a rate limiting plugin, or else all but its windows. Returns false if it is
     /// another type of plugin, or if nothing could be removed.
-    pub(super) fn reduce(&mut self, key: &ObjectKey, errors: &[&ConfigError]) -> bool {
+    pub(crate) fn reduce(&mut self, key: &ObjectKey, errors: &[&ConfigError]) -> bool {
         let is_limit = self.is_limit(key);
         let plugin = self.known.get_mut(key).filter(|_| is_limit);
         let Some(config) = plugin.and_then(|plugin| plugin.config.as_object_mut()) else {
@@ -238,7 +236,7 @@ impl Plugins {
     }
 
     /// As an element of `plugins`. One that is broken limits nobody, or lets nobody in.
-    pub(super) fn to_item(&self, key: &ObjectKey, broken: &BTreeMap<ObjectKey, Problem>) -> Item {
+    pub(crate) fn to_item(&self, key: &ObjectKey, broken: &BTreeMap<ObjectKey, Problem>) -> Item {
         let mut item = Item::section(&origin(key.0, &key.1));
         let Some(plugin) = self.known.get(key) else {
             return item;
@@ -261,7 +259,7 @@ impl Plugins {
     }
 
     /// Those that `referrer` names in its `annotations`.
-    pub(super) fn named_by(
+    pub(crate) fn named_by(
         &self,
         referrer: &ObjectKey,
         annotations: &BTreeMap<String, String>,
@@ -273,14 +271,14 @@ impl Plugins {
     }
 
     /// Those that the Service called `name` names.
-    pub(super) fn of_service(
+    pub(crate) fn of_service(
         &self,
         name: &Name,
         objects: &Objects,
         grants: &Grants,
         differences: &mut Vec<(ObjectKey, String)>,
     ) -> Vec<Reference> {
-        let metadata = objects.get(Kind::Service, name).and_then(types::metadata);
+        let metadata = objects.get(Kind::Service, name).and_then(parse::metadata);
         let named = metadata
             .as_ref()
             .and_then(|metadata| Some(&**metadata.annotations.get(NAMED)?));
@@ -289,7 +287,7 @@ impl Plugins {
     }
 
     /// Reads `NAME, NAMESPACE:NAME`. What has no namespace is beside the object, or in none.
-    pub(super) fn named(
+    pub(crate) fn named(
         &self,
         referrer: &ObjectKey,
         text: &str,
@@ -319,7 +317,7 @@ impl Plugins {
             differences.push((referrer.clone(), message));
             Err(Missing)
         };
-        types::listed(text).map(reference).collect()
+        parse::listed(text).map(reference).collect()
     }
 }
 

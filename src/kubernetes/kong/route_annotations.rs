@@ -5,18 +5,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::backend::kong_annotations;
+use crate::gateway_api::filters::unsupported;
+use crate::gateway_api::routes::Route;
+use crate::resources::hostname::Hostname;
+use crate::resources::objects::Kind;
+use crate::resources::parse::listed;
+use crate::route::matches::{Compared, Match, Path};
+use crate::route::rule::{Action, Rule};
+use crate::validation::dry_run;
 use weir_settings::config::{Origin, Pattern};
 use weir_settings::document::Item;
-
-use super::service_annotations;
-use crate::filters::unsupported;
-use crate::hostname::Hostname;
-use crate::judge;
-use crate::matches::{Compared, Match, Path};
-use crate::objects::Kind;
-use crate::routes::Route;
-use crate::rule::{Action, Rule};
-use crate::types::listed;
 
 const PREFIX: &str = "konghq.com/";
 const FORCE_SSL_REDIRECT: &str = "ingress.kubernetes.io/force-ssl-redirect";
@@ -60,7 +59,7 @@ pub(crate) fn apply(route: &mut Route<'_>) {
             route.notes.extend(strip_path(rule, &origin));
         }
         let preserves_host = !is("preserve-host", "false");
-        service_annotations::apply(rule, preserves_host, &origin);
+        kong_annotations::apply(rule, preserves_host, &origin);
     }
     let is_forced = all.get(FORCE_SSL_REDIRECT).is_some_and(|value| value == "true");
     if let Some(status) = plain_http_status(&own, is_forced) {
@@ -163,7 +162,7 @@ fn narrowed(annotations: &Annotations<'_>, own: &[Match], origin: &Origin) -> Re
     }
     let mut seen = BTreeSet::new();
     matches.retain(|one| seen.insert(one.clone()));
-    let problems = judge::problems(&Action::failing(UNAVAILABLE).judged(&matches, origin));
+    let problems = dry_run::problems(&Action::failing(UNAVAILABLE).judged(&matches, origin));
     match problems.into_iter().flatten().next() {
         Some(problem) => Err(format!("failed to apply {}: {problem}", applied.join(", "))),
         None => Ok(matches),

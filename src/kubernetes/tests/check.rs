@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::{ControllerOptions as Options, ManifestReport, Manifests, Verdict};
+use crate::translate::pipeline::Options;
+use crate::{ManifestReport, Manifests, Verdict};
 
 fn ingress(name: &str, class: Option<&str>, annotations: &Value) -> Value {
     let prefixed =

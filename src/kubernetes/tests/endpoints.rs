@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use super::Cluster;
-use crate::endpoints;
+use crate::backend::endpoints::endpoints;
 
 fn found(cluster: &Cluster) -> BTreeMap<String, Vec<String>> {
     let found = endpoints(&cluster.objects).into_iter();

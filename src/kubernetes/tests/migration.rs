@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use super::Cluster;
-use crate::{Answer, Kind, Name, answer};
+use crate::resources::objects::{Kind, Name};
+use crate::translate::pipeline::{Answer, answer};
 
 /// A cluster with an Ingress and a Gateway that have the old controller's address, and no Services of Weir for them yet.
 fn taken_over() -> Cluster {

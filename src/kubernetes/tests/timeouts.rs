@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::Cluster;
-use super::nginx::single;
+use super::ingress::nginx::single;
 
 const NEVER: u64 = u64::MAX;
 
 /// The seconds that the backend of the only forwarding route can stay silent: before the response headers, and within the body.
 fn silences(cluster: &Cluster) -> [u64; 2] {
-    let config = crate::answer(&cluster.objects, &cluster.options)
+    let config = crate::translate::pipeline::answer(&cluster.objects, &cluster.options)
         .configuration
         .unwrap();
     let mut routes = config.routes.iter();

@@ -1,19 +1,18 @@
 //! Source address lists and `auth-url`.
 
+use super::{Annotations, PREFIX, snippet};
+use crate::backend::tls_policy::BackendTls;
+use crate::backend::upstream::{Backends, Tuning, Upstream};
+use crate::gateway_api::filters::unsupported;
+use crate::ingress::settings::annotations::Ways;
+use crate::report::conditions::Problem;
+use crate::resources::hostname::Hostname;
+use crate::resources::objects::{Kind, Name, Objects};
+use crate::resources::parse::{Reference, listed};
+use crate::resources::spec::route::BackendRef;
+use crate::validation::enforcement::has_all_addresses;
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
-
-use super::{Annotations, PREFIX, snippet};
-use crate::backends::{Backends, Tuning, Upstream};
-use crate::conditions::Problem;
-use crate::enforcement::has_all_addresses;
-use crate::filters::unsupported;
-use crate::hostname::Hostname;
-use crate::ingress::ways::Ways;
-use crate::objects::{Kind, Name, Objects};
-use crate::policies::BackendTls;
-use crate::types::route::BackendRef;
-use crate::types::{Reference, listed};
 
 /// nginx variables in `auth-signin` and their placeholders, longest first.
 const VARIABLES: [(&str, &str); 8] = [
@@ -45,7 +44,7 @@ const SUBREQUEST_HEADERS: [(&str, &[&str]); 10] = [
 ];
 
 /// Whether an `auth-snippet` only sets headers that Weir sends anyway, as those of authentik and Authelia do, or tunes buffers.
-pub(super) fn is_redundant_snippet(text: &str) -> bool {
+pub(crate) fn is_redundant_snippet(text: &str) -> bool {
     let is_redundant = |directive: &snippet::Directive| match directive.words()[..] {
         ["proxy_set_header", name, value] => SUBREQUEST_HEADERS
             .iter()
@@ -57,7 +56,7 @@ pub(super) fn is_redundant_snippet(text: &str) -> bool {
 }
 
 /// Whether the Ingress adds an access rule, or lifts one of the ConfigMap.
-pub(super) fn has_own_rules(annotations: &Annotations<'_>) -> bool {
+pub(crate) fn has_own_rules(annotations: &Annotations<'_>) -> bool {
     let global = |key| annotations.defaults?.get(key);
     let restricts = |list: &str| !has_all_addresses(listed(list));
     let allowed = annotations
@@ -71,7 +70,7 @@ pub(super) fn has_own_rules(annotations: &Annotations<'_>) -> bool {
         || (annotations.flag("enable-global-auth") == Some(false) && global("global-auth-url").is_some())
 }
 
-pub(super) fn addresses(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn addresses(annotations: &Annotations<'_>, ways: &mut Ways) {
     let allowed = annotations
         .own("allowlist-source-range")
         .or(annotations.get("whitelist-source-range"));
@@ -94,16 +93,16 @@ pub(super) fn addresses(annotations: &Annotations<'_>, ways: &mut Ways) {
 }
 
 /// The target of `auth-url`, and the settings of its subrequest.
-pub(in crate::ingress) struct AuthService {
+pub(crate) struct AuthService {
     is_secure: bool,
     /// May be `$host`.
     host: String,
     port: u16,
     /// The `external_auth` section without `upstream`.
-    pub(in crate::ingress) settings: Item,
+    pub(crate) settings: Item,
 }
 
-pub(super) fn external_auth(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn external_auth(annotations: &Annotations<'_>, ways: &mut Ways) {
     let is_global = annotations.own("auth-url").is_none();
     let get = |name: &str| match is_global {
         true => annotations.defaults?.get(&format!("global-{name}")),
@@ -191,7 +190,7 @@ impl AuthService {
     }
 
     /// The Service port that the URL names as `NAME.NAMESPACE.svc…`, or as `NAME.NAMESPACE` if that Service exists.
-    pub(in crate::ingress) fn service(&self, objects: &Objects) -> Option<(Name, u16)> {
+    pub(crate) fn service(&self, objects: &Objects) -> Option<(Name, u16)> {
         let mut labels = self.host.split('.');
         let (name, namespace) = (labels.next()?, labels.next()?);
         let service = Name::new(namespace, name);
@@ -203,7 +202,7 @@ impl AuthService {
     }
 
     /// The host and path of the URL, for a request to `host`.
-    pub(in crate::ingress) fn endpoint(&self, host: &str) -> (String, &str) {
+    pub(crate) fn endpoint(&self, host: &str) -> (String, &str) {
         let path = self
             .settings
             .get("path")
@@ -216,7 +215,7 @@ impl AuthService {
     }
 
     /// The path of the sign-in page, if that is on `host`.
-    pub(in crate::ingress) fn sign_in_path(&self, host: &str) -> Option<&str> {
+    pub(crate) fn sign_in_path(&self, host: &str) -> Option<&str> {
         let url = self.settings.get("sign_in")?.as_text()?.split('?').next()?;
         let Some((_, rest)) = url.split_once("://") else {
             return Some(url);
@@ -226,7 +225,7 @@ impl AuthService {
     }
 
     /// Resolves the URL for a path of `host`, in an Ingress of `namespace`.
-    pub(in crate::ingress) fn upstream(
+    pub(crate) fn upstream(
         &self,
         host: &str,
         namespace: &str,

@@ -1,13 +1,12 @@
 //! Session affinity, by cookie or by a hash of the request.
 
+use super::{Annotations, PREFIX};
+use crate::ingress::settings::annotations::Ways;
 use weir_settings::config::{HashBy, Origin};
 use weir_settings::document::Item;
 
-use super::{Annotations, PREFIX};
-use crate::ingress::ways::Ways;
-
 /// The cookie of `affinity: cookie`.
-pub(in crate::ingress) struct Cookie {
+pub(crate) struct Cookie {
     name: String,
     /// Without it, that of the Ingress path applies.
     path: Option<String>,
@@ -17,7 +16,7 @@ pub(in crate::ingress) struct Cookie {
 
 impl Cookie {
     /// The `session_cookie` section for an Ingress path.
-    pub(in crate::ingress) fn to_item(&self, path: &str, origin: &Origin) -> Item {
+    pub(crate) fn to_item(&self, path: &str, origin: &Origin) -> Item {
         let path = self.path.as_deref().unwrap_or(path);
         let mut item = Item::section(origin);
         item.set("name", &self.name);
@@ -29,7 +28,7 @@ impl Cookie {
     }
 }
 
-pub(super) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
     if annotations.get("affinity") == Some("cookie") {
         cookie(annotations, ways);
     } else if let Some(variable) = annotations.get("upstream-hash-by") {

@@ -1,12 +1,12 @@
 //! Canary Ingresses, which take a share of the requests of another Ingress's path and have no routes of their own.
 
 use super::{Annotations, PREFIX};
-use crate::ingress::ways::Ways;
-use crate::matches::{Compared, Match};
-use crate::rule::{Action, Backend, Rule, WEIGHT_MAX};
+use crate::ingress::settings::annotations::Ways;
+use crate::route::matches::{Compared, Match};
+use crate::route::rule::{Action, Backend, Rule, WEIGHT_MAX};
 
 /// Which requests a canary gets.
-pub(in crate::ingress) struct Canary {
+pub(crate) struct Canary {
     /// In order of precedence.
     conditions: Vec<Condition>,
     weight: u32,
@@ -19,7 +19,7 @@ struct Condition {
     selects_canary: bool,
 }
 
-pub(super) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
     if annotations.flag("canary") != Some(true) {
         if annotations.own.keys().any(|name| name.starts_with("canary-")) {
             ways.told.push(format!(
@@ -73,16 +73,16 @@ pub(super) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
 }
 
 impl Canary {
-    pub(in crate::ingress) fn has_conditions(&self) -> bool {
+    pub(crate) fn has_conditions(&self) -> bool {
         !self.conditions.is_empty()
     }
 
-    pub(in crate::ingress) fn has_weight(&self) -> bool {
+    pub(crate) fn has_weight(&self) -> bool {
         self.weight > 0
     }
 
     /// The rules for requests that select `backend` or the main one by header or cookie. They keep the filters of `main`.
-    pub(in crate::ingress) fn conditional_rules(&self, main: &Rule, backend: &Backend) -> Vec<Rule> {
+    pub(crate) fn conditional_rules(&self, main: &Rule, backend: &Backend) -> Vec<Rule> {
         let rule = |(index, condition): (usize, &Condition)| {
             let matches = main.matches.iter().map(|one| Match {
                 headers: [(condition.header.clone(), condition.value.clone())].into(),
@@ -102,7 +102,7 @@ impl Canary {
     }
 
     /// Gives `backend` its weight of the remaining requests.
-    pub(in crate::ingress) fn split(&self, main: &mut Action, backend: Backend) {
+    pub(crate) fn split(&self, main: &mut Action, backend: Backend) {
         if let Some(first) = main.backends.first_mut().filter(|_| self.weight > 0) {
             first.weight = self.weight_total - self.weight;
             main.backends.push(Backend {

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use super::headers::Headers;
 use super::{access, boolean, snippet};
-use crate::answer::Options;
+use crate::gateway_api::services;
+use crate::gateway_api::services::NGINX_SETTINGS;
 use crate::ingress::Told;
-use crate::ingress::ways::Ways;
-use crate::objects::{Kind, Name, Objects};
-use crate::services::{self, NGINX_SETTINGS};
-use crate::types::{self, core::Texts};
-use crate::unenforced::Gaps;
+use crate::ingress::settings::annotations::Ways;
+use crate::ingress::settings::headers::Headers;
+use crate::report::unenforced::Gaps;
+use crate::resources::objects::{Kind, Name, Objects};
+use crate::resources::parse;
+use crate::resources::spec::core::Texts;
+use crate::translate::pipeline::Options;
 
 /// Keys that are the default of the annotation with the same name.
 const INHERITED: &[&str] = &[
@@ -89,12 +91,12 @@ impl NginxConfigMap {
 }
 
 /// The settings that all Ingresses of ingress-nginx share.
-pub(in crate::ingress) struct Defaults {
+pub(crate) struct Defaults {
     data: BTreeMap<String, String>,
     /// Why all of them are closed.
     closed: Option<String>,
     /// The key `whitelist-source-range` is there, but has no address.
-    pub(super) has_empty_allowlist: bool,
+    pub(crate) has_empty_allowlist: bool,
 }
 
 /// The settings to keep in case the standard ConfigMap is deleted, as JSON: its current ones, or else the last known. A new pod
@@ -106,7 +108,7 @@ pub(crate) fn nginx_settings(objects: &Objects, options: &Options) -> Option<Str
     let Some(Texts { mut data, .. }) = objects.read(Kind::ConfigMap, &options.nginx_config_map.name()) else {
         return options.last_nginx_settings.clone().or_else(|| {
             let service = objects.get(Kind::Service, &services::of_ingresses(options))?;
-            types::metadata(service)?.annotations.remove(NGINX_SETTINGS)
+            parse::metadata(service)?.annotations.remove(NGINX_SETTINGS)
         });
     };
     let has_effect = |key: &str| {
@@ -152,11 +154,7 @@ fn load(
 
 impl Defaults {
     /// Reads the ConfigMap, and reports its unsupported keys as Events on it.
-    pub(in crate::ingress) fn read(
-        objects: &Objects,
-        options: &Options,
-        (told, gaps): (&mut Told, &mut Gaps),
-    ) -> Self {
+    pub(crate) fn read(objects: &Objects, options: &Options, (told, gaps): (&mut Told, &mut Gaps)) -> Self {
         let name = options.nginx_config_map.name();
         let found = load(objects, options, (told, gaps));
         let mut closed = found
@@ -212,12 +210,12 @@ impl Defaults {
         }
     }
 
-    pub(super) fn get(&self, key: &str) -> Option<&str> {
+    pub(crate) fn get(&self, key: &str) -> Option<&str> {
         self.data.get(key).map(|value| value.trim())
     }
 
     /// The value that the annotation `name` has on an Ingress that does not set it.
-    pub(super) fn annotation(&self, name: &str) -> Option<&str> {
+    pub(crate) fn annotation(&self, name: &str) -> Option<&str> {
         match name {
             "proxy-body-size" => self.get(name).or(Some("1m")),
             // Makes the rows of these annotations apply to every Ingress.
@@ -228,7 +226,7 @@ impl Defaults {
     }
 
     /// Applies the settings that have no annotation.
-    pub(super) fn apply(&self, ways: &mut Ways) {
+    pub(crate) fn apply(&self, ways: &mut Ways) {
         if let Some(reason) = &self.closed {
             ways.close_because(reason);
         }

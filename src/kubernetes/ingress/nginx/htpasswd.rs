@@ -1,17 +1,16 @@
 //! `auth-type: basic`: the users in an htpasswd Secret.
 
+use super::{Annotations, PREFIX};
+use crate::ingress::settings::annotations::Ways;
+use crate::resources::objects::Kind;
+use crate::resources::spec::core::Texts;
 use weir_settings::consumers::HtpasswdUser;
 use weir_settings::document::Item;
-
-use super::{Annotations, PREFIX};
-use crate::ingress::ways::Ways;
-use crate::objects::Kind;
-use crate::types::core::Texts;
 
 /// Stands in for the users of a Secret that `weir check` was not given.
 const ASSUMED_USER: &str = "assumed:{PLAIN}";
 
-pub(super) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
     let users = match annotations.own("auth-type") {
         Some("basic") => users(annotations, ways),
         Some(other) => Err(format!(

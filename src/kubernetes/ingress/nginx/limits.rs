@@ -1,16 +1,15 @@
 //! Request rate, concurrency and body size limits.
 
-use weir_settings::document::Item;
-
 use super::{Annotations, PREFIX};
-use crate::ingress::ways::Ways;
-use crate::types::listed;
+use crate::ingress::settings::annotations::Ways;
+use crate::resources::parse::listed;
+use weir_settings::document::Item;
 
 /// The default `limit-burst-multiplier`.
 const BURST: u64 = 5;
 
 /// nginx's `limit_req` is a token bucket, and its `limit_conn` counts the requests in flight. Both count by Ingress and address.
-pub(super) fn rates(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn rates(annotations: &Annotations<'_>, ways: &mut Ways) {
     let multiplier = annotations.number("limit-burst-multiplier", ways);
     let multiplier = multiplier.map_or(BURST, u64::from);
     for (label, period) in [
@@ -58,7 +57,7 @@ pub(super) fn rates(annotations: &Annotations<'_>, ways: &mut Ways) {
     }
 }
 
-pub(super) fn body_size(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn body_size(annotations: &Annotations<'_>, ways: &mut Ways) {
     let Some(value) = annotations.get("proxy-body-size") else {
         return;
     };

@@ -22,41 +22,41 @@ const OWN_ORIGINS: [&str; 3] = [
 
 /// The rewrites and locations of an Ingress, in the order of its snippets.
 #[derive(Clone, Default)]
-pub(in crate::ingress) struct SnippetRoutes {
-    pub(in crate::ingress) rewrites: Vec<Rewrite>,
-    pub(in crate::ingress) locations: Vec<Location>,
+pub(crate) struct SnippetRoutes {
+    pub(crate) rewrites: Vec<Rewrite>,
+    pub(crate) locations: Vec<Location>,
 }
 
 /// A `rewrite` directive.
 #[derive(Clone)]
-pub(in crate::ingress) struct Rewrite {
+pub(crate) struct Rewrite {
     /// Starts with `^`.
-    pub(in crate::ingress) pattern: String,
+    pub(crate) pattern: String,
     /// The new path, in which `$1` is the first group.
-    pub(in crate::ingress) path: String,
+    pub(crate) path: String,
     /// Constant query parameters to add.
-    pub(in crate::ingress) query: Vec<(String, String)>,
+    pub(crate) query: Vec<(String, String)>,
     /// It redirects the client, with this section apart from the path.
-    pub(in crate::ingress) redirect: Option<Item>,
+    pub(crate) redirect: Option<Item>,
     /// It comes from `server-snippet`, and so applies to all paths of the host.
-    pub(in crate::ingress) is_host_wide: bool,
+    pub(crate) is_host_wide: bool,
     /// It has no flag, so the following rewrites see its result.
-    pub(in crate::ingress) continues: bool,
+    pub(crate) continues: bool,
     /// It has the flag `break` in a `configuration-snippet`, so its result is not routed again.
-    pub(in crate::ingress) keeps_backend: bool,
+    pub(crate) keeps_backend: bool,
 }
 
 /// A `location` block that answers by itself.
 #[derive(Clone)]
-pub(in crate::ingress) struct Location {
+pub(crate) struct Location {
     /// `=`, `~`, `~*`, `^~` or nothing.
-    pub(in crate::ingress) modifier: String,
-    pub(in crate::ingress) path: String,
-    pub(in crate::ingress) reply: Reply,
+    pub(crate) modifier: String,
+    pub(crate) path: String,
+    pub(crate) reply: Reply,
 }
 
 #[derive(Clone)]
-pub(in crate::ingress) enum Reply {
+pub(crate) enum Reply {
     Status(u16),
     /// A `redirect` section.
     Redirect(Item),
@@ -64,7 +64,7 @@ pub(in crate::ingress) enum Reply {
 
 impl SnippetRoutes {
     /// Adds a `rewrite` or `location`. `None` if it is not supported.
-    pub(super) fn add(&mut self, directive: &Directive, scope: Scope) -> Option<()> {
+    pub(crate) fn add(&mut self, directive: &Directive, scope: Scope) -> Option<()> {
         let is_host_wide = matches!(scope, Scope::Host);
         match directive.words()[..] {
             ["rewrite", pattern, target] => self.rewrites.push(rewrite(pattern, target, "", is_host_wide)?),
@@ -138,7 +138,7 @@ fn parameters(query: &str) -> Option<Vec<(String, String)>> {
 
 fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location> {
     match modifier {
-        "" | "=" | "^~" if path.starts_with('/') => crate::matches::normal(path).map(drop).ok()?,
+        "" | "=" | "^~" if path.starts_with('/') => crate::route::matches::normal(path).map(drop).ok()?,
         "~" | "~*" => Pattern::try_new(path).map(drop).ok()?,
         _ => return None,
     }

@@ -1,18 +1,17 @@
 //! Redirects, rewrites, aliases and CORS.
 
+use super::{Annotations, PREFIX};
+use crate::gateway_api::filters::origin_match;
+use crate::ingress::settings::annotations::Ways;
+use crate::resources::hostname::Hostname;
+use crate::resources::parse::listed;
 use weir_kong::redirect_to;
 use weir_settings::document::Item;
-
-use super::{Annotations, PREFIX};
-use crate::filters::origin_match;
-use crate::hostname::Hostname;
-use crate::ingress::ways::Ways;
-use crate::types::listed;
 
 const DEFAULT_CORS_METHODS: &str = "GET,PUT,POST,DELETE,PATCH,OPTIONS";
 const DEFAULT_CORS_HEADERS: &str = "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization";
 
-pub(super) fn https_redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn https_redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
     if annotations.flag("force-ssl-redirect") == Some(true) {
         ways.is_https_forced = true;
         ways.https_status = ways.https_status.or(Some(308));
@@ -22,7 +21,7 @@ pub(super) fn https_redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
 }
 
 /// A temporary redirect takes precedence over a permanent one.
-pub(super) fn redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
     let kinds = [("temporal-redirect", 302), ("permanent-redirect", 301)];
     let Some((name, status, url)) = kinds
         .into_iter()
@@ -57,7 +56,7 @@ pub(super) fn redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
     ways.redirect = Some(item);
 }
 
-pub(super) fn rewrite(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn rewrite(annotations: &Annotations<'_>, ways: &mut Ways) {
     ways.has_patterns = annotations.flag("use-regex") == Some(true);
     let Some(target) = annotations.get("rewrite-target") else {
         return;
@@ -74,18 +73,18 @@ pub(super) fn rewrite(annotations: &Annotations<'_>, ways: &mut Ways) {
     ways.nginx_target = Some(target.to_owned());
 }
 
-pub(super) fn app_root(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn app_root(annotations: &Annotations<'_>, ways: &mut Ways) {
     let mut root = Item::section(annotations.origin);
     root.set("status", 302);
     root.set("path", annotations.get("app-root").unwrap_or_default());
     ways.root = Some(root);
 }
 
-pub(super) fn www_redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn www_redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
     ways.redirects_www = annotations.flag("from-to-www-redirect") == Some(true);
 }
 
-pub(super) fn aliases(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn aliases(annotations: &Annotations<'_>, ways: &mut Ways) {
     for alias in annotations.get("server-alias").into_iter().flat_map(listed) {
         match Hostname::read(alias) {
             Some(host) => ways.aliases.push(host),
@@ -94,7 +93,7 @@ pub(super) fn aliases(annotations: &Annotations<'_>, ways: &mut Ways) {
     }
 }
 
-pub(super) fn cors(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn cors(annotations: &Annotations<'_>, ways: &mut Ways) {
     if annotations.flag("enable-cors") != Some(true) {
         return;
     }

@@ -1,8 +1,8 @@
 //! Decides whether an nginx snippet can be applied, or ignored without opening anything. Unknown directives count as access controls.
 
-use super::headers::apply_snippet;
 use super::table::Scope;
-use crate::ingress::ways::Ways;
+use crate::ingress::settings::annotations::Ways;
+use crate::ingress::settings::headers::apply_snippet;
 
 /// Directives that cannot deny a request or keep it from its backend. A final `*` matches any ending.
 const HARMLESS: &[&str] = &[
@@ -54,20 +54,20 @@ const DEPTH_MAX: usize = 16;
 
 /// One directive of a snippet.
 #[derive(Default)]
-pub(super) struct Directive {
+pub(crate) struct Directive {
     words: Vec<String>,
     /// The directives between its braces.
-    pub(super) block: Vec<Directive>,
+    pub(crate) block: Vec<Directive>,
 }
 
 impl Directive {
     /// Its name and arguments.
-    pub(super) fn words(&self) -> Vec<&str> {
+    pub(crate) fn words(&self) -> Vec<&str> {
         self.words.iter().map(String::as_str).collect()
     }
 
     /// Whether neither it nor its block can deny a request or keep it from its backend.
-    pub(super) fn is_harmless(&self) -> bool {
+    pub(crate) fn is_harmless(&self) -> bool {
         is_harmless_directive(&self.words) && self.block.iter().all(Self::is_harmless)
     }
 
@@ -84,7 +84,7 @@ impl Directive {
 
 /// Applies the snippet in `annotation` and returns true, if it only changes headers, or if it has supported rewrites and locations
 /// and is otherwise harmless.
-pub(super) fn apply(snippet: &str, scope: Scope, annotation: &str, ways: &mut Ways) -> bool {
+pub(crate) fn apply(snippet: &str, scope: Scope, annotation: &str, ways: &mut Ways) -> bool {
     let Some(directives) = parse(snippet) else {
         return false;
     };
@@ -124,13 +124,13 @@ pub(super) fn apply(snippet: &str, scope: Scope, annotation: &str, ways: &mut Wa
 }
 
 /// Keeps clients from forging the request headers that an ignored snippet sets.
-pub(super) fn protect_headers(snippet: &str, ways: &mut Ways) {
+pub(crate) fn protect_headers(snippet: &str, ways: &mut Ways) {
     for directive in parse(snippet).unwrap_or_default() {
         directive.protect_headers(ways);
     }
 }
 
-pub(super) fn is_harmless(snippet: &str) -> bool {
+pub(crate) fn is_harmless(snippet: &str) -> bool {
     parse(snippet).is_some_and(|directives| directives.iter().all(Directive::is_harmless))
 }
 
@@ -155,7 +155,7 @@ fn is_harmless_directive(words: &[String]) -> bool {
 }
 
 /// The directives of a snippet; `None` if its quotes or braces do not match.
-pub(super) fn parse(snippet: &str) -> Option<Vec<Directive>> {
+pub(crate) fn parse(snippet: &str) -> Option<Vec<Directive>> {
     // The directives whose blocks are open, below one for the snippet itself.
     let mut open = vec![Directive::default()];
     let mut words = Vec::new();

@@ -1,22 +1,23 @@
 //! Every annotation of ingress-nginx 1.15, and what Weir does with it. The translation and docs/from-ingress-nginx.md both come
 //! from this table.
 
-use super::{Annotations, access, affinity, canary, headers, htpasswd, limits, routing, upstream};
-use crate::ingress::ways::Ways;
+use super::{Annotations, access, affinity, canary, htpasswd, limits, routing, upstream};
+use crate::ingress::settings::annotations::Ways;
+use crate::ingress::settings::headers;
 use Handling::{Closes, Ignored, NoEffect, Snippet, Supported, Unenforced};
 
 /// Annotations that are handled together.
-pub(super) struct Row {
-    pub(super) names: &'static [&'static str],
-    pub(super) handling: Handling,
+pub(crate) struct Row {
+    pub(crate) names: &'static [&'static str],
+    pub(crate) handling: Handling,
     /// Values that switch the feature off, so that nothing needs to be reported.
-    pub(super) neutral: &'static [&'static str],
+    pub(crate) neutral: &'static [&'static str],
     /// A sentence fragment for the manual and, unless the row is supported, for Events.
-    pub(super) note: &'static str,
+    pub(crate) note: &'static str,
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Handling {
+pub(crate) enum Handling {
     /// Translated by this function, which runs once if any of the names is set.
     Supported(fn(&Annotations<'_>, &mut Ways)),
     /// Only tunes nginx, or modifies an annotation that is reported itself.
@@ -33,7 +34,7 @@ pub(super) enum Handling {
 
 /// What an access control protects in ingress-nginx.
 #[derive(Clone, Copy)]
-pub(super) enum Scope {
+pub(crate) enum Scope {
     Ingress,
     /// All Ingresses of its hosts.
     Host,
@@ -56,7 +57,7 @@ impl Row {
 }
 
 #[rustfmt::skip]
-pub(super) const TABLE: &[Row] = &[
+pub(crate) const TABLE: &[Row] = &[
     row(&["allowlist-source-range", "whitelist-source-range", "denylist-source-range"], Supported(access::addresses),
         "an invalid address closes the Ingress"),
     row(&["auth-url", "auth-method", "auth-response-headers", "auth-signin", "auth-signin-redirect-param", "auth-snippet", "enable-global-auth"],

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-use super::{Annotations, PREFIX, Variables, expand};
-use crate::backends::Upstream;
-use crate::certificates::Keychain;
-use crate::conditions::Problem;
-use crate::filters::{timeout, unsupported};
-use crate::hostname::Hostname;
-use crate::ingress::ways::Ways;
-use crate::objects::Name;
-use crate::policies::BackendTls;
+use super::{Annotations, PREFIX};
+use crate::backend::tls_policy::BackendTls;
+use crate::backend::upstream::Upstream;
+use crate::gateway_api::filters::{timeout, unsupported};
+use crate::ingress::settings::annotations::Ways;
+use crate::ingress::settings::headers::{Variables, expand};
+use crate::report::conditions::Problem;
+use crate::resources::certificates::Keychain;
+use crate::resources::hostname::Hostname;
+use crate::resources::objects::Name;
 
 /// The default read timeout in seconds, of ingress-nginx and of Weir.
 const READ_TIMEOUT: u32 = 60;
@@ -24,16 +25,16 @@ const IDLE_TIMEOUT_MAX: u32 = 24 * 60 * 60;
 
 /// The `proxy-ssl-*` annotations.
 #[derive(Default)]
-pub(in crate::ingress) struct ProxyTls {
+pub(crate) struct ProxyTls {
     server_name: Option<String>,
     /// Has the CA certificates, and may have a client certificate.
-    pub(in crate::ingress) secret: Option<Name>,
+    pub(crate) secret: Option<Name>,
     verifies: bool,
 }
 
 impl ProxyTls {
     /// The TLS settings for `upstream`, in a path of `host`. Those of a BackendTLSPolicy take precedence.
-    pub(in crate::ingress) fn resolve(
+    pub(crate) fn resolve(
         &self,
         upstream: &Upstream,
         (host, variables): (&str, Variables<'_>),
@@ -76,7 +77,7 @@ impl ProxyTls {
     }
 }
 
-pub(super) fn protocol(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn protocol(annotations: &Annotations<'_>, ways: &mut Ways) {
     let protocol = annotations
         .get("backend-protocol")
         .unwrap_or("HTTP")
@@ -105,7 +106,7 @@ pub(super) fn protocol(annotations: &Annotations<'_>, ways: &mut Ways) {
     }
 }
 
-pub(super) fn passthrough(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn passthrough(annotations: &Annotations<'_>, ways: &mut Ways) {
     ways.is_passthrough = annotations.flag("ssl-passthrough") == Some(true);
     if ways.is_passthrough {
         ways.advice.push(format!(
@@ -115,7 +116,7 @@ pub(super) fn passthrough(annotations: &Annotations<'_>, ways: &mut Ways) {
 }
 
 /// nginx's read timeout is the longest pause between two reads, before and within the response body.
-pub(super) fn timeouts(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn timeouts(annotations: &Annotations<'_>, ways: &mut Ways) {
     let [connect, read, send] = [
         "proxy-connect-timeout",
         "proxy-read-timeout",

@@ -1,0 +1,139 @@
+//! The addresses of pods behind the ports of Services. They are no configuration: pods come and go without one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+
+use super::upstream::{parse_target, target};
+use crate::ingress;
+use crate::resources::objects::{Kind, Name, Objects};
+use crate::resources::parse;
+use crate::resources::parse::Part;
+use crate::resources::spec::core::{Endpoint, EndpointSlice, Service, ServicePort};
+use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, RouteSpec};
+
+/// Who answers behind each target of the upstreams in [`crate::translate::pipeline::Answer::configuration`], sorted: pods that are ready; where there
+/// are none, those that still serve while they end.
+#[must_use]
+pub fn endpoints(objects: &Objects) -> BTreeMap<String, Vec<SocketAddr>> {
+    endpoints_with(objects, &BTreeSet::new())
+}
+
+/// The same, and the addresses of the `active` targets, which a configuration that is still being served may use.
+#[must_use]
+pub fn endpoints_with(objects: &Objects, active: &BTreeSet<String>) -> BTreeMap<String, Vec<SocketAddr>> {
+    let mut wanted = wanted(objects);
+    for (service, port) in active.iter().filter_map(|text| parse_target(text)) {
+        wanted.entry(service).or_default().insert(port);
+    }
+    let mut slices = BTreeMap::<Name, Vec<EndpointSlice>>::new();
+    for (name, object) in objects.of(Kind::EndpointSlice) {
+        // Most slices are of Services that no route refers to.
+        let mut labels = parse::metadata(object).unwrap_or_default().labels;
+        let service = labels.remove("kubernetes.io/service-name");
+        let Some(service) = service.map(|service| Name::new(&*name.namespace, service)) else {
+            continue;
+        };
+        if let Some(slice) = wanted
+            .contains_key(&service)
+            .then(|| object.read::<EndpointSlice>().ok())
+        {
+            slices.entry(service).or_default().extend(slice);
+        }
+    }
+    let mut endpoints = BTreeMap::new();
+    for (name, ports) in wanted {
+        let Some(service) = objects.read::<Service>(Kind::Service, &name) else {
+            continue;
+        };
+        let slices = slices.get(&name).map_or(&[][..], Vec::as_slice);
+        for port in service
+            .spec
+            .ports
+            .iter()
+            .filter(|one| one.is_tcp() && ports.contains(&one.port))
+        {
+            endpoints.insert(target(&name, port.port), behind(&service, port, slices));
+        }
+    }
+    endpoints
+}
+
+/// The ports of Services that routes refer to.
+fn wanted(objects: &Objects) -> BTreeMap<Name, BTreeSet<u16>> {
+    let mut wanted = BTreeMap::<_, BTreeSet<_>>::new();
+    let mut want = |namespace: &str, backends: &[BackendRef], filters: &[Filter]| {
+        let mirrors = filters.iter().filter_map(|filter| filter.request_mirror.as_ref());
+        let mirrors = mirrors.map(|mirror| &mirror.backend_ref);
+        for reference in backends.iter().chain(mirrors) {
+            let ports = wanted.entry(reference.backend.target(namespace));
+            ports.or_default().extend(reference.port);
+        }
+    };
+    // What cannot be read is told of where the configuration is made.
+    let notes = &mut Vec::new();
+    for route in parse::each::<RouteSpec<HttpRule>>(objects, Kind::HttpRoute, notes) {
+        for part in route.spec.rules.iter().flatten() {
+            if let Part::Known(rule) = part {
+                want(&route.name.namespace, &rule.backend_refs, &rule.filters);
+            }
+        }
+    }
+    for route in parse::each::<RouteSpec<GrpcRule>>(objects, Kind::GrpcRoute, notes) {
+        for part in route.spec.rules.iter().flatten() {
+            if let Part::Known(rule) = part {
+                want(&route.name.namespace, &rule.backend_refs, &rule.filters);
+            }
+        }
+    }
+    for (service, port) in ingress::backends(objects, notes) {
+        wanted.entry(service).or_default().insert(port);
+    }
+    wanted
+}
+
+/// The addresses behind one port. Pods that have addresses of both families are reached by that which the Service names first.
+fn behind(service: &Service, port: &ServicePort, slices: &[EndpointSlice]) -> Vec<SocketAddr> {
+    let first = service.spec.ip_families.first().map_or("IPv4", String::as_str);
+    let of = |(while_ending, is_first): (bool, bool)| {
+        let is_wanted = |endpoint: &Endpoint| is_ready(endpoint) || while_ending && serves(endpoint);
+        let slices = slices
+            .iter()
+            .filter(|slice| (slice.address_type == first) == is_first);
+        let addresses: BTreeSet<SocketAddr> = slices
+            .flat_map(|slice| addresses(slice, port, &is_wanted))
+            .collect();
+        addresses.into_iter().collect::<Vec<_>>()
+    };
+    let tries = [(false, true), (false, false), (true, true), (true, false)];
+    let mut found = tries.into_iter().map(of);
+    found.find(|found| !found.is_empty()).unwrap_or_default()
+}
+
+fn is_ready(endpoint: &Endpoint) -> bool {
+    endpoint.conditions.ready.unwrap_or(true)
+}
+
+fn serves(endpoint: &Endpoint) -> bool {
+    endpoint.conditions.serving.unwrap_or_else(|| is_ready(endpoint))
+}
+
+/// A slice calls a port as the Service does, and has the number that it has in its pods, also where the Service names it.
+fn addresses(
+    slice: &EndpointSlice,
+    port: &ServicePort,
+    is_wanted: &dyn Fn(&Endpoint) -> bool,
+) -> Vec<SocketAddr> {
+    let is_same = |name: &Option<String>| name.as_deref().unwrap_or_default() == port.name;
+    let numbers = slice
+        .ports
+        .iter()
+        .filter(|one| is_same(&one.name))
+        .filter_map(|one| one.port);
+    let endpoints = slice.endpoints.iter().filter(|endpoint| is_wanted(endpoint));
+    // All addresses of an endpoint are the same pod.
+    let hosts = endpoints.filter_map(|endpoint| endpoint.addresses.first()?.parse::<IpAddr>().ok());
+    let hosts: Vec<IpAddr> = hosts.collect();
+    numbers
+        .flat_map(|number| hosts.iter().map(move |host| SocketAddr::new(*host, number)))
+        .collect()
+}

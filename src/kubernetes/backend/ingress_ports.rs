@@ -1,0 +1,77 @@
+//! Finds the Service port that the backend of an Ingress names.
+
+use serde_json::Value;
+
+use crate::resources::objects::{Kind, Name, Objects};
+use crate::resources::parse;
+use crate::resources::spec::core::{Service, ServicePort};
+use crate::resources::spec::ingress::{IngressService, IngressSpec};
+
+/// The ports of Services that the Ingresses among `objects` refer to.
+pub(crate) fn backends(objects: &Objects, notes: &mut Vec<String>) -> Vec<(Name, u16)> {
+    let mut backends = Vec::new();
+    for ingress in parse::all::<IngressSpec>(objects, Kind::Ingress, notes) {
+        let namespace = &ingress.name.namespace;
+        let paths = ingress.spec.rules.iter().flat_map(|rule| &rule.http.paths);
+        let all = paths
+            .map(|path| &path.backend)
+            .chain(&ingress.spec.default_backend);
+        for service in all.filter_map(|backend| backend.service.as_ref()) {
+            let ports = [
+                port_of(service, namespace, objects),
+                nginx_port_of(service, namespace, objects),
+            ];
+            backends.extend(
+                ports
+                    .into_iter()
+                    .flatten()
+                    .map(|port| (Name::new(&**namespace, &*service.name), port)),
+            );
+        }
+    }
+    backends
+}
+
+/// The port that is meant, by its number or the name that the Service has for it.
+pub(crate) fn port_of(service: &IngressService, namespace: &str, objects: &Objects) -> Option<u16> {
+    service.port.number.or_else(|| {
+        let name = Name::new(namespace, &*service.name);
+        if objects.assumes(Kind::Service, &name) && !service.port.name.is_empty() {
+            return Some(80);
+        }
+        let object = objects.read::<Service>(Kind::Service, &name);
+        let ports = object?.spec.ports;
+        ports
+            .iter()
+            .find(|port| port.name == service.port.name)
+            .map(|port| port.port)
+    })
+}
+
+/// The same for ingress-nginx, which takes the first port with that number, name or `targetPort` (`serviceEndpoints` in its
+/// controller.go), and connects to the `targetPort` of an ExternalName Service.
+pub(crate) fn nginx_port_of(service: &IngressService, namespace: &str, objects: &Objects) -> Option<u16> {
+    let Some(Service { spec, .. }) = objects.read(Kind::Service, &Name::new(namespace, &*service.name))
+    else {
+        return port_of(service, namespace, objects);
+    };
+    let target = |port: &ServicePort| {
+        port.target_port
+            .as_u64()
+            .and_then(|number| u16::try_from(number).ok())
+    };
+    let is_named = |port: &&ServicePort| match service.port.number {
+        Some(number) => port.port == number || target(port) == Some(number),
+        None => {
+            port.name == service.port.name
+                || matches!(&port.target_port, Value::String(name) if *name == service.port.name)
+        }
+    };
+    let found = spec.ports.iter().filter(|port| port.is_tcp()).find(is_named);
+    let found = found.map(|port| {
+        target(port)
+            .filter(|_| spec.r#type == "ExternalName")
+            .unwrap_or(port.port)
+    });
+    found.or(service.port.number)
+}

@@ -1,0 +1,267 @@
+//! Kong's annotations on Services, which specify how a backend is called.
+//!
+//! Each annotation takes effect or adds a note, which becomes an Event. If one that secures the connection cannot be applied, the
+//! Service is not called at all.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::tls_policy::BackendTls;
+use crate::gateway_api::filters::{DEFAULT_TIMEOUT, TIMEOUT_MAX, unsupported};
+use crate::report::conditions::Problem;
+use crate::resources::certificates::Keychain;
+use crate::resources::objects::{Kind, Name};
+use crate::resources::parse::{Reference, listed};
+use crate::route::matches::Path;
+use crate::route::rule::Rule;
+use weir_settings::config::Origin;
+use weir_settings::document::Item;
+
+const PREFIX: &str = "konghq.com/";
+
+/// The largest values of the corresponding upstream settings.
+const CONNECT_TIMEOUT_MS_MAX: u64 = 5 * 60 * 1000;
+const READ_TIMEOUT_MS_MAX: u64 = TIMEOUT_MAX.as_secs() * 1000;
+const RETRIES_MAX: u64 = 9;
+
+/// The annotations of one Service.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ServiceSettings {
+    pub(crate) is_http2: bool,
+    pub(crate) tls: Option<BackendTls>,
+    /// Prepended to every path; without a trailing slash.
+    path: String,
+    host: Option<String>,
+    connect_timeout_ms: Option<u64>,
+    read_timeout_ms: Option<u64>,
+    retries: Option<u64>,
+    /// About annotations that do not work exactly as in Kong.
+    pub(crate) notes: Vec<String>,
+}
+
+impl ServiceSettings {
+    /// Reads the `annotations` of `service`; `None` if it has none of Kong's.
+    pub(crate) fn read(
+        service: &Name,
+        annotations: &BTreeMap<String, String>,
+        keychain: Keychain<'_>,
+    ) -> Result<Option<Box<Self>>, Problem> {
+        let own = annotations
+            .iter()
+            .filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?, value.trim())));
+        let own: BTreeMap<_, _> = own.filter(|(_, value)| !value.is_empty()).collect();
+        let mut settings = Self::default();
+        for (key, value) in &own {
+            settings.take(key, value);
+        }
+        let protocol = own
+            .get("protocol")
+            .map_or("http".to_owned(), |text| text.to_ascii_lowercase());
+        settings.is_http2 = protocol.starts_with("grpc");
+        match &*protocol {
+            "http" | "ws" | "grpc" => {}
+            "https" | "wss" | "grpcs" => settings.tls = Some(tls(service, annotations, keychain)?),
+            _ => {
+                let message =
+                    format!("`{PREFIX}protocol: {protocol}` of Service `{service}` is not supported");
+                return Err(Problem::new("UnsupportedProtocol", message));
+            }
+        }
+        Ok((settings != Self::default()).then(|| Box::new(settings)))
+    }
+
+    fn take(&mut self, key: &str, value: &str) {
+        match key {
+            "path" if value.starts_with('/') => value.trim_end_matches('/').clone_into(&mut self.path),
+            "host-header" => self.host = Some(value.to_owned()),
+            "connect-timeout" => self.connect_timeout_ms = self.number(key, value, 1, CONNECT_TIMEOUT_MS_MAX),
+            "read-timeout" => self.read_timeout_ms = self.number(key, value, 1, READ_TIMEOUT_MS_MAX),
+            // One timeout covers both directions, so its default must not undercut this one. `read-timeout` is read first.
+            "write-timeout"
+                if self.read_timeout_ms.is_none()
+                    && value
+                        .parse()
+                        .is_ok_and(|millis| Duration::from_millis(millis) > DEFAULT_TIMEOUT) =>
+            {
+                self.read_timeout_ms = self.number(key, value, 1, READ_TIMEOUT_MS_MAX);
+            }
+            "retries" => self.retries = self.number(key, value, 0, RETRIES_MAX),
+            "plugins"
+            | "tags"
+            | "protocol"
+            | "client-cert"
+            | "tls-verify"
+            | "ca-certificates-secrets"
+            | "ca-certificates-configmaps" => {}
+            "path" => self
+                .notes
+                .push(format!("`{PREFIX}path` must start with `/`; it is ignored")),
+            _ => self
+                .notes
+                .push(format!("`{PREFIX}{key}` is not supported; it is ignored")),
+        }
+    }
+
+    fn number(&mut self, key: &str, value: &str, min: u64, max: u64) -> Option<u64> {
+        let written = value.parse::<u64>().ok();
+        let number = written.map(|number| number.clamp(min, max));
+        if number.is_none() || number != written {
+            let effect = number.map_or("it is ignored".to_owned(), |number| format!("using {number}"));
+            self.notes.push(format!(
+                "`{PREFIX}{key}` must be an integer from {min} to {max}; {effect}"
+            ));
+        }
+        number
+    }
+
+    /// Adds the timeouts and retries to an element of `upstreams`.
+    pub(crate) fn put_into(&self, upstream: &mut Item) {
+        let read = self.read_timeout_ms;
+        for (key, millis) in [
+            ("connect_timeout", self.connect_timeout_ms),
+            ("response_timeout", read),
+            ("idle_timeout", read),
+        ] {
+            if let Some(millis) = millis {
+                upstream.set(key, format!("{millis}ms"));
+            }
+        }
+        if let Some(retries) = self.retries {
+            let mut section = Item::section(upstream.origin());
+            section.set("tries", retries + 1);
+            upstream.put("retries", section);
+        }
+    }
+}
+
+/// The client certificate and CA certificates that a Service's `annotations` refer to, with the annotation of each.
+pub(crate) fn references(
+    annotations: &BTreeMap<String, String>,
+) -> impl Iterator<Item = (&'static str, Kind, &str)> {
+    let keys = [
+        (CLIENT_CERT, Kind::Secret),
+        ("konghq.com/ca-certificates-secrets", Kind::Secret),
+        ("konghq.com/ca-certificates-configmaps", Kind::ConfigMap),
+    ];
+    keys.into_iter().flat_map(|(key, kind)| {
+        let names = annotations.get(key).into_iter().flat_map(|text| listed(text));
+        names.map(move |name| (key, kind, name))
+    })
+}
+
+const CLIENT_CERT: &str = "konghq.com/client-cert";
+
+/// As in Kong, the backend's certificate is verified only with `tls-verify`.
+fn tls(
+    service: &Name,
+    annotations: &BTreeMap<String, String>,
+    keychain: Keychain<'_>,
+) -> Result<BackendTls, Problem> {
+    let get = |key: &str| {
+        annotations
+            .get(&format!("{PREFIX}{key}"))
+            .map(|value| value.trim())
+    };
+    let mut tls = BackendTls::with_anybody(service);
+    tls.believes_anybody = get("tls-verify").is_none_or(|value| value.eq_ignore_ascii_case("false"));
+    if let Some(host) = get("host-header").and_then(|host| host.split(':').next()) {
+        host.clone_into(&mut tls.server_name);
+    }
+    for (key, kind, name) in references(annotations) {
+        let reference = Reference {
+            name: name.to_owned(),
+            ..Reference::default()
+        };
+        let invalid =
+            |problem: Problem| unsupported(format!("`{key}` of Service `{service}`: {}", problem.message));
+        if key == CLIENT_CERT {
+            tls.client = Some(
+                keychain
+                    .certificate(&reference, &service.namespace)
+                    .map_err(invalid)?,
+            );
+        } else if !tls.believes_anybody {
+            let pem = match kind {
+                Kind::Secret => keychain.kong_authorities(&reference.target(&service.namespace)),
+                _ => keychain.authorities(&reference, &service.namespace, ["InvalidCACertificateRef"; 2]),
+            };
+            let bundle = tls.authorities.get_or_insert_default();
+            bundle.push_str(pem.map_err(invalid)?.trim_end());
+            bundle.push('\n');
+        }
+    }
+    Ok(tls)
+}
+
+/// Applies `path` and `host-header` of the rule's Services. As in Kong, they must agree, and `host-header` applies only if the
+/// route does not preserve the client's Host header.
+pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
+    let upstreams = rule
+        .action
+        .backends
+        .iter()
+        .filter_map(|backend| backend.upstream.as_ref());
+    let wanted = upstreams.map(|upstream| match &upstream.kong {
+        Some(settings) => (
+            settings.path.clone(),
+            settings.host.clone().filter(|_| !preserves_host),
+        ),
+        None => (String::new(), None),
+    });
+    let mut wanted: BTreeSet<_> = wanted.collect();
+    let Some((path, host)) = wanted.pop_first() else {
+        return;
+    };
+    if !wanted.is_empty() {
+        let message =
+            format!("the Services of a rule must have the same `{PREFIX}path` and `{PREFIX}host-header`");
+        return rule.refuse(unsupported(message));
+    }
+    if !path.is_empty() {
+        prepend_path(rule, &path, origin);
+    }
+    let filters = &mut rule.action.filters;
+    let has_host = filters
+        .upstream
+        .iter()
+        .any(|(key, item)| *key == "rewrite" && item.get("host").is_some());
+    match host {
+        _ if preserves_host || has_host => {}
+        Some(host) => filters.rewrite(origin).set("host", host),
+        None => filters
+            .upstream
+            .push(("preserve_host", Item::text(origin, false))),
+    }
+}
+
+/// Prepends `base` to the path that the rule would otherwise forward.
+fn prepend_path(rule: &mut Rule, base: &str, origin: &Origin) {
+    let filters = &mut rule.action.filters;
+    let strips = filters.upstream.iter().any(|(key, _)| *key == "strip_prefix");
+    filters.upstream.retain(|(key, _)| *key != "strip_prefix");
+    let rewrite = filters.rewrite(origin);
+    let text = |rewrite: &Item, key| rewrite.get(key).and_then(Item::as_text).map(str::to_owned);
+    let literal = base.replace('$', "$$");
+    let paths: BTreeSet<&Path> = rule.matches.iter().map(|one| &one.path).collect();
+    if strips {
+        rewrite.set("prefix", base);
+    } else if let Some((key, path)) = ["prefix", "path"]
+        .into_iter()
+        .find_map(|key| Some((key, text(rewrite, key)?)))
+    {
+        rewrite.set(key, format!("{base}{}", if path == "/" { "" } else { &path }));
+    } else if let Some((regex, replacement)) = text(rewrite, "regex").zip(text(rewrite, "replacement")) {
+        // The remainder of a stripped path may or may not start with a slash.
+        rewrite.set("regex", regex.replace("(?P<rest>", "/?(?P<rest>"));
+        rewrite.set(
+            "replacement",
+            format!("{literal}/{}", replacement.trim_start_matches('/')),
+        );
+    } else if let (1, Some(Path::Prefix(prefix))) = (paths.len(), paths.first()) {
+        // The common case needs no regular expression, of which there is a limited number.
+        rewrite.set("prefix", format!("{base}{prefix}"));
+    } else {
+        rewrite.set("regex", "(/.*)");
+        rewrite.set("replacement", format!("{literal}${{1}}"));
+    }
+}

@@ -1,0 +1,239 @@
+//! `BackendTLSPolicy`: how the pods of a Service are spoken to by TLS.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use crate::gateway_api::attachment::Attachment;
+use crate::gateway_api::gateways::Gateway;
+use crate::gateway_api::routes::Route;
+use crate::gateway_api::status;
+use crate::report::conditions::Problem;
+use crate::resources::certificates::{Certificate, Keychain};
+use crate::resources::hostname::Hostname;
+use crate::resources::objects::{Kind, Name};
+use crate::resources::parse;
+use crate::resources::parse::Object;
+use crate::resources::spec::gateway::{BackendTlsPolicySpec, PolicyTarget};
+use crate::translate::pipeline::{Options, Status};
+use weir_settings::config::Origin;
+use weir_settings::document::Item;
+
+/// Whom to trust.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct BackendTls {
+    /// The name that the pods' certificates are for.
+    pub(crate) server_name: String,
+    /// The authorities that vouch for them, as PEM; without, those that the system trusts.
+    pub(crate) authorities: Option<String>,
+    /// Nobody says whom to trust, and whoever answers is believed.
+    pub(crate) believes_anybody: bool,
+    /// The certificate that Weir presents.
+    pub(crate) client: Option<Certificate>,
+}
+
+impl BackendTls {
+    /// As ingress-nginx speaks to `service`: to whoever answers.
+    pub(crate) fn with_anybody(service: &Name) -> Self {
+        Self {
+            server_name: Self::default_server_name(service),
+            authorities: None,
+            believes_anybody: true,
+            client: None,
+        }
+    }
+
+    /// The TLS server name of `service` if nothing specifies one.
+    pub(crate) fn default_server_name(service: &Name) -> String {
+        format!("{}.{}.svc", service.name, service.namespace)
+    }
+
+    pub(crate) fn to_item(&self, origin: &Origin) -> Item {
+        let mut item = Item::section(origin);
+        item.set("server_name", &self.server_name);
+        if let Some(authorities) = &self.authorities {
+            item.set("ca_file", authorities);
+        }
+        if let Some(client) = &self.client {
+            item.set("certificate", &client.cert);
+            item.set("key", &client.key);
+        }
+        if self.believes_anybody {
+            item.set("insecure_accept_any_certificate", true);
+        }
+        item
+    }
+}
+
+/// All policies, the one that prevails first.
+pub(crate) struct Policies<'o> {
+    policies: Vec<Policy<'o>>,
+    /// Which of them holds for a Service, or for the port of that name.
+    by_target: BTreeMap<(Name, Option<String>), usize>,
+}
+
+pub(crate) struct Policy<'o> {
+    pub(crate) object: Object<'o, BackendTlsPolicySpec>,
+    tls: Result<BackendTls, Problem>,
+    /// What it refers to in vain.
+    pub(crate) unresolved: Option<Problem>,
+    /// An older one that has its target.
+    conflict: Option<Problem>,
+}
+
+impl Policy<'_> {
+    /// What keeps it from being accepted.
+    pub(crate) fn refused(&self) -> Option<&Problem> {
+        self.conflict.as_ref().or(self.tls.as_ref().err())
+    }
+}
+
+impl<'o> Policies<'o> {
+    pub(crate) fn read(keychain: Keychain<'o>, notes: &mut Vec<String>) -> Self {
+        let mut objects = parse::all::<BackendTlsPolicySpec>(keychain.objects, Kind::BackendTlsPolicy, notes);
+        objects.sort_by(|a, b| {
+            let key = |one: &Object<'o, _>| (one.metadata.creation_timestamp.clone(), one.name);
+            key(a).cmp(&key(b))
+        });
+        let mut by_target = BTreeMap::new();
+        let mut policies = Vec::new();
+        for object in objects {
+            let mut conflict = None;
+            for target in object.spec.target_refs.iter().filter(|target| is_service(target)) {
+                let service = Name::new(&*object.name.namespace, &*target.name);
+                let holder = by_target
+                    .entry((service, target.section_name.clone()))
+                    .or_insert(policies.len());
+                if *holder != policies.len() {
+                    let message = format!(
+                        "an older BackendTLSPolicy already targets Service `{}`",
+                        target.name
+                    );
+                    conflict = Some(Problem::new("Conflicted", message));
+                }
+            }
+            let mut unresolved = None;
+            policies.push(Policy {
+                tls: backend_tls(&object, keychain, &mut unresolved),
+                unresolved,
+                conflict,
+                object,
+            });
+        }
+        Self { policies, by_target }
+    }
+
+    /// How the port of that name of `service` is spoken to; `None` where no policy says anything.
+    ///
+    /// # Errors
+    /// A policy asks for what cannot be done: to go there without would be to trust whoever answers.
+    pub(crate) fn tls(&self, service: &Name, port: &str) -> Result<Option<BackendTls>, Problem> {
+        let of = |section: Option<&str>| self.by_target.get(&(service.clone(), section.map(str::to_owned)));
+        let Some(policy) = of(Some(port)).or_else(|| of(None)) else {
+            return Ok(None);
+        };
+        let policy = &self.policies[*policy];
+        policy.tls.clone().map(Some).map_err(|problem| {
+            let message = format!(
+                "BackendTLSPolicy `{}` is invalid: {}",
+                policy.object.name, problem.message
+            );
+            Problem::new("InvalidBackendTLSPolicy", message)
+        })
+    }
+
+    /// The statuses of the policies, which speak of each Gateway whose routes lead to their Services.
+    pub(crate) fn statuses(
+        &self,
+        routes: &[Route<'_>],
+        attachments: &[Vec<Attachment>],
+        gateways: &[Gateway<'_>],
+        options: &Options,
+    ) -> Vec<Status<Value>> {
+        let mut ancestors = BTreeMap::<&Name, BTreeSet<usize>>::new();
+        for (route, attachments) in routes.iter().zip(attachments) {
+            let places = attachments
+                .iter()
+                .filter(|attachment| attachment.listeners.is_ok());
+            let places: Vec<usize> = places.map(|attachment| attachment.gateway).collect();
+            for service in &route.services {
+                ancestors.entry(service).or_default().extend(&places);
+            }
+        }
+        let status = |policy: &Policy<'_>| {
+            let targets = policy
+                .object
+                .spec
+                .target_refs
+                .iter()
+                .filter(|target| is_service(target));
+            let services = targets.map(|target| Name::new(&*policy.object.name.namespace, &*target.name));
+            let places: BTreeSet<usize> = services
+                .filter_map(|service| ancestors.get(&service))
+                .flatten()
+                .copied()
+                .collect();
+            let of_places = places.into_iter().map(|place| &gateways[place]);
+            status::policy(policy, of_places, options)
+        };
+        self.policies.iter().filter_map(status).collect()
+    }
+}
+
+fn is_service(target: &PolicyTarget) -> bool {
+    target.group.is_empty() && target.kind == "Service"
+}
+
+fn backend_tls(
+    object: &Object<'_, BackendTlsPolicySpec>,
+    keychain: Keychain<'_>,
+    unresolved: &mut Option<Problem>,
+) -> Result<BackendTls, Problem> {
+    const REASONS: [&str; 2] = ["InvalidCACertificateRef", "InvalidKind"];
+    let invalid = |message: String| Err(Problem::new("Invalid", message));
+    let validation = &object.spec.validation;
+    let Some(Hostname::Exact(server_name)) = Hostname::read(&validation.hostname) else {
+        return invalid(format!("invalid hostname `{}`", validation.hostname));
+    };
+    if !validation.subject_alt_names.is_empty() {
+        return invalid(
+            "`subjectAltNames` is not supported; certificates are verified against `hostname`".to_owned(),
+        );
+    }
+    match validation.well_known.as_deref() {
+        Some("System") if validation.ca_certificate_refs.is_empty() => {
+            return Ok(BackendTls {
+                server_name,
+                authorities: None,
+                believes_anybody: false,
+                client: None,
+            });
+        }
+        Some(other) if !matches!(other, "" | "System") => {
+            return invalid(format!(
+                "`wellKnownCACertificates: {other}` is not supported; use System"
+            ));
+        }
+        _ => {}
+    }
+    let mut authorities = String::new();
+    for reference in &validation.ca_certificate_refs {
+        match keychain.authorities(reference, &object.name.namespace, REASONS) {
+            Ok(pem) => {
+                authorities.push_str(pem.trim_end());
+                authorities.push('\n');
+            }
+            Err(problem) => drop(unresolved.get_or_insert(problem)),
+        }
+    }
+    if authorities.is_empty() {
+        let message = "`caCertificateRefs` references no valid CA certificate";
+        return Err(Problem::new("NoValidCACertificate", message));
+    }
+    Ok(BackendTls {
+        server_name,
+        authorities: Some(authorities),
+        believes_anybody: false,
+        client: None,
+    })
+}

@@ -1,0 +1,124 @@
+//! Completes an input that lacks some of a cluster's objects, and lists what was assumed.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use crate::backend::upstream::parse_target;
+use crate::ingress::{IS_DEFAULT, OTHERS};
+use crate::resources::objects::{Kind, Name, Objects, WEIR};
+use crate::translate::pipeline::{CLASS, KONG_CONTROLLER, Options};
+use weir_settings::config::Config;
+
+/// Adds the classes that objects name but the input lacks, and returns a sentence for each one that is a guess.
+pub(crate) fn classes(objects: &mut Objects, options: &Options) -> Vec<String> {
+    let mut assumptions = adopt_chart_classes(objects, options);
+    let has_classes = objects.of(Kind::IngressClass).next().is_some();
+    let used = |kind, class: fn(&Value) -> Option<&str>| -> BTreeSet<Option<String>> {
+        let all = objects.of(kind);
+        all.map(|(_, object)| class(&object.to_value()).map(str::to_owned))
+            .collect()
+    };
+    let ingress_classes = used(Kind::Ingress, ingress_class);
+    let gateway_classes = used(Kind::Gateway, |gateway| {
+        gateway["spec"]["gatewayClassName"].as_str()
+    });
+    // An input with IngressClasses shows which ones the cluster has. Weir's chart adds its own.
+    for class in ingress_classes
+        .iter()
+        .filter(|class| !has_classes || class.as_deref() == Some("weir"))
+    {
+        let name = class.as_deref().unwrap_or("nginx");
+        let Some((_, controller)) = OTHERS
+            .into_iter()
+            .chain([("weir", &*options.controller)])
+            .find(|(word, _)| name.contains(word))
+        else {
+            continue;
+        };
+        let is_default = ingress_classes.contains(&None) && name == "nginx";
+        let object = json!({"metadata": {"annotations": {IS_DEFAULT: is_default.to_string()}}, "spec": {"controller": controller}});
+        add(objects, Kind::IngressClass, name, object);
+        if class.is_none() {
+            assumptions.push("`nginx` is the default IngressClass".to_owned());
+        } else if !["kong", "nginx", "weir"].contains(&name) {
+            assumptions.push(format!("IngressClass `{name}` has the controller `{controller}`"));
+        }
+    }
+    for (name, controller) in [("kong", KONG_CONTROLLER), ("weir", &*options.controller)] {
+        if gateway_classes.contains(&Some(name.to_owned())) {
+            add(
+                objects,
+                Kind::GatewayClass,
+                name,
+                json!({"metadata": {}, "spec": {"controllerName": controller}}),
+            );
+        }
+    }
+    assumptions
+}
+
+/// The Helm chart gives each release a controller name of its own. Unless the configuration names one, all count as Weir's.
+fn adopt_chart_classes(objects: &mut Objects, options: &Options) -> Vec<String> {
+    let mut assumptions = Vec::new();
+    if options.controller != Options::default().controller {
+        return assumptions;
+    }
+    for (kind, key) in [
+        (Kind::IngressClass, "controller"),
+        (Kind::GatewayClass, "controllerName"),
+    ] {
+        let classes: Vec<_> = objects
+            .of(kind)
+            .map(|(name, class)| (name.clone(), class.to_value()))
+            .collect();
+        for (name, mut class) in classes {
+            let controller = class["spec"][key].as_str().unwrap_or_default();
+            if controller != options.controller
+                && controller
+                    .split_once('/')
+                    .is_some_and(|(domain, _)| domain == WEIR)
+            {
+                let word = kind.resource().kind;
+                assumptions.push(format!(
+                    "{word} `{name}`, with the controller `{controller}`, is served by this Weir"
+                ));
+                class["spec"][key] = json!(options.controller);
+                objects.insert(kind, name, class.into());
+            }
+        }
+    }
+    assumptions
+}
+
+pub(crate) fn ingress_class(ingress: &Value) -> Option<&str> {
+    let annotated = ingress["metadata"]["annotations"][CLASS].as_str();
+    ingress["spec"]["ingressClassName"].as_str().or(annotated)
+}
+
+fn add(objects: &mut Objects, kind: Kind, name: &str, object: Value) {
+    let name = Name::new("", name);
+    if objects.get(kind, &name).is_none() {
+        objects.insert(kind, name, object.into());
+    }
+}
+
+/// The referenced objects that the input lacks, each as `KIND NAMESPACE/NAME`.
+pub(crate) fn unchecked(objects: &Objects, options: &Options, config: Option<&Config>) -> Vec<String> {
+    let mut referenced = crate::references(objects, options);
+    if objects.of(Kind::Ingress).next().is_none() {
+        referenced.remove(&(Kind::ConfigMap, options.nginx_config_map.name()));
+    }
+    let targets = config
+        .iter()
+        .flat_map(|config| &config.upstreams)
+        .flat_map(|one| &one.targets);
+    let services = targets.filter_map(|target| parse_target(target.service.as_deref()?));
+    referenced.extend(services.map(|(name, _)| (Kind::Service, name)));
+    let missing = referenced
+        .into_iter()
+        .filter(|(kind, name)| objects.get(*kind, name).is_none());
+    missing
+        .map(|(kind, name)| format!("{} {name}", kind.resource().kind))
+        .collect()
+}

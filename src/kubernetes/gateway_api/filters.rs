@@ -1,0 +1,241 @@
+//! Filters of a rule, as the keys that a route of the proxy has for them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use humantime::{format_duration, parse_duration};
+
+use crate::report::conditions::Problem;
+use crate::resources::spec::route::{
+    Cors, HeaderModifier, Mirror, NamedValue, PathModifier, Redirect, Timeouts, UrlRewrite,
+};
+use weir_settings::config::Origin;
+use weir_settings::document::Item;
+
+/// The keys of a route that filters come to.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Filters {
+    /// For every request, whatever becomes of it.
+    pub(crate) always: Vec<(&'static str, Item)>,
+    /// Only for requests that go upstream.
+    pub(crate) upstream: Vec<(&'static str, Item)>,
+    /// Instead of an upstream.
+    pub(crate) redirect: Option<RedirectTo>,
+}
+
+impl Filters {
+    /// The `rewrite` section, which is added if there is none. The caller must not leave it empty.
+    pub(crate) fn rewrite(&mut self, origin: &Origin) -> &mut Item {
+        let index = self.upstream.iter().position(|(key, _)| *key == "rewrite");
+        let index = index.unwrap_or_else(|| {
+            self.upstream.push(("rewrite", Item::section(origin)));
+            self.upstream.len() - 1
+        });
+        &mut self.upstream[index].1
+    }
+}
+
+/// Where clients are sent.
+#[derive(Clone, Debug)]
+pub(crate) struct RedirectTo {
+    pub(crate) item: Item,
+    /// Whether the port is that of the listener.
+    pub(crate) has_listeners_port: bool,
+}
+
+/// That a value is none that Weir knows.
+pub(crate) fn unsupported(message: impl Into<String>) -> Problem {
+    Problem::new("UnsupportedValue", message)
+}
+
+/// The changes of `modifier`. No field may be in two of them in the configuration: to remove one and then give it a value is
+/// to set it, and to set it and then add a value is to set both.
+pub(crate) fn header_changes(modifier: &HeaderModifier, origin: &Origin) -> Item {
+    // Of several with one name the first counts.
+    let first = |values: &'_ [NamedValue]| {
+        let mut fields = BTreeMap::new();
+        for one in values {
+            let field = (one.name.clone(), one.value.clone());
+            fields.entry(one.name.to_ascii_lowercase()).or_insert(field);
+        }
+        fields
+    };
+    let (mut set, mut add) = (first(&modifier.set), first(&modifier.add));
+    let mut remove = BTreeMap::new();
+    for name in &modifier.remove {
+        let key = name.to_ascii_lowercase();
+        if set.contains_key(&key) {
+            continue;
+        }
+        match add.remove(&key) {
+            Some(added) => drop(set.insert(key, added)),
+            None => drop(remove.insert(key, name)),
+        }
+    }
+    add.retain(|key, (_, value)| match set.get_mut(key) {
+        Some((_, former)) => {
+            *former = format!("{former}, {value}");
+            false
+        }
+        None => true,
+    });
+    let mut item = Item::section(origin);
+    if !remove.is_empty() {
+        item.put("remove", Item::texts(origin, remove.values()));
+    }
+    for (key, fields) in [("set", set), ("add", add)] {
+        let mut section = Item::section(origin);
+        for (name, value) in fields.into_values() {
+            section.set(name, value);
+        }
+        if !section.is_empty() {
+            item.put(key, section);
+        }
+    }
+    item
+}
+
+pub(crate) fn redirect(spec: &Redirect, origin: &Origin) -> Result<RedirectTo, Problem> {
+    let mut item = Item::section(origin);
+    let status = spec.status_code.map(|status| status.to_string());
+    let port = spec.port.map(|port| port.to_string());
+    for (key, value) in [
+        ("status", &status),
+        ("scheme", &spec.scheme),
+        ("host", &spec.hostname),
+        ("port", &port),
+    ] {
+        if let Some(value) = value {
+            item.set(key, value);
+        }
+    }
+    if let Some(path) = &spec.path {
+        path_change(path, &mut item)?;
+    }
+    Ok(RedirectTo {
+        item,
+        has_listeners_port: port.is_none() && spec.scheme.is_none(),
+    })
+}
+
+pub(crate) fn rewrite(spec: &UrlRewrite, origin: &Origin) -> Result<Item, Problem> {
+    let mut item = Item::section(origin);
+    if let Some(host) = &spec.hostname {
+        item.set("host", host);
+    }
+    if let Some(path) = &spec.path {
+        path_change(path, &mut item)?;
+    }
+    Ok(item)
+}
+
+fn path_change(path: &PathModifier, item: &mut Item) -> Result<(), Problem> {
+    let rooted = |path: &str| {
+        if path.is_empty() {
+            "/".to_owned()
+        } else {
+            path.to_owned()
+        }
+    };
+    match path.r#type.as_str() {
+        "ReplaceFullPath" => item.set("path", rooted(&path.replace_full_path)),
+        "ReplacePrefixMatch" => item.set("prefix", rooted(&path.replace_prefix_match)),
+        other => {
+            return Err(unsupported(format!(
+                "path modifier type `{other}` is not supported"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The share of requests that are copied, as the configuration has it: in thousandths at the finest.
+pub(crate) fn share(mirror: &Mirror) -> Result<String, Problem> {
+    let (part, whole) = match (&mirror.fraction, mirror.percent) {
+        (Some(fraction), _) => (fraction.numerator, fraction.denominator.unwrap_or(100)),
+        (None, percent) => (percent.unwrap_or(100), 100),
+    };
+    if whole == 0 || part > whole {
+        return Err(unsupported(format!("invalid mirror fraction {part}/{whole}")));
+    }
+    let permille = (u64::from(part) * 1000 + u64::from(whole) / 2) / u64::from(whole);
+    Ok(format!("{}.{:03}", permille / 1000, permille % 1000))
+}
+
+/// What browsers are told. For a `*` in methods or headers, Weir allows those that the preflight requests.
+pub(crate) fn cors(spec: &Cors, origin: &Origin) -> Item {
+    let is_any = |texts: &[String]| texts.iter().any(|text| text == "*");
+    let mut item = Item::section(origin);
+    if is_any(&spec.allow_origins) && !spec.allow_credentials {
+        item.put("origins", Item::texts(origin, ["*"]));
+    } else {
+        let origins = spec.allow_origins.iter().map(|text| origin_match(text, origin));
+        item.put("origins", Item::list(origin, origins));
+    }
+    // What browsers send without asking is always allowed (Fetch standard, CORS-safelisted method).
+    let safe = ["GET", "HEAD", "POST"];
+    let named = spec.allow_methods.iter().map(String::as_str);
+    let methods = named.chain(safe.into_iter().filter(|_| spec.allow_methods.is_empty()));
+    item.put("methods", Item::texts(origin, methods));
+    if !is_any(&spec.allow_headers) {
+        item.put("headers", Item::texts(origin, &spec.allow_headers));
+    }
+    if !spec.expose_headers.is_empty() {
+        item.put("exposed_headers", Item::texts(origin, &spec.expose_headers));
+    }
+    if spec.allow_credentials {
+        item.set("credentials", true);
+    }
+    item.set("max_age", format!("{}s", spec.max_age.unwrap_or(5)));
+    item
+}
+
+/// An origin, in whose host a `*` stands for any number of labels.
+pub(crate) fn origin_match(text: &str, origin: &Origin) -> Item {
+    if !text.contains('*') {
+        return Item::text(origin, text);
+    }
+    let mut pattern = String::new();
+    for c in text.chars() {
+        match c {
+            '*' if text == "*" => pattern.push_str(".+"),
+            '*' => pattern.push_str("[^/:]+"),
+            c if c.is_ascii_alphanumeric() => pattern.push(c),
+            c => pattern.extend(['\\', c]),
+        }
+    }
+    let mut item = Item::section(origin);
+    item.set("regex", pattern);
+    item
+}
+
+/// The default `response_timeout` and `idle_timeout` of an upstream, which is also that of ingress-nginx and Kong.
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The longest response, idle or total timeout of a route or upstream.
+pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// Translates the `timeouts` of a rule to route keys. `total_timeout` overrides shorter defaults by itself.
+pub(crate) fn timeouts(spec: &Timeouts, origin: &Origin) -> Result<Vec<(&'static str, Item)>, Problem> {
+    let read =
+        |text: &String| parse_duration(text).map_err(|_| unsupported(format!("invalid duration `{text}`")));
+    let request = spec.request.as_ref().map(read).transpose()?;
+    let backend = spec.backend_request.as_ref().map(read).transpose()?;
+    // `backendRequest` covers the response body too.
+    let idle = backend.filter(|time| time.is_zero() || *time > DEFAULT_TIMEOUT);
+    let keys = [
+        ("total_timeout", request),
+        ("response_timeout", backend),
+        ("idle_timeout", idle),
+    ];
+    Ok(keys
+        .into_iter()
+        .filter_map(|(key, time)| Some((key, timeout(time?, origin))))
+        .collect())
+}
+
+/// A timeout of a route. One above the maximum is disabled, so that it never fires early.
+pub(crate) fn timeout(time: Duration, origin: &Origin) -> Item {
+    let time = if time > TIMEOUT_MAX { Duration::ZERO } else { time };
+    Item::text(origin, format_duration(time))
+}

@@ -1,0 +1,133 @@
+//! `ListenerSet`: listeners that other objects, often in other namespaces, add to a Gateway.
+//!
+//! They are appended to the Gateway's own listeners, oldest set first. A conflict rejects only the later listener, so a set cannot
+//! disable a listener of the Gateway or of an older set.
+
+use std::collections::BTreeMap;
+
+use super::gateways;
+use super::gateways::{Gateway, Listener, Namespaces};
+use crate::report::conditions::Problem;
+use crate::resources::certificates::Keychain;
+use crate::resources::objects::{GATEWAY_API, Kind, Name, Objects};
+use crate::resources::parse;
+use crate::resources::parse::Object;
+use crate::resources::spec::gateway::{GatewaySpec, ListenerSetSpec};
+use weir_settings::config::maxima;
+
+/// The most listeners of a Gateway, including those of its sets. Comparing their hostnames takes quadratic time.
+const LISTENERS_MAX: usize = 1_000;
+
+/// A `ListenerSet` whose parent is one of Weir's Gateways.
+#[derive(Debug)]
+pub(crate) struct ListenerSet<'o> {
+    pub(crate) object: Object<'o, ListenerSetSpec>,
+    /// Why none of its listeners was added to the Gateway.
+    pub(crate) refused: Option<Problem>,
+}
+
+/// All sets by the name of their parent, in order of precedence.
+pub(crate) type ByParent<'o> = BTreeMap<Name, Vec<Object<'o, ListenerSetSpec>>>;
+
+pub(crate) fn by_parent<'o>(objects: &'o Objects, notes: &mut Vec<String>) -> ByParent<'o> {
+    let mut sets = parse::all::<ListenerSetSpec>(objects, Kind::ListenerSet, notes);
+    sets.sort_by_cached_key(|set| (set.metadata.creation_timestamp.clone(), set.name.to_string()));
+    let mut by_parent = ByParent::new();
+    for set in sets {
+        let parent = &set.spec.parent_ref;
+        if matches!(&*parent.group, "" | GATEWAY_API)
+            && parent.kind.as_deref().is_none_or(|kind| kind == "Gateway")
+        {
+            let parent = parent.target(&set.name.namespace);
+            by_parent.entry(parent).or_default().push(set);
+        }
+    }
+    by_parent
+}
+
+/// Whether `gateway` allows sets from `namespace`. By default it allows none.
+pub(crate) fn is_allowed(gateway: &Object<'_, GatewaySpec>, namespace: &str, objects: &Objects) -> bool {
+    let allowed = gateway.spec.allowed_listeners.as_ref();
+    allowed.is_some_and(|allowed| {
+        Namespaces::read(&allowed.namespaces, "None").include(namespace, gateway.name, objects)
+    })
+}
+
+/// Adds `sets` and their listeners to `gateway`.
+pub(crate) fn attach<'o>(
+    gateway: &mut Gateway<'o>,
+    sets: Vec<Object<'o, ListenerSetSpec>>,
+    keychain: Keychain<'_>,
+    notes: &mut Vec<String>,
+) {
+    for object in sets {
+        let refused = refusal(gateway, &object, keychain.objects);
+        if refused.is_none() {
+            let owner = (Kind::ListenerSet, object.name);
+            for mut listener in
+                gateways::listeners(&object.spec.listeners, owner, &gateway.object, keychain, notes)
+            {
+                listener.set = Some(gateway.sets.len());
+                listener.conflict = conflict(&listener, &object.spec, &gateway.listeners);
+                if exceeds_certificates(&listener, &gateway.listeners) {
+                    let message = format!(
+                        "a Gateway port supports at most {} certificates",
+                        maxima::CERTIFICATES
+                    );
+                    listener.refused = Some(Problem::new("TooManyListeners", message));
+                }
+                gateway.listeners.push(listener);
+            }
+        }
+        gateway.sets.push(ListenerSet { object, refused });
+    }
+}
+
+fn refusal(gateway: &Gateway<'_>, set: &Object<'_, ListenerSetSpec>, objects: &Objects) -> Option<Problem> {
+    let (parent, namespace) = (gateway.object.name, &set.name.namespace);
+    if !is_allowed(&gateway.object, namespace, objects) {
+        let message =
+            format!("`allowedListeners` of Gateway `{parent}` does not include namespace `{namespace}`");
+        return Some(Problem::new("NotAllowed", message));
+    }
+    if gateway.problem.is_some() || !gateway.listeners_of(None).any(|(_, one)| one.is_accepted()) {
+        return Some(Problem::new(
+            "ParentNotAccepted",
+            format!("Gateway `{parent}` is not accepted"),
+        ));
+    }
+    (gateway.listeners.len() + set.spec.listeners.len() > LISTENERS_MAX).then(|| {
+        let message = format!("a Gateway supports at most {LISTENERS_MAX} listeners; use another Gateway");
+        Problem::new("TooManyListeners", message)
+    })
+}
+
+/// The conflict of `listener`, a part of `set`, with the `earlier` listeners. The message does not name other tenants' objects.
+fn conflict(listener: &Listener, set: &ListenerSetSpec, earlier: &[Listener]) -> Option<Problem> {
+    let port = listener.port;
+    let mut specs = set.listeners.iter().filter_map(parse::Part::known);
+    if specs.any(|spec| spec.name == listener.name && spec.protocol == "UDP") {
+        return None;
+    }
+    // A listener keeps its hostname while its certificate is missing, so that no later set can take it over.
+    let holds_port = |other: &&Listener| {
+        other.port == port && other.protocol.is_some() && (other.set.is_none() || other.conflict.is_none())
+    };
+    let mut others = earlier.iter().filter(holds_port);
+    if others.clone().any(|other| other.protocol != listener.protocol) {
+        let message = format!("a listener with higher precedence uses a different protocol on port {port}");
+        return Some(Problem::new("ProtocolConflict", message));
+    }
+    others.any(|other| other.hostname == listener.hostname).then(|| {
+        let message = format!("a listener with higher precedence uses the same hostname on port {port}");
+        Problem::new("HostnameConflict", message)
+    })
+}
+
+fn exceeds_certificates(listener: &Listener, earlier: &[Listener]) -> bool {
+    let served = earlier
+        .iter()
+        .filter(|other| other.port == listener.port && other.is_programmed());
+    let count: usize = served.map(|other| other.certificates.len()).sum();
+    count + listener.certificates.len() > maxima::CERTIFICATES
+}

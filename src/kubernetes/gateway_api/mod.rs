@@ -1,0 +1,10 @@
+//! TODO: the job of this folder, and its modules in reading order.
+
+pub(crate) mod attachment;
+pub(crate) mod filters;
+pub(crate) mod gateways;
+pub(crate) mod listener_sets;
+pub(crate) mod routes;
+pub(crate) mod services;
+pub(crate) mod status;
+pub(crate) mod tenancy;

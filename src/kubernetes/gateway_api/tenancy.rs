@@ -1,0 +1,104 @@
+//! Decides which namespaces may use a host: `kubernetes.shared_hosts` and `kubernetes.exclusive_hosts`.
+
+use std::collections::BTreeMap;
+
+use super::attachment::Attachment;
+use super::gateways::Gateway;
+use super::routes::Route;
+use crate::resources::hostname::Hostname;
+use crate::translate::pipeline::Options;
+
+/// The operator's rules for hosts with objects of several namespaces.
+pub(crate) struct Tenancy {
+    shared: Vec<Hostname>,
+    pub(crate) is_exclusive: bool,
+}
+
+impl Tenancy {
+    pub(crate) fn new(options: &Options) -> Self {
+        let read = |text: &String| Hostname::read(text).or((text == "*").then_some(Hostname::Any));
+        Self {
+            shared: options.shared_hosts.iter().filter_map(read).collect(),
+            is_exclusive: options.has_exclusive_hosts,
+        }
+    }
+
+    /// The tenant of `namespace` on `host`: itself, or on a shared host the empty name that all namespaces have in common.
+    pub(crate) fn tenant<'n>(&self, host: &Hostname, namespace: &'n str) -> &'n str {
+        if self.shared.iter().any(|shared| shared.covers(host)) {
+            ""
+        } else {
+            namespace
+        }
+    }
+
+    /// The same for the host of an Ingress rule.
+    pub(crate) fn tenant_by_name<'n>(&self, host: &str, namespace: &'n str) -> &'n str {
+        if self.shared.is_empty() {
+            return namespace;
+        }
+        self.tenant(&Hostname::read(host).unwrap_or(Hostname::Any), namespace)
+    }
+}
+
+/// The tenant that first claimed each host.
+#[derive(Default)]
+pub(crate) struct Owners<'n>(BTreeMap<Hostname, &'n str>);
+
+impl<'n> Owners<'n> {
+    /// The other tenant that has `host`, or the nearest wildcard above it.
+    pub(crate) fn rival(&self, host: &Hostname, tenant: &str) -> Option<&'n str> {
+        let wildcards = host.wildcards();
+        let owner = std::iter::once(host)
+            .chain(&wildcards)
+            .find_map(|one| self.0.get(one));
+        owner
+            .copied()
+            .filter(|owner| *owner != tenant && !tenant.is_empty() && !owner.is_empty())
+    }
+
+    pub(crate) fn claim(&mut self, host: Hostname, tenant: &'n str) {
+        if self.rival(&host, tenant).is_none() {
+            self.0.entry(host).or_insert(tenant);
+        }
+    }
+}
+
+/// Removes from each route the hostnames that an older route of another namespace has on the same Gateway.
+pub(crate) fn reserve_hosts(
+    routes: &mut [Route<'_>],
+    (gateways, attachments): (&[Gateway<'_>], &[Vec<Attachment>]),
+    options: &Options,
+) {
+    let tenancy = Tenancy::new(options);
+    let mut owners: Vec<_> = gateways.iter().map(|_| Owners::default()).collect();
+    let mut by_age: Vec<_> = routes.iter_mut().zip(attachments).collect();
+    by_age.sort_by_cached_key(|(route, _)| (route.metadata.creation_timestamp.clone(), route.name));
+    for (route, attachments) in by_age {
+        let namespace = &*route.name.namespace;
+        for written in std::mem::take(&mut route.hostnames) {
+            let mut hosts = Vec::new();
+            for attachment in attachments {
+                let listeners = attachment.listeners.iter().flatten();
+                let listeners = listeners.map(|index| &gateways[attachment.gateway].listeners[*index]);
+                let served = listeners.filter_map(|listener| written.shared(&listener.hostname));
+                hosts.extend(
+                    served.map(|host| (attachment.gateway, host.clone(), tenancy.tenant(host, namespace))),
+                );
+            }
+            let rival = hosts
+                .iter()
+                .find_map(|(gateway, host, tenant)| Some((host, owners[*gateway].rival(host, tenant)?)));
+            if let Some((host, owner)) = rival {
+                route.notes.push(format!(
+                    "host `{host}` is not served, because `kubernetes.exclusive_hosts` reserves it for namespace `{owner}`"
+                ));
+                continue;
+            }
+            for (gateway, host, tenant) in hosts {
+                owners[gateway].claim(host, tenant);
+            }
+            route.hostnames.push(written);
+        }
+    }
+}

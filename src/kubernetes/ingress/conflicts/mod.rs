@@ -1,0 +1,5 @@
+//! TODO: the job of this folder, and its modules in reading order.
+
+mod path_set;
+pub(super) mod precedence;
+pub(super) mod shared_hosts;

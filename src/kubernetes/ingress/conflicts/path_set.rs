@@ -1,0 +1,134 @@
+//! Compares the sets of request paths that two matches take. Where that is uncertain, they count as overlapping.
+
+use crate::route::matches::Path;
+use weir_settings::config::{Pattern, literal_prefix};
+
+/// What follows the literal prefix in the usual regular expressions for all paths that start with it.
+const ANY_ENDING: [&str; 7] = ["", ".*", "(.*)", "(.*)?", "/?", "/?.*", "/?(.*)"];
+
+/// The same for those that match whole segments.
+const ANY_SEGMENTS: [&str; 5] = ["(/|$)", "(/|$).*", "(/|$)(.*)", "($|/)(.*)", "(?:/|$)(.*)"];
+
+/// The request paths of one match.
+pub(crate) struct Area<'p> {
+    /// The start of all of them, in lowercase.
+    pub(crate) prefix: String,
+    shape: Shape,
+    path: &'p Path,
+}
+
+/// Which of the paths that start with the prefix belong to an area.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Shape {
+    Exact,
+    Segments,
+    All,
+    Unknown,
+}
+
+impl<'p> Area<'p> {
+    pub(crate) fn of(path: &'p Path) -> Self {
+        let (prefix, shape) = match path {
+            Path::Exact(text) => (text.clone(), Shape::Exact),
+            Path::Prefix(text) if text != "/" => (text.clone(), Shape::Segments),
+            Path::Prefix(text) | Path::Start(text) => (text.clone(), Shape::All),
+            Path::Regex(pattern) => analyze(pattern),
+        };
+        let prefix = if prefix.is_empty() {
+            "/".to_owned()
+        } else {
+            prefix.to_ascii_lowercase()
+        };
+        Self { prefix, shape, path }
+    }
+
+    pub(crate) fn is_exact(&self) -> bool {
+        self.shape == Shape::Exact
+    }
+
+    pub(crate) fn is_everything(&self) -> bool {
+        self.shape == Shape::All && self.prefix == "/"
+    }
+
+    pub(crate) fn is_regex(&self) -> bool {
+        matches!(self.path, Path::Regex(_))
+    }
+
+    /// Whether it is written for ACME challenges, instead of merely including their paths.
+    pub(crate) fn names_acme_challenges(&self) -> bool {
+        let (Path::Exact(text) | Path::Prefix(text) | Path::Start(text) | Path::Regex(text)) = self.path;
+        text.replace('\\', "").contains("/acme-challenge")
+    }
+
+    /// Whether it may have `path`, which is in lowercase.
+    pub(crate) fn may_contain(&self, path: &str) -> bool {
+        path.strip_prefix(&self.prefix)
+            .is_some_and(|rest| match self.shape {
+                Shape::Exact => rest.is_empty(),
+                Shape::Segments => rest.is_empty() || rest.starts_with('/'),
+                Shape::All | Shape::Unknown => true,
+            })
+    }
+
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
+        let exact_and_regex = match (self.path, other.path) {
+            (Path::Exact(path), Path::Regex(pattern)) | (Path::Regex(pattern), Path::Exact(path)) => {
+                Some((path, pattern))
+            }
+            _ => None,
+        };
+        let is_disjoint = |(path, pattern): (&String, &String)| {
+            Pattern::try_new(pattern).is_ok_and(|pattern| !pattern.matches(path.as_bytes()))
+        };
+        (self.may_contain(&other.prefix) || other.may_contain(&self.prefix))
+            && !exact_and_regex.is_some_and(is_disjoint)
+    }
+
+    /// Whether it has all paths of `other`, apart from their case and from where a segment ends.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        match self.shape {
+            Shape::Exact => other.is_exact() && self.prefix == other.prefix,
+            Shape::Segments | Shape::All => self.may_contain(&other.prefix),
+            Shape::Unknown => self.path == other.path,
+        }
+    }
+
+    /// Whether both are ways to write the same path, with any path type and with or without a final slash.
+    pub(crate) fn is_same_path(&self, other: &Self) -> bool {
+        match self.shape == Shape::Unknown || other.shape == Shape::Unknown {
+            true => self.path == other.path,
+            false => self.prefix.trim_end_matches('/') == other.prefix.trim_end_matches('/'),
+        }
+    }
+}
+
+fn analyze(pattern: &str) -> (String, Shape) {
+    let (prefix, _, inner) = literal_prefix(pattern);
+    let is_open_ended = pattern.ends_with(".*");
+    // A protected pattern has this form of `$`.
+    let plain = inner
+        .replace("(?:%0A)?$", "$")
+        .replace(r"\.", ".")
+        .replace(r"\-", "-")
+        .replace(r"\/", "/");
+    let ending = plain
+        .trim_start_matches('^')
+        .strip_prefix(&prefix)
+        .filter(|_| is_open_ended);
+    let is_in = |endings: &[&str]| {
+        ending.is_some_and(|ending| {
+            endings.contains(&ending)
+                || ending
+                    .strip_suffix(".*")
+                    .is_some_and(|ending| endings.contains(&ending))
+        })
+    };
+    let shape = if is_in(&ANY_ENDING) {
+        Shape::All
+    } else if is_in(&ANY_SEGMENTS) && !prefix.is_empty() {
+        Shape::Segments
+    } else {
+        Shape::Unknown
+    };
+    (prefix, shape)
+}

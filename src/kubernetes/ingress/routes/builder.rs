@@ -1,0 +1,506 @@
+//! Translates one path of an Ingress to a route.
+
+use regex_syntax::ast::Ast;
+use regex_syntax::ast::parse::Parser;
+
+use super::encoding::{
+    PatternSource, encoded, for_normalized_paths, literal_percent_matches, matches, refuse_spellings,
+    supported_prefix,
+};
+use crate::backend::ingress_ports::{nginx_port_of, port_of};
+use crate::backend::upstream::{Backends, Upstream};
+use crate::gateway_api::filters::unsupported;
+use crate::gateway_api::routes::Route;
+use crate::ingress::conflicts::precedence::Claim;
+use crate::ingress::hosts::Host;
+use crate::ingress::settings::headers::{Variables, expand};
+use crate::ingress::{Ingress, NO_BACKEND, Role};
+use crate::report::conditions::Problem;
+use crate::resources::hostname::Hostname;
+use crate::resources::objects::Kind;
+use crate::resources::parse::Reference;
+use crate::resources::spec::ingress::{IngressBackend, IngressPath};
+use crate::resources::spec::route::{BackendRef, ParentRef};
+use crate::route::matches::{Path, normal, shortened};
+use crate::route::rule::{Action, Backend, Rule};
+use weir_kong::beginning;
+use weir_settings::config::{Pattern, plain_beginning};
+use weir_settings::document::Item;
+
+/// ingress-nginx neither redirects nor authenticates paths with this prefix.
+pub(crate) const ACME_PREFIX: &str = "/.well-known/acme-challenge";
+
+/// One path of an Ingress, or its default backend for one host.
+pub(crate) struct PathOf<'p> {
+    pub(crate) label: String,
+    pub(crate) host_name: &'p str,
+    pub(crate) host: &'p Host<'p>,
+    pub(crate) path: Option<&'p IngressPath>,
+    /// It stands for `path` with a trailing slash; see [`Host::needs_slash_variant`].
+    pub(crate) has_slash: bool,
+    /// `None` for the requests of a host that match no path.
+    pub(crate) backend: Option<&'p IngressBackend>,
+}
+
+impl PathOf<'_> {
+    pub(crate) fn role(&self) -> Role {
+        match (self.path, self.backend) {
+            (Some(_), _) => Role::Path,
+            (None, Some(_)) => Role::DefaultBackend,
+            (None, None) => Role::NotFound,
+        }
+    }
+
+    /// Whether it is the path of a single HTTP-01 challenge, with a path type that cert-manager uses.
+    fn is_solver(&self) -> bool {
+        self.path
+            .is_some_and(|one| one.path_type != "Prefix" && Path::Exact(one.path.clone()).is_acme_challenge())
+    }
+
+    /// Why an access control of the whole host closes it. Like authentication, that does not apply to a challenge.
+    pub(crate) fn closed_by_host(&self) -> Option<&str> {
+        self.host.closed.as_deref().filter(|_| !self.is_solver())
+    }
+
+    /// The text of the path; `None` for a default backend.
+    pub(crate) fn written(&self) -> Option<String> {
+        Some(format!(
+            "{}{}",
+            self.path?.path,
+            if self.has_slash { "/" } else { "" }
+        ))
+    }
+}
+
+impl<'o> Ingress<'o> {
+    pub(crate) fn route<'p>(
+        &'p self,
+        path: &PathOf<'p>,
+        backends: Backends<'_>,
+        parent: &ParentRef,
+    ) -> Result<(Option<Claim<'p>>, Route<'o>), Problem> {
+        let mut route = self.empty_route(self.hostnames(path.host_name, path.host)?, parent);
+        let (matched, unsupported_pattern) = self.matched(path, &mut route.notes)?;
+        let is_closed = self.ways.closed.is_some() || path.closed_by_host().is_some();
+        let mut matches = match self.matches_decoded() {
+            true => matches(&matched),
+            false => vec![matched.clone().into()],
+        };
+        if self.ways.is_nginx && self.may_restrict_access() {
+            matches.extend(literal_percent_matches(
+                &matched,
+                &path.written().unwrap_or_default(),
+            ));
+        }
+        let mut main = Rule::new(path.label.clone(), matches, Action::failing(NO_BACKEND));
+        if let Some(problem) = unsupported_pattern {
+            main.refuse(problem);
+        } else if !is_closed {
+            match self.action(path, &matched, backends, &mut route.unresolved) {
+                Ok(action) => main.action = action,
+                Err(problem) => main.refuse(problem),
+            }
+        }
+        route.rules = self.canary_rules(&mut main, path, backends, &mut route.notes);
+        route.rules.push(main);
+        let label = path.label.trim_end_matches("-below");
+        for rule in route.rules.iter_mut().filter(|rule| rule.label != label) {
+            rule.counted_as = Some(label.to_owned());
+        }
+        self.add_redirects(&mut route.rules, path, &matched);
+        if self.may_restrict_access() {
+            route.rules.extend(refuse_spellings(&path.label, &matched));
+        }
+        finish(&mut route);
+        Ok((Claim::new(self, path, &matched), route))
+    }
+
+    /// The hostnames of its paths for the host `name`, with the aliases.
+    pub(crate) fn hostnames(&self, name: &str, host: &Host<'_>) -> Result<Vec<Hostname>, Problem> {
+        let mut hostnames = match name {
+            "" => vec![Hostname::Any],
+            host => vec![match Hostname::read(host) {
+                Some(Hostname::Below(parent)) if !self.ways.is_kong => Hostname::Child(parent),
+                read => read.ok_or_else(|| unsupported(format!("invalid hostname `{host}`")))?,
+            }],
+        };
+        if hostnames != [Hostname::Any] {
+            let aliases = if self.ways.is_nginx {
+                &host.aliases
+            } else {
+                &self.ways.aliases
+            };
+            hostnames.extend(aliases.iter().cloned());
+        }
+        Ok(hostnames)
+    }
+
+    pub(crate) fn empty_route(&self, hostnames: Vec<Hostname>, parent: &ParentRef) -> Route<'o> {
+        Route {
+            kind: Kind::Ingress,
+            name: self.object.name,
+            metadata: self.object.metadata.clone(),
+            status: self.object.status,
+            parents: vec![parent.clone()],
+            hostnames,
+            tiers: Default::default(),
+            rules: Vec::new(),
+            unresolved: None,
+            services: Default::default(),
+            notes: Vec::new(),
+        }
+    }
+
+    /// Whether the backend of this path gets the TLS connections of its host.
+    pub(crate) fn passes_through(&self, of: &PathOf<'_>) -> bool {
+        of.path.is_none_or(is_root) && of.host.passthrough.owner(of.host_name) == Ok(Some(self.object.name))
+    }
+
+    /// Whether its paths match every spelling of a request: as in nginx, or because a backend takes `/%40me` for a protected `/@me`.
+    fn matches_decoded(&self) -> bool {
+        self.ways.is_nginx || self.may_restrict_access()
+    }
+
+    /// The regular expression in a path with Kong's marker.
+    pub(crate) fn kong_pattern<'p>(&self, path: &'p str) -> Option<&'p str> {
+        let marker = self.ways.regex_prefix.as_deref().unwrap_or("/~");
+        path.strip_prefix(marker).filter(|_| !self.ways.is_nginx)
+    }
+
+    /// What the path matches, and why its requests must be rejected.
+    fn matched(&self, of: &PathOf<'_>, notes: &mut Vec<String>) -> Result<(Path, Option<Problem>), Problem> {
+        let (Some(one), Some(written)) = (of.path, of.written()) else {
+            return Ok((Path::Prefix("/".to_owned()), None));
+        };
+        let path = if written.is_empty() { "/" } else { &written };
+        // cert-manager's solver uses the type ImplementationSpecific, and must not lose to a regular expression of the same host.
+        if of.is_solver() {
+            return Ok((Path::Exact(path.to_owned()), None));
+        }
+        let is_exact = one.path_type == "Exact";
+        if let Some(pattern) = self.kong_pattern(path).filter(|_| !is_exact) {
+            return Ok(self.regex("", pattern, notes));
+        }
+        if of.host.has_patterns && (!is_exact || self.ways.is_nginx) {
+            return Ok(self.regex("(?i)", path, notes));
+        }
+        // Normalizing it would let it take the requests of another path, which may be protected.
+        let is_unreachable = ["//", "/./", "/../"].iter().any(|part| path.contains(part));
+        if is_unreachable && self.ways.is_nginx && !self.may_restrict_access() {
+            return Err(unsupported(format!(
+                "path `{path}` is not served: as in nginx, repeated slashes and dot segments match no request"
+            )));
+        }
+        let path = encoded(path, self.ways.is_nginx);
+        if let Some(prefix) = supported_prefix(&path).filter(|_| self.may_restrict_access()) {
+            let message = format!(
+                "path `{path}` is not supported; paths that start with `{prefix}` are rejected with 503"
+            );
+            return Ok((Path::Start(normal(prefix)?), Some(unsupported(message))));
+        }
+        let matched = match &*one.path_type {
+            "Exact" => Path::Exact(normal(&path)?),
+            "Prefix" => Path::Prefix(normal(shortened(&path))?),
+            _ => Path::Start(normal(&path)?),
+        };
+        Ok((matched, None))
+    }
+
+    /// Matches the paths that start with `pattern`. A protected pattern that cannot be compiled is widened to its literal prefix
+    /// and comes with a problem, because its requests would otherwise reach an unprotected path.
+    fn regex(&self, flags: &str, pattern: &str, notes: &mut Vec<String>) -> (Path, Option<Problem>) {
+        /// Keeps the widened pattern within the size limit.
+        const PREFIX_BYTES_MAX: usize = 64;
+        let as_written = |pattern: &str| format!("{flags}{}", beginning(&encoded(pattern, false)));
+        let whole = |pattern: &str| {
+            if !self.matches_decoded() {
+                return as_written(pattern);
+            }
+            let source = PatternSource {
+                is_nginx: self.ways.is_nginx,
+                is_protected: self.may_restrict_access(),
+            };
+            let pattern = for_normalized_paths(pattern, source);
+            format!("{flags}{}", beginning(&pattern))
+        };
+        let regex = match self.ways.is_nginx {
+            true => whole(&anchor_first_alternative(&keep_pcre_literals(pattern))),
+            false => whole(pattern),
+        };
+        let Some(error) = self
+            .may_restrict_access()
+            .then(|| Pattern::try_new(&regex).err())
+            .flatten()
+        else {
+            return (Path::Regex(regex), None);
+        };
+        // Kong does not decode reserved characters either, so the other spellings are no reason to close its path.
+        if self.ways.is_kong && Pattern::try_new(&as_written(pattern)).is_ok() {
+            notes.push(format!(
+                "path `{pattern}` is too large to match percent-encoded reserved characters too; as in Kong, they match only as written"
+            ));
+            return (Path::Regex(as_written(pattern)), None);
+        }
+        let mut prefix = plain_beginning(pattern);
+        prefix.truncate(PREFIX_BYTES_MAX);
+        let escaped: String = prefix.bytes().map(|byte| format!(r"\x{byte:02x}")).collect();
+        let message = format!(
+            "path `{pattern}` is not supported ({error}); paths that start with `{prefix}` are rejected with 503"
+        );
+        (Path::Regex(whole(&escaped)), Some(unsupported(message)))
+    }
+
+    pub(crate) fn is_acme_challenge(&self, of: &PathOf<'_>, matched: &Path) -> bool {
+        matched.is_acme_challenge()
+            || (self.ways.is_nginx && of.path.is_some_and(|one| one.path.starts_with(ACME_PREFIX)))
+    }
+
+    pub(crate) fn action(
+        &self,
+        of: &PathOf<'_>,
+        matched: &Path,
+        backends: Backends<'_>,
+        unresolved: &mut Option<Problem>,
+    ) -> Result<Action, Problem> {
+        let (ways, origin) = (&self.ways, &self.origin);
+        let target = of.path.and_then(|path| ways.target_for(path));
+        let redirect = ways
+            .redirect
+            .clone()
+            .or_else(|| crate::ingress::settings::annotations::redirect_of(target?, matched, origin));
+        let variables = self.variables(of.backend);
+        let variables = variables.each_ref().map(String::as_str);
+        let mut action = match (redirect, of.backend) {
+            (Some(redirect), _) => Action::redirecting(redirect),
+            (None, None) => {
+                // nginx checks the address and the body size first.
+                let mut action = Action::failing(404);
+                action.filters.always.clone_from(&ways.always);
+                action
+            }
+            (None, Some(backend)) => {
+                let mut action = Action::failing(NO_BACKEND);
+                action.backends.push(Backend {
+                    upstream: self
+                        .upstream(of, backend, backends)
+                        .map_err(|problem| *unresolved = Some(problem))
+                        .ok(),
+                    weight: 1,
+                    headers: None,
+                });
+                action.filters.always.clone_from(&ways.always);
+                action.filters.upstream = self.forwarding(of, matched, variables);
+                if let Some(auth) = ways
+                    .auth
+                    .as_ref()
+                    .filter(|_| !self.is_acme_challenge(of, matched))
+                {
+                    let service = auth.upstream(of.host_name, &self.object.name.namespace, backends)?;
+                    action.external_auth = Some(Box::new((service, auth.settings.clone())));
+                }
+                action
+            }
+        };
+        let mut headers = ways.response_headers.clone();
+        if let Some(hsts) = ways.hsts.as_ref().filter(|_| of.host.has_tls) {
+            headers.set_unless_changed("Strict-Transport-Security", hsts);
+        }
+        if let Some(mut changes) = headers.to_item(variables, origin) {
+            changes.set("always", true);
+            action.filters.always.push(("response_headers", changes));
+        }
+        Ok(action)
+    }
+
+    /// The values of the nginx variables that are constant for a path with this `backend`.
+    fn variables(&self, backend: Option<&IngressBackend>) -> [String; 4] {
+        let service = backend.and_then(|backend| backend.service.as_ref());
+        [
+            self.object.name.namespace.clone(),
+            self.object.name.name.clone(),
+            service.map(|one| one.name.clone()).unwrap_or_default(),
+            service.map(|one| one.port.to_string()).unwrap_or_default(),
+        ]
+    }
+
+    /// The route keys for requests that go to the backend.
+    fn forwarding(
+        &self,
+        of: &PathOf<'_>,
+        matched: &Path,
+        variables: Variables<'_>,
+    ) -> Vec<(&'static str, Item)> {
+        let (ways, origin) = (&self.ways, &self.origin);
+        let target = of.path.and_then(|path| ways.target_for(path));
+        let mut keys = ways.upstream.clone();
+        if let Some(host) = &ways.upstream_host {
+            let mut rewrite = Item::section(origin);
+            rewrite.set("host", expand(host, variables));
+            keys.push(("rewrite", rewrite));
+        }
+        ways.rewrite(target, matched, origin, &mut keys);
+        let mut headers = ways.request_headers.clone();
+        if let Some(prefix) = ways
+            .forwarded_prefix
+            .as_ref()
+            .filter(|_| target.is_some() || !ways.is_nginx)
+        {
+            headers.set_unless_changed("X-Forwarded-Prefix", prefix);
+        }
+        keys.extend(
+            headers
+                .to_item(variables, origin)
+                .map(|item| ("request_headers", item)),
+        );
+        if let Some(users) = ways
+            .basic_auth
+            .as_ref()
+            .filter(|_| !self.is_acme_challenge(of, matched))
+        {
+            keys.push(("basic_auth", users.clone()));
+        }
+        if let Some(cookie) = &ways.cookie {
+            // A browser would never send back a cookie whose path is a pattern.
+            let path = of.path.map(|one| &*one.path);
+            let path = path.filter(|path| !path.is_empty() && plain_beginning(path) == *path);
+            keys.push(("session_cookie", cookie.to_item(path.unwrap_or("/"), origin)));
+        }
+        if self.passes_through(of) {
+            keys.push(("tls_passthrough", Item::text(origin, true)));
+        }
+        keys
+    }
+
+    /// Resolves a backend of this Ingress or of its canary, with the settings of this Ingress.
+    fn upstream(
+        &self,
+        of: &PathOf<'_>,
+        backend: &IngressBackend,
+        backends: Backends<'_>,
+    ) -> Result<Upstream, Problem> {
+        let Some(service) = &backend.service else {
+            let message = "resource backends are not supported; use a Service";
+            return Err(Problem::new("InvalidKind", message));
+        };
+        let namespace = &self.object.name.namespace;
+        let reference = BackendRef {
+            backend: Reference {
+                name: service.name.clone(),
+                ..Reference::default()
+            },
+            port: match self.ways.is_nginx {
+                true => nginx_port_of(service, namespace, backends.keychain.objects),
+                false => port_of(service, namespace, backends.keychain.objects),
+            },
+            weight: None,
+            filters: Vec::new(),
+        };
+        let backends = Backends {
+            expects_tls: self.ways.uses_tls(),
+            ignores_protocol_hints: self.ways.is_nginx,
+            ..backends
+        };
+        let upstream = backends.upstream(&reference, (Kind::Ingress, namespace))?;
+        let variables = self.variables(Some(backend));
+        let variables = variables.each_ref().map(String::as_str);
+        self.ways
+            .configure(upstream, (of.host_name, variables), backends.keychain)
+    }
+
+    /// Gives the path's canary its weight in `main`, and returns its rules for headers and cookies.
+    fn canary_rules(
+        &self,
+        main: &mut Rule,
+        of: &PathOf<'_>,
+        backends: Backends<'_>,
+        notes: &mut Vec<String>,
+    ) -> Vec<Rule> {
+        let found = of
+            .path
+            .and_then(|path| of.host.canary(path))
+            .filter(|_| !main.action.backends.is_empty());
+        let Some((ingress, path, canary)) =
+            found.and_then(|(ingress, path)| Some((ingress, path, ingress.ways.canary.as_ref()?)))
+        else {
+            return Vec::new();
+        };
+        let name = ingress.object.name;
+        // Another namespace must not be able to divert authenticated requests.
+        if name.namespace != self.object.name.namespace {
+            notes.push(format!(
+                "canary `{name}` is ignored, because it is in another namespace"
+            ));
+            return Vec::new();
+        }
+        if self.passes_through(of) {
+            notes.push(format!(
+                "canary `{name}` is ignored, because the host uses TLS passthrough"
+            ));
+            return Vec::new();
+        }
+        if self.ways.cookie.is_some() && canary.has_weight() {
+            notes.push(format!(
+                "the session cookie does not keep clients on or off canary `{name}`"
+            ));
+        }
+        let upstream = self.upstream(of, &path.backend, backends);
+        let Ok(upstream) = upstream
+            .map_err(|problem| notes.push(format!("canary `{name}` is ignored: {}", problem.message)))
+        else {
+            return Vec::new();
+        };
+        let backend = Backend {
+            upstream: Some(upstream),
+            weight: 1,
+            headers: None,
+        };
+        let mut rules = Vec::new();
+        // Among regular expressions, a header condition would outrank longer paths, including protected ones.
+        if !of.host.has_patterns {
+            rules = canary.conditional_rules(main, &backend);
+        } else if canary.has_conditions() {
+            notes.push(format!(
+                "canary `{name}` is selected by weight only, because the host has regex paths"
+            ));
+        }
+        canary.split(&mut main.action, backend);
+        rules
+    }
+}
+
+/// Notes the Services of `route`, and applies Kong's annotations to its rules.
+pub(crate) fn finish(route: &mut Route<'_>) {
+    let upstreams = route.rules.iter().flat_map(|rule| rule.action.upstreams());
+    route.services = upstreams.map(|one| one.service.clone()).collect();
+    crate::kong::apply_annotations(route);
+}
+
+pub(crate) fn is_root(path: &IngressPath) -> bool {
+    matches!(&*path.path, "" | "/")
+}
+
+/// Respells text that is literal in PCRE but an operator in Rust: `&&` and `~~` in a class, `\<` and `\>`.
+pub(crate) fn keep_pcre_literals(pattern: &str) -> String {
+    let mut text = String::new();
+    let mut characters = pattern.chars().peekable();
+    while let Some(character) = characters.next() {
+        match (character, characters.peek()) {
+            ('\\', Some('<' | '>')) => {}
+            ('\\', _) => text.extend([character].into_iter().chain(characters.next())),
+            ('&', Some('&')) | ('~', Some('~')) => text.extend(['\\', character]),
+            _ => text.push(character),
+        }
+    }
+    text
+}
+
+/// ingress-nginx prepends `^` without a group, so in `/a|/b` the second alternative matches anywhere in the path.
+fn anchor_first_alternative(pattern: &str) -> String {
+    let mut text = pattern.to_owned();
+    if let Ok(Ast::Alternation(alternation)) = &Parser::new().parse(pattern) {
+        for branch in alternation.asts.iter().skip(1).rev() {
+            text.insert_str(branch.span().start.offset, ".*?");
+        }
+    }
+    text
+}

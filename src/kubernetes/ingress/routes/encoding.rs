@@ -1,0 +1,391 @@
+//! Makes paths match however a request percent-encodes them.
+//!
+//! nginx matches the decoded path, so `/%40me` is `/@me`. Weir's router sees the normalized path, in which only unreserved
+//! characters are decoded. The translation therefore adds the other spellings to each path.
+
+use std::convert::Infallible;
+use std::fmt::Write as _;
+use std::ops::Range;
+
+use regex_syntax::ParserBuilder;
+use regex_syntax::ast::{self, AssertionKind, Ast, RepetitionKind, Span};
+use regex_syntax::hir::{Class, HirKind};
+
+use crate::route::matches::{Match, Path, normal};
+use crate::route::rule::{Action, Rule};
+
+/// The most characters with two spellings in a literal path. Each doubles its matches, of which a route can have 64.
+const AMBIGUOUS_MAX: usize = 3;
+
+/// The most matches of one route.
+const MATCHES_MAX: usize = 64;
+
+/// The longest pattern of a route. Converting a longer one would only waste time.
+const PATTERN_BYTES_MAX: usize = 1024;
+
+/// Whether a normalized path can contain `byte` percent-encoded.
+fn can_be_encoded(byte: u8) -> bool {
+    !(byte == 0 || byte.is_ascii_alphanumeric() || b"-._~".contains(&byte))
+}
+
+/// Whether a normalized path can contain `byte` itself.
+fn can_be_raw(byte: u8) -> bool {
+    byte.is_ascii_graphic() && !b"?#\\".contains(&byte)
+}
+
+/// Whether `byte` has both spellings. Encoded slashes are left to `routing.escaped_slashes`.
+fn is_ambiguous(byte: u8) -> bool {
+    can_be_encoded(byte) && can_be_raw(byte) && !b"/%".contains(&byte)
+}
+
+/// Encodes the bytes of a literal path that requests must encode. `?` and `#` are errors unless `is_nginx`.
+pub(crate) fn encoded(path: &str, is_nginx: bool) -> String {
+    let spelled = |byte: u8| match byte {
+        b' ' | 0x80.. => format!("%{byte:02X}"),
+        b'?' | b'#' if is_nginx => format!("%{byte:02X}"),
+        _ => char::from(byte).to_string(),
+    };
+    path.bytes().map(spelled).collect()
+}
+
+/// If no route can have the [`encoded`] literal `path`, returns its longest prefix that one can have.
+pub(crate) fn supported_prefix(path: &str) -> Option<&str> {
+    /// Leaves room for other spellings within the limit of a route's path.
+    const BYTES_MAX: usize = 1000;
+    let has_invalid_escape = normal(path).is_err();
+    let is_supported =
+        |byte: u8| can_be_raw(byte) && !b"\"<>^`{|}".contains(&byte) && !(byte == b'%' && has_invalid_escape);
+    let length = path
+        .bytes()
+        .take(BYTES_MAX)
+        .take_while(|byte| is_supported(*byte))
+        .count();
+    // The cut must not split an escape.
+    let end = path[..length]
+        .rfind('%')
+        .filter(|at| at + 3 > length)
+        .unwrap_or(length);
+    (end < path.len()).then(|| &path[..end])
+}
+
+/// Whether a literal path has too many spellings to list.
+pub(crate) fn has_too_many_spellings(path: &str) -> bool {
+    path.bytes().filter(|byte| is_ambiguous(*byte)).count() > AMBIGUOUS_MAX
+}
+
+/// A match for each spelling of `path`.
+pub(crate) fn matches(path: &Path) -> Vec<Match> {
+    spellings(path).into_iter().map(Match::from).collect()
+}
+
+/// Matches a literal path with escapes as nginx reads it: `/a%20b` is the decoded form of the request `/a%2520b`. `path` is the
+/// translation of `written`, which takes the escapes as those of the request.
+pub(crate) fn literal_percent_matches(path: &Path, written: &str) -> Vec<Match> {
+    let text = encoded(&written.replace('%', "%25"), true);
+    if !written.contains('%') || supported_prefix(&text).is_some() {
+        return Vec::new();
+    }
+    let literal = match path {
+        Path::Exact(_) => normal(&text).map(Path::Exact),
+        Path::Prefix(_) => normal(text.trim_end_matches('/')).map(Path::Prefix),
+        Path::Start(_) => normal(&text).map(Path::Start),
+        Path::Regex(_) => return Vec::new(),
+    };
+    literal.iter().flat_map(matches).collect()
+}
+
+/// All spellings of `path`, starting with itself. Only itself if it is a regular expression or has too many.
+fn spellings(path: &Path) -> Vec<Path> {
+    let (text, variant): (_, fn(String) -> Path) = match path {
+        Path::Exact(text) => (text, Path::Exact),
+        Path::Prefix(text) => (text, Path::Prefix),
+        Path::Start(text) => (text, Path::Start),
+        Path::Regex(_) => return vec![path.clone()],
+    };
+    match has_too_many_spellings(text) {
+        true => vec![path.clone()],
+        false => all_spellings(text).into_iter().map(variant).collect(),
+    }
+}
+
+/// All spellings of `text`, starting with itself.
+fn all_spellings(text: &str) -> Vec<String> {
+    let mut all = vec![text.to_owned()];
+    // From the end, so that the earlier positions stay valid.
+    let ambiguous = text.bytes().enumerate().filter(|(_, byte)| is_ambiguous(*byte));
+    for (at, byte) in ambiguous.rev() {
+        let encode = |one: &String| format!("{}%{byte:02X}{}", &one[..at], &one[at + 1..]);
+        all.extend(all.iter().map(encode).collect::<Vec<_>>());
+    }
+    all
+}
+
+/// Returns a rule that rejects the other spellings of a protected literal path, if it has too many to list.
+pub(crate) fn refuse_spellings(label: &str, path: &Path) -> Option<Rule> {
+    let (Path::Exact(text) | Path::Prefix(text) | Path::Start(text)) = path else {
+        return None;
+    };
+    let ambiguous = text.bytes().enumerate().filter(|(_, byte)| is_ambiguous(*byte));
+    let mut later = ambiguous.skip(AMBIGUOUS_MAX);
+    // These are longer than any listed spelling of another path that this one is below, and so outrank it.
+    let (end, _) = later.next()?;
+    let mut starts = all_spellings(&text[..=end]).split_off(1);
+    for (at, byte) in later.take(MATCHES_MAX - starts.len()) {
+        starts.push(match starts.len() + 1 {
+            // The last match covers all remaining characters.
+            MATCHES_MAX => text[..at].to_owned(),
+            _ => format!("{}%{byte:02X}", &text[..at]),
+        });
+    }
+    let matches = starts.into_iter().map(Path::Start).map(Match::from).collect();
+    Some(Rule::new(
+        format!("{label}-encoded"),
+        matches,
+        Action::failing(400),
+    ))
+}
+
+/// The origin of a regular expression.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct PatternSource {
+    pub(crate) is_nginx: bool,
+    pub(crate) is_protected: bool,
+}
+
+/// Converts a regular expression for decoded paths into one for normalized paths, with the same groups. An invalid one is
+/// returned unchanged. Where an assertion has no exact equivalent, a protected pattern matches more paths rather than fewer.
+pub(crate) fn for_normalized_paths(pattern: &str, source: PatternSource) -> String {
+    if pattern.len() > PATTERN_BYTES_MAX {
+        return pattern.to_owned();
+    }
+    // Like PCRE in nginx, it matches bytes.
+    let escape = |byte: u8| match byte {
+        0x80.. => format!(r"\x{byte:02X}"),
+        _ => char::from(byte).to_string(),
+    };
+    let mut text: String = pattern.bytes().map(escape).collect();
+    let Ok(tree) = ast::parse::Parser::new().parse(&text) else {
+        return pattern.to_owned();
+    };
+    let visitor = Edits {
+        pattern: &text,
+        edits: Vec::new(),
+        tail: None,
+        unencoded_end: None,
+        source,
+    };
+    let Ok(edits) = ast::visit(&tree, visitor);
+    for (range, replacement) in edits.into_iter().rev() {
+        text.replace_range(range, &replacement);
+    }
+    text
+}
+
+/// Collects a replacement for each part of a pattern that matches one byte, from left to right.
+struct Edits<'p> {
+    pattern: &'p str,
+    edits: Vec<(Range<usize>, String)>,
+    /// The dot of a final `.*` or `.+`, which matches all spellings as it is.
+    tail: Option<Span>,
+    /// The offset after the last literal that is never percent-encoded.
+    unencoded_end: Option<usize>,
+    source: PatternSource,
+}
+
+impl ast::Visitor for Edits<'_> {
+    type Output = Vec<(Range<usize>, String)>;
+    type Err = Infallible;
+
+    fn finish(self) -> Result<Self::Output, Infallible> {
+        Ok(self.edits)
+    }
+
+    fn visit_pre(&mut self, node: &Ast) -> Result<(), Infallible> {
+        let range = node.span().start.offset..node.span().end.offset;
+        let written = &self.pattern[range.clone()];
+        let replacement = match node {
+            Ast::Repetition(repetition) => {
+                let is_last = self.pattern[range.end..]
+                    .bytes()
+                    .all(|byte| b")?$".contains(&byte));
+                let kind = &repetition.op.kind;
+                if is_last && matches!(kind, RepetitionKind::ZeroOrMore | RepetitionKind::OneOrMore) {
+                    self.tail = Some(*repetition.ast.span());
+                }
+                None
+            }
+            Ast::Assertion(assertion) if self.source.is_protected => match assertion.kind {
+                // In PCRE, `$` also matches before a final line feed.
+                AssertionKind::EndLine => self.source.is_nginx.then(|| "(?:%0A)?$".to_owned()),
+                AssertionKind::StartLine | AssertionKind::StartText | AssertionKind::EndText => None,
+                // The rest are word boundaries, which take the last digit of an escape for a word character.
+                _ => (self.unencoded_end != Some(range.start)).then(|| "(?:)".to_owned()),
+            },
+            Ast::Dot(span) => (self.tail != Some(**span)).then(|| "(?:[^%]|%..)".to_owned()),
+            Ast::Literal(literal) => {
+                let spelled = u8::try_from(literal.c)
+                    .ok()
+                    .and_then(|byte| spell_literal(written, byte));
+                self.unencoded_end = spelled.is_none().then_some(range.end);
+                spelled
+            }
+            Ast::ClassPerl(_) | Ast::ClassBracketed(_) => spell_class(written),
+            _ => None,
+        };
+        self.edits.extend(replacement.map(|text| (range, text)));
+        Ok(())
+    }
+}
+
+fn spell_literal(written: &str, byte: u8) -> Option<String> {
+    match byte {
+        // The pattern may be written for encoded paths, as in `/a%20b`.
+        b'%' => Some("(?:%25|%)".to_owned()),
+        _ if is_ambiguous(byte) => Some(format!("(?:{written}|%{byte:02X})")),
+        _ if !can_be_raw(byte) => Some(format!("(?:%{byte:02X})")),
+        _ => None,
+    }
+}
+
+/// Whether the class `written` contains each byte.
+fn members_of(written: &str) -> Option<[bool; 256]> {
+    let mut parser = ParserBuilder::new().unicode(false).utf8(false).build();
+    let mut members = [false; 256];
+    let mut add = |byte: u8| members[usize::from(byte)] = true;
+    match parser.parse(written).ok()?.kind() {
+        HirKind::Class(Class::Bytes(class)) => {
+            class
+                .iter()
+                .flat_map(|range| range.start()..=range.end())
+                .for_each(&mut add);
+        }
+        // A class with one member.
+        HirKind::Literal(literal) => add(*literal.0.first()?),
+        _ => return None,
+    }
+    Some(members)
+}
+
+fn spell_class(written: &str) -> Option<String> {
+    let class = members_of(written)?;
+    let has_percent = class[usize::from(b'%')];
+    // An encoded slash is data, as in `[^/]+`.
+    let is_member = |byte: &u8| match byte {
+        b'/' => has_percent,
+        _ => class[usize::from(*byte)],
+    };
+    let (mut whole_rows, mut alternatives) = (String::new(), Vec::new());
+    for high in 0..16 {
+        let row = (0..16)
+            .map(|low| high << 4 | low)
+            .filter(|byte| can_be_encoded(*byte));
+        let (members, others): (Vec<u8>, Vec<u8>) = row.partition(is_member);
+        if others.is_empty() {
+            let _ = write!(whole_rows, "{high:X}");
+        } else if !members.is_empty() {
+            let digits: Vec<_> = members.iter().map(|byte| format!("{:X}", byte & 15)).collect();
+            alternatives.push(format!("%{high:X}[{}]", digits.concat()));
+        }
+    }
+    match whole_rows.len() {
+        0 => {}
+        16 => alternatives.push("%..".to_owned()),
+        _ => alternatives.push(format!("%[{whole_rows}].")),
+    }
+    let raw = match has_percent {
+        true => format!("[{written}&&[^%]]"),
+        false => written.to_owned(),
+    };
+    (!alternatives.is_empty()).then(|| format!("(?:{raw}|{})", alternatives.join("|")))
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::StdRng;
+    use rand::seq::IndexedRandom as _;
+    use rand::{Rng as _, SeedableRng as _};
+
+    use weir_settings::config::Pattern;
+
+    use super::*;
+
+    #[test]
+    fn common_patterns_stay_as_they_are() {
+        for pattern in [
+            "/api(/|$)(.*)",
+            r"/v[0-9]+/\w+\.json$",
+            "/(.+)",
+            "/a(/.*)?$",
+            "/a(?!b)",
+        ] {
+            assert_eq!(for_normalized_paths(pattern, PatternSource::default()), pattern);
+        }
+    }
+
+    #[test]
+    fn only_patterns_that_a_route_can_have_are_converted() {
+        for (length, is_valid) in [(PATTERN_BYTES_MAX, true), (PATTERN_BYTES_MAX + 1, false)] {
+            let pattern = format!("@{}", "a".repeat(length - 1));
+            assert_eq!(
+                for_normalized_paths(&pattern, PatternSource::default()) != pattern,
+                is_valid
+            );
+            let error = Pattern::try_new(&pattern).err();
+            assert_eq!(error.is_none(), is_valid, "{error:?}");
+        }
+    }
+
+    /// Compares random patterns of `parts` with their conversions, on random spellings of random paths. `is_correct` gets the
+    /// results of the original and of the conversion.
+    fn compare_conversions(parts: &[&str], source: PatternSource, is_correct: fn(bool, bool) -> bool) {
+        let characters = ["a", "4", "0", "@", ":", "+", " ", "é", "?", "%", "|"];
+        let mut random = StdRng::seed_from_u64(39);
+        let mut matched = 0;
+        for _ in 0..300 {
+            let mut pick = |from: &[&str]| -> String {
+                let count = random.random_range(1..4);
+                (0..count).map(|_| *from.choose(&mut random).unwrap()).collect()
+            };
+            let pattern = pick(parts);
+            let paths: Vec<_> = (0..100).map(|_| pick(&characters)).collect();
+            let original = Pattern::try_new(&pattern).unwrap();
+            let converted = Pattern::try_new(&for_normalized_paths(&pattern, source)).unwrap();
+            for path in paths {
+                let spell = |byte: u8| match can_be_encoded(byte) && (!is_ambiguous(byte) || random.random())
+                {
+                    true => format!("%{byte:02X}"),
+                    false => char::from(byte).to_string(),
+                };
+                let spelling: String = path.bytes().map(spell).collect();
+                let expected = original.matches(path.as_bytes());
+                let actual = converted.matches(spelling.as_bytes());
+                assert!(is_correct(expected, actual), "{pattern} {spelling}: {actual}");
+                matched += usize::from(expected);
+            }
+        }
+        assert!(matched > 1000, "{matched}");
+    }
+
+    #[test]
+    fn a_converted_pattern_matches_a_spelling_exactly_if_the_original_matches_the_decoded_path() {
+        let parts = [
+            "a", "4", "0", "@", ":", r"\+", " ", "é", r"\?", ".", ".*", "[^/]", "[^@]+", "[a:@]", r"\d",
+            r"\W", r"\S*", "(@|a)", "@?", "[ -@]", "(.+)", "[@]",
+        ];
+        compare_conversions(&parts, PatternSource::default(), |expected, actual| {
+            expected == actual
+        });
+    }
+
+    #[test]
+    fn a_protected_pattern_with_word_boundaries_matches_every_spelling_of_its_paths() {
+        let source = PatternSource {
+            is_nginx: true,
+            is_protected: true,
+        };
+        let parts = [
+            "a", "@", ".", ".*", "a?", r".\b", r"\b", r"\B", r"a\b", r"a\B", r"@\b", r" \B",
+        ];
+        compare_conversions(&parts, source, |expected, actual| actual || !expected);
+    }
+}

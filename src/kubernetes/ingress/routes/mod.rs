@@ -1,0 +1,6 @@
+//! TODO: the job of this folder, and its modules in reading order.
+
+pub(super) mod builder;
+pub(super) mod encoding;
+mod redirects;
+mod snippets;

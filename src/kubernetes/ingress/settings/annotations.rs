@@ -1,0 +1,284 @@
+//! The settings that the annotations of an Ingress produce, for any controller.
+
+use regex_syntax::ParserBuilder;
+
+use super::headers::{Headers, Variables};
+use crate::backend::upstream::{Tuning, Upstream};
+use crate::ingress::nginx::{AuthService, Canary, Cookie, ProxyTls, SnippetRoutes};
+use crate::report::conditions::Problem;
+use crate::resources::certificates::Keychain;
+use crate::resources::hostname::Hostname;
+use crate::resources::objects::Name;
+use crate::resources::spec::ingress::IngressPath;
+use crate::route::matches::Path;
+use crate::validation::enforcement::{is_enforcing, restricts_addresses};
+use weir_kong::redirect_to;
+use weir_settings::config::Origin;
+use weir_settings::document::Item;
+
+/// The request handling that annotations add to the `spec`.
+#[derive(Default)]
+pub(crate) struct Ways {
+    /// The status of the redirect to HTTPS; `None` disables it.
+    pub(crate) https_status: Option<u16>,
+    /// The redirect applies even without a certificate.
+    pub(crate) is_https_forced: bool,
+    /// The Ingress is of Kong's class, whose wildcards and default backend differ from the specification.
+    pub(crate) is_kong: bool,
+    /// The Ingress is taken over from ingress-nginx, whose defaults apply.
+    pub(crate) is_nginx: bool,
+    /// The `Strict-Transport-Security` value for hosts with TLS.
+    pub(crate) hsts: Option<String>,
+    pub(crate) auth: Option<AuthService>,
+    /// The `basic_auth` section, and the Secret that its users come from.
+    pub(crate) basic_auth: Option<Item>,
+    pub(crate) htpasswd_secret: Option<Name>,
+    /// It asks for TLS passthrough for its hosts.
+    pub(crate) is_passthrough: bool,
+    pub(crate) cookie: Option<Cookie>,
+    pub(crate) request_headers: Headers,
+    pub(crate) response_headers: Headers,
+    /// The `Host` that the backend sees.
+    pub(crate) upstream_host: Option<String>,
+    /// The `X-Forwarded-Prefix` of rewritten requests.
+    pub(crate) forwarded_prefix: Option<String>,
+    /// Each host with or without `www.` redirects to the one that the Ingress has.
+    pub(crate) redirects_www: bool,
+    /// Set if the Ingress is a canary of another one.
+    pub(crate) canary: Option<Canary>,
+    /// Paths are regular expressions.
+    pub(crate) has_patterns: bool,
+    /// The redirect that replaces the backend.
+    pub(crate) redirect: Option<Item>,
+    /// The redirect for `/`.
+    pub(crate) root: Option<Item>,
+    /// The path that upstreams see, in which `$1` is the first group.
+    pub(crate) target: Option<String>,
+    /// The same from `rewrite-target`, which does not apply to a path that equals it.
+    pub(crate) nginx_target: Option<String>,
+    /// Upstreams see the path without what matched.
+    pub(crate) strips: bool,
+    /// Marks a path as a regular expression, instead of `/~`.
+    pub(crate) regex_prefix: Option<String>,
+    /// More hosts with the same paths.
+    pub(crate) aliases: Vec<Hostname>,
+    /// Proxy route settings for all requests, and for forwarded requests only.
+    pub(crate) always: Vec<(&'static str, Item)>,
+    pub(crate) upstream: Vec<(&'static str, Item)>,
+    /// The backend's protocol.
+    pub(crate) is_http2: bool,
+    pub(crate) is_secure: bool,
+    /// The backend is called over TLS if the client came that way.
+    pub(crate) follows_listener: bool,
+    pub(crate) proxy_tls: ProxyTls,
+    /// The rewrites and locations of its snippets.
+    pub(crate) snippet_routes: SnippetRoutes,
+    /// It has an access rule that does not come from the ConfigMap, or overrides one that does.
+    pub(crate) has_own_access_rules: bool,
+    /// It has Kong plugins that may limit or restrict requests.
+    pub(crate) has_restricting_plugins: bool,
+    pub(crate) tuning: Tuning,
+    /// Rate limit rules, each with the suffix of its name.
+    pub(crate) limits: Vec<(&'static str, Item)>,
+    /// The reason for rejecting all requests: an access control that Weir cannot enforce.
+    pub(crate) closed: Option<String>,
+    /// The annotation that closes all Ingresses with the same host.
+    pub(crate) closes_host: Option<String>,
+    /// Messages about unsupported annotations.
+    pub(crate) told: Vec<String>,
+    /// Remarks that are no difference from the previous controller.
+    pub(crate) advice: Vec<String>,
+    /// Limits and access rules that are not enforced as written.
+    pub(crate) unenforced: Vec<String>,
+}
+
+impl Ways {
+    /// Closes the Ingress, and reports `reason`.
+    pub(crate) fn close_because(&mut self, reason: &str) {
+        let text = format!("{reason}; requests are rejected with 503");
+        self.unenforced.push(text.clone());
+        self.closed.get_or_insert(text);
+    }
+
+    /// Reports that `annotation` is ignored.
+    pub(crate) fn lack(&mut self, annotation: &str, instead: &str) {
+        self.told
+            .push(format!("`{annotation}` is not supported; {instead}"));
+    }
+
+    /// Reports a limit that is not enforced.
+    pub(crate) fn lack_limit(&mut self, annotation: &str, remedy: &str) {
+        self.unenforced
+            .push(format!("`{annotation}` is not enforced; {remedy}"));
+    }
+
+    /// Whether it has an access control, or is closed in place of one.
+    pub(crate) fn is_protected(&self) -> bool {
+        self.authenticates() || self.restricts_addresses()
+    }
+
+    /// Whether it has an access control that needs the request, or is closed in place of one.
+    pub(crate) fn authenticates(&self) -> bool {
+        self.closed.is_some() || self.auth.is_some() || self.basic_auth.is_some()
+    }
+
+    pub(crate) fn restricts_addresses(&self) -> bool {
+        let mut sections = self.always.iter();
+        sections.any(|(key, section)| *key == "ip_restriction" && restricts_addresses(section))
+    }
+
+    /// Whether it has a rate limit that can reject a request.
+    pub(crate) fn is_limited(&self) -> bool {
+        self.limits.iter().any(|(_, rule)| is_enforcing(rule))
+    }
+
+    /// The `rewrite-target` that applies to `path`.
+    pub(crate) fn target_for(&self, path: &IngressPath) -> Option<&str> {
+        let written = if path.path.is_empty() { "/" } else { &path.path };
+        self.nginx_target.as_deref().filter(|target| *target != written)
+    }
+
+    /// Adds the protocol and the connection settings to `upstream`, for a path of `host`.
+    pub(crate) fn configure(
+        &self,
+        mut upstream: Upstream,
+        (host, variables): (&str, Variables<'_>),
+        keychain: Keychain<'_>,
+    ) -> Result<Upstream, Problem> {
+        upstream.is_http2 |= self.is_http2;
+        upstream.tuning = Tuning {
+            transport: upstream.tuning.transport.take(),
+            ..self.tuning.clone()
+        };
+        if self.uses_tls() {
+            upstream.secure(self.proxy_tls.resolve(&upstream, (host, variables), keychain)?);
+        } else if self.follows_listener {
+            upstream.listener_tls = Some(Box::new(self.proxy_tls.resolve(
+                &upstream,
+                (host, variables),
+                keychain,
+            )?));
+        }
+        Ok(upstream)
+    }
+
+    /// Whether the backend is always called over TLS. The backend of TLS passthrough also gets plain HTTP requests that way.
+    pub(crate) fn uses_tls(&self) -> bool {
+        self.is_secure || self.is_passthrough
+    }
+
+    /// Adds the rewrite of the matched `path` to `keys`. `nginx_target` comes from [`Self::target_for`].
+    pub(crate) fn rewrite(
+        &self,
+        nginx_target: Option<&str>,
+        path: &Path,
+        origin: &Origin,
+        keys: &mut Vec<(&'static str, Item)>,
+    ) {
+        let mut rewrite = Item::section(origin);
+        match (self.target.as_deref().or(nginx_target), path) {
+            (Some(target), Path::Regex(pattern)) if target.contains('$') => {
+                rewrite.set("regex", pattern);
+                rewrite.set("replacement", replacement(target, pattern));
+            }
+            // Without groups there is nothing to fill in.
+            (Some(target), _) => rewrite.set("path", rooted(&without_groups(target))),
+            (None, Path::Regex(pattern)) if self.strips => {
+                let matched = pattern.strip_suffix(".*").unwrap_or(pattern);
+                rewrite.set("regex", format!("(?:{matched})(?P<rest>.*)"));
+                rewrite.set("replacement", "${rest}");
+                keys.push(("forwarded_prefix", Item::text(origin, true)));
+            }
+            (None, Path::Exact(_)) if self.strips => rewrite.set("path", "/"),
+            (None, Path::Prefix(path) | Path::Start(path)) if self.strips && path != "/" => {
+                keys.push(("strip_prefix", Item::text(origin, true)));
+                keys.push(("forwarded_prefix", Item::text(origin, true)));
+            }
+            (None, _) => {}
+        }
+        if rewrite.is_empty() {
+            return;
+        }
+        match keys.iter_mut().find(|(key, _)| *key == "rewrite") {
+            Some((_, known)) => rewrite
+                .entries()
+                .for_each(|(key, item)| known.put(key, item.clone())),
+            None => keys.push(("rewrite", rewrite)),
+        }
+    }
+}
+
+/// The redirect that nginx sends for a `rewrite-target` that is a URL.
+pub(crate) fn redirect_of(target: &str, path: &Path, origin: &Origin) -> Option<Item> {
+    let mut item = redirect_to(target, 302, false, origin).filter(|_| target.starts_with("http"))?;
+    if let Path::Regex(pattern) = path
+        && let Some(written) = item
+            .get("path")
+            .and_then(Item::as_text)
+            .filter(|path| path.contains('$'))
+    {
+        let replacement = replacement(written, pattern);
+        item.take("path");
+        item.set("regex", pattern);
+        item.set("replacement", replacement);
+    }
+    Some(item)
+}
+
+/// `target` in the syntax of a replacement. As in nginx, groups that `pattern` lacks are empty.
+pub(crate) fn replacement(target: &str, pattern: &str) -> String {
+    let mut text = braced(target);
+    if let Ok(parsed) = ParserBuilder::new()
+        .unicode(false)
+        .utf8(false)
+        .build()
+        .parse(pattern)
+    {
+        for number in parsed.properties().explicit_captures_len() + 1..=9 {
+            text = text.replace(&format!("${{{number}}}"), "");
+        }
+    }
+    if text.starts_with('$') {
+        text
+    } else {
+        rooted(&text)
+    }
+}
+
+fn rooted(path: &str) -> String {
+    if path.starts_with('/') {
+        path.to_owned()
+    } else {
+        format!("/{path}")
+    }
+}
+
+/// Puts braces around group numbers, so that `$1x` means group 1 followed by `x`.
+fn braced(target: &str) -> String {
+    let mut text = String::new();
+    let mut letters = target.chars().peekable();
+    while let Some(letter) = letters.next() {
+        if letter != '$' {
+            text.push(letter);
+            continue;
+        }
+        let mut number = String::new();
+        while let Some(digit) = letters.next_if(char::is_ascii_digit) {
+            number.push(digit);
+        }
+        text.push_str(&if number.is_empty() {
+            "$$".to_owned()
+        } else {
+            format!("${{{number}}}")
+        });
+    }
+    text
+}
+
+fn without_groups(target: &str) -> String {
+    let mut text = String::new();
+    let mut parts = target.split('$');
+    text.extend(parts.next());
+    parts.for_each(|part| text.push_str(part.trim_start_matches(|c: char| c.is_ascii_digit())));
+    text
+}

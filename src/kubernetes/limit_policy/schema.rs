@@ -1,0 +1,177 @@
+//! The schema of a `LimitPolicy`. The CRD is generated from it, and `weir check --manifests` applies it like the API server.
+
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+use serde_json::{Value, json};
+
+use weir_settings::config::{Pattern, rule_object_schema};
+
+const WRONG_GROUP: &str = "group must be gateway.networking.k8s.io for Gateways and routes, networking.k8s.io for Ingresses, and empty for Services";
+const SERVICE_SECTION: &str = "sectionName is not supported for Services";
+const DUPLICATE_NAME: &str = "rule names must be unique";
+
+/// The OpenAPI schema of `spec`.
+pub(crate) fn spec_schema() -> Value {
+    let text = |description: &str| json!({"type": "string", "description": description});
+    let mut rule = rule_object_schema();
+    rule["properties"]["name"] =
+        text("Rule name, unique within the policy. Renaming a rule resets its counters.");
+    rule["properties"]["name"]["pattern"] = json!("^[A-Za-z0-9._-]+$");
+    rule["properties"]["name"]["maxLength"] = json!(190);
+    rule["properties"]["default"] = json!({"type": "boolean", "description": "If true, the rule does not apply where a policy targets a more specific resource."});
+    let mut target = json!({
+        "type": "object",
+        "required": ["kind", "name"],
+        "properties": {
+            "group": text("gateway.networking.k8s.io for Gateway, HTTPRoute and GRPCRoute; networking.k8s.io for Ingress; empty for Service."),
+            "kind": text("Gateway, HTTPRoute, GRPCRoute, Ingress or Service."),
+            "name": text("Name of the target, in the policy's namespace."),
+            "sectionName": text("Listener name for a Gateway, or rule name for a route."),
+        },
+    });
+    target["properties"]["kind"]["enum"] = json!(["Gateway", "HTTPRoute", "GRPCRoute", "Ingress", "Service"]);
+    target["properties"]["group"]["maxLength"] = json!(253);
+    target["x-kubernetes-validations"] = json!([
+        {
+            "rule": "(has(self.group) ? self.group : '') == (self.kind == 'Service' ? '' : self.kind == 'Ingress' ? 'networking.k8s.io' : 'gateway.networking.k8s.io')",
+            "message": WRONG_GROUP,
+        },
+        {"rule": "self.kind != 'Service' || !has(self.sectionName)", "message": SERVICE_SECTION},
+    ]);
+    let unique_names = json!([{
+        "rule": "self.all(a, !has(a.name) || self.exists_one(b, has(b.name) && b.name == a.name))",
+        "message": DUPLICATE_NAME,
+    }]);
+    json!({
+        "type": "object",
+        "required": ["targetRefs", "rules"],
+        "properties": {
+            "targetRefs": {"type": "array", "minItems": 1, "maxItems": 16, "items": target},
+            "rules": {"type": "array", "minItems": 1, "maxItems": 16, "items": rule, "x-kubernetes-validations": unique_names},
+        },
+    })
+}
+
+/// Returns the first reason for which the API server, with kubectl's strict field validation, would reject this `spec`.
+pub(crate) fn validate(spec: &Value) -> Result<(), String> {
+    static SCHEMA: LazyLock<Value> = LazyLock::new(spec_schema);
+    let rejected =
+        |(place, problem): (String, String)| format!("the API server rejects `{place}`: {problem}");
+    conforms(spec, &SCHEMA, "spec")
+        .and_then(|()| meets_expressions(spec))
+        .map_err(rejected)
+}
+
+/// Checks `value` against the keywords that [`spec_schema`] uses. An error has the place and the problem.
+fn conforms(value: &Value, schema: &Value, place: &str) -> Result<(), (String, String)> {
+    if let Some(problem) = problem(value, schema) {
+        return Err((place.to_owned(), problem));
+    }
+    if schema["type"].is_null() {
+        return Ok(());
+    }
+    for (index, item) in elements(value).enumerate() {
+        conforms(item, &schema["items"], &format!("{place}[{index}]"))?;
+    }
+    for (key, field) in value.as_object().into_iter().flatten() {
+        let place = format!("{place}.{key}");
+        match schema["properties"]
+            .get(key)
+            .or(schema.get("additionalProperties"))
+        {
+            Some(schema) => conforms(field, schema, &place)?,
+            None => return Err((place, "unknown field".to_owned())),
+        }
+    }
+    Ok(())
+}
+
+/// The problem of `value` itself, apart from its fields and items.
+fn problem(value: &Value, schema: &Value) -> Option<String> {
+    let expected = schema["type"].as_str()?;
+    let has_type = match expected {
+        "array" => value.is_array(),
+        "boolean" => value.is_boolean(),
+        "integer" => value.as_f64().is_some_and(|number| number.fract() == 0.0),
+        "number" => value.is_number(),
+        "object" => value.is_object(),
+        _ => value.is_string(),
+    };
+    if !has_type {
+        return Some(format!("it must be of type {expected}"));
+    }
+    if schema["enum"]
+        .as_array()
+        .is_some_and(|values| !values.contains(value))
+    {
+        return Some(format!("it must be one of {}", schema["enum"]));
+    }
+    let missing = |schema: &Value| {
+        elements(&schema["required"])
+            .find(|key| value[key.as_str().unwrap_or_default()].is_null())
+            .cloned()
+    };
+    let alternatives: Option<Vec<_>> = elements(&schema["anyOf"]).map(missing).collect();
+    let missing: Vec<_> = missing(schema)
+        .map(|key| vec![key])
+        .or(alternatives)
+        .unwrap_or_default()
+        .iter()
+        .map(Value::to_string)
+        .collect();
+    if !missing.is_empty() {
+        return Some(format!("it needs {}", missing.join(" or ")));
+    }
+    let length = value
+        .as_array()
+        .map(Vec::len)
+        .or(value.as_str().map(|text| text.chars().count()));
+    let size = value
+        .as_f64()
+        .or(length.and_then(|length| json!(length).as_f64()));
+    let bound = |keys: [&str; 3]| keys.into_iter().find_map(|key| schema[key].as_f64());
+    let what = if value.is_number() { "it" } else { "its length" };
+    if let Some(least) = bound(["minimum", "minItems", "minLength"]).filter(|least| size < Some(*least)) {
+        return Some(format!("{what} must be at least {least}"));
+    }
+    if let Some(most) = bound(["maximum", "maxItems", "maxLength"]).filter(|most| size > Some(*most)) {
+        return Some(format!("{what} must be at most {most}"));
+    }
+    let (pattern, text) = (
+        Pattern::try_new(schema["pattern"].as_str()?).ok()?,
+        value.as_str()?,
+    );
+    (!pattern.matches(text.as_bytes())).then(|| format!("it must match `{}`", pattern.as_str()))
+}
+
+/// The equivalent of the CEL expressions in [`spec_schema`].
+fn meets_expressions(spec: &Value) -> Result<(), (String, String)> {
+    for (index, target) in elements(&spec["targetRefs"]).enumerate() {
+        let group = match target["kind"].as_str() {
+            Some("Service") => "",
+            Some("Ingress") => "networking.k8s.io",
+            _ => crate::resources::objects::GATEWAY_API,
+        };
+        let problem = if target["group"].as_str().unwrap_or_default() != group {
+            WRONG_GROUP
+        } else if group.is_empty() && !target["sectionName"].is_null() {
+            SERVICE_SECTION
+        } else {
+            continue;
+        };
+        return Err((format!("spec.targetRefs[{index}]"), problem.to_owned()));
+    }
+    let mut names = BTreeSet::new();
+    match elements(&spec["rules"])
+        .filter_map(|rule| rule["name"].as_str())
+        .all(|name| names.insert(name))
+    {
+        true => Ok(()),
+        false => Err(("spec.rules".to_owned(), DUPLICATE_NAME.to_owned())),
+    }
+}
+
+fn elements(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}

@@ -1,0 +1,133 @@
+//! Collects the Events that `kubectl describe` shows.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use crate::resources::manifest::{Json, Manifest};
+use crate::resources::objects::{Kind, Name, ObjectKey, Objects};
+use crate::resources::parse;
+use crate::translate::pipeline::{Options, Status};
+
+/// The most Events per translation, because the API server keeps each for an hour. Advisories are dropped first.
+const EVENTS_MAX: usize = 1_000;
+
+/// The reason of Events that report no difference from the previous controller.
+pub(crate) const ADVISORY: &str = "Advisory";
+
+/// Conditions that indicate a problem when they are false, and when they are true.
+const FALSE: [&str; 3] = ["Accepted", "ResolvedRefs", "Programmed"];
+const TRUE: [&str; 2] = ["Conflicted", "PartiallyInvalid"];
+
+/// Reasons of transient conditions.
+const PASSING: [&str; 2] = ["AddressNotAssigned", "Pending"];
+
+/// An Event about an object.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Event {
+    /// The object's kind.
+    pub kind: Kind,
+    /// The object's name.
+    pub name: Name,
+    /// Its `metadata.uid`.
+    pub uid: String,
+    /// The Event's `reason`.
+    pub reason: String,
+    /// The problem and its remedy.
+    pub message: String,
+}
+
+/// Collects statuses and Events incrementally, so that thousands of unchanged statuses need no memory.
+pub(crate) struct News<'o> {
+    objects: &'o Objects,
+    options: &'o Options,
+    statuses: Vec<Status>,
+    events: BTreeSet<Event>,
+}
+
+impl<'o> News<'o> {
+    pub(crate) fn new(objects: &'o Objects, options: &'o Options) -> Self {
+        Self {
+            objects,
+            options,
+            statuses: Vec::new(),
+            events: BTreeSet::new(),
+        }
+    }
+
+    /// Adds the desired `statuses`, and an Event for each problem in their conditions.
+    pub(crate) fn extend(&mut self, statuses: impl IntoIterator<Item = Status<Value>>) {
+        for Status {
+            kind,
+            name,
+            resource_version,
+            status,
+        } in statuses
+        {
+            for (reason, message) in problems(&status, self.options) {
+                self.tell((kind, name.clone()), reason, message.to_owned());
+            }
+            let status = Json::from(status);
+            if self.objects.get(kind, &name).map(Manifest::status) != Some(&status) {
+                self.statuses.push(Status {
+                    kind,
+                    name,
+                    resource_version,
+                    status,
+                });
+            }
+        }
+    }
+
+    pub(crate) fn advise(&mut self, advice: impl Iterator<Item = (ObjectKey, String)>) {
+        advice.for_each(|(key, message)| self.tell(key, ADVISORY, message));
+    }
+
+    /// Returns the changed statuses and all Events, including those for the messages in `told`.
+    pub(crate) fn finish(mut self, told: Vec<(ObjectKey, String)>) -> (Vec<Status>, Vec<Event>) {
+        for (key, message) in told {
+            self.tell(key, "NoEquivalent", message);
+        }
+        // `weir check` sends them nowhere, and needs all.
+        let most = if self.objects.is_partial() {
+            usize::MAX
+        } else {
+            EVENTS_MAX
+        };
+        let mut events = Vec::from_iter(self.events);
+        if events.len() > most {
+            events.sort_by_key(|event| event.reason == ADVISORY);
+            events.truncate(most);
+        }
+        (self.statuses, events)
+    }
+
+    fn tell(&mut self, (kind, name): ObjectKey, reason: &str, message: String) {
+        if let Some(object) = self.objects.get(kind, &name) {
+            self.events.insert(Event {
+                kind,
+                name,
+                uid: parse::metadata(object).unwrap_or_default().uid,
+                reason: reason.to_owned(),
+                message,
+            });
+        }
+    }
+}
+
+/// Returns the reason and message of each of Weir's conditions that indicates a problem.
+fn problems<'s>(status: &'s Value, options: &Options) -> impl Iterator<Item = (&'s str, &'s str)> {
+    let list = |value: &'s Value| value.as_array().into_iter().flatten();
+    let is_own = |entry: &&Value| options.controllers().any(|own| entry["controllerName"] == *own);
+    let shared = list(&status["parents"]).chain(list(&status["ancestors"]));
+    let own = list(&status["listeners"])
+        .chain(shared.filter(is_own))
+        .chain([status]);
+    own.flat_map(move |part| list(&part["conditions"]))
+        .filter_map(|condition| {
+            let text = |key: &str| condition[key].as_str().unwrap_or_default();
+            let telling: &[&str] = if text("status") == "True" { &TRUE } else { &FALSE };
+            let is_wrong = telling.contains(&text("type")) && !PASSING.contains(&text("reason"));
+            (is_wrong && condition["message"] != "").then(|| (text("reason"), text("message")))
+        })
+}

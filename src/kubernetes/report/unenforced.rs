@@ -1,0 +1,54 @@
+//! Limits and access rules that are not enforced as written. Statuses, Events, `weir status` and metrics all report this one list.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::resources::objects::{Kind, Name, ObjectKey};
+
+/// The most messages per object: a status condition has a limited size.
+const MESSAGES_MAX: usize = 8;
+
+/// An object with a limit or access rule that is not enforced as written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unenforced {
+    /// The object's kind.
+    pub kind: Kind,
+    /// The object's name.
+    pub name: Name,
+    /// The problems and their effects.
+    pub message: String,
+}
+
+/// Collects the problems by object.
+#[derive(Debug, Default)]
+pub(crate) struct Gaps(BTreeMap<ObjectKey, BTreeSet<String>>);
+
+impl Gaps {
+    pub(crate) fn add(&mut self, key: ObjectKey, message: String) {
+        let messages = self.0.entry(key).or_default();
+        if messages.len() < MESSAGES_MAX {
+            messages.insert(message);
+        }
+    }
+
+    pub(crate) fn extend(&mut self, gaps: impl IntoIterator<Item = (ObjectKey, String)>) {
+        gaps.into_iter().for_each(|(key, message)| self.add(key, message));
+    }
+
+    /// All problems of one object.
+    pub(crate) fn of(&self, key: &ObjectKey) -> Option<String> {
+        self.0.get(key).map(joined)
+    }
+
+    pub(crate) fn into_list(self) -> Vec<Unenforced> {
+        let entry = |((kind, name), messages)| Unenforced {
+            kind,
+            name,
+            message: joined(&messages),
+        };
+        self.0.into_iter().map(entry).collect()
+    }
+}
+
+fn joined(messages: &BTreeSet<String>) -> String {
+    messages.iter().map(String::as_str).collect::<Vec<_>>().join(". ")
+}

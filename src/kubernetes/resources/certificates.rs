@@ -1,0 +1,221 @@
+//! Certificates, keys and authorities in Secrets and `ConfigMap`s, tried before a listener or a backend gets them: the proxy
+//! takes all of its certificates or none.
+
+use super::hostname::Hostname;
+use super::objects::{Kind, Name, Objects};
+use super::parse::Reference;
+use super::reference_grants::Grants;
+use super::spec::core::Texts;
+use crate::report::conditions::Problem;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use rustls::RootCertStore;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use weir_tls::Certificate as X509;
+use x509_cert::der::Decode as _;
+
+/// Most certificates of a chain, and most bytes of PEM, that the proxy takes.
+const CHAIN_MAX: usize = 16;
+const PEM_BYTES_MAX: usize = 1 << 20;
+
+/// A certificate with its chain, and its key, as PEM.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Certificate {
+    pub(crate) cert: String,
+    pub(crate) key: String,
+    /// The hosts that it is served for; none: those of its listener.
+    pub(crate) hosts: Vec<Hostname>,
+}
+
+/// Without the key.
+impl std::fmt::Debug for Certificate {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Certificate")
+    }
+}
+
+/// Where references lead.
+#[derive(Clone, Copy)]
+pub(crate) struct Keychain<'o> {
+    pub(crate) objects: &'o Objects,
+    pub(crate) grants: &'o Grants,
+}
+
+impl Keychain<'_> {
+    /// The certificate that a Gateway in `namespace` refers to.
+    pub(crate) fn certificate(self, reference: &Reference, namespace: &str) -> Result<Certificate, Problem> {
+        self.certificate_for(reference, (Kind::Gateway, namespace), "InvalidCertificateRef")
+    }
+
+    /// The same for an object of any kind. `invalid` is the reason for all problems except a missing `ReferenceGrant`.
+    pub(crate) fn certificate_for(
+        self,
+        reference: &Reference,
+        (from, namespace): (Kind, &str),
+        invalid: &'static str,
+    ) -> Result<Certificate, Problem> {
+        let name = reference.target(namespace);
+        if self.objects.assumes(Kind::Secret, &name)
+            && self.grants.permit((from, namespace), Kind::Secret, &name)
+        {
+            // File names, which `weir check` does not open.
+            return Ok(Certificate {
+                cert: "assumed.crt".to_owned(),
+                key: "assumed.key".to_owned(),
+                hosts: Vec::new(),
+            });
+        }
+        let texts = self.texts(
+            reference,
+            ("Secret", Kind::Secret),
+            (from, namespace),
+            [invalid; 2],
+        )?;
+        let text = |key: &str| {
+            let encoded = texts
+                .data
+                .get(key)
+                .ok_or_else(|| format!("key `{key}` is missing"))?;
+            let decoded = STANDARD
+                .decode(encoded)
+                .map_err(|_| format!("`{key}` is not valid base64"))?;
+            pem(decoded).ok_or_else(|| format!("`{key}` is not valid PEM"))
+        };
+        let certificate = text("tls.crt").and_then(|cert| {
+            let key = text("tls.key")?;
+            check(&cert, &key)?;
+            Ok(Certificate {
+                cert,
+                key,
+                hosts: Vec::new(),
+            })
+        });
+        certificate.map_err(|why| Problem::new(invalid, format!("invalid TLS Secret `{name}`: {why}")))
+    }
+
+    /// The authorities that an object of the kind `from` in `namespace` refers to, as PEM. `reasons` are for a reference that
+    /// leads nowhere, and for one to another kind than `ConfigMap`.
+    pub(crate) fn authorities(
+        self,
+        reference: &Reference,
+        namespace: &str,
+        reasons: [&'static str; 2],
+    ) -> Result<String, Problem> {
+        let texts = self.texts(
+            reference,
+            ("ConfigMap", Kind::ConfigMap),
+            (Kind::Gateway, namespace),
+            reasons,
+        )?;
+        let found = texts.data.get("ca.crt");
+        let found = found.and_then(|text| pem(text.clone().into_bytes()));
+        let found = found.filter(|pem| are_authorities(pem));
+        found.ok_or_else(|| {
+            let name = reference.target(namespace);
+            let message = format!("ConfigMap `{name}` has no valid CA certificates in `ca.crt`");
+            Problem::new(reasons[0], message)
+        })
+    }
+
+    /// The CA certificates in a Secret of Kong's format, which has them under `cert`.
+    pub(crate) fn kong_authorities(self, name: &Name) -> Result<String, Problem> {
+        let secret = self.objects.read::<Texts>(Kind::Secret, name);
+        let found = secret.and_then(|secret| pem(secret.decoded("cert")?.into_bytes()));
+        found.filter(|pem| are_authorities(pem)).ok_or_else(|| {
+            let message = format!("Secret `{name}` is missing or has no valid CA certificates in `cert`");
+            Problem::new("InvalidCACertificateRef", message)
+        })
+    }
+
+    /// The CA certificates and the client certificate in a `proxy-ssl-secret` of ingress-nginx. It may lack either.
+    pub(crate) fn proxy_secret(self, name: &Name) -> Result<(Option<String>, Option<Certificate>), Problem> {
+        if self.objects.assumes(Kind::Secret, name) {
+            return Ok((Some("assumed.crt".to_owned()), None));
+        }
+        let secret = self.objects.read::<Texts>(Kind::Secret, name);
+        let secret = secret
+            .ok_or_else(|| Problem::new("InvalidCertificateRef", format!("Secret `{name}` not found")))?;
+        let authorities = secret.decoded("ca.crt").and_then(|text| pem(text.into_bytes()));
+        let client = secret
+            .data
+            .contains_key("tls.crt")
+            .then(|| self.named_certificate(name));
+        Ok((
+            authorities.filter(|pem| are_authorities(pem)),
+            client.transpose()?,
+        ))
+    }
+
+    /// The certificate in the Secret `name`, which the caller may use.
+    pub(crate) fn named_certificate(self, name: &Name) -> Result<Certificate, Problem> {
+        let reference = Reference {
+            name: name.name.clone(),
+            ..Reference::default()
+        };
+        self.certificate(&reference, &name.namespace)
+    }
+
+    fn texts(
+        self,
+        reference: &Reference,
+        (word, kind): (&'static str, Kind),
+        (from, namespace): (Kind, &str),
+        [missing, unknown]: [&'static str; 2],
+    ) -> Result<Texts, Problem> {
+        let asked = reference.kind.as_deref().unwrap_or(word);
+        if !reference.group.is_empty() || asked != word {
+            let message = format!(
+                "`{}` has kind {asked} in group `{}`; expected a {word}",
+                reference.name, reference.group
+            );
+            return Err(Problem::new(unknown, message));
+        }
+        let name = reference.target(namespace);
+        if !self.grants.permit((from, namespace), kind, &name) {
+            let from = from.resource().kind;
+            let message = format!(
+                "no ReferenceGrant allows {from}s in namespace `{namespace}` to reference {word} `{name}`"
+            );
+            return Err(Problem::new("RefNotPermitted", message));
+        }
+        let texts = self.objects.read(kind, &name);
+        texts.ok_or_else(|| Problem::new(missing, format!("{word} `{name}` not found")))
+    }
+}
+
+/// Returns the PEM in `text`, without any leading comments and without byte order marks.
+fn pem(text: Vec<u8>) -> Option<String> {
+    let text = String::from_utf8(text)
+        .ok()
+        .filter(|text| text.len() <= PEM_BYTES_MAX)?;
+    Some(text[text.find("-----BEGIN")?..].replace('\u{feff}', ""))
+}
+
+fn are_authorities(pem: &str) -> bool {
+    let mut store = RootCertStore::empty();
+    let mut all = CertificateDer::pem_slice_iter(pem.as_bytes());
+    all.all(|one| one.is_ok_and(|one| store.add(one).is_ok())) && !store.is_empty()
+}
+
+/// Whether the proxy can serve `cert` with `key`.
+fn check(cert: &str, key: &str) -> Result<(), String> {
+    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(cert.as_bytes()).collect();
+    let chain = chain.map_err(|error| format!("`tls.crt` is not valid PEM: {error}"))?;
+    if chain.len() > CHAIN_MAX {
+        return Err(format!(
+            "`tls.crt` contains {} certificates; the maximum is {CHAIN_MAX}",
+            chain.len()
+        ));
+    }
+    let own = chain.first().ok_or("`tls.crt` contains no certificate")?;
+    X509::from_der(own).map_err(|error| format!("`tls.crt` is not a valid X.509 certificate: {error}"))?;
+    let key = PrivateKeyDer::from_pem_slice(key.as_bytes());
+    let key = key.map_err(|error| format!("`tls.key` contains no private key: {error}"))?;
+    weir_tls::certified_key(chain, key).map(|_| ()).map_err(|error| {
+        format!(
+            "`tls.key` cannot be used with `tls.crt`: {}",
+            weir_tls::explain(&error)
+        )
+    })
+}

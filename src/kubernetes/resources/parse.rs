@@ -1,0 +1,171 @@
+//! What is read of the objects. What a newer version adds is passed over; a part that is not as expected breaks itself alone.
+
+use std::collections::BTreeMap;
+
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Deserializer};
+use serde_json::Value;
+
+use super::manifest::{Json, Manifest};
+use super::objects::{Kind, Name, Objects};
+
+/// An object whose status is written.
+#[derive(Clone, Debug)]
+pub(crate) struct Object<'o, S> {
+    pub(crate) name: &'o Name,
+    pub(crate) metadata: Metadata,
+    pub(crate) spec: S,
+    /// As it is now.
+    pub(crate) status: &'o Json,
+}
+
+impl<'o, S> Object<'o, S> {
+    /// One that the API server does not have.
+    pub(crate) fn new(name: &'o Name, spec: S) -> Self {
+        Self {
+            name,
+            metadata: Metadata::default(),
+            spec,
+            status: &NONE,
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Metadata {
+    pub(crate) generation: i64,
+    pub(crate) resource_version: String,
+    /// RFC 3339 in whole seconds of UTC, which sorts as text.
+    pub(crate) creation_timestamp: String,
+    pub(crate) labels: BTreeMap<String, String>,
+    pub(crate) annotations: BTreeMap<String, String>,
+    pub(crate) uid: String,
+}
+
+static NONE: Json = Json::NULL;
+
+/// An object by its parts.
+#[derive(Deserialize)]
+struct Parts<S> {
+    metadata: Metadata,
+    spec: S,
+}
+
+/// That of `object`, if it can be read.
+pub(crate) fn metadata(object: &Manifest) -> Option<Metadata> {
+    parts::<Option<IgnoredAny>>(object)
+        .ok()
+        .map(|parts| parts.metadata)
+}
+
+fn parts<S: DeserializeOwned>(object: &Manifest) -> Result<Parts<S>, String> {
+    let mut parts: Parts<S> = object.read()?;
+    parts.metadata.resource_version = object.version().unwrap_or_default().to_owned();
+    Ok(parts)
+}
+
+/// The parts of an annotation that lists some.
+pub(crate) fn listed(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim).filter(|part| !part.is_empty())
+}
+
+/// All objects of `kind`. What cannot be read is left out, and told to `notes`.
+pub(crate) fn all<'o, S: DeserializeOwned>(
+    objects: &'o Objects,
+    kind: Kind,
+    notes: &mut Vec<String>,
+) -> Vec<Object<'o, S>> {
+    each(objects, kind, notes).collect()
+}
+
+/// The same one by one, where there may be thousands.
+pub(crate) fn each<'o, S: DeserializeOwned>(
+    objects: &'o Objects,
+    kind: Kind,
+    notes: &mut Vec<String>,
+) -> impl Iterator<Item = Object<'o, S>> {
+    read(objects, kind, notes, parts)
+}
+
+/// The same of a kind whose objects say all beside their metadata.
+pub(crate) fn all_flat<'o, S: DeserializeOwned>(
+    objects: &'o Objects,
+    kind: Kind,
+    notes: &mut Vec<String>,
+) -> Vec<Object<'o, S>> {
+    let flat = |object: &Manifest| {
+        Ok(Parts {
+            metadata: parts::<Option<IgnoredAny>>(object)?.metadata,
+            spec: object.read()?,
+        })
+    };
+    read(objects, kind, notes, flat).collect()
+}
+
+fn read<'o, S: DeserializeOwned>(
+    objects: &'o Objects,
+    kind: Kind,
+    notes: &mut Vec<String>,
+    parts: impl Fn(&Manifest) -> Result<Parts<S>, String>,
+) -> impl Iterator<Item = Object<'o, S>> {
+    objects.of(kind).filter_map(move |(name, object)| {
+        let note = |error| {
+            notes.push(format!("{}{error}", invalid(kind, name)));
+        };
+        let Parts { metadata, spec } = parts(object).map_err(note).ok()?;
+        Some(Object {
+            name,
+            metadata,
+            spec,
+            status: object.status(),
+        })
+    })
+}
+
+/// The start of the note about an object that cannot be parsed.
+pub(crate) fn invalid(kind: Kind, name: &Name) -> String {
+    format!("ignoring invalid {} {name}: ", kind.resource().kind)
+}
+
+/// A part of an object that may be another than this version knows.
+#[derive(Clone, Debug)]
+pub(crate) enum Part<T> {
+    Known(T),
+    /// Why it could not be read.
+    Unknown(String),
+}
+
+impl<T> Part<T> {
+    pub(crate) fn known(&self) -> Option<&T> {
+        match self {
+            Self::Known(part) => Some(part),
+            Self::Unknown(_) => None,
+        }
+    }
+}
+
+impl<'de, T: DeserializeOwned> Deserialize<'de> for Part<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let value = Value::deserialize(deserializer)?;
+        Ok(T::deserialize(value).map_or_else(|error| Self::Unknown(error.to_string()), Self::Known))
+    }
+}
+
+/// A reference to another object, as certificates, authorities and backends are referred to.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Reference {
+    #[serde(default)]
+    pub(crate) group: String,
+    pub(crate) kind: Option<String>,
+    pub(crate) namespace: Option<String>,
+    pub(crate) name: String,
+}
+
+impl Reference {
+    /// What it refers to, from an object in `namespace`.
+    pub(crate) fn target(&self, namespace: &str) -> Name {
+        Name::new(self.namespace.as_deref().unwrap_or(namespace), &*self.name)
+    }
+}

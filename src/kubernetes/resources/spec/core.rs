@@ -1,0 +1,111 @@
+//! Services, their endpoints, and what holds certificates.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::Deserialize;
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Service {
+    pub(crate) metadata: crate::resources::parse::Metadata,
+    pub(crate) spec: ServiceSpec,
+    pub(crate) status: ServiceStatus,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct ServiceSpec {
+    pub(crate) r#type: String,
+    pub(crate) ports: Vec<ServicePort>,
+    pub(crate) ip_families: Vec<String>,
+    #[serde(rename = "clusterIPs")]
+    pub(crate) cluster_ips: Vec<String>,
+    pub(crate) external_name: String,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct ServicePort {
+    pub(crate) name: String,
+    pub(crate) port: u16,
+    pub(crate) protocol: Option<String>,
+    pub(crate) app_protocol: Option<String>,
+    /// A number, or the name of a port of the pods.
+    pub(crate) target_port: serde_json::Value,
+}
+
+impl ServicePort {
+    /// A Service can have the same port number for TCP and UDP.
+    pub(crate) fn is_tcp(&self) -> bool {
+        self.protocol.as_deref().is_none_or(|protocol| protocol == "TCP")
+    }
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct ServiceStatus {
+    pub(crate) load_balancer: LoadBalancer,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct LoadBalancer {
+    pub(crate) ingress: Vec<Ingress>,
+}
+
+/// Where clients find a Service.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Ingress {
+    pub(crate) ip: String,
+    pub(crate) hostname: String,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct EndpointSlice {
+    pub(crate) metadata: crate::resources::parse::Metadata,
+    pub(crate) address_type: String,
+    pub(crate) ports: Vec<EndpointPort>,
+    pub(crate) endpoints: Vec<Endpoint>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct EndpointPort {
+    pub(crate) name: Option<String>,
+    pub(crate) port: Option<u16>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Endpoint {
+    pub(crate) addresses: Vec<String>,
+    pub(crate) conditions: EndpointConditions,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct EndpointConditions {
+    /// Unknown counts as ready.
+    pub(crate) ready: Option<bool>,
+    /// Unknown is as `ready`.
+    pub(crate) serving: Option<bool>,
+}
+
+/// The texts of a Secret, in base64, or of a `ConfigMap`, as they are.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Texts {
+    pub(crate) metadata: crate::resources::parse::Metadata,
+    pub(crate) data: BTreeMap<String, String>,
+}
+
+impl Texts {
+    /// The text that a Secret has under `key`.
+    pub(crate) fn decoded(&self, key: &str) -> Option<String> {
+        String::from_utf8(STANDARD.decode(self.data.get(key)?).ok()?).ok()
+    }
+}

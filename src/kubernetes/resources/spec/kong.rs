@@ -1,0 +1,70 @@
+//! Kong's objects, which have what they say beside their metadata.
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::resources::objects::Name;
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Plugin {
+    pub(crate) plugin: String,
+    #[serde(default)]
+    pub(crate) config: Value,
+    pub(crate) config_from: Option<ConfigSource>,
+    #[serde(default)]
+    pub(crate) config_patches: Vec<ConfigPatch>,
+    #[serde(default)]
+    pub(crate) disabled: bool,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ConfigSource {
+    pub(crate) secret_key_ref: SecretKey,
+}
+
+impl ConfigSource {
+    /// The Secret that a plugin in `namespace` refers to. Only a cluster plugin, which has none, may choose the namespace.
+    pub(crate) fn secret(&self, namespace: &str) -> Name {
+        let reference = &self.secret_key_ref;
+        let namespace = if namespace.is_empty() {
+            &reference.namespace
+        } else {
+            namespace
+        };
+        Name::new(namespace, &*reference.name)
+    }
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct SecretKey {
+    pub(crate) name: String,
+    pub(crate) key: String,
+    /// Only where the plugin is in none itself.
+    #[serde(default)]
+    pub(crate) namespace: String,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ConfigPatch {
+    /// A JSON pointer.
+    #[serde(default)]
+    pub(crate) path: String,
+    pub(crate) value_from: ConfigSource,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Consumer {
+    pub(crate) username: String,
+    pub(crate) custom_id: String,
+    /// Names of Secrets.
+    pub(crate) credentials: Vec<String>,
+    #[serde(rename = "consumerGroups")]
+    pub(crate) groups: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(crate) struct ConsumerGroup {}

@@ -1,0 +1,194 @@
+//! `HTTPRoute` and `GRPCRoute`. Words whose meaning grows with versions stay texts.
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::resources::objects::GATEWAY_API;
+use crate::resources::parse::Part;
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase", bound = "R: DeserializeOwned")]
+pub(crate) struct RouteSpec<R> {
+    #[serde(default)]
+    pub(crate) parent_refs: Vec<ParentRef>,
+    #[serde(default)]
+    pub(crate) hostnames: Vec<String>,
+    /// Without any, there is one that takes everything.
+    pub(crate) rules: Option<Vec<Part<R>>>,
+}
+
+/// What a route is attached to. It is written to the status as it was read, with defaults as the API server has them.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ParentRef {
+    #[serde(default = "gateway_api")]
+    pub(crate) group: String,
+    #[serde(default = "gateway")]
+    pub(crate) kind: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) namespace: Option<String>,
+    pub(crate) name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) section_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) port: Option<u16>,
+}
+
+fn gateway_api() -> String {
+    GATEWAY_API.to_owned()
+}
+
+fn gateway() -> String {
+    "Gateway".to_owned()
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct HttpRule {
+    pub(crate) name: Option<String>,
+    pub(crate) matches: Vec<HttpMatch>,
+    pub(crate) filters: Vec<Filter>,
+    pub(crate) backend_refs: Vec<BackendRef>,
+    pub(crate) timeouts: Timeouts,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct HttpMatch {
+    pub(crate) path: PathValue,
+    pub(crate) headers: Vec<NamedValue>,
+    pub(crate) query_params: Vec<NamedValue>,
+    pub(crate) method: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct PathValue {
+    pub(crate) r#type: Option<String>,
+    pub(crate) value: Option<String>,
+}
+
+/// A header field or a parameter of the query, by what its value is compared with.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct NamedValue {
+    pub(crate) r#type: Option<String>,
+    pub(crate) name: String,
+    #[serde(default)]
+    pub(crate) value: String,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct GrpcRule {
+    pub(crate) name: Option<String>,
+    pub(crate) matches: Vec<GrpcMatch>,
+    pub(crate) filters: Vec<Filter>,
+    pub(crate) backend_refs: Vec<BackendRef>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct GrpcMatch {
+    pub(crate) method: GrpcMethod,
+    pub(crate) headers: Vec<NamedValue>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct GrpcMethod {
+    pub(crate) r#type: Option<String>,
+    pub(crate) service: String,
+    pub(crate) method: String,
+}
+
+/// How long requests may take (GEP-2257).
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Timeouts {
+    pub(crate) request: Option<String>,
+    pub(crate) backend_request: Option<String>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct BackendRef {
+    #[serde(flatten)]
+    pub(crate) backend: crate::resources::parse::Reference,
+    pub(crate) port: Option<u16>,
+    pub(crate) weight: Option<u32>,
+    #[serde(default)]
+    pub(crate) filters: Vec<Filter>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Filter {
+    pub(crate) r#type: String,
+    pub(crate) request_header_modifier: Option<HeaderModifier>,
+    pub(crate) response_header_modifier: Option<HeaderModifier>,
+    pub(crate) request_mirror: Option<Mirror>,
+    pub(crate) request_redirect: Option<Redirect>,
+    pub(crate) url_rewrite: Option<UrlRewrite>,
+    pub(crate) cors: Option<Cors>,
+    pub(crate) extension_ref: Option<crate::resources::parse::Reference>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct HeaderModifier {
+    pub(crate) set: Vec<NamedValue>,
+    pub(crate) add: Vec<NamedValue>,
+    pub(crate) remove: Vec<String>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Mirror {
+    pub(crate) backend_ref: BackendRef,
+    pub(crate) percent: Option<u32>,
+    pub(crate) fraction: Option<Fraction>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Fraction {
+    pub(crate) numerator: u32,
+    pub(crate) denominator: Option<u32>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Redirect {
+    pub(crate) scheme: Option<String>,
+    pub(crate) hostname: Option<String>,
+    pub(crate) path: Option<PathModifier>,
+    pub(crate) port: Option<u16>,
+    pub(crate) status_code: Option<u16>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct UrlRewrite {
+    pub(crate) hostname: Option<String>,
+    pub(crate) path: Option<PathModifier>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct PathModifier {
+    pub(crate) r#type: String,
+    #[serde(default)]
+    pub(crate) replace_full_path: String,
+    #[serde(default)]
+    pub(crate) replace_prefix_match: String,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Cors {
+    pub(crate) allow_origins: Vec<String>,
+    pub(crate) allow_credentials: bool,
+    pub(crate) allow_methods: Vec<String>,
+    pub(crate) allow_headers: Vec<String>,
+    pub(crate) expose_headers: Vec<String>,
+    pub(crate) max_age: Option<u32>,
+}

@@ -1,0 +1,229 @@
+//! The conditions of a rule in one form each, so that two that are met by the same requests are equal.
+
+use std::collections::BTreeMap;
+
+use crate::report::conditions::Problem;
+use crate::resources::spec::route::{GrpcMatch, HttpMatch, NamedValue};
+use weir_settings::config::Origin;
+use weir_settings::document::Item;
+use weir_settings::path::{EscapedSlashes, normalize};
+
+/// Conditions that a request has to meet all of.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Match {
+    pub(crate) path: Path,
+    pub(crate) method: Option<String>,
+    /// By name in lower case.
+    pub(crate) headers: BTreeMap<String, Compared>,
+    pub(crate) query: BTreeMap<String, Compared>,
+    /// Only requests over `http`.
+    pub(crate) is_plain: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Path {
+    Exact(String),
+    /// Whole segments.
+    Prefix(String),
+    /// Characters.
+    Start(String),
+    Regex(String),
+}
+
+impl Path {
+    /// Whether it is one HTTP-01 challenge, which must be served over plain HTTP (RFC 8555 §8.3).
+    pub(crate) fn is_acme_challenge(&self) -> bool {
+        let is_token = |token: &str| {
+            !token.is_empty()
+                && token
+                    .bytes()
+                    .all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b))
+        };
+        matches!(self, Self::Exact(path) if path.strip_prefix("/.well-known/acme-challenge/").is_some_and(is_token))
+    }
+}
+
+/// What a value is compared with.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Compared {
+    Exact(String),
+    Regex(String),
+}
+
+/// Without the text: it may be a credential.
+impl std::fmt::Debug for Compared {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Exact(_) => "Exact",
+            Self::Regex(_) => "Regex",
+        })
+    }
+}
+
+impl Default for Match {
+    /// Every request.
+    fn default() -> Self {
+        Self {
+            path: Path::Prefix("/".to_owned()),
+            method: None,
+            headers: BTreeMap::new(),
+            query: BTreeMap::new(),
+            is_plain: false,
+        }
+    }
+}
+
+impl From<Path> for Match {
+    fn from(path: Path) -> Self {
+        Self {
+            path,
+            ..Self::default()
+        }
+    }
+}
+
+impl Match {
+    pub(crate) fn http(spec: &HttpMatch) -> Result<Self, Problem> {
+        let value = spec.path.value.as_deref().unwrap_or("/");
+        let path = match spec.path.r#type.as_deref().unwrap_or("PathPrefix") {
+            "Exact" => Path::Exact(normal(value)?),
+            "PathPrefix" => Path::Prefix(normal(shortened(value))?),
+            "RegularExpression" => Path::Regex(value.to_owned()),
+            other => return Err(unknown("path", other)),
+        };
+        Ok(Self {
+            path,
+            method: spec.method.clone(),
+            headers: compared(&spec.headers, str::to_ascii_lowercase)?,
+            query: compared(&spec.query_params, str::to_owned)?,
+            is_plain: false,
+        })
+    }
+
+    /// Calls of gRPC are requests for `/SERVICE/METHOD`.
+    pub(crate) fn grpc(spec: &GrpcMatch) -> Result<Self, Problem> {
+        let (service, method) = (&*spec.method.service, &*spec.method.method);
+        let or_any = |text: &str| match text {
+            "" => "[^/]+".to_owned(),
+            text => format!("(?:{text})"),
+        };
+        let path = match (spec.method.r#type.as_deref().unwrap_or("Exact"), service, method) {
+            (_, "", "") => Path::Prefix("/".to_owned()),
+            ("Exact", service, "") => Path::Prefix(normal(&format!("/{service}"))?),
+            ("Exact", "", method) => Path::Regex(format!("/[^/]+/{method}")),
+            ("Exact", service, method) => Path::Exact(normal(&format!("/{service}/{method}"))?),
+            ("RegularExpression", service, method) => {
+                Path::Regex(format!("/{}/{}", or_any(service), or_any(method)))
+            }
+            (other, ..) => return Err(unknown("method", other)),
+        };
+        Ok(Self {
+            path,
+            headers: compared(&spec.headers, str::to_ascii_lowercase)?,
+            ..Self::default()
+        })
+    }
+
+    /// Its regular expressions.
+    pub(crate) fn patterns(&self) -> impl Iterator<Item = &str> {
+        let compared = self.headers.values().chain(self.query.values());
+        let values = compared.filter_map(|one| match one {
+            Compared::Regex(pattern) => Some(&**pattern),
+            Compared::Exact(_) => None,
+        });
+        values.chain(match &self.path {
+            Path::Regex(pattern) => Some(&**pattern),
+            _ => None,
+        })
+    }
+
+    /// Whether it has a condition on the method, a header or a query parameter.
+    pub(crate) fn has_conditions(&self) -> bool {
+        self.method.is_some() || !self.headers.is_empty() || !self.query.is_empty()
+    }
+
+    /// As an element of a route's `matches`.
+    pub(crate) fn to_item(&self, origin: &Origin, priority: u16) -> Item {
+        let mut item = Item::section(origin);
+        match &self.path {
+            Path::Exact(path) => item.set("path", path),
+            Path::Prefix(path) => item.set("path_prefix", path),
+            Path::Start(path) => item.set("path_starts_with", path),
+            Path::Regex(pattern) => item.set("path_regex", pattern),
+        }
+        if let Some(method) = &self.method {
+            item.set("methods", method);
+        }
+        for (key, conditions) in [("headers", &self.headers), ("query", &self.query)] {
+            if conditions.is_empty() {
+                continue;
+            }
+            let mut section = Item::section(origin);
+            for (name, compared) in conditions {
+                section.put(name, compared.to_item(origin));
+            }
+            item.put(key, section);
+        }
+        if self.is_plain {
+            item.set("scheme", "http");
+        }
+        if priority > 0 {
+            item.set("priority", priority);
+        }
+        item
+    }
+}
+
+impl Compared {
+    fn to_item(&self, origin: &Origin) -> Item {
+        match self {
+            Self::Exact(text) => Item::text(origin, text),
+            Self::Regex(pattern) => {
+                let mut section = Item::section(origin);
+                section.set("regex", pattern);
+                section
+            }
+        }
+    }
+}
+
+/// The conditions by name, of which the first of each counts.
+fn compared(
+    values: &[NamedValue],
+    name: impl Fn(&str) -> String,
+) -> Result<BTreeMap<String, Compared>, Problem> {
+    let mut conditions = BTreeMap::new();
+    for one in values {
+        let compared = match one.r#type.as_deref().unwrap_or("Exact") {
+            "Exact" => Compared::Exact(one.value.clone()),
+            "RegularExpression" => Compared::Regex(one.value.clone()),
+            other => return Err(unknown("header or query parameter", other)),
+        };
+        conditions.entry(name(&one.name)).or_insert(compared);
+    }
+    Ok(conditions)
+}
+
+/// A path in the one form that requests have.
+pub(crate) fn normal(path: &str) -> Result<String, Problem> {
+    let normal = normalize(path, EscapedSlashes::Refuse);
+    normal.map(String::from).map_err(|error| {
+        let why = error.message();
+        Problem::new("UnsupportedValue", format!("invalid path `{path}`: {why}"))
+    })
+}
+
+/// A prefix without the slash at its end, which says nothing.
+pub(crate) fn shortened(prefix: &str) -> &str {
+    match prefix.strip_suffix('/') {
+        Some(shorter) if !shorter.is_empty() => shorter,
+        _ => prefix,
+    }
+}
+
+fn unknown(what: &str, how: &str) -> Problem {
+    Problem::new(
+        "UnsupportedValue",
+        format!("{what} match type `{how}` is not supported"),
+    )
+}

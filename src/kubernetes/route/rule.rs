@@ -1,0 +1,411 @@
+//! What becomes of the requests that one rule of a route takes.
+
+use super::matches::Match;
+use crate::backend::upstream::{Backends, Upstream};
+use crate::gateway_api::filters;
+use crate::gateway_api::filters::{Filters, RedirectTo, unsupported};
+use crate::report::conditions::Problem;
+use crate::resources::objects::{Kind, Name};
+use crate::resources::spec::route::{BackendRef, Filter, Timeouts};
+use crate::validation::dry_run;
+use weir_settings::config::Origin;
+use weir_settings::document::Item;
+
+/// The most backends, copies and weight that a route can have.
+const BACKENDS_MAX: usize = 64;
+const MIRRORS_MAX: usize = 16;
+pub(crate) const WEIGHT_MAX: u32 = 1_000_000;
+
+/// One rule, as far as it could be followed.
+#[derive(Clone, Debug)]
+pub(crate) struct Rule {
+    /// What tells it from the others of its route: its name, else its number.
+    pub(crate) label: String,
+    /// The label under which `by: route` counts it, if it is a variant of another rule.
+    pub(crate) counted_as: Option<String>,
+    /// Empty where it is left out.
+    pub(crate) matches: Vec<Match>,
+    pub(crate) action: Action,
+    /// Which of Kong's plugins hold for it: see [`crate::kong::Terms`].
+    pub(crate) class: usize,
+    /// What of it cannot be done. Its requests are answered with an error then, or by other rules if it is left out.
+    pub(crate) broken: Option<Problem>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Action {
+    pub(crate) filters: Filters,
+    /// Who shares the requests that go upstream.
+    pub(crate) backends: Vec<Backend>,
+    /// Who gets copies of them, and of which share.
+    pub(crate) mirrors: Vec<(Upstream, String)>,
+    /// The names of the `KongPlugin`s in its `ExtensionRef` filters.
+    pub(crate) plugins: Vec<String>,
+    /// The authentication service, and the `external_auth` section without its name.
+    pub(crate) external_auth: Option<Box<(Upstream, Item)>>,
+    /// The answer where there is no backend.
+    pub(crate) failure: u16,
+}
+
+/// One of several that share the requests of a rule.
+#[derive(Clone, Debug)]
+pub(crate) struct Backend {
+    /// Where they go; without, they are refused.
+    pub(crate) upstream: Option<Upstream>,
+    pub(crate) weight: u32,
+    /// What changes in the header of what goes there.
+    pub(crate) headers: Option<Item>,
+}
+
+/// Whose rule it is, and where its references lead.
+#[derive(Clone, Copy)]
+pub(crate) struct Context<'c> {
+    pub(crate) kind: Kind,
+    pub(crate) route: &'c Name,
+    pub(crate) origin: &'c Origin,
+    pub(crate) backends: Backends<'c>,
+}
+
+impl Rule {
+    pub(crate) fn new(label: String, matches: Vec<Match>, action: Action) -> Self {
+        Self {
+            label,
+            counted_as: None,
+            matches,
+            action,
+            class: 0,
+            broken: None,
+        }
+    }
+
+    /// Whether it only redirects or rejects the plain HTTP requests of an HTTPS-only rule.
+    pub(crate) fn is_for_plain_http(&self) -> bool {
+        !self.matches.is_empty() && self.matches.iter().all(|one| one.is_plain)
+    }
+    /// Takes it out of the table of routes, which is full.
+    pub(crate) fn leave_out(&mut self) {
+        self.matches.clear();
+        let message = "the maximum number of routes, matches or backends has been reached";
+        self.broken = Some(unsupported(message));
+    }
+
+    /// Answers its requests with an error, since `problem` keeps them from what they ask for.
+    pub(crate) fn refuse(&mut self, problem: Problem) {
+        self.action = Action::failing(self.action.failure);
+        self.broken = Some(problem);
+    }
+}
+
+impl Action {
+    /// An answer of `status` to everybody.
+    pub(crate) fn failing(status: u16) -> Self {
+        Self {
+            filters: Filters::default(),
+            backends: Vec::new(),
+            mirrors: Vec::new(),
+            external_auth: None,
+            plugins: Vec::new(),
+            failure: status,
+        }
+    }
+
+    /// Sends everybody elsewhere.
+    pub(crate) fn redirecting(item: Item) -> Self {
+        let mut action = Self::failing(404);
+        action.filters.redirect = Some(RedirectTo {
+            item,
+            has_listeners_port: false,
+        });
+        action
+    }
+
+    /// Reads what a rule does. References that lead nowhere come to `unresolved`; their share of requests is refused.
+    pub(crate) fn read(
+        filters: &[Filter],
+        backends: &[BackendRef],
+        timeouts: &Timeouts,
+        context: Context<'_>,
+        unresolved: &mut Vec<Problem>,
+    ) -> Result<Self, Problem> {
+        let mut action = Self::failing(context.failure());
+        for reference in backends {
+            let upstream = context.upstream(reference, unresolved);
+            action.backends.push(Backend {
+                upstream,
+                weight: reference.weight.unwrap_or(1).min(WEIGHT_MAX),
+                headers: own_headers(&reference.filters, context.origin)?,
+            });
+        }
+        for (index, filter) in filters.iter().enumerate() {
+            let is_repeated = filters[..index].iter().any(|other| other.r#type == filter.r#type);
+            if is_repeated && !matches!(&*filter.r#type, "RequestMirror" | "ExtensionRef") {
+                return Err(incompatible(format!(
+                    "filter {} is specified more than once",
+                    filter.r#type
+                )));
+            }
+            action.add(filter, context, unresolved)?;
+        }
+        if action.backends.len() > BACKENDS_MAX || action.mirrors.len() > MIRRORS_MAX {
+            let message =
+                format!("a rule supports at most {BACKENDS_MAX} backends and {MIRRORS_MAX} mirrors");
+            return Err(unsupported(message));
+        }
+        let has = |key| action.filters.upstream.iter().any(|(known, _)| *known == key);
+        if action.filters.redirect.is_some() && has("rewrite") {
+            let message = "RequestRedirect and URLRewrite cannot be combined; remove one of them";
+            return Err(incompatible(message.to_owned()));
+        }
+        action
+            .filters
+            .upstream
+            .extend(filters::timeouts(timeouts, context.origin)?);
+        Ok(action)
+    }
+
+    fn add(
+        &mut self,
+        filter: &Filter,
+        context: Context<'_>,
+        unresolved: &mut Vec<Problem>,
+    ) -> Result<(), Problem> {
+        let origin = context.origin;
+        let filters = &mut self.filters;
+        if let ("RequestHeaderModifier", Some(spec)) = (&*filter.r#type, &filter.request_header_modifier) {
+            let mut names = spec.set.iter().chain(&spec.add).map(|one| &one.name);
+            if names.any(|name| name.eq_ignore_ascii_case("host")) {
+                let message = "RequestHeaderModifier cannot change the Host header; use a URLRewrite filter with `hostname`";
+                return Err(unsupported(message));
+            }
+            let changes = filters::header_changes(spec, origin);
+            filters.upstream.push(("request_headers", changes));
+        } else if let ("ResponseHeaderModifier", Some(spec)) =
+            (&*filter.r#type, &filter.response_header_modifier)
+        {
+            let changes = filters::header_changes(spec, origin);
+            filters.always.push(("response_headers", changes));
+        } else if let ("RequestRedirect", Some(spec)) = (&*filter.r#type, &filter.request_redirect) {
+            filters.redirect = Some(filters::redirect(spec, origin)?);
+        } else if let ("URLRewrite", Some(spec)) = (&*filter.r#type, &filter.url_rewrite) {
+            let rewrite = filters::rewrite(spec, origin)?;
+            if !rewrite.is_empty() {
+                filters.upstream.push(("rewrite", rewrite));
+            }
+        } else if let ("CORS", Some(spec)) = (&*filter.r#type, &filter.cors) {
+            filters.always.push(("cors", filters::cors(spec, origin)));
+        } else if let ("RequestMirror", Some(spec)) = (&*filter.r#type, &filter.request_mirror) {
+            let share = filters::share(spec)?;
+            let upstream = context.upstream(&spec.backend_ref, unresolved);
+            self.mirrors.extend(upstream.map(|upstream| (upstream, share)));
+        } else if let ("ExtensionRef", Some(reference)) = (&*filter.r#type, &filter.extension_ref) {
+            let plugin = Kind::KongPlugin.resource();
+            if reference.group != plugin.group || reference.kind.as_deref() != Some(plugin.kind) {
+                return Err(unsupported(
+                    "filter type ExtensionRef is not supported for kinds other than KongPlugin",
+                ));
+            }
+            self.plugins.push(reference.name.clone());
+        } else {
+            let message = format!("filter type {} is not supported", filter.r#type);
+            return Err(unsupported(message));
+        }
+        Ok(())
+    }
+
+    /// The upstreams that it needs.
+    pub(crate) fn upstreams(&self) -> impl Iterator<Item = &Upstream> {
+        let backends = self.backends.iter().filter_map(|one| one.upstream.as_ref());
+        let mirrors = self.mirrors.iter().map(|(upstream, _)| upstream);
+        backends.chain(mirrors).filter(|_| self.goes_upstream())
+    }
+
+    /// Its backends and mirrors.
+    pub(crate) fn upstreams_mut(&mut self) -> impl Iterator<Item = &mut Upstream> {
+        let backends = self.backends.iter_mut().filter_map(|one| one.upstream.as_mut());
+        backends.chain(self.mirrors.iter_mut().map(|(upstream, _)| upstream))
+    }
+
+    /// Its upstreams with the authentication service, to which a Service's policies and plugins do not attach.
+    pub(crate) fn all_upstreams(&self) -> impl Iterator<Item = &Upstream> {
+        self.upstreams()
+            .chain(self.external_auth.as_deref().map(|(service, _)| service))
+    }
+
+    /// Adds `external_auth` to `route`, with the name that `name` gives its service.
+    fn put_external_auth(&self, route: &mut Item, name: impl FnOnce(&Upstream) -> String) {
+        if let Some((service, settings)) = self.external_auth.as_deref() {
+            let mut settings = settings.clone();
+            settings.set("upstream", name(service));
+            route.put("external_auth", settings);
+        }
+    }
+
+    /// The regular expression by which it changes the path.
+    pub(crate) fn path_pattern(&self) -> Option<&str> {
+        let rewrite = self.filters.upstream.iter().find(|(key, _)| *key == "rewrite");
+        let redirect = self.filters.redirect.as_ref().map(|redirect| &redirect.item);
+        redirect
+            .or(rewrite.map(|(_, item)| item))?
+            .get("regex")?
+            .as_text()
+    }
+
+    /// Whether it answers all requests with a server error.
+    pub(crate) fn is_server_error(&self) -> bool {
+        self.filters.redirect.is_none() && !self.goes_upstream() && self.failure >= 500
+    }
+
+    fn goes_upstream(&self) -> bool {
+        let takes = |backend: &Backend| backend.upstream.is_some() && backend.weight > 0;
+        self.filters.redirect.is_none() && self.backends.iter().any(takes)
+    }
+
+    /// Adds to `route` what holds for every request, whoever answers it.
+    pub(crate) fn put_always(&self, route: &mut Item) {
+        for (key, item) in &self.filters.always {
+            route.put(*key, item.clone());
+        }
+    }
+
+    /// Adds to `route` what becomes of its requests. `port` is where clients of the listener connect.
+    pub(crate) fn put_into(&self, route: &mut Item, port: Option<u16>) {
+        let origin = route.origin().clone();
+        self.put_always(route);
+        if let Some(redirect) = &self.filters.redirect {
+            let mut item = redirect.item.clone();
+            if let Some(port) = port.filter(|_| redirect.has_listeners_port) {
+                item.set("port", port);
+            }
+            route.put("redirect", item);
+            return;
+        }
+        if !self.goes_upstream() {
+            let mut answer = Item::section(&origin);
+            answer.set("status", self.failure);
+            route.put("respond", answer);
+            return;
+        }
+        self.put_external_auth(route, Upstream::name);
+        for (key, item) in &self.filters.upstream {
+            route.put(*key, item.clone());
+        }
+        if let [
+            Backend {
+                upstream: Some(upstream),
+                headers: None,
+                ..
+            },
+        ] = &self.backends[..]
+        {
+            route.set("upstream", upstream.name());
+        } else {
+            let backends = self.backends.iter().map(|one| one.to_item(self.failure, &origin));
+            route.put("upstreams", Item::list(&origin, backends));
+        }
+        if !self.mirrors.is_empty() {
+            let mirrors = self.mirrors.iter().map(|(upstream, share)| {
+                let mut item = Item::section(&origin);
+                item.set("upstream", upstream.name());
+                item.set("share", share);
+                item
+            });
+            route.put("mirror", Item::list(&origin, mirrors));
+        }
+    }
+
+    /// Routes with all in it that came from texts of the object, for [`judge::problems`]. What was worked out is right.
+    pub(crate) fn judged(&self, matches: &[Match], origin: &Origin) -> Vec<Item> {
+        let mut route = Item::section(origin);
+        let matches = matches.iter().map(|one| one.to_item(origin, 0));
+        route.put("matches", Item::list(origin, matches));
+        self.put_always(&mut route);
+        match &self.filters.redirect {
+            Some(redirect) => {
+                let mut item = redirect.item.clone();
+                if redirect.has_listeners_port {
+                    item.set("port", 80);
+                }
+                route.put("redirect", item);
+            }
+            None => {
+                route.set("upstream", dry_run::UPSTREAM);
+                self.put_external_auth(&mut route, |_| dry_run::UPSTREAM.to_owned());
+                let texts = self.filters.upstream.iter();
+                for (key, item) in texts.filter(|(key, _)| !key.ends_with("_timeout")) {
+                    route.put(*key, item.clone());
+                }
+            }
+        }
+        let headers = self
+            .backends
+            .iter()
+            .filter_map(|backend| backend.headers.as_ref());
+        let headers = headers.map(|headers| {
+            let mut route = Item::section(origin);
+            route.set("upstream", dry_run::UPSTREAM);
+            route.put("request_headers", headers.clone());
+            route
+        });
+        let headers: Vec<_> = headers.collect();
+        [route].into_iter().chain(headers).collect()
+    }
+}
+
+impl Backend {
+    fn to_item(&self, failure: u16, origin: &Origin) -> Item {
+        let mut item = Item::section(origin);
+        item.set("weight", self.weight);
+        match &self.upstream {
+            Some(upstream) => {
+                item.set("name", upstream.name());
+                if let Some(headers) = &self.headers {
+                    item.put("request_headers", headers.clone());
+                }
+            }
+            None => item.set("status", failure),
+        }
+        item
+    }
+}
+
+impl Context<'_> {
+    /// What a request gets that has no backend: clients of gRPC take 503 for `UNAVAILABLE`.
+    pub(crate) fn failure(self) -> u16 {
+        if self.kind == Kind::GrpcRoute { 503 } else { 500 }
+    }
+
+    fn upstream(self, reference: &BackendRef, unresolved: &mut Vec<Problem>) -> Option<Upstream> {
+        let from = (self.kind, &*self.route.namespace);
+        match self.backends.upstream(reference, from) {
+            Ok(upstream) => Some(upstream),
+            Err(problem) => {
+                unresolved.push(problem);
+                None
+            }
+        }
+    }
+}
+
+/// What the filters of a single backend change in the header of its requests.
+fn own_headers(filters: &[Filter], origin: &Origin) -> Result<Option<Item>, Problem> {
+    let [filter] = filters else {
+        let other = filters.first().map(|filter| {
+            let message = format!(
+                "a backendRef supports only one filter, of type RequestHeaderModifier; found several, including {}",
+                filter.r#type
+            );
+            incompatible(message)
+        });
+        return other.map_or(Ok(None), Err);
+    };
+    match (&*filter.r#type, &filter.request_header_modifier) {
+        ("RequestHeaderModifier", Some(spec)) => Ok(Some(filters::header_changes(spec, origin))),
+        (other, _) => Err(unsupported(format!(
+            "filter type {other} is not supported on a backendRef"
+        ))),
+    }
+}
+
+fn incompatible(message: String) -> Problem {
+    Problem::new("IncompatibleFilters", message)
+}

@@ -1,0 +1,76 @@
+//! Tracks what is left of the maxima that all routes share. The proxy would refuse a configuration that exceeds one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::builder::ProxyRoute;
+use crate::backend::upstream::Upstream;
+use crate::route::matches::Match;
+use weir_settings::config::{Pattern, maxima};
+
+/// The remaining capacity of the route table.
+#[derive(Debug)]
+pub(super) struct Room {
+    /// In the order of [`Self::take`].
+    left: [usize; 6],
+    upstreams: BTreeSet<String>,
+    /// Keeping them saves compiling them again for the configuration.
+    patterns: BTreeMap<String, Pattern>,
+}
+
+impl Default for Room {
+    /// With one route and match reserved for the placeholder.
+    fn default() -> Self {
+        Self {
+            left: [
+                maxima::ROUTES - 1,
+                maxima::HOST_MATCHES - 1,
+                maxima::LISTENER_MATCHES - 1,
+                maxima::PATTERNS,
+                maxima::LARGE_PATTERNS,
+                maxima::UPSTREAMS,
+            ],
+            upstreams: BTreeSet::new(),
+            patterns: BTreeMap::new(),
+        }
+    }
+}
+
+impl Room {
+    /// Takes what `routes` need, if that much is left.
+    pub(super) fn take(&mut self, routes: &[ProxyRoute<'_>]) -> bool {
+        let pairs = |route: &ProxyRoute<'_>| route.hosts.len() * route.matches.len();
+        let upstreams = routes.iter().flat_map(|route| route.action.all_upstreams());
+        let upstreams: BTreeSet<_> = upstreams
+            .map(Upstream::name)
+            .filter(|name| !self.upstreams.contains(name))
+            .collect();
+        let texts = routes.iter().flat_map(|route| {
+            let of_matches = route.matches.iter().flat_map(Match::patterns);
+            of_matches.chain(route.action.path_pattern())
+        });
+        let patterns: BTreeMap<_, _> = texts
+            .filter(|text| !self.patterns.contains_key(*text))
+            .filter_map(|text| Some((text.to_owned(), Pattern::try_new(text).ok()?)))
+            .collect();
+        let needed = [
+            routes.len(),
+            routes.iter().map(pairs).sum(),
+            routes
+                .iter()
+                .map(|route| pairs(route) * route.listeners.len())
+                .sum(),
+            patterns.len(),
+            patterns.values().filter(|pattern| pattern.is_large()).count(),
+            upstreams.len(),
+        ];
+        if needed.iter().zip(&self.left).any(|(needed, left)| needed > left) {
+            return false;
+        }
+        for (left, needed) in self.left.iter_mut().zip(needed) {
+            *left -= needed;
+        }
+        self.upstreams.extend(upstreams);
+        self.patterns.extend(patterns);
+        true
+    }
+}

@@ -1,0 +1,50 @@
+//! A Gateway's client certificate goes to the TLS backends of its own routes only.
+
+use crate::tests::{Cluster, assert_resolves, elements};
+
+fn cluster(reference: &str) -> Cluster {
+    Cluster::new(&format!(
+        "
+- {{kind: Gateway, name: g, spec: {{gatewayClassName: weir, tls: {{backend: {{clientCertificateRef: {reference}}}}},
+    listeners: [{{name: http, port: 80, protocol: HTTP}}]}}}}
+- {{kind: BackendTLSPolicy, name: p, spec: {{targetRefs: [{{kind: Service, name: one}}],
+    validation: {{hostname: one.test, wellKnownCACertificates: System}}}}}}
+- {{kind: HTTPRoute, name: a, spec: {{parentRefs: [{{name: g}}, {{name: same}}], rules: [
+    {{backendRefs: [{{name: one, port: 8080}}]}},
+    {{matches: [{{path: {{value: /plain}}}}], backendRefs: [{{name: two, port: 8080}}]}}]}}}}"
+    ))
+}
+
+fn presents_certificate(cluster: &Cluster, listener: &str) -> bool {
+    let name = cluster.ask(listener, "a.test/");
+    let mut upstreams = elements(&cluster.document["upstreams"]).into_iter();
+    let upstream = upstreams.find(|one| one["name"] == *name).unwrap();
+    assert_eq!(upstream["tls"]["server_name"], "one.test");
+    upstream["tls"]["certificate"].is_string()
+}
+
+#[test]
+fn a_route_on_two_gateways_presents_the_certificate_only_for_its_owner() {
+    let cluster = cluster("{name: cert}");
+    assert!(presents_certificate(&cluster, "infra_g_80"));
+    assert!(!presents_certificate(&cluster, "infra_same_80"));
+    assert_eq!(cluster.ask("infra_g_80", "a.test/plain"), "infra_two_8080");
+    assert_resolves(&cluster, "two Gateways");
+}
+
+#[test]
+fn an_invalid_reference_is_reported_and_no_certificate_is_presented() {
+    for (reference, reason) in [
+        ("{name: missing}", "InvalidClientCertificateRef"),
+        ("{name: cert, kind: ConfigMap}", "InvalidClientCertificateRef"),
+        ("{name: cert, namespace: web}", "RefNotPermitted"),
+    ] {
+        let cluster = cluster(reference);
+        let told = cluster.told("Gateway g");
+        assert!(
+            told.starts_with(&format!("Accepted Programmed ResolvedRefs={reason};")),
+            "{told}"
+        );
+        assert!(!presents_certificate(&cluster, "infra_g_80"));
+    }
+}

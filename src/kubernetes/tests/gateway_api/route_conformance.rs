@@ -1,0 +1,372 @@
+//! The core tests of the conformance suite for `HTTPRoute`, each with objects in its shape.
+
+use crate::tests::{Case, Cluster, check};
+
+const FINE: &str = "same: Accepted ResolvedRefs";
+
+#[test]
+fn routes_match_as_the_conformance_suite_expects() {
+    check(&[
+        Case {
+            name: "HTTPRouteSimpleSameNamespace",
+            objects: "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}",
+            told: &[("HTTPRoute a", FINE)],
+            asked: &[("infra_same_80 a.test/", "infra_one_8080")],
+        },
+        Case {
+            name: "HTTPRouteExactPathMatching",
+            objects: "
+- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
+    {matches: [{path: {type: Exact, value: /one}}], backendRefs: [{name: one, port: 8080}]},
+    {matches: [{path: {type: Exact, value: /two}}], backendRefs: [{name: two, port: 8080}]}]}}",
+            told: &[("HTTPRoute a", FINE)],
+            asked: &[
+                ("infra_same_80 a.test/one", "infra_one_8080"),
+                ("infra_same_80 a.test/two", "infra_two_8080"),
+                ("infra_same_80 a.test/", "404"),
+                ("infra_same_80 a.test/one/example", "404"),
+                ("infra_same_80 a.test/two/", "404"),
+                ("infra_same_80 a.test/Two", "404"),
+            ],
+        },
+        Case {
+            name: "HTTPRouteHeaderMatching",
+            objects: "
+- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
+    {matches: [{headers: [{name: version, value: one}]}], backendRefs: [{name: one, port: 8080}]},
+    {matches: [{headers: [{name: version, value: two}]}], backendRefs: [{name: two, port: 8080}]},
+    {matches: [{headers: [{name: version, value: two}, {name: color, value: orange}]}], backendRefs: [{name: one, port: 8080}]},
+    {matches: [{headers: [{name: color, value: blue}]}, {headers: [{name: color, value: green}]}], backendRefs: [{name: one, port: 8080}]}]}}",
+            told: &[("HTTPRoute a", FINE)],
+            asked: &[
+                ("infra_same_80 a.test/ Version:one", "infra_one_8080"),
+                ("infra_same_80 a.test/ Version:two", "infra_two_8080"),
+                ("infra_same_80 a.test/ Version:two Color:orange", "infra_one_8080"),
+                ("infra_same_80 a.test/ Version:two Color:blue", "infra_two_8080"),
+                ("infra_same_80 a.test/ Color:orange", "404"),
+                ("infra_same_80 a.test/ Color:green", "infra_one_8080"),
+                ("infra_same_80 a.test/ Other:one", "404"),
+            ],
+        },
+        Case {
+            name: "HTTPRouteMatching",
+            objects: "
+- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
+    {matches: [{path: {type: PathPrefix, value: /}}, {headers: [{name: version, value: one}]}], backendRefs: [{name: one, port: 8080}]},
+    {matches: [{path: {type: PathPrefix, value: /v2}}, {headers: [{name: version, value: two}]}], backendRefs: [{name: two, port: 8080}]}]}}",
+            told: &[("HTTPRoute a", FINE)],
+            asked: &[
+                ("infra_same_80 a.test/example", "infra_one_8080"),
+                ("infra_same_80 a.test/ Version:one", "infra_one_8080"),
+                ("infra_same_80 a.test/v2", "infra_two_8080"),
+                ("infra_same_80 a.test/v2/", "infra_two_8080"),
+                ("infra_same_80 a.test/ Version:two", "infra_two_8080"),
+                ("infra_same_80 a.test/v2example", "infra_one_8080"),
+                ("infra_same_80 a.test/foo/v2/example", "infra_one_8080"),
+            ],
+        },
+        Case {
+            name: "HTTPRouteMatchingAcrossRoutes",
+            objects: "
+- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], hostnames: [example.com, example.net], rules: [
+    {matches: [{path: {type: PathPrefix, value: /}}, {headers: [{name: version, value: one}]}], backendRefs: [{name: one, port: 8080}]}]}}
+- {kind: HTTPRoute, name: b, spec: {parentRefs: [{name: same}], hostnames: [example.com], rules: [
+    {matches: [{path: {type: PathPrefix, value: /v2}}, {headers: [{name: version, value: two}]}], backendRefs: [{name: two, port: 8080}]}]}}",
+            told: &[("HTTPRoute a", FINE), ("HTTPRoute b", FINE)],
+            asked: &[
+                ("infra_same_80 example.com/", "infra_one_8080"),
+                ("infra_same_80 example.net/example", "infra_one_8080"),
+                ("infra_same_80 example.com/v2/example", "infra_two_8080"),
+                ("infra_same_80 example.net/v2", "infra_one_8080"),
+                ("infra_same_80 example.com/ Version:two", "infra_two_8080"),
+            ],
+        },
+        Case {
+            name: "HTTPRoutePathMatchOrder",
+            objects: "
+- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
+    {matches: [{path: {type: Exact, value: /match}}], backendRefs: [{name: one, port: 8080}]},
+    {matches: [{path: {type: Exact, value: /match/exact}}], backendRefs: [{name: two, port: 8080}]},
+    {matches: [{path: {type: Exact, value: /match/exact/one}}], backendRefs: [{name: three, port: 8080}]},
+    {matches: [{path: {type: PathPrefix, value: /match/}}], backendRefs: [{name: three, port: 8080}]},
+    {matches: [{path: {type: PathPrefix, value: /match/prefix/}}], backendRefs: [{name: one, port: 8080}]},
+    {matches: [{path: {type: PathPrefix, value: /match/prefix/one}}], backendRefs: [{name: two, port: 8080}]}]}}",
+            told: &[("HTTPRoute a", FINE)],
+            asked: &[
+                ("infra_same_80 a.test/match/exact/one", "infra_three_8080"),
+                ("infra_same_80 a.test/match/exact", "infra_two_8080"),
+                ("infra_same_80 a.test/match", "infra_one_8080"),
+                ("infra_same_80 a.test/match/prefix/one/any", "infra_two_8080"),
+                ("infra_same_80 a.test/match/prefix/any", "infra_one_8080"),
+                ("infra_same_80 a.test/match/any", "infra_three_8080"),
+            ],
+        },
+        Case {
+            name: "HTTPRouteWeight",
+            objects: "
+- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [
+    {name: one, port: 8080, weight: 70}, {name: two, port: 8080, weight: 30}, {name: three, port: 8080, weight: 0}]}]}}",
+            told: &[("HTTPRoute a", FINE)],
+            asked: &[(
+                "infra_same_80 a.test/",
+                "70*infra_one_8080 30*infra_two_8080 0*infra_three_8080",
+            )],
+        },
+        Case {
+            name: "HTTPRouteRedirectHostAndStatus",
+            objects: "
+- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
+    {matches: [{path: {value: /host}}], filters: [{type: RequestRedirect, requestRedirect: {hostname: example.org}}]},
+    {matches: [{path: {value: /status}}], filters: [{type: RequestRedirect, requestRedirect: {statusCode: 301, hostname: example.org}}]}]}}",
+            told: &[("HTTPRoute a", FINE)],
+            asked: &[
+                ("infra_same_80 a.test/host", r#"{"host":"example.org","port":80}"#),
+                (
+                    "infra_same_80 a.test/status",
+                    r#"{"host":"example.org","port":80,"status":301}"#,
+                ),
+            ],
+        },
+        Case {
+            name: "HTTPRouteNoBackendRefs",
+            objects: "
+- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
+    {matches: [{path: {type: Exact, value: /omitted}}]},
+    {matches: [{path: {type: Exact, value: /empty}}], backendRefs: []},
+    {matches: [{path: {type: PathPrefix, value: /}}], backendRefs: [{name: one, port: 8080}]}]}}",
+            told: &[("HTTPRoute a", FINE)],
+            asked: &[
+                ("infra_same_80 a.test/forward", "infra_one_8080"),
+                ("infra_same_80 a.test/omitted", "500"),
+                ("infra_same_80 a.test/empty", "500"),
+            ],
+        },
+    ]);
+}
+
+#[test]
+fn routes_attach_as_the_conformance_suite_expects() {
+    check(&[
+        Case {
+            name: "HTTPRouteCrossNamespace",
+            objects: "- {kind: HTTPRoute, namespace: web, name: a, spec: {parentRefs: [{name: backend, namespace: infra}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}",
+            told: &[("HTTPRoute web/a", "backend: Accepted ResolvedRefs")],
+            asked: &[("infra_backend_80 a.test/", "web_one_8080")],
+        },
+        Case {
+            name: "HTTPRouteInvalidCrossNamespaceParentRef",
+            objects: "- {kind: HTTPRoute, namespace: web, name: a, spec: {parentRefs: [{name: same, namespace: infra}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}",
+            told: &[
+                ("HTTPRoute web/a", "same: Accepted=NotAllowedByListeners ResolvedRefs"),
+                (
+                    "Gateway same",
+                    "Accepted Programmed ResolvedRefs; http: Accepted Programmed ResolvedRefs [HTTPRoute GRPCRoute] 0",
+                ),
+            ],
+            asked: &[("infra_same_80 a.test/", "404")],
+        },
+        Case {
+            name: "HTTPRouteInvalidParentRefNotMatchingSectionName",
+            objects: "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same, port: 80, sectionName: http1}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}",
+            told: &[("HTTPRoute a", "same: Accepted=NoMatchingParent ResolvedRefs")],
+            asked: &[("infra_same_80 a.test/", "404")],
+        },
+        Case {
+            name: "HTTPRouteMultipleGateways",
+            objects: "
+- {kind: HTTPRoute, name: shared, spec: {parentRefs: [{name: same}, {name: all}], rules: [
+    {matches: [{path: {value: /shared}}], backendRefs: [{name: one, port: 8080}]}]}}
+- {kind: HTTPRoute, name: of-same, spec: {parentRefs: [{name: same}], rules: [{matches: [{path: {value: /}}], backendRefs: [{name: two, port: 8080}]}]}}
+- {kind: HTTPRoute, name: of-all, spec: {parentRefs: [{name: all}], rules: [{matches: [{path: {value: /}}], backendRefs: [{name: three, port: 8080}]}]}}",
+            told: &[("HTTPRoute shared", "same: Accepted ResolvedRefs; all: Accepted ResolvedRefs")],
+            asked: &[
+                ("infra_same_80 a.test/shared", "infra_one_8080"),
+                ("infra_all_80 a.test/shared", "infra_one_8080"),
+                ("infra_same_80 a.test/", "infra_two_8080"),
+                ("infra_all_80 a.test/", "infra_three_8080"),
+            ],
+        },
+        Case {
+            name: "HTTPRouteHostnameIntersection",
+            objects: r#"
+- {kind: Gateway, name: hosts, spec: {gatewayClassName: weir, listeners: [
+    {name: one, port: 80, protocol: HTTP, hostname: very.specific.com},
+    {name: two, port: 80, protocol: HTTP, hostname: "*.wildcard.io"},
+    {name: three, port: 80, protocol: HTTP, hostname: "*.anotherwildcard.io"}]}}
+- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: hosts}], hostnames: [non.matching.com, "*.nonmatchingwildcard.io", very.specific.com],
+    rules: [{matches: [{path: {value: /s1}}], backendRefs: [{name: one, port: 8080}]}]}}
+- {kind: HTTPRoute, name: b, spec: {parentRefs: [{name: hosts}], hostnames: [non.matching.com, wildcard.io, foo.wildcard.io, foo.bar.wildcard.io],
+    rules: [{matches: [{path: {value: /s2}}], backendRefs: [{name: two, port: 8080}]}]}}
+- {kind: HTTPRoute, name: c, spec: {parentRefs: [{name: hosts}], hostnames: [non.matching.com, "*.specific.com"],
+    rules: [{matches: [{path: {value: /s3}}], backendRefs: [{name: three, port: 8080}]}]}}
+- {kind: HTTPRoute, name: d, spec: {parentRefs: [{name: hosts}], hostnames: ["*.anotherwildcard.io"],
+    rules: [{matches: [{path: {value: /s4}}], backendRefs: [{name: one, port: 8080}]}]}}
+- {kind: HTTPRoute, name: e, spec: {parentRefs: [{name: hosts}], hostnames: [specific.but.wrong.com, wildcard.io],
+    rules: [{matches: [{path: {value: /s5}}], backendRefs: [{name: two, port: 8080}]}]}}"#,
+            told: &[
+                ("HTTPRoute a", "hosts: Accepted ResolvedRefs"),
+                ("HTTPRoute c", "hosts: Accepted ResolvedRefs"),
+                ("HTTPRoute e", "hosts: Accepted=NoMatchingListenerHostname ResolvedRefs"),
+                (
+                    "Gateway hosts",
+                    "Accepted Programmed ResolvedRefs; one: Accepted Programmed ResolvedRefs [HTTPRoute GRPCRoute] 2; \
+                     two: Accepted Programmed ResolvedRefs [HTTPRoute GRPCRoute] 1; \
+                     three: Accepted Programmed ResolvedRefs [HTTPRoute GRPCRoute] 1",
+                ),
+            ],
+            asked: &[
+                ("infra_hosts_80 very.specific.com/s1", "infra_one_8080"),
+                ("infra_hosts_80 non.matching.com/s1", "404"),
+                ("infra_hosts_80 foo.nonmatchingwildcard.io/s1", "404"),
+                ("infra_hosts_80 very.specific.com/other", "404"),
+                ("infra_hosts_80 foo.wildcard.io/s2", "infra_two_8080"),
+                ("infra_hosts_80 foo.bar.wildcard.io/s2", "infra_two_8080"),
+                ("infra_hosts_80 wildcard.io/s2", "404"),
+                ("infra_hosts_80 very.specific.com/s3", "infra_three_8080"),
+                ("infra_hosts_80 foo.specific.com/s3", "404"),
+                ("infra_hosts_80 foo.bar.anotherwildcard.io/s4", "infra_one_8080"),
+                ("infra_hosts_80 anotherwildcard.io/s4", "404"),
+                ("infra_hosts_80 wildcard.io/s5", "404"),
+            ],
+        },
+        Case {
+            name: "HTTPRouteListenerHostnameMatching",
+            objects: r#"
+- {kind: Gateway, name: hosts, spec: {gatewayClassName: weir, listeners: [
+    {name: one, port: 80, protocol: HTTP, hostname: bar.com},
+    {name: two, port: 80, protocol: HTTP, hostname: foo.bar.com},
+    {name: three, port: 80, protocol: HTTP, hostname: "*.bar.com"},
+    {name: four, port: 80, protocol: HTTP, hostname: "*.foo.com"}]}}
+- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: hosts, sectionName: one}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}
+- {kind: HTTPRoute, name: b, spec: {parentRefs: [{name: hosts, sectionName: two}], rules: [{backendRefs: [{name: two, port: 8080}]}]}}
+- {kind: HTTPRoute, name: c, spec: {parentRefs: [{name: hosts, sectionName: three}, {name: hosts, sectionName: four}],
+    rules: [{backendRefs: [{name: three, port: 8080}]}]}}"#,
+            told: &[("HTTPRoute c", "hosts: Accepted ResolvedRefs; hosts: Accepted ResolvedRefs")],
+            asked: &[
+                ("infra_hosts_80 bar.com/", "infra_one_8080"),
+                ("infra_hosts_80 foo.bar.com/", "infra_two_8080"),
+                ("infra_hosts_80 baz.bar.com/", "infra_three_8080"),
+                ("infra_hosts_80 multiple.prefixes.bar.com/", "infra_three_8080"),
+                ("infra_hosts_80 multiple.prefixes.foo.com/", "infra_three_8080"),
+                ("infra_hosts_80 foo.com/", "404"),
+                ("infra_hosts_80 no.matching.host/", "404"),
+            ],
+        },
+        Case {
+            name: "HTTPRouteHTTPSListener",
+            objects: "
+- {kind: Gateway, name: secure, spec: {gatewayClassName: weir, listeners: [
+    {name: https, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}},
+    {name: named, port: 443, protocol: HTTPS, hostname: second-example.org, tls: {certificateRefs: [{name: cert}]}}]}}
+- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: secure}], hostnames: [example.org], rules: [{backendRefs: [{name: one, port: 8080}]}]}}
+- {kind: HTTPRoute, name: b, spec: {parentRefs: [{name: secure, sectionName: named}], rules: [{backendRefs: [{name: two, port: 8080}]}]}}",
+            told: &[
+                ("HTTPRoute a", "secure: Accepted ResolvedRefs"),
+                ("HTTPRoute b", "secure: Accepted ResolvedRefs"),
+            ],
+            asked: &[
+                ("infra_secure_443 example.org/", "infra_one_8080"),
+                ("infra_secure_443 unknown-example.org/", "404"),
+                ("infra_secure_443 second-example.org/", "infra_two_8080"),
+            ],
+        },
+    ]);
+}
+
+#[test]
+fn routes_refer_to_backends_as_the_conformance_suite_expects() {
+    check(&[
+        Case {
+            name: "HTTPRouteInvalidBackendRefUnknownKind",
+            objects: "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{group: unknown.example.com, kind: NonExistent, name: one, port: 8080}]}]}}",
+            told: &[("HTTPRoute a", "same: Accepted ResolvedRefs=InvalidKind")],
+            asked: &[("infra_same_80 a.test/v2", "500")],
+        },
+        Case {
+            name: "HTTPRouteInvalidNonExistentBackendRef",
+            objects: "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: nonexistent, port: 8080}]}]}}",
+            told: &[("HTTPRoute a", "same: Accepted ResolvedRefs=BackendNotFound")],
+            asked: &[("infra_same_80 a.test/", "500")],
+        },
+        Case {
+            name: "HTTPRouteInvalidCrossNamespaceBackendRef",
+            objects: "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{namespace: web, name: one, port: 8080}]}]}}",
+            told: &[("HTTPRoute a", "same: Accepted ResolvedRefs=RefNotPermitted")],
+            asked: &[("infra_same_80 a.test/", "500")],
+        },
+        Case {
+            name: "HTTPRouteInvalidReferenceGrant",
+            objects: r#"
+- {kind: ReferenceGrant, namespace: infra, name: wrong-namespace, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: infra}], to: [{group: "", kind: Service, name: one}]}}
+- {kind: ReferenceGrant, namespace: web, name: wrong-group, spec: {from: [{group: other, kind: HTTPRoute, namespace: infra}], to: [{group: "", kind: Service, name: one}]}}
+- {kind: ReferenceGrant, namespace: web, name: wrong-kind, spec: {from: [{group: gateway.networking.k8s.io, kind: Gateway, namespace: infra}], to: [{group: "", kind: Service, name: one}]}}
+- {kind: ReferenceGrant, namespace: web, name: wrong-from, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: app}], to: [{group: "", kind: Service, name: one}]}}
+- {kind: ReferenceGrant, namespace: web, name: wrong-to-group, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: infra}], to: [{group: other, kind: Service, name: one}]}}
+- {kind: ReferenceGrant, namespace: web, name: wrong-to-kind, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: infra}], to: [{group: "", kind: Secret, name: one}]}}
+- {kind: ReferenceGrant, namespace: web, name: wrong-to-name, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: infra}], to: [{group: "", kind: Service, name: two}]}}
+- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{namespace: web, name: one, port: 8080}]}]}}"#,
+            told: &[("HTTPRoute a", "same: Accepted ResolvedRefs=RefNotPermitted")],
+            asked: &[("infra_same_80 a.test/", "500")],
+        },
+        Case {
+            name: "HTTPRouteReferenceGrant",
+            objects: r#"
+- {kind: ReferenceGrant, namespace: web, name: a, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: infra}], to: [{group: "", kind: Service, name: one}]}}
+- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{namespace: web, name: one, port: 8080}]}]}}"#,
+            told: &[("HTTPRoute a", FINE)],
+            asked: &[("infra_same_80 a.test/", "web_one_8080")],
+        },
+        Case {
+            name: "HTTPRoutePartiallyInvalidViaInvalidReferenceGrant",
+            objects: r#"
+- {kind: ReferenceGrant, namespace: app, name: a, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: infra}], to: [{group: "", kind: Service, name: one}]}}
+- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
+    {matches: [{path: {value: /v2}}], backendRefs: [{namespace: app, name: two, port: 8080}]},
+    {backendRefs: [{namespace: app, name: one, port: 8080}]}]}}"#,
+            told: &[("HTTPRoute a", "same: Accepted ResolvedRefs=RefNotPermitted")],
+            asked: &[
+                ("infra_same_80 a.test/v2", "500"),
+                ("infra_same_80 a.test/", "app_one_8080"),
+            ],
+        },
+    ]);
+}
+
+#[test]
+fn a_change_of_the_request_header_reaches_the_route_as_it_was_asked_for() {
+    // HTTPRouteRequestHeaderModifier
+    let cluster = Cluster::new(
+        "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 8080}], filters: [
+    {type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: X-Set, value: a}, {name: x-set, value: second}],
+     add: [{name: X-Add, value: b}, {name: X-SET, value: c}, {name: X-Gone, value: d}], remove: [X-Remove, x-gone]}}]}]}}",
+    );
+    let headers = &cluster.document["routes"][0]["request_headers"];
+    let expected = serde_json::json!({"remove": ["X-Remove"], "set": {"X-Set": "a, c", "X-Gone": "d"}, "add": {"X-Add": "b"}});
+    assert_eq!(headers, &expected);
+}
+
+#[test]
+fn a_route_follows_its_changes_and_says_which_generation_it_speaks_of() {
+    // HTTPRouteObservedGenerationBump, and HTTPRouteReferenceGrant after the grant is gone.
+    let route = |backend: &str| {
+        format!(
+            "- {{kind: HTTPRoute, name: a, spec: {{parentRefs: [{{name: same}}], rules: [{{backendRefs: [{{name: {backend}, port: 8080}}]}}]}}}}"
+        )
+    };
+    let mut cluster = Cluster::new(&route("one"));
+    let conditions =
+        |cluster: &Cluster| cluster.object("HTTPRoute a")["status"]["parents"][0]["conditions"].clone();
+    assert_eq!(conditions(&cluster)[0]["observedGeneration"], 1);
+    cluster.options.now = "2027-01-01T00:00:00Z".to_owned();
+    cluster.put(&route("nonexistent"));
+    cluster.settle();
+    let conditions = conditions(&cluster);
+    for (index, r#type, since) in [(0, "Accepted", "2026"), (1, "ResolvedRefs", "2027")] {
+        let condition = &conditions[index];
+        assert_eq!(condition["type"], r#type);
+        assert_eq!(condition["observedGeneration"], 2);
+        let time = condition["lastTransitionTime"].as_str().unwrap();
+        assert!(time.starts_with(since), "{condition}");
+    }
+    assert_eq!(cluster.ask("infra_same_80", "a.test/"), "500");
+}

@@ -1,0 +1,337 @@
+//! What the core tests of the conformance suite leave open.
+
+use serde_json::json;
+
+use crate::tests::{Cluster, elements, text};
+
+fn http(name: &str, spec: &str) -> String {
+    format!("- {{kind: HTTPRoute, name: {name}, spec: {{{spec}}}}}\n")
+}
+
+#[test]
+fn the_most_specific_listener_answers_alone() {
+    // GatewayHTTPListenerIsolation, with the hostnames on the listeners, then on the routes as well.
+    let hosts = [
+        ("any", "", "bar.com"),
+        ("wild", "*.example.com", "bar.example.com"),
+        ("deep", "*.foo.example.com", "bar.foo.example.com"),
+        ("name", "abc.foo.example.com", "abc.foo.example.com"),
+    ];
+    let listeners = hosts
+        .map(|(name, host, _)| format!("{{name: {name}, port: 80, protocol: HTTP, hostname: '{host}'}}"));
+    let gateway = format!(
+        "- {{kind: Gateway, name: hosts, spec: {{gatewayClassName: weir, listeners: [{}]}}}}\n",
+        listeners.join(", ")
+    );
+    for has_hostnames in [false, true] {
+        let routes = hosts.map(|(name, _, _)| {
+            let hostnames = if has_hostnames { "hostnames: [bar.com, '*.example.com', '*.foo.example.com', abc.foo.example.com]," } else { "" };
+            http(name, &format!("parentRefs: [{{name: hosts, sectionName: {name}}}], {hostnames} rules: [{{matches: [{{path: {{value: /{name}}}}}], backendRefs: [{{name: one, port: 8080}}]}}]"))
+        });
+        let cluster = Cluster::new(&(gateway.clone() + &routes.concat()));
+        for (listener, _, host) in hosts {
+            for (route, _, _) in hosts {
+                let expected = if route == listener {
+                    "infra_one_8080"
+                } else {
+                    "404"
+                };
+                assert_eq!(
+                    cluster.ask("infra_hosts_80", &format!("{host}/{route}")),
+                    expected,
+                    "{host}/{route}"
+                );
+            }
+        }
+        crate::tests::assert_resolves(&cluster, "isolation");
+    }
+}
+
+#[test]
+fn hosts_are_compared_as_the_route_wrote_them_not_as_the_listener_cut_them() {
+    let gateway = "- {kind: Gateway, name: hosts, spec: {gatewayClassName: weir, listeners: [{name: a, port: 80, protocol: HTTP, hostname: a.example.com}, {name: b, port: 80, protocol: HTTP}]}}\n";
+    let route = |name: &str, hostnames: &str, path: &str| {
+        http(
+            name,
+            &format!(
+                "parentRefs: [{{name: hosts}}], hostnames: [{hostnames}], rules: [{{matches: [{{path: {{value: {path}}}}}], backendRefs: [{{name: {name}, port: 8080}}]}}]"
+            ),
+        )
+    };
+    // A longer path does not help who says less of the host.
+    let routes = route("one", "'*.com'", "/a/b")
+        + &route("two", "'*.example.com'", "/a")
+        + &route("three", "b.example.com", "/");
+    let cluster = Cluster::new(&(gateway.to_owned() + &routes));
+    assert_eq!(
+        cluster.ask("infra_hosts_80", "a.example.com/a/b"),
+        "infra_two_8080"
+    );
+    assert_eq!(cluster.ask("infra_hosts_80", "x.test.com/a/b"), "infra_one_8080");
+    assert_eq!(
+        cluster.ask("infra_hosts_80", "b.example.com/a/b"),
+        "infra_three_8080"
+    );
+}
+
+#[test]
+fn of_rules_that_match_the_same_the_older_route_has_the_first() {
+    let rules = |first: &str, second: &str| {
+        format!(
+            "parentRefs: [{{name: same}}], rules: [{{matches: [{{path: {{value: /%61/}}}}, {{path: {{value: /{first}}}}}], backendRefs: [{{name: {first}, port: 8080}}]}}, \
+                 {{matches: [{{path: {{value: /a}}}}, {{path: {{value: /{first}/x}}}}], backendRefs: [{{name: {second}, port: 8080}}]}}]"
+        )
+    };
+    let older = "- {kind: HTTPRoute, name: z, created: '2025-01-01T00:00:00Z', spec: {".to_owned()
+        + &rules("one", "two")
+        + "}}\n";
+    let cluster = Cluster::new(&(older + &http("a", &rules("three", "two"))));
+    assert_eq!(cluster.ask("infra_same_80", "a.test/a/b"), "infra_one_8080");
+    assert_eq!(cluster.ask("infra_same_80", "a.test/three"), "infra_three_8080");
+    assert_eq!(cluster.ask("infra_same_80", "a.test/three/x"), "infra_two_8080");
+    // What would never be reached is not there: the proxy would refuse it.
+    let matches = elements(&cluster.document["routes"])
+        .iter()
+        .map(|route| elements(&route["matches"]).len())
+        .sum::<usize>();
+    assert_eq!(matches, 5);
+}
+
+#[test]
+fn one_rule_with_what_nobody_knows_answers_with_an_error_and_leaves_the_others_alone() {
+    let rule = |path: &str, more: &str| {
+        format!(
+            "{{matches: [{{path: {{value: {path}}}}}], backendRefs: [{{name: one, port: 8080}}], {more}}}"
+        )
+    };
+    for (more, answer, reason) in [
+        (
+            "filters: [{type: Newer, newer: {a: 1}}]",
+            "500",
+            "filter type Newer is not supported",
+        ),
+        (
+            "filters: [{type: ExtensionRef, extensionRef: {group: a, kind: b, name: c}}]",
+            "500",
+            "filter type ExtensionRef is not supported",
+        ),
+        (
+            "filters: [{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: Via, value: a}]}}]",
+            "500",
+            "header `via` is reserved by Weir",
+        ),
+        (
+            "filters: [{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: Host, value: a}]}}]",
+            "500",
+            "URLRewrite",
+        ),
+        ("timeouts: {request: soon}", "500", "invalid duration `soon`"),
+        // Nobody knows what these would have matched.
+        (
+            "matches: [{path: {type: Fuzzy, value: /broken}}]",
+            "infra_two_8080",
+            "match type `Fuzzy` is not supported",
+        ),
+        (
+            "matches: [{path: {type: RegularExpression, value: '/broken('}}]",
+            "infra_two_8080",
+            "invalid regular expression",
+        ),
+        ("matches: 7", "infra_two_8080", "invalid type"),
+    ] {
+        let broken = if more.starts_with("matches") {
+            format!("{{backendRefs: [{{name: one, port: 8080}}], {more}}}")
+        } else {
+            rule("/broken", more)
+        };
+        let rest = "{backendRefs: [{name: two, port: 8080}]}";
+        let cluster = Cluster::new(&http(
+            "a",
+            &format!("parentRefs: [{{name: same}}], rules: [{broken}, {rest}]"),
+        ));
+        assert_eq!(
+            cluster.told("HTTPRoute a"),
+            "same: Accepted ResolvedRefs PartiallyInvalid(UnsupportedValue)",
+            "{more}"
+        );
+        let conditions = &cluster.object("HTTPRoute a")["status"]["parents"][0]["conditions"];
+        let message = text(&conditions[2]["message"]);
+        assert!(
+            message.starts_with("Dropped Rule 0: ") && message.contains(reason),
+            "{message}"
+        );
+        assert_eq!(cluster.ask("infra_same_80", "a.test/broken"), answer, "{more}");
+        assert_eq!(
+            cluster.ask("infra_same_80", "a.test/"),
+            "infra_two_8080",
+            "{more}"
+        );
+        // Without another rule, the route is not accepted, and its requests are still refused.
+        let cluster = Cluster::new(&http(
+            "a",
+            &format!("parentRefs: [{{name: same}}], rules: [{broken}]"),
+        ));
+        assert_eq!(
+            cluster.told("HTTPRoute a"),
+            "same: Accepted=UnsupportedValue ResolvedRefs",
+            "{more}"
+        );
+        let answer = if answer == "500" { "500" } else { "404" };
+        assert_eq!(cluster.ask("infra_same_80", "a.test/broken"), answer, "{more}");
+    }
+}
+
+#[test]
+fn what_a_filter_says_becomes_the_key_of_the_route_that_does_the_same() {
+    let rule = |filters: &str| {
+        let spec = format!(
+            "parentRefs: [{{name: same}}], rules: [{{matches: [{{path: {{value: /a}}}}], backendRefs: [{{name: one, port: 8080}}], timeouts: {{request: 1h30m, backendRequest: 99999h}}, filters: [{filters}]}}]"
+        );
+        let cluster = Cluster::new(&http("a", &spec));
+        assert_eq!(
+            cluster.told("HTTPRoute a"),
+            "same: Accepted ResolvedRefs",
+            "{filters}"
+        );
+        cluster.document["routes"][0].clone()
+    };
+    let route = rule(
+        "{type: URLRewrite, urlRewrite: {hostname: b.test, path: {type: ReplacePrefixMatch, replacePrefixMatch: ''}}}",
+    );
+    assert_eq!(route["rewrite"], json!({"host": "b.test", "prefix": "/"}));
+    assert_eq!(
+        (text(&route["total_timeout"]), text(&route["response_timeout"])),
+        ("1h 30m".to_owned(), "0s".to_owned())
+    );
+    let route = rule(
+        "{type: RequestMirror, requestMirror: {backendRef: {name: two, port: 8080}, fraction: {numerator: 1, denominator: 3}}}, {type: RequestMirror, requestMirror: {backendRef: {name: three, port: 8080}}}",
+    );
+    let mirrors: Vec<_> = elements(&route["mirror"])
+        .iter()
+        .map(|one| (text(&one["upstream"]), one["share"].as_f64()))
+        .collect();
+    assert_eq!(
+        mirrors,
+        [
+            ("infra_two_8080".to_owned(), Some(0.333)),
+            ("infra_three_8080".to_owned(), Some(1.0))
+        ]
+    );
+    let route = rule(
+        "{type: CORS, cors: {allowOrigins: ['https://www.foo.com', 'https://*.bar.com'], allowMethods: [GET, OPTIONS], allowHeaders: ['*'], allowCredentials: true, maxAge: 3600}}",
+    );
+    let expected = json!({"origins": ["https://www.foo.com", {"regex": r"https\:\/\/[^/:]+\.bar\.com"}], "methods": ["GET", "OPTIONS"], "credentials": true, "max_age": "3600s"});
+    assert_eq!(route["cors"], expected);
+    let route = rule(
+        "{type: RequestRedirect, requestRedirect: {scheme: https, statusCode: 308, path: {type: ReplaceFullPath, replaceFullPath: /b}}}",
+    );
+    assert_eq!(
+        route["redirect"],
+        json!({"path": "/b", "scheme": "https", "status": 308})
+    );
+}
+
+#[test]
+fn calls_of_grpc_are_told_by_their_service_and_method() {
+    let cluster = Cluster::new(
+        "- {kind: GRPCRoute, name: a, spec: {parentRefs: [{name: same}], hostnames: [grpc.test], rules: [
+    {matches: [{method: {service: shop.Cart, method: Add}}], backendRefs: [{name: one, port: 8080}]},
+    {matches: [{method: {service: shop.Cart}}], backendRefs: [{name: two, port: 8080}]},
+    {matches: [{method: {type: RegularExpression, service: 'shop\\.O.*'}}], backendRefs: [{name: missing, port: 8080}]}]}}
+- {kind: HTTPRoute, name: b, spec: {parentRefs: [{name: same}], hostnames: ['*.test'], rules: [{backendRefs: [{name: three, port: 8080}]}]}}
+- {kind: HTTPRoute, name: c, spec: {parentRefs: [{name: same}], hostnames: [other.test], rules: [{backendRefs: [{name: three, port: 8080}]}]}}",
+    );
+    for (path, answer) in [
+        ("shop.Cart/Add", "infra_one_8080_h2"),
+        ("shop.Cart/Get", "infra_two_8080_h2"),
+        ("shop.Orders/Get", "503"),
+        ("shop.Users/Get", "404"),
+    ] {
+        assert_eq!(
+            cluster.ask("infra_same_80", &format!("POST grpc.test/{path}")),
+            answer,
+            "{path}"
+        );
+    }
+    // Of two kinds of routes for one host the older is accepted.
+    assert_eq!(
+        cluster.told("HTTPRoute b"),
+        "same: Accepted=HostnameConflict ResolvedRefs"
+    );
+    assert_eq!(cluster.told("HTTPRoute c"), "same: Accepted ResolvedRefs");
+}
+
+#[test]
+fn what_other_controllers_have_written_stays() {
+    let theirs =
+        json!({"parentRef": {"name": "theirs"}, "controllerName": "example.com/other", "conditions": []});
+    let mut cluster = Cluster::new(&http("a", "parentRefs: [{name: same}], rules: []"));
+    let mut route = cluster.object("HTTPRoute a").clone();
+    let own = route["status"]["parents"][0].clone();
+    let condition = json!({"type": "example.com/Seen", "status": "True"});
+    let mut marked = own.clone();
+    marked["conditions"]
+        .as_array_mut()
+        .unwrap()
+        .insert(0, condition.clone());
+    route["status"]["parents"] = json!([theirs, marked]);
+    let name = crate::resources::objects::Name::new("infra", "a");
+    cluster.objects.insert(
+        crate::resources::objects::Kind::HttpRoute,
+        name.clone(),
+        route.clone().into(),
+    );
+    cluster.settle();
+    assert_eq!(cluster.object("HTTPRoute a"), route);
+    // Once the parent is no longer Weir's, only Weir's entry goes.
+    route["spec"]["parentRefs"] = json!([{"name": "theirs"}]);
+    cluster
+        .objects
+        .insert(crate::resources::objects::Kind::HttpRoute, name, route.into());
+    cluster.settle();
+    assert_eq!(
+        cluster.object("HTTPRoute a")["status"]["parents"],
+        json!([theirs])
+    );
+}
+
+#[test]
+fn backends_are_spoken_to_by_tls_as_the_oldest_policy_for_them_says() {
+    let authority = crate::tests::certificate(&["ca.test"]).0;
+    let policy = |name: &str, created: &str, target: &str, ca: &str, hostname: &str| {
+        json!({"kind": "BackendTLSPolicy", "name": name, "created": created, "spec": {
+            "targetRefs": [{"group": "", "kind": "Service", "name": target}],
+            "validation": {"caCertificateRefs": [{"group": "", "kind": "ConfigMap", "name": ca}], "hostname": hostname}}})
+    };
+    let objects = json!([
+        {"kind": "ConfigMap", "name": "ca", "data": {"ca.crt": authority}},
+        {"kind": "ConfigMap", "name": "empty", "data": {}},
+        policy("b", "2025-01-01T00:00:00Z", "one", "ca", "older.test"),
+        policy("a", "2026-01-01T00:00:00Z", "one", "ca", "younger.test"),
+        policy("c", "2026-01-01T00:00:00Z", "two", "empty", "c.test"),
+        policy("d", "2026-01-01T00:00:00Z", "three", "ca", "unused.test"),
+    ]);
+    let mut cluster = Cluster::new(&http(
+        "a",
+        "parentRefs: [{name: same}], rules: [{matches: [{path: {value: /one}}], backendRefs: [{name: one, port: 8080}]}, {matches: [{path: {value: /two}}], backendRefs: [{name: two, port: 8080}]}]",
+    ));
+    cluster.put(&objects.to_string());
+    cluster.settle();
+    let tls = &cluster.document["upstreams"][0]["tls"];
+    assert_eq!(
+        (text(&tls["server_name"]), text(&tls["ca_file"])),
+        ("older.test".to_owned(), authority)
+    );
+    assert_eq!(cluster.ask("infra_same_80", "a.test/two"), "500");
+    for (name, told) in [
+        ("a", "same: Accepted=Conflicted ResolvedRefs"),
+        ("b", "same: Accepted ResolvedRefs"),
+        (
+            "c",
+            "same: Accepted=NoValidCACertificate ResolvedRefs=InvalidCACertificateRef",
+        ),
+        ("d", ""),
+    ] {
+        assert_eq!(cluster.told(&format!("BackendTLSPolicy {name}")), told, "{name}");
+    }
+}

@@ -1,0 +1,183 @@
+//! cert-manager's HTTP-01 solver in another namespace than its host.
+
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{Rng as _, SeedableRng as _};
+use serde_json::json;
+
+use super::nginx::{HTTP, cluster, config_map, ingress};
+use super::tenants::{GUARD, handling, of, random_ingress};
+use crate::tests::{Cluster, elements, text};
+
+const CHALLENGE: &str = "a.test/.well-known/acme-challenge/NzRQOsG_xaaa-bbbb";
+const SOLVER: &str = "web_one_8080";
+
+/// The Ingress that cert-manager creates, with further `annotations`.
+fn solver(annotations: &str, class: &str, path_type: &str) -> String {
+    let annotations = format!("whitelist-source-range: '0.0.0.0/0,::/0', {annotations}");
+    of(
+        "web",
+        2031,
+        &ingress("solver", &annotations, &format!("{CHALLENGE} one"), ""),
+    )
+    .replace("ImplementationSpecific", path_type)
+    .replace("Name: nginx", &format!("Name: {class}"))
+}
+
+#[test]
+fn a_solver_gets_its_challenge_and_no_other_request() {
+    let seeds = std::env::var("WEIR_TEST_SEEDS").map_or(60, |text| text.parse().unwrap());
+    let mut guarded = 0;
+    for seed in 0..seeds {
+        let random = &mut StdRng::seed_from_u64(seed);
+        let mut objects = String::new();
+        for (year, namespace) in (2020..).zip(["infra", "infra", "infra", "app"]) {
+            objects += &of(
+                namespace,
+                year,
+                &random_ingress(random, &format!("i{year}"), &["a.test"]),
+            );
+        }
+        if random.random_bool(0.3) {
+            objects += &of("web", 2030, &random_ingress(random, "other", &["a.test"]));
+        }
+        if random.random_bool(0.2) {
+            objects += &config_map("whitelist-source-range: 10.0.0.0/8");
+        }
+        let mut cluster = cluster(&[]);
+        cluster.options.take_over.insert("kong".to_owned());
+        let [class, path_type] = [
+            &["nginx", "weir", "kong"][..],
+            &["Exact", "ImplementationSpecific"],
+        ]
+        .map(|texts| *texts.choose(random).unwrap());
+        let solver = solver("", class, path_type);
+        let requests = [
+            "a.test/",
+            "a.test/admin",
+            "a.test/admin/x",
+            "a.test/api",
+            &format!("{CHALLENGE}/x"),
+            &format!("{CHALLENGE}0"),
+        ];
+        let [before, after] = [&objects, &solver].map(|added| {
+            cluster.put(added);
+            cluster.settle();
+            requests.map(|request| handling(&cluster, &format!("{request} scheme:http")))
+        });
+        let context = format!("seed {seed}\n{objects}{solver}");
+        for (before, after) in before.iter().zip(&after).filter(|(before, _)| before.is_some()) {
+            assert_eq!(before, after, "{context}");
+        }
+        let route = &handling(&cluster, &format!("{CHALLENGE} scheme:http")).unwrap()["route"];
+        assert_eq!(
+            (&route["name"], &route["upstream"]),
+            (&json!("ingress_web_solver_0-0"), &json!(SOLVER)),
+            "{context}"
+        );
+        let owner = before[5]
+            .as_ref()
+            .filter(|one| !text(&one["route"]["name"]).starts_with("ingress_web_"));
+        if owner.is_some_and(|one| one["rules"] != json!([])) {
+            guarded += 1;
+            assert_eq!(
+                route["response_headers"]["set"]["Content-Security-Policy"], "sandbox",
+                "{context}"
+            );
+        }
+    }
+    assert!(guarded > 0);
+}
+
+#[test]
+fn a_solver_below_a_protected_path_cannot_use_the_credentials_of_the_host() {
+    let own = r#"affinity: cookie, configuration-snippet: 'more_set_headers "Content-Security-Policy: img-src a";'"#;
+    for protection in [
+        GUARD,
+        "limit-rps: '5'",
+        "auth-url: 'https://id.test/'",
+        "auth-tls-secret: ca",
+    ] {
+        let cluster = cluster(&[
+            ingress("web", protection, "a.test/ one", ""),
+            solver(own, "nginx", "Exact"),
+        ]);
+        let route = cluster.route_for(HTTP, CHALLENGE).unwrap();
+        assert!(text(&route["upstream"]).starts_with(SOLVER), "{protection}");
+        assert_eq!(
+            elements(&route["request_headers"]["remove"]),
+            ["Authorization", "Cookie"]
+        );
+        assert_eq!(elements(&route["response_headers"]["remove"]), ["Set-Cookie"]);
+        assert_eq!(
+            route["response_headers"]["set"],
+            json!({"Content-Security-Policy": "sandbox"})
+        );
+        assert!(route["session_cookie"].is_null());
+        assert!(!cluster.unenforced().contains(&"Ingress web/solver".to_owned()));
+    }
+}
+
+#[test]
+fn nothing_but_a_plain_challenge_is_exempt_from_protection() {
+    let solver = solver("", "nginx", "Exact");
+    let transformer = solver.replace("annotations: {", r#"annotations: {"konghq.com/plugins": p, "#)
+        + "- {kind: KongPlugin, namespace: web, name: p, plugin: response-transformer, config: {remove: {headers: [Content-Security-Policy]}}}\n";
+    let directory = "a.test/.well-known/acme-challenge/";
+    for (annotations, url, guest) in [
+        (GUARD, "a.test/", solver.replace("Exact", "Prefix")),
+        (
+            GUARD,
+            "a.test/",
+            solver
+                .replace("Exact", "ImplementationSpecific")
+                .replace("NzRQOsG_xaaa-bbbb", ""),
+        ),
+        (GUARD, "a.test/", transformer),
+        (GUARD, directory, solver.clone()),
+        (
+            "limit-rps: '5', use-regex: 'true'",
+            "a.test/.well-known/acme-challenge/[^/]+",
+            solver.clone(),
+        ),
+        ("", CHALLENGE, solver.clone()),
+        (
+            &format!("auth-url: 'https://{CHALLENGE}'").replace("a.test", "id.test"),
+            "b.test/",
+            solver.replace("a.test", "id.test"),
+        ),
+    ] {
+        let login = ingress("login", "", "id.test/ one", "");
+        let cluster = cluster(&[
+            ingress("web", annotations, &format!("{url} one"), ""),
+            login,
+            guest.clone(),
+        ]);
+        for request in [CHALLENGE.to_owned(), CHALLENGE.replace("a.test", "id.test")] {
+            assert_ne!(cluster.ask(HTTP, &request), SOLVER, "{annotations} {url} {guest}");
+        }
+    }
+    let mut cluster = cluster(&[ingress("web", GUARD, "a.test/ one", ""), solver]);
+    cluster.options.has_exclusive_hosts = true;
+    cluster.settle();
+    assert_eq!(cluster.ask(HTTP, CHALLENGE), "infra_one_8080");
+}
+
+#[test]
+fn the_http_route_of_a_solver_is_served_below_a_limited_and_authenticated_one() {
+    let path = CHALLENGE.trim_start_matches("a.test");
+    for matched in ["{value: /}", "{type: RegularExpression, value: '/.*'}"] {
+        let cluster = Cluster::new(&format!(
+            "- {{kind: KongPlugin, name: auth, plugin: key-auth}}
+- {{kind: LimitPolicy, name: p, spec: {{targetRefs: [{{group: gateway.networking.k8s.io, kind: HTTPRoute, name: app}}], rules: [{{windows: 5/minute}}]}}}}
+- {{kind: HTTPRoute, name: app, annotations: {{konghq.com/plugins: auth}}, spec: {{parentRefs: [{{name: all}}], hostnames: [a.test],
+    rules: [{{matches: [{{path: {matched}}}], backendRefs: [{{name: one, port: 8080}}]}}]}}}}
+- {{kind: HTTPRoute, namespace: web, created: '2031-01-01T00:00:00Z', name: solver, spec: {{parentRefs: [{{name: all, namespace: infra}}], hostnames: [a.test],
+    rules: [{{matches: [{{path: {{type: Exact, value: {path}}}}}], backendRefs: [{{group: '', kind: Service, namespace: web, name: one, port: 8080, weight: 1}}]}}]}}}}"
+        ));
+        let [challenge, other] =
+            [CHALLENGE, "a.test/x"].map(|request| cluster.route_for("infra_all_80", request).unwrap());
+        assert_eq!(challenge["upstream"], SOLVER);
+        assert!(challenge["auth"].is_null() && !other["auth"].is_null());
+    }
+}

@@ -1,0 +1,180 @@
+//! What Kong's objects say of routes that Weir serves.
+
+use serde_json::{Value, json};
+
+use crate::tests::{Cluster, assert_resolves, elements, text};
+
+/// A route with two rules, of which the second leads to an annotated Service.
+fn shop(annotations: &str, of_service: &str) -> String {
+    format!(
+        "
+- {{kind: Service, name: echo, annotations: {{konghq.com/plugins: '{of_service}'}}, spec: {{ports: [{{port: 80}}]}}}}
+- {{kind: HTTPRoute, name: shop, annotations: {{{annotations}}}, spec: {{parentRefs: [{{name: same}}], rules: [
+    {{name: cart, matches: [{{path: {{value: /cart}}}}], backendRefs: [{{name: one, port: 8080}}]}},
+    {{name: echo, matches: [{{path: {{value: /echo}}}}], backendRefs: [{{name: echo, port: 80}}]}}]}}}}
+- {{kind: HTTPRoute, name: other, spec: {{parentRefs: [{{name: all}}], rules: [{{backendRefs: [{{name: one, port: 8080}}]}}]}}}}
+"
+    )
+}
+
+fn plugins(names: &str) -> String {
+    format!("konghq.com/plugins: '{names}'")
+}
+
+fn route(cluster: &Cluster, name: &str) -> Value {
+    let routes = elements(&cluster.document["routes"]);
+    routes
+        .into_iter()
+        .find(|route| text(&route["name"]) == name)
+        .unwrap()
+}
+
+/// The limits: what each counts by, and for which routes.
+fn rules(cluster: &Cluster) -> Vec<String> {
+    let rule = |rule: &Value| {
+        let routes: Vec<_> = elements(&rule["route"]).iter().map(text).collect();
+        let windows: Vec<_> = elements(&rule["windows"]).iter().map(text).collect();
+        let whom = rule
+            .get("for")
+            .map_or(String::new(), |whom| format!(" for {}", text(whom)));
+        let (name, by) = (text(&rule["name"]), text(&rule["by"]));
+        format!(
+            "{name}: {}{whom} by {by} on {}",
+            windows.join(" "),
+            routes.join(" ")
+        )
+    };
+    elements(&cluster.document["rules"]).iter().map(rule).collect()
+}
+
+const LIMIT: &str = "
+- {kind: KongPlugin, name: five, plugin: rate-limiting, config: {minute: 5, policy: local}}
+- {kind: KongPlugin, name: seven, plugin: rate-limiting, config: {minute: 7, policy: redis, redis_host: redis}}";
+
+#[test]
+fn a_limit_counts_apart_for_each_route_or_service_that_names_it_and_the_route_goes_first() {
+    let cluster = Cluster::new(&(shop("", "five") + LIMIT));
+    let of_service = "infra_five_service: 5/minute by upstream+ip on http_infra_shop_echo";
+    assert_eq!(rules(&cluster), [of_service]);
+    let cluster = Cluster::new(&(shop(&plugins("seven"), "five") + LIMIT));
+    let of_route = "infra_seven: 7/minute by route+ip on http_infra_shop_cart http_infra_shop_echo";
+    assert_eq!(rules(&cluster), [of_route]);
+    // Whatever their policies say.
+    assert_eq!(elements(&cluster.document["rules"])[0].get("mode"), None);
+    assert_resolves(&cluster, "limits");
+}
+
+#[test]
+fn callers_prove_who_they_are_and_have_limits_of_their_own() {
+    let objects = shop(&plugins("key, five, paid"), "")
+        + LIMIT
+        + "
+- {kind: KongPlugin, name: key, plugin: key-auth}
+- {kind: KongPlugin, name: paid, plugin: rate-limiting, config: {minute: 100}}
+- {kind: KongConsumer, name: a, username: alice, credentials: [alice-key], annotations: {konghq.com/plugins: paid}}
+- {kind: KongConsumer, name: b, username: bob, annotations: {kubernetes.io/ingress.class: elsewhere}}
+- {kind: Secret, name: alice-key, labels: {konghq.com/credential: key-auth}, data: {key: c2VjcmV0}}";
+    let cluster = Cluster::new(&objects);
+    assert_eq!(
+        rules(&cluster),
+        [
+            "infra_paid_consumer-alice: 100/minute for consumer:alice by route+consumer on http_infra_shop_cart http_infra_shop_echo",
+            "infra_five: 5/minute by route+consumer on http_infra_shop_cart http_infra_shop_echo",
+        ]
+    );
+    let consumers = elements(&cluster.document["consumers"]);
+    assert_eq!(consumers.len(), 1);
+    assert_eq!(consumers[0]["name"], "alice");
+    assert!(text(&consumers[0]["keys"][0]).starts_with("sha256:"));
+    assert_eq!(
+        route(&cluster, "http_infra_shop_cart")["auth"]["from"],
+        json!(["header:apikey", "query:apikey"])
+    );
+    assert_eq!(route(&cluster, "http_infra_other_0").get("auth"), None);
+    assert_resolves(&cluster, "callers");
+}
+
+#[test]
+fn what_may_keep_callers_out_closes_its_routes_where_it_cannot_be_followed_and_no_others() {
+    for plugin in [
+        "",
+        "- {kind: KongPlugin, name: p, plugin: ldap-auth}",
+        "- {kind: KongPlugin, name: p, plugin: ip-restriction}",
+        "- {kind: KongPlugin, name: p, plugin: ip-restriction, config: {allow: [nobody]}}",
+        "- {kind: KongPlugin, name: p, plugin: ip-restriction, configFrom: {secretKeyRef: {name: none, key: a}}}",
+    ] {
+        let cluster = Cluster::new(&(shop(&plugins("p"), "") + plugin));
+        assert_eq!(cluster.ask("infra_same_80", "a.test/cart"), "503", "{plugin}");
+        assert_eq!(
+            cluster.ask("infra_all_80", "a.test/cart"),
+            "infra_one_8080",
+            "{plugin}"
+        );
+        assert_resolves(&cluster, plugin);
+    }
+    // A limit keeps nobody out.
+    for plugin in [
+        "- {kind: KongPlugin, name: p, plugin: rate-limiting, config: {minute: none}}",
+        "- {kind: KongPlugin, name: p, plugin: rate-limiting, disabled: true, config: {minute: 5}}",
+    ] {
+        let cluster = Cluster::new(&(shop(&plugins("p"), "") + plugin));
+        assert_eq!(
+            cluster.ask("infra_same_80", "a.test/cart"),
+            "infra_one_8080",
+            "{plugin}"
+        );
+        assert_eq!(rules(&cluster), Vec::<String>::new());
+    }
+}
+
+#[test]
+fn a_plugin_of_another_namespace_needs_leave() {
+    let plugin =
+        "- {kind: KongPlugin, namespace: app, name: five, plugin: rate-limiting, config: {minute: 5}}\n";
+    let grant = "- {kind: ReferenceGrant, namespace: app, name: a, spec: {
+        from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: infra}], to: [{group: configuration.konghq.com, kind: KongPlugin}]}}";
+    let objects = shop(&plugins("app:five"), "") + plugin;
+    let cluster = Cluster::new(&objects);
+    assert_eq!(cluster.ask("infra_same_80", "a.test/cart"), "503");
+    let cluster = Cluster::new(&(objects + grant));
+    assert_eq!(cluster.ask("infra_same_80", "a.test/cart"), "infra_one_8080");
+    assert_eq!(rules(&cluster).len(), 1);
+}
+
+#[test]
+fn a_plugin_for_everything_gives_way_to_those_of_routes() {
+    let objects = shop(&plugins("five"), "")
+        + LIMIT
+        + "
+- {kind: KongClusterPlugin, namespace: '', name: all, labels: {global: 'true'}, plugin: rate-limiting, config: {minute: 50}}
+- {kind: KongClusterPlugin, namespace: '', name: cors, labels: {global: 'true'}, plugin: cors}";
+    let cluster = Cluster::new(&objects);
+    assert_eq!(
+        rules(&cluster),
+        [
+            "infra_five: 5/minute by route+ip on http_infra_shop_cart http_infra_shop_echo",
+            "all: 50/minute by ip on http_infra_other_0",
+        ]
+    );
+    assert_eq!(cluster.document["all_routes"]["cors"]["origins"], "*");
+    assert_resolves(&cluster, "everything");
+}
+
+#[test]
+fn a_plugin_may_answer_in_place_of_the_service_or_change_what_it_gets() {
+    let objects = shop(&plugins("end"), "change")
+        + "
+- {kind: KongPlugin, name: end, plugin: request-termination, config: {status_code: 418, message: no}}
+- {kind: KongPlugin, name: change, plugin: request-transformer, config: {add: {headers: ['x-a:b']}}}";
+    let cluster = Cluster::new(&objects);
+    let cart = route(&cluster, "http_infra_shop_cart");
+    assert_eq!(
+        (&cart["respond"]["status"], cart.get("upstream")),
+        (&json!(418), None)
+    );
+    assert_resolves(&cluster, "end");
+    let cluster = Cluster::new(&objects.replace("'end'", "''"));
+    let echo = route(&cluster, "http_infra_shop_echo");
+    assert_eq!(echo["request_headers"], json!({"default": {"x-a": "b"}}));
+    assert_eq!(echo["upstream"], "infra_echo_80");
+}

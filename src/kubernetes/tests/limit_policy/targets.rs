@@ -1,0 +1,146 @@
+//! What is limited by which `LimitPolicy`.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use crate::tests::{Cluster, assert_resolves, elements, text};
+
+/// Two listeners for hosts, with routes to two Services.
+const SHOP: &str = "
+- {kind: Gateway, name: shop, spec: {gatewayClassName: weir, listeners: [
+    {name: any, port: 80, protocol: HTTP}, {name: vip, port: 80, protocol: HTTP, hostname: vip.test}]}}
+- {kind: HTTPRoute, name: cart, spec: {parentRefs: [{name: shop}], rules: [
+    {name: pay, matches: [{path: {value: /pay}}], backendRefs: [{name: one, port: 8080}]},
+    {name: rest, backendRefs: [{name: two, port: 8080}]}]}}
+- {kind: HTTPRoute, name: other, spec: {parentRefs: [{name: all}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}
+";
+
+fn policy(name: &str, targets: &str, rules: &str) -> String {
+    format!("- {{kind: LimitPolicy, name: {name}, spec: {{targetRefs: [{targets}], rules: [{rules}]}}}}\n")
+}
+
+fn target(kind: &str, name: &str, section: &str) -> String {
+    let group = if kind == "Service" {
+        "''"
+    } else {
+        "gateway.networking.k8s.io"
+    };
+    let section = if section.is_empty() {
+        String::new()
+    } else {
+        format!(", sectionName: {section}")
+    };
+    format!("{{group: {group}, kind: {kind}, name: {name}{section}}}")
+}
+
+/// The rules of the proxy in short: the name of each, and how many routes of each rule of `cart` it is for, or its upstream.
+fn rules(cluster: &Cluster) -> Vec<String> {
+    let rule = |rule: &Value| {
+        let scope = [&rule["route"], &rule["upstream"]].map(elements).concat();
+        let mut parts = BTreeMap::<_, usize>::new();
+        for name in scope.iter().map(text) {
+            let part = ["pay", "rest"].into_iter().find(|part| name.contains(part));
+            *parts.entry(part.map_or(name.clone(), str::to_owned)).or_default() += 1;
+        }
+        let parts: Vec<_> = parts
+            .iter()
+            .map(|(part, count)| format!("{count}*{part}"))
+            .collect();
+        format!("{}: {}", text(&rule["name"]), parts.join(" "))
+    };
+    elements(&cluster.document["rules"]).iter().map(rule).collect()
+}
+
+#[test]
+fn a_limit_is_for_what_comes_by_its_targets_and_tells_whether_it_is_in_force() {
+    let limit = "{name: a, windows: 5/minute}";
+    for (kind, name, section, expected) in [
+        // What the listener for a host takes is a route of its own there.
+        ("Gateway", "shop", "", "2*pay 2*rest"),
+        ("Gateway", "shop", "vip", "1*pay 1*rest"),
+        ("HTTPRoute", "cart", "", "2*pay 2*rest"),
+        ("HTTPRoute", "cart", "pay", "2*pay"),
+        ("Service", "one", "", "1*infra_one_8080"),
+    ] {
+        let cluster = Cluster::new(&(SHOP.to_owned() + &policy("p", &target(kind, name, section), limit)));
+        assert_eq!(rules(&cluster), [format!("infra_p_a: {expected}")]);
+        assert_eq!(
+            cluster.told("LimitPolicy p"),
+            format!("{name}: Accepted Enforced")
+        );
+        assert_resolves(&cluster, name);
+    }
+}
+
+#[test]
+fn a_default_gives_way_to_what_is_further_down_and_others_count_as_well() {
+    let platform = "{name: default, default: true, windows: 5/minute}, {name: most, windows: 100/minute}";
+    let team = "{name: own, windows: 50/minute}";
+    let objects = SHOP.to_owned()
+        + &policy("platform", &target("Gateway", "shop", ""), platform)
+        + &policy("team", &target("HTTPRoute", "cart", "pay"), team);
+    let cluster = Cluster::new(&objects);
+    assert_eq!(
+        rules(&cluster),
+        [
+            "infra_platform_default: 2*rest",
+            "infra_platform_most: 2*pay 2*rest",
+            "infra_team_own: 2*pay",
+        ]
+    );
+}
+
+#[test]
+fn a_policy_that_is_wrong_limits_nobody_says_why_and_harms_no_other() {
+    let fine = policy("fine", &target("HTTPRoute", "cart", ""), "{windows: 7/minute}");
+    for (targets, rules_of, told) in [
+        (
+            target("HTTPRoute", "cart", ""),
+            "{windows: 5/fortnight}",
+            "cart: Accepted=Invalid Enforced=Invalid",
+        ),
+        (
+            target("HTTPRoute", "cart", ""),
+            "{windows: 5/minute, for: 'group:a'}",
+            "cart: Accepted=Invalid Enforced=Invalid",
+        ),
+        (
+            target("HTTPRoute", "none", ""),
+            "{windows: 5/minute}",
+            "none: Accepted=TargetNotFound Enforced=TargetNotFound",
+        ),
+        (
+            target("HTTPRoute", "cart", "none"),
+            "{windows: 5/minute}",
+            "cart: Accepted Enforced=NotReached",
+        ),
+        (
+            target("ConfigMap", "cart", ""),
+            "{windows: 5/minute}",
+            "cart: Accepted=Invalid Enforced=Invalid",
+        ),
+    ] {
+        let cluster = Cluster::new(&(SHOP.to_owned() + &policy("p", &targets, rules_of) + &fine));
+        assert_eq!(cluster.told("LimitPolicy p"), told, "{rules_of}");
+        assert_eq!(cluster.told("LimitPolicy fine"), "cart: Accepted Enforced");
+        assert_eq!(rules(&cluster), ["infra_fine_0: 2*pay 2*rest"]);
+        assert_resolves(&cluster, rules_of);
+    }
+}
+
+#[test]
+fn rules_that_exclude_one_another_do_so_in_their_policy_and_one_that_is_left_alone_stands_alone() {
+    let rules_of = "{name: a, oneOf: s, by: 'header:x-a', missing: skip, windows: 5/minute}, {name: b, oneOf: s, default: true, windows: 6/minute}";
+    let policies = policy("p", &target("Gateway", "shop", ""), rules_of);
+    let cluster = Cluster::new(&(SHOP.to_owned() + &policies));
+    let sets = |cluster: &Cluster| -> Vec<_> {
+        let rules = elements(&cluster.document["rules"]);
+        rules.iter().map(|rule| rule["one_of"].clone()).collect()
+    };
+    assert_eq!(sets(&cluster), ["infra_p_s", "infra_p_s"]);
+    let other = policy("q", &target("HTTPRoute", "cart", ""), "{windows: 7/minute}");
+    let cluster = Cluster::new(&(SHOP.to_owned() + &policies + &other));
+    assert_eq!(sets(&cluster), [Value::Null, Value::Null]);
+    assert_resolves(&cluster, "one is left");
+}

@@ -1,0 +1,464 @@
+//! A cluster in memory: objects are written in short, what is answered is carried out, and requests are routed by the
+//! configuration as `docs/routing.md` says, with code of its own.
+
+mod check;
+mod endpoints;
+mod fail_closed;
+mod gateway_api;
+mod ingress;
+mod installations;
+mod isolation;
+mod kong;
+mod limit_policy;
+mod migration;
+mod node_conflicts;
+mod timeouts;
+
+use std::cmp::Reverse;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use rcgen::{CertificateParams, KeyPair};
+use serde_json::{Value, json};
+
+use crate::resources::objects::{Kind, Name, Objects};
+use crate::translate::pipeline::{Options, worked_out};
+use weir_settings::config::Pattern;
+
+/// What all tests share, in the shape of what the conformance suite of Gateway API begins with.
+const BASE: &str = r#"
+- {kind: GatewayClass, namespace: "", name: weir, spec: {controllerName: weir-gateway.github.io/gateway}}
+- {kind: Namespace, namespace: "", name: app, labels: {team: backend}}
+- {kind: Namespace, namespace: "", name: web, labels: {team: backend}}
+- {kind: Gateway, name: same, spec: {gatewayClassName: weir, listeners: [
+    {name: http, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: Same}}}]}}
+- {kind: Gateway, name: all, spec: {gatewayClassName: weir, listeners: [
+    {name: http, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]}}
+- {kind: Gateway, name: backend, spec: {gatewayClassName: weir, listeners: [
+    {name: http, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: Selector, selector: {matchLabels: {team: backend}}}}}]}}
+- {kind: Service, name: one, spec: {ports: [{port: 8080, targetPort: 3000}]}}
+- {kind: Service, name: two, spec: {ports: [{port: 8080, targetPort: 3000}]}}
+- {kind: Service, name: three, spec: {ports: [{port: 8080, targetPort: 3000}]}}
+- {kind: Service, namespace: app, name: one, spec: {ports: [{port: 8080, targetPort: 3000}]}}
+- {kind: Service, namespace: app, name: two, spec: {ports: [{port: 8080, targetPort: 3000}]}}
+- {kind: Service, namespace: web, name: one, spec: {ports: [{port: 8080, targetPort: 3000}]}}
+"#;
+
+/// Objects, and what was made of them.
+struct Cluster {
+    objects: Objects,
+    options: Options,
+    /// The configuration, as a file would have it.
+    document: Value,
+}
+
+impl Cluster {
+    /// One with [`BASE`] and `objects`, a list in YAML, after all that was asked for is done.
+    fn new(objects: &str) -> Self {
+        let mut cluster = Self {
+            objects: Objects::default(),
+            options: Options {
+                now: "2026-01-01T00:00:00Z".to_owned(),
+                ..Options::default()
+            },
+            document: Value::Null,
+        };
+        cluster.put(&format!("{BASE}{objects}"));
+        for namespace in ["infra", "web"] {
+            let (cert, key) = certificate(&["example.org"]);
+            let (cert, key) = (STANDARD.encode(cert), STANDARD.encode(key));
+            let secret = json!({"metadata": {}, "data": {"tls.crt": cert, "tls.key": key}});
+            let name = Name::new(namespace, "cert");
+            cluster.objects.insert(Kind::Secret, name, secret.into());
+        }
+        cluster.settle();
+        cluster
+    }
+
+    /// Adds objects, or puts them in the place of those of their names.
+    fn put(&mut self, objects: &str) {
+        let list: Vec<Value> = serde_saphyr::from_str(objects).unwrap();
+        for mut object in list {
+            let text = |key: &str, default: &str| object[key].as_str().unwrap_or(default).to_owned();
+            let kind = kind_of(&text("kind", ""));
+            let name = Name::new(text("namespace", "infra"), text("name", ""));
+            let known = self
+                .objects
+                .get(kind, &name)
+                .map(crate::resources::manifest::Manifest::to_value)
+                .unwrap_or_default();
+            let generation = known["metadata"]["generation"].as_i64().unwrap_or(0) + 1;
+            object["metadata"] = json!({
+                "generation": generation,
+                "resourceVersion": generation.to_string(),
+                "creationTimestamp": text("created", "2026-01-01T00:00:00Z"),
+                "labels": object.get("labels").cloned().unwrap_or_else(|| json!({})),
+                "annotations": object.get("annotations").cloned().unwrap_or_else(|| json!({})),
+            });
+            if let Some(status) = known.get("status") {
+                object["status"] = status.clone();
+            }
+            self.objects.insert(kind, name, object.into());
+        }
+    }
+
+    /// The objects that a node loads. Every test thereby checks that [`crate::references`] returns all that the translation reads.
+    fn loaded(&self) -> Objects {
+        let referenced = crate::references(&self.objects, &self.options);
+        let mut loaded = self.objects.clone();
+        for kind in Kind::ALL.into_iter().filter(|kind| kind.is_loaded_by_reference()) {
+            for (name, _) in self.objects.of(kind) {
+                if !referenced.contains(&(kind, name.clone())) {
+                    loaded.remove(kind, name);
+                }
+            }
+        }
+        loaded
+    }
+
+    /// Carries out what is answered. That must come to an end: what was written is what was asked for.
+    fn settle(&mut self) {
+        for round in 0.. {
+            let (document, answer) = worked_out(&self.loaded(), &self.options);
+            let mut changes = answer.statuses.len();
+            for status in &answer.statuses {
+                let mut object = self.objects.get(status.kind, &status.name).unwrap().to_value();
+                object["status"] = status.status.to_value();
+                self.objects
+                    .insert(status.kind, status.name.clone(), object.into());
+            }
+            for (index, service) in answer.services.iter().enumerate() {
+                let text = |key: &str| service["metadata"][key].as_str().unwrap();
+                let name = Name::new(text("namespace"), text("name"));
+                let mut service = service.clone();
+                let ip = format!("198.51.100.{}", index + 1);
+                service["status"] = json!({"loadBalancer": {"ingress": [{"ip": ip}]}});
+                if self.objects.get(Kind::Service, &name) != Some(&service.clone().into()) {
+                    self.objects.insert(Kind::Service, name, service.into());
+                    changes += 1;
+                }
+            }
+            if changes == 0 {
+                self.document = serde_saphyr::from_str(&document.to_yaml()).unwrap();
+                return;
+            }
+            assert!(round < 3, "it never ends: {:?}", answer.statuses);
+        }
+    }
+
+    /// The proxy's route with this name.
+    fn route(&self, name: &str) -> Value {
+        let mut routes = elements(&self.document["routes"]).into_iter();
+        routes
+            .find(|route| route["name"] == name)
+            .unwrap_or_else(|| panic!("no route {name}: {}", self.document))
+    }
+
+    /// The upstream of `route`.
+    fn upstream_of(&self, route: &Value) -> Value {
+        let mut upstreams = elements(&self.document["upstreams"]).into_iter();
+        upstreams
+            .find(|one| one["name"] == route["upstream"])
+            .unwrap_or_default()
+    }
+
+    /// The Events of all objects.
+    fn events(&self) -> Vec<String> {
+        let events = crate::translate::pipeline::answer(&self.objects, &self.options).events;
+        events
+            .iter()
+            .map(|one| format!("{} {}: {}", one.kind.resource().kind, one.name, one.message))
+            .collect()
+    }
+
+    /// The objects that are reported as not enforced as written.
+    fn unenforced(&self) -> Vec<String> {
+        let unenforced = crate::translate::pipeline::answer(&self.objects, &self.options).unenforced;
+        unenforced
+            .iter()
+            .map(|one| format!("{} {}", one.kind.resource().kind, one.name))
+            .collect()
+    }
+
+    fn object(&self, object: &str) -> Value {
+        let (kind, name) = object.split_once(' ').unwrap();
+        let (namespace, name) = name.split_once('/').unwrap_or(("infra", name));
+        let namespace = if kind == "GatewayClass" { "" } else { namespace };
+        let found = self.objects.get(kind_of(kind), &Name::new(namespace, name));
+        found.unwrap_or_else(|| panic!("there is no {object}")).to_value()
+    }
+
+    /// The conditions of an object such as `HTTPRoute app/one`, in short: what is true by its type, with another reason in
+    /// brackets, and what is not as `TYPE=REASON`. Those of a route's parents, and of a Gateway's listeners with their routes,
+    /// follow their names.
+    fn told(&self, object: &str) -> String {
+        let status = &self.object(object)["status"];
+        let mut parts = Vec::new();
+        if status["conditions"].is_array() {
+            parts.push(short(&status["conditions"]));
+        }
+        for (list, reference) in [("parents", "parentRef"), ("ancestors", "ancestorRef")] {
+            for entry in elements(&status[list]) {
+                let name = text(&entry[reference]["name"]);
+                parts.push(format!("{name}: {}", short(&entry["conditions"])));
+            }
+        }
+        for listener in elements(&status["listeners"]) {
+            let kinds = elements(&listener["supportedKinds"]);
+            let kinds: Vec<_> = kinds.iter().map(|kind| text(&kind["kind"])).collect();
+            let (name, routes) = (text(&listener["name"]), &listener["attachedRoutes"]);
+            let conditions = short(&listener["conditions"]);
+            parts.push(format!("{name}: {conditions} [{}] {routes}", kinds.join(" ")));
+        }
+        parts.join("; ")
+    }
+
+    /// Who answers a request to the `listener` called `NAMESPACE_GATEWAY_PORT`, such as `GET a.test/x?y=1 version:two`.
+    fn ask(&self, listener: &str, request: &str) -> String {
+        self.route_for(listener, request)
+            .as_ref()
+            .map_or("404".to_owned(), outcome)
+    }
+
+    /// The route that takes such a request. Scheme conditions count only if it has the word `scheme:SCHEME`.
+    fn route_for(&self, listener: &str, request: &str) -> Option<Value> {
+        let request = Request::read(request);
+        let routes = elements(&self.document["routes"]);
+        let mut ranked = Vec::new();
+        for (index, route) in routes.iter().enumerate() {
+            if !elements(&route["listeners"])
+                .iter()
+                .any(|name| text(name) == listener)
+            {
+                continue;
+            }
+            let hosts = elements(&route["hosts"]);
+            let mut hosts: Vec<_> = hosts.iter().map(text).collect();
+            if hosts.is_empty() {
+                hosts.push("*".to_owned());
+            }
+            let Some(host) = hosts.iter().filter_map(|host| request.host_rank(host)).max() else {
+                continue;
+            };
+            for one in elements(&route["matches"]) {
+                if let Some(rank) = request.rank(&one) {
+                    let priority = one["priority"].as_u64().unwrap_or(0);
+                    ranked.push(((priority, host, rank, Reverse(index)), route));
+                }
+            }
+        }
+        let first = ranked.into_iter().max_by_key(|(rank, _)| *rank);
+        first.map(|(_, route)| route.clone())
+    }
+}
+
+/// The precedence of a match: by path, method, headers, query and scheme.
+type Rank = ((u8, usize), bool, usize, usize, bool);
+
+/// What a request asks for.
+struct Request {
+    method: String,
+    host: String,
+    path: String,
+    query: Vec<(String, String)>,
+    headers: Vec<(String, String)>,
+}
+
+impl Request {
+    fn read(text: &str) -> Self {
+        let mut words = text.split(' ');
+        let first = words.next().unwrap();
+        let (method, url) = if first.contains('/') {
+            ("GET", first)
+        } else {
+            (first, words.next().unwrap())
+        };
+        let (url, query) = url.split_once('?').unwrap_or((url, ""));
+        let slash = url.find('/').unwrap();
+        let pair = |pair: &str, sign: char| {
+            let (name, value) = pair.split_once(sign).unwrap();
+            (name.to_owned(), value.to_owned())
+        };
+        let query = query.split('&').filter(|text| !text.is_empty());
+        Self {
+            method: method.to_owned(),
+            host: url[..slash].to_owned(),
+            path: url[slash..].to_owned(),
+            query: query.map(|text| pair(text, '=')).collect(),
+            headers: words.map(|text| pair(text, ':')).collect(),
+        }
+    }
+
+    /// A name goes before a wildcard, and a longer one before a shorter.
+    fn host_rank(&self, host: &str) -> Option<(bool, usize)> {
+        if let Some(parent) = host.strip_prefix("?.") {
+            let is_child = self.host.split_once('.').is_some_and(|(_, rest)| rest == parent);
+            return is_child.then_some((false, host.len()));
+        }
+        match host.strip_prefix('*') {
+            Some(end) if end.is_empty() || self.host.ends_with(end) => Some((false, end.len())),
+            None if self.host == host => Some((true, 0)),
+            _ => None,
+        }
+    }
+
+    fn rank(&self, one: &Value) -> Option<Rank> {
+        let scheme = self
+            .headers
+            .iter()
+            .find(|(name, _)| name == "scheme")
+            .map(|(_, scheme)| scheme);
+        let has_scheme = scheme
+            .zip(one.get("scheme"))
+            .map(|(own, wanted)| *own == text(wanted));
+        let path = |key: &str| one.get(key).map(text);
+        let path = if let Some(exact) = path("path") {
+            (exact == self.path).then_some((2, 0))
+        } else if let Some(pattern) = path("path_regex") {
+            let pattern = Pattern::try_new(&pattern).unwrap();
+            pattern.matches(self.path.as_bytes()).then_some((1, 0))
+        } else if let Some(start) = path("path_starts_with") {
+            self.path.starts_with(&start).then_some((0, start.len()))
+        } else {
+            let prefix = path("path_prefix").unwrap();
+            let prefix = prefix.trim_end_matches('/');
+            let rest = self.path.strip_prefix(prefix);
+            rest.filter(|rest| rest.is_empty() || rest.starts_with('/'))
+                .map(|_| (0, prefix.len()))
+        }?;
+        let methods = elements(&one["methods"]);
+        let has_method = methods.is_empty() || methods.iter().any(|method| text(method) == self.method);
+        let all_met = |conditions: &Value, values: &[(String, String)], ignores_case: bool| {
+            let conditions = conditions.as_object().cloned().unwrap_or_default();
+            let is_met = |(name, condition): (&String, &Value)| {
+                let is_named =
+                    |known: &str| known == name || ignores_case && known.eq_ignore_ascii_case(name);
+                let value = values.iter().find(|(known, _)| is_named(known));
+                value.is_some_and(|(_, value)| match condition.get("regex") {
+                    Some(regex) => Pattern::try_new(&text(regex)).unwrap().matches(value.as_bytes()),
+                    None => text(condition) == *value,
+                })
+            };
+            conditions.iter().all(is_met).then_some(conditions.len())
+        };
+        let headers = all_met(&one["headers"], &self.headers, true)?;
+        let query = all_met(&one["query"], &self.query, false)?;
+        (has_method && has_scheme != Some(false)).then_some((
+            path,
+            !methods.is_empty(),
+            headers,
+            query,
+            has_scheme.is_some(),
+        ))
+    }
+}
+
+/// What a route does, in short.
+fn outcome(route: &Value) -> String {
+    if let Some(name) = route.get("upstream") {
+        return text(name);
+    }
+    if let Some(redirect) = route.get("redirect") {
+        return redirect.to_string();
+    }
+    let part = |part: &Value| {
+        let to = part.get("name").or(part.get("status")).map(text);
+        format!("{}*{}", part["weight"], to.unwrap())
+    };
+    match elements(&route["upstreams"]).iter().map(part).collect::<Vec<_>>() {
+        parts if parts.is_empty() => text(&route["respond"]["status"]),
+        parts => parts.join(" "),
+    }
+}
+
+fn short(conditions: &Value) -> String {
+    let condition = |condition: &Value| {
+        let (name, reason) = (text(&condition["type"]), text(&condition["reason"]));
+        match (condition["status"] == "True", name == reason) {
+            (true, true) => name,
+            (true, false) => format!("{name}({reason})"),
+            (false, _) => format!("{name}={reason}"),
+        }
+    };
+    let conditions = elements(conditions).iter().map(condition).collect::<Vec<_>>();
+    conditions.join(" ").replace(" Conflicted=NoConflicts", "")
+}
+
+/// The elements of a list, or the one value that stands for it.
+fn elements(value: &Value) -> Vec<Value> {
+    match value {
+        Value::Null => Vec::new(),
+        Value::Array(elements) => elements.clone(),
+        one => vec![one.clone()],
+    }
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+fn kind_of(name: &str) -> Kind {
+    let found = Kind::ALL.into_iter().find(|kind| kind.resource().kind == name);
+    found.unwrap_or_else(|| panic!("there is no kind `{name}`"))
+}
+
+/// A certificate for `names` and its key, as PEM.
+fn certificate(names: &[&str]) -> (String, String) {
+    let key = KeyPair::generate().unwrap();
+    let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
+    let cert = CertificateParams::new(names).unwrap().self_signed(&key).unwrap();
+    (cert.pem(), key.serialize_pem())
+}
+
+/// A test of the conformance suite: objects in its shape, what they are told, and who answers requests.
+struct Case {
+    /// What the suite calls it.
+    name: &'static str,
+    objects: &'static str,
+    told: &'static [(&'static str, &'static str)],
+    /// A listener with a request, and the answer.
+    asked: &'static [(&'static str, &'static str)],
+}
+
+fn check(cases: &[Case]) {
+    for case in cases {
+        let cluster = Cluster::new(case.objects);
+        for (object, told) in case.told {
+            assert_eq!(cluster.told(object), *told, "{}: {object}", case.name);
+        }
+        for (asked, answer) in case.asked {
+            let (listener, request) = asked.split_once(' ').unwrap();
+            assert_eq!(cluster.ask(listener, request), *answer, "{}: {asked}", case.name);
+        }
+        assert_resolves(&cluster, case.name);
+    }
+}
+
+/// Panics if a node refuses the configuration of `cluster`.
+fn assert_resolves(cluster: &Cluster, what: &str) {
+    let answer = crate::translate::pipeline::answer(&cluster.objects, &cluster.options);
+    assert!(answer.configuration.is_some(), "{what}: {:?}", answer.notes);
+}
+
+/// Panics unless docs/from-ingress-nginx.md has the `table` of the file `source`. Writes it if `WEIR_WRITE_REFERENCE` is set.
+pub(crate) fn assert_generated(source: &str, table: &str) {
+    /// Several tests rewrite the page.
+    static PAGE: std::sync::Mutex<()> = std::sync::Mutex::new(());
+    let _guard = PAGE.lock();
+    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/from-ingress-nginx.md");
+    let page = std::fs::read_to_string(&path).unwrap();
+    let (begin, end) = (
+        format!("<!-- Generated by scripts/reference from {source} -->\n"),
+        "<!-- end -->",
+    );
+    let (before, rest) = page.split_once(&begin).unwrap();
+    let (actual, after) = rest.split_once(end).unwrap();
+    if std::env::var_os("WEIR_WRITE_REFERENCE").is_some() {
+        std::fs::write(path, [before, &begin, table, end, after].concat()).unwrap();
+    } else {
+        assert!(
+            actual == table,
+            "the table of {source} is out of date: run `./scripts/reference`"
+        );
+    }
+}

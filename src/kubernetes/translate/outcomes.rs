@@ -1,0 +1,89 @@
+//! Finds out why the requests of a route are rejected, or why it gets none.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::gateway_api::attachment::Attachment;
+use crate::gateway_api::routes::Route;
+use crate::limit_policy::policies::Reached;
+use crate::resources::objects::{Kind, ObjectKey};
+use crate::route_table::builder::Table;
+use weir_settings::config::{Config, RouteAction};
+
+/// The proxy routes of each object.
+#[derive(Default)]
+pub(crate) struct Outcomes(BTreeMap<ObjectKey, Outcome>);
+
+#[derive(Default)]
+pub(crate) struct Outcome {
+    pub(crate) has_routes: bool,
+    /// Some of them answer with a server error.
+    pub(crate) fails: bool,
+    /// The causes of that which no Event of the object names.
+    pub(crate) causes: BTreeSet<String>,
+    /// It has a valid rule that a listener accepts.
+    pub(crate) is_accepted: bool,
+}
+
+impl Outcomes {
+    /// `rejected` has the errors of the rules that `config` replaces, by the indexes of the route and its rule.
+    pub(crate) fn new(
+        (routes, attachments): (&[Route<'_>], &[Vec<Attachment>]),
+        table: &Table<'_>,
+        (reached, rejected): (&Reached, &BTreeMap<(usize, usize), String>),
+        config: &Config,
+    ) -> Self {
+        let mut outcomes = BTreeMap::<_, Outcome>::new();
+        for (index, (route, parents)) in routes.iter().zip(attachments).enumerate() {
+            let is_attached = parents.iter().any(|parent| parent.listeners.is_ok());
+            let has_room = table.left_out.range((index, 0)..(index + 1, 0)).next().is_none();
+            let outcome = outcomes.entry((route.kind, route.name.clone())).or_default();
+            outcome.is_accepted |= is_attached && has_room && route.refused().is_none();
+        }
+        let fails = |action: &RouteAction| matches!(action, RouteAction::Respond(response) if response.status.is_server_error());
+        let served: BTreeMap<_, _> = config
+            .routes
+            .iter()
+            .map(|route| (&*route.name, fails(&route.action)))
+            .collect();
+        for one in &table.routes {
+            let (Some((route, rule)), Some(fails)) = (one.source, served.get(&*one.name)) else {
+                continue;
+            };
+            let rejection = rejected.get(&(route, rule));
+            let (route, rule) = (&routes[route], &routes[route].rules[rule]);
+            let outcome = outcomes.entry((route.kind, route.name.clone())).or_default();
+            outcome.has_routes = true;
+            if !fails {
+                continue;
+            }
+            outcome.fails = true;
+            let cause = if let Some(problem) = &rule.broken {
+                Some(problem.message.clone())
+            } else if rejection.is_some() {
+                rejection.cloned()
+            } else if reached.closes(one) {
+                Some(
+                    "a LimitPolicy of this route has a `deny` list that cannot be enforced; see that policy"
+                        .to_owned(),
+                )
+            } else if !rule.action.is_server_error() {
+                Some(
+                    "a Kong plugin of this route or of its Service rejects its requests; see that plugin"
+                        .to_owned(),
+                )
+            } else if let Some(problem) = &route.unresolved {
+                Some(problem.message.clone())
+            } else {
+                // A closed Ingress has an Event with the annotation.
+                (route.kind != Kind::Ingress)
+                    .then(|| format!("rule `{}` has no backend with a weight above 0", rule.label))
+            };
+            outcome.causes.extend(cause);
+        }
+        Self(outcomes)
+    }
+
+    pub(crate) fn take(&mut self, key: &ObjectKey) -> Outcome {
+        self.0.remove(key).unwrap_or_default()
+    }
+}

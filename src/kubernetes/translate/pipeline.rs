@@ -1,0 +1,425 @@
+//! Runs the translation from objects to configuration, Services, statuses and Events.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr};
+
+use serde_json::{Map, Value};
+
+use super::outcomes::Outcomes;
+use crate::backend::tls_policy::Policies;
+use crate::backend::upstream::Backends;
+use crate::gateway_api::filters::unsupported;
+use crate::gateway_api::gateways::Gateway;
+use crate::gateway_api::routes::Route;
+use crate::gateway_api::{attachment, gateways, routes, services, status, tenancy};
+use crate::ingress::{Ingresses, NginxConfigMap, Told};
+use crate::limit_policy::policies;
+use crate::limit_policy::policies::Limits;
+use crate::report::events::{Event, News};
+use crate::report::unenforced::{Gaps, Unenforced};
+use crate::resources::certificates::Keychain;
+use crate::resources::manifest::Json;
+use crate::resources::objects::{Kind, Name, Objects, key_of};
+use crate::resources::reference_grants::Grants;
+use crate::route_table::builder;
+use crate::route_table::builder::ProxyRoute;
+use crate::validation::repair::{Rejection, ReservedNames};
+use crate::validation::{dry_run, repair};
+use crate::{ingress, kong};
+use weir_settings::config::{Config, Origin};
+use weir_settings::document::Item;
+
+/// The name of the Gateway that all Ingresses share. It is not a valid object name.
+pub(crate) const INGRESSES: &str = "ingress_";
+
+/// The label that assigns a Service to an installation of Weir.
+const INSTANCE: &str = "weir-gateway.github.io/instance";
+
+/// The inputs of the translation other than the objects.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The `controllerName` of the classes whose Gateways are Weir's.
+    pub controller: String,
+    /// The names of other controllers whose objects are Weir's as well: `kong`, `nginx`.
+    pub take_over: BTreeSet<String>,
+    /// The cluster's sync mode, which restricts the valid rules.
+    pub mode: String,
+    /// Whether rules in bounded mode may have windows above an hour.
+    pub allows_long_windows: bool,
+    /// Whether routes may lead to Services of type `ExternalName`.
+    pub allows_external_names: bool,
+    /// Whether `routing.escaped_slashes` is `pass`.
+    pub passes_escaped_slashes: bool,
+    /// The ConfigMap with the defaults of Ingresses that are taken over from ingress-nginx.
+    pub nginx_config_map: NginxConfigMap,
+    /// The TLS Secret for Ingress hosts without their own.
+    pub default_certificate: Option<Name>,
+    /// The namespace of Weir's pods, in which the Gateways' Services are.
+    pub namespace: String,
+    /// The name of this installation within the namespace; a valid label value.
+    pub instance: String,
+    /// Whether another controller still serves the objects. Then no status is written, and the Gateways' Services take neither the
+    /// addresses nor the annotations that the Gateways request, which could move DNS records.
+    pub is_trial: bool,
+    /// The labels that Weir's pods have and no others.
+    pub pod_labels: BTreeMap<String, String>,
+    /// The `spec` fields of each Service other than selector and ports, such as `externalTrafficPolicy`.
+    pub service_spec: Map<String, Value>,
+    /// The annotations of each Service.
+    pub service_annotations: BTreeMap<String, String>,
+    /// The annotation and label keys that a Gateway may set on its Service, each with an optional final `*`. If empty, it may set
+    /// all but those of `service_annotations`.
+    pub gateway_keys: Vec<String>,
+    /// The hosts on which namespaces trust each other: `NAME`, `*.NAME` or `*`.
+    pub shared_hosts: Vec<String>,
+    /// Whether every other host is reserved for the namespace with its oldest route.
+    pub has_exclusive_hosts: bool,
+    /// The [`Answer::nginx_settings`] of the previous translation.
+    pub last_nginx_settings: Option<String>,
+    /// The address that the listeners bind.
+    pub address: IpAddr,
+    /// Names that the node's configuration file uses.
+    pub reserved_names: ReservedNames,
+    /// Ports that the node's configuration file or another process uses.
+    pub reserved_ports: BTreeSet<u16>,
+    /// Whether the node has system CA certificates. Without them, routes to backends that need them are closed.
+    pub has_system_roots: bool,
+    /// Rules whose runtime override conflicts with them. They are enforced as written, under another name.
+    pub conflicting_overrides: BTreeSet<String>,
+    /// The current time in RFC 3339, for the `lastTransitionTime` of conditions.
+    pub now: String,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            controller: "weir-gateway.github.io/gateway".to_owned(),
+            take_over: BTreeSet::new(),
+            mode: "gossip".to_owned(),
+            allows_long_windows: false,
+            allows_external_names: false,
+            passes_escaped_slashes: false,
+            nginx_config_map: NginxConfigMap::default(),
+            default_certificate: None,
+            namespace: "weir".to_owned(),
+            instance: "weir".to_owned(),
+            is_trial: false,
+            pod_labels: [("app.kubernetes.io/name".to_owned(), "weir".to_owned())].into(),
+            service_spec: Map::new(),
+            service_annotations: BTreeMap::new(),
+            gateway_keys: Vec::new(),
+            shared_hosts: Vec::new(),
+            has_exclusive_hosts: false,
+            last_nginx_settings: None,
+            address: Ipv4Addr::UNSPECIFIED.into(),
+            reserved_names: ReservedNames::new(),
+            reserved_ports: BTreeSet::new(),
+            has_system_roots: true,
+            conflicting_overrides: BTreeSet::new(),
+            now: "1970-01-01T00:00:00Z".to_owned(),
+        }
+    }
+}
+
+/// The controller of Kong's own GatewayClass.
+pub(crate) const KONG_CONTROLLER: &str = "konghq.com/kic-gateway-controller";
+
+/// The class annotation, for objects without a class in their `spec`.
+pub(crate) const CLASS: &str = "kubernetes.io/ingress.class";
+
+impl Options {
+    /// The controllers of the classes whose Gateways are Weir's.
+    pub(crate) fn controllers(&self) -> impl Iterator<Item = &str> {
+        let kong = Some(KONG_CONTROLLER).filter(|_| self.take_over.contains("kong"));
+        std::iter::once(&*self.controller).chain(kong)
+    }
+
+    /// Returns the configuration sections that rule validation depends on.
+    fn modes(&self) -> Item {
+        let mut sync = Item::section(&Origin::Nowhere);
+        sync.set("mode", &self.mode);
+        let mut bounded = Item::section(&Origin::Nowhere);
+        bounded.set("allow_long_windows", self.allows_long_windows);
+        let mut modes = Item::section(&Origin::Nowhere);
+        modes.put("sync", sync);
+        modes.put("bounded", bounded);
+        modes
+    }
+
+    /// Whether an object with `annotations` has no class, or one of Weir's.
+    pub(crate) fn is_own(&self, annotations: &BTreeMap<String, String>) -> bool {
+        let is_known = |class: &String| class == "weir" || self.take_over.contains(class);
+        annotations.get(CLASS).is_none_or(is_known)
+    }
+
+    /// Returns the labels that identify the Services of [`Answer::services`].
+    #[must_use]
+    pub fn service_labels(&self) -> BTreeMap<String, String> {
+        [(INSTANCE.to_owned(), self.instance.clone())].into()
+    }
+}
+
+/// The result of the translation.
+#[derive(Clone, Debug, Default)]
+pub struct Answer {
+    /// Validated listeners, routes, upstreams and rules, to be combined with the node's own configuration. `None` only if an error
+    /// could not be attributed to any element; `notes` then has the reason.
+    pub configuration: Option<Config>,
+    /// Limits and access rules that are not enforced as written.
+    pub unenforced: Vec<Unenforced>,
+    /// The desired statuses that differ from the current ones.
+    pub statuses: Vec<Status>,
+    /// The desired Services of the Gateways. Other Services with the same labels must be deleted.
+    pub services: Vec<Value>,
+    /// The Events to record.
+    pub events: Vec<Event>,
+    /// One line for each input that could not be processed.
+    pub notes: Vec<String>,
+    /// The settings from the ConfigMap of ingress-nginx, which still apply if it is deleted.
+    pub nginx_settings: Option<String>,
+}
+
+/// The desired `status` of an object.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Status<S = Json> {
+    /// The object's kind.
+    pub kind: Kind,
+    /// The object's name.
+    pub name: Name,
+    /// The `metadata.resourceVersion` that the status was computed from.
+    pub resource_version: String,
+    /// The complete status, including the entries of other controllers.
+    pub status: S,
+}
+
+/// Translates `objects`. The result depends only on the arguments.
+#[must_use]
+pub fn answer(objects: &Objects, options: &Options) -> Answer {
+    translate(objects, options, None, None)
+}
+
+/// The same, with the outcome for the routes of each object.
+pub(crate) fn answer_with_outcomes(objects: &Objects, options: &Options) -> (Answer, Outcomes) {
+    let mut outcomes = Outcomes::default();
+    (translate(objects, options, None, Some(&mut outcomes)), outcomes)
+}
+
+/// The same, with the configuration as a tree that can be written out.
+#[cfg(test)]
+pub(crate) fn worked_out(objects: &Objects, options: &Options) -> (Item, Answer) {
+    let mut document = Item::section(&Origin::Nowhere);
+    let answer = translate(objects, options, Some(&mut document), None);
+    (document, answer)
+}
+
+/// Translates `objects`, and stores the document that the configuration was read from in `source`.
+fn translate(
+    objects: &Objects,
+    options: &Options,
+    source: Option<&mut Item>,
+    outcomes: Option<&mut Outcomes>,
+) -> Answer {
+    let mut gaps = Gaps::default();
+    let mut notes = Vec::new();
+    let grants = Grants::read(objects, &mut notes);
+    let keychain = Keychain {
+        objects,
+        grants: &grants,
+    };
+    let mut told = Told::new();
+    let ingresses = Ingresses::read(objects, options, (&mut told, &mut gaps), &mut notes);
+    let shared = Name::new(&*options.namespace, INGRESSES);
+    let classes = gateways::classes(objects, options, &mut notes);
+    let mut gateways = gateways::read(keychain, &classes, &mut notes);
+    // DNS points to the address of their Service, which therefore outlives the last Ingress.
+    if !ingresses.is_empty()
+        || objects
+            .get(Kind::Service, &services::of_ingresses(options))
+            .is_some()
+    {
+        let certificates = ingresses.certificates(keychain, options.default_certificate.as_ref(), &mut told);
+        gateways.push(Gateway::of_ingresses(
+            &shared,
+            certificates,
+            ingresses.has_passthrough(),
+        ));
+    }
+    let entrances = services::entrances(&gateways, objects, options);
+    services::report_blocked(&gateways, &entrances, options, &mut gaps);
+    let policies = Policies::read(keychain, &mut notes);
+
+    let backends = Backends {
+        keychain,
+        policies: &policies,
+        allows_external_names: options.allows_external_names,
+        expects_tls: false,
+        ignores_protocol_hints: false,
+    };
+    let mut routes = routes::read(objects, backends, &mut notes);
+    let mut limits = Limits::read(objects, &mut notes);
+    let (ingress_routes, advice) = ingresses.routes(backends, (&shared, &limits), (&mut told, &mut gaps));
+    routes.extend(ingress_routes);
+    let mut attachments = attachment::all(&routes, &gateways, objects);
+    if options.has_exclusive_hosts {
+        tenancy::reserve_hosts(&mut routes, (&gateways, &attachments), options);
+        attachments = attachment::all(&routes, &gateways, objects);
+    }
+    // Also for a route that no listener accepts: an annotation may be the reason.
+    let own = routes
+        .iter()
+        .zip(&attachments)
+        .filter(|(_, parents)| !parents.is_empty());
+    told.extend(own.flat_map(|(route, _)| route.annotation_notes()));
+    let served = routes.iter_mut().zip(&attachments);
+    let served = served.filter(|(_, parents)| parents.iter().any(|parent| parent.listeners.is_ok()));
+    let served = served.map(|(route, _)| route);
+    let mut terms = kong::read(objects, &grants, served, options, &mut notes);
+    notes.extend(terms.trouble.clone());
+    told.append(&mut terms.differences);
+    gaps.extend(terms.unenforced.drain(..));
+    let mut table = builder::build(&gateways, &entrances, &routes, &attachments, &limits);
+    for gateway in table.unserved.iter().map(|index| gateways[*index].object.name) {
+        let message =
+            "some of its ports are not served: the maximum number of listeners or routes has been reached";
+        told.push(((Kind::Gateway, gateway.clone()), message.to_owned()));
+    }
+    let restricted = ingresses.restricted();
+    let exposed = table.close_exposed(&routes, &restricted);
+    let mut common = options.modes();
+    for (key, item) in terms.common.iter().filter(|(key, _)| *key != "all_routes") {
+        common.put(*key, item.clone());
+    }
+    let is_guarded = |route: &ProxyRoute<'_>| terms.is_guarded(route.class);
+    let (mut rules, reached) = limits.rules(&table, &routes, &common, &is_guarded);
+    limits.report(&reached, &mut gaps);
+    let mut others = terms.to_rules(&table.names_by_class());
+    others.extend(ingresses.limits(&table.names_by_ingress(&routes), options));
+    rules.extend(dry_run::sound(others, &common, |origin, problem| {
+        report_rule(origin, problem, &mut told, &mut gaps);
+    }));
+    let rules = policies::settled(rules, objects, options, &mut gaps);
+    let assemble = || {
+        let mut document = table.to_document(&gateways, (&terms, &reached), options);
+        let all_routes = terms.common.iter().filter(|(key, _)| *key == "all_routes");
+        for (key, item) in common.entries().chain(all_routes.map(|(key, item)| (*key, item))) {
+            document.put(key, item.clone());
+        }
+        document.put("rules", Item::list(&Origin::Nowhere, rules.iter().cloned()));
+        document
+    };
+    let mut validated = repair::validate(&assemble, &options.reserved_names, options.has_system_roots);
+    if let Ok(config) = &mut validated.config {
+        config.counter_names = table.counter_names();
+    }
+    if let Some(source) = source {
+        *source = validated.repaired.unwrap_or_else(assemble);
+    }
+    let mut rejected = report_rejections(validated.rejections, &table.routes, &mut told, &mut gaps);
+    rejected.extend(exposed);
+    if let (Some(outcomes), Ok(config)) = (outcomes, &validated.config) {
+        *outcomes = Outcomes::new((&routes, &attachments), &table, (&reached, &rejected), config);
+    }
+    for (route, rule) in table.left_out {
+        routes[route].rules[rule].leave_out();
+    }
+    for ((route, rule), message) in rejected {
+        routes[route].rules[rule].refuse(unsupported(message));
+    }
+    report_broken_guards(&routes, &restricted, &mut gaps);
+    let configuration = validated.config.map_err(|errors| {
+        notes.push(format!(
+            "invalid configuration from Kubernetes resources; keeping the previous one: {errors}"
+        ));
+    });
+    let mut news = News::new(objects, options);
+    news.extend(classes.iter().map(|class| status::class(class, options)));
+    for (index, (gateway, entrance)) in gateways.iter().zip(&entrances).enumerate() {
+        if *gateway.object.name == shared {
+            news.extend(ingresses.statuses(entrance));
+            continue;
+        }
+        let attached = attachment::counts(index, gateway, &routes, &attachments);
+        news.extend(status::gateway(gateway, entrance, &attached, options));
+    }
+    for (route, parents) in routes.iter().zip(&attachments) {
+        if route.kind == Kind::Ingress {
+            told.extend(
+                route
+                    .troubles()
+                    .map(|text| ((route.kind, route.name.clone()), text)),
+            );
+            continue;
+        }
+        news.extend(status::route(route, parents, &gateways, options));
+    }
+    news.extend(policies.statuses(&routes, &attachments, &gateways, options));
+    news.extend(limits.statuses((&reached, &gaps), &gateways, objects, options));
+    news.extend(status::kong(&terms.told, &gaps, objects, options));
+    // After the statuses: a missing target does not affect the conditions of the other targets.
+    limits.report_targets(objects, &mut gaps);
+    news.advise(ingresses.advice().chain(advice));
+    let nginx_settings = ingress::nginx_settings(objects, options);
+    let mut services = Vec::new();
+    for (gateway, entrance) in gateways.iter().zip(&entrances) {
+        let settings = nginx_settings
+            .as_deref()
+            .filter(|_| *gateway.object.name == shared);
+        services.extend(services::service(gateway, entrance, settings, options));
+        told.extend(services::ignored_keys(gateway, options));
+    }
+    let (statuses, events) = news.finish(told);
+    Answer {
+        configuration: configuration.ok(),
+        unenforced: gaps.into_list(),
+        statuses: if options.is_trial { Vec::new() } else { statuses },
+        services,
+        nginx_settings,
+        events,
+        notes,
+    }
+}
+
+/// Reports a problem of a rate limit rule to the object that it came from.
+fn report_rule(origin: &Origin, problem: String, told: &mut Told, gaps: &mut Gaps) {
+    let Some(key) = key_of(origin) else { return };
+    // The other kinds get an Event from their status conditions.
+    if key.0 == Kind::Ingress {
+        told.push((key.clone(), problem.clone()));
+    }
+    gaps.add(key, problem);
+}
+
+/// Reports `rejections` to their objects. Those of routes are returned instead, by the indexes of the route and its rule.
+fn report_rejections(
+    rejections: Vec<Rejection>,
+    routes: &[ProxyRoute<'_>],
+    told: &mut Told,
+    gaps: &mut Gaps,
+) -> BTreeMap<(usize, usize), String> {
+    let mut by_route = BTreeMap::new();
+    for rejection in rejections {
+        match rejection.list {
+            "routes" => drop(by_route.entry(rejection.name).or_insert(rejection.message)),
+            "rules" => report_rule(&rejection.origin, rejection.message, told, gaps),
+            "upstreams" => {
+                let problem = key_of(&rejection.origin).map(|key| (key, rejection.message));
+                gaps.extend(problem.clone());
+                told.extend(problem);
+            }
+            _ => told.extend(key_of(&rejection.origin).map(|key| (key, rejection.message))),
+        }
+    }
+    let rejected = routes
+        .iter()
+        .filter_map(|route| Some((route.source?, by_route.remove(&route.name)?)));
+    rejected.collect()
+}
+
+/// Reports the invalid paths of the `restricted` Ingresses, whose address lists are not enforced as written.
+fn report_broken_guards(routes: &[Route<'_>], restricted: &BTreeSet<&Name>, gaps: &mut Gaps) {
+    let is_restricted = |route: &&Route<'_>| route.kind == Kind::Ingress && restricted.contains(route.name);
+    for route in routes.iter().filter(is_restricted) {
+        let problems = route.rules.iter().filter_map(|rule| rule.broken.as_ref());
+        gaps.extend(problems.map(|problem| ((route.kind, route.name.clone()), problem.message.clone())));
+    }
+}

@@ -1,0 +1,201 @@
+//! What the configuration's own readers say of routes and rules, before all are read together: there, one that is wrong would
+//! keep all others from being taken up.
+
+use std::collections::BTreeMap;
+
+use super::salvage::{root_causes, salvage};
+use weir_settings::config::{Config, ConfigError, ConfigErrors, Origin, Step, Surroundings};
+use weir_settings::document::Item;
+
+/// The most repair passes over the rules of one object. Rules that are still invalid afterwards are dropped.
+const PASSES_MAX: usize = 12;
+
+/// Parts that are tried at once: together they stay below every bound that routes share.
+pub(crate) const CHUNK: usize = 256;
+
+/// The upstream that all lead to here.
+pub(crate) const UPSTREAM: &str = "judged";
+
+/// The routes that rules may be for here: one that asks who calls, and one that does not.
+pub(crate) const ROUTES: [&str; 2] = ["open", "guarded"];
+
+/// What is wrong with each of `routes`, which have neither name nor hosts; `None` where nothing is.
+pub(crate) fn problems(routes: &[Item]) -> Vec<Option<String>> {
+    all(routes, &read_routes)
+}
+
+/// The enforceable part of one rule.
+#[derive(Default)]
+pub(crate) struct Checked {
+    pub(crate) rule: Option<Item>,
+    pub(crate) problems: Vec<String>,
+    /// Whether the rule's routes must reject all requests.
+    pub(crate) closes_routes: bool,
+}
+
+/// Reduces the rules of each of `groups` to their valid parts. The rules apply to [`ROUTES`], and `common` has the other sections
+/// of the configuration.
+pub(crate) fn rules(groups: Vec<Vec<Item>>, common: &Item) -> Vec<Vec<Checked>> {
+    let problems = all(&groups, &|groups| read_rules(groups, common));
+    let checked = groups.into_iter().zip(problems).map(|(rules, problem)| {
+        let unchanged = |rule| Checked {
+            rule: Some(rule),
+            ..Checked::default()
+        };
+        let mut rules: Vec<_> = rules.into_iter().map(unchanged).collect();
+        if problem.is_some() {
+            repair(&mut rules, common);
+        }
+        rules
+    });
+    checked.collect()
+}
+
+fn repair(rules: &mut [Checked], common: &Item) {
+    for pass in 0.. {
+        let mut left: Vec<_> = rules.iter_mut().filter(|one| one.rule.is_some()).collect();
+        let group = left.iter().filter_map(|one| one.rule.clone()).collect();
+        let Err(errors) = read_rules(&[group], common) else {
+            return;
+        };
+        let mut by_rule = BTreeMap::<usize, Vec<_>>::new();
+        for (path, error) in root_causes(&errors) {
+            if let [list, Step::Index(index), path @ ..] = path
+                && list.is_key("rules")
+            {
+                let path = if pass < PASSES_MAX { path } else { &[] };
+                by_rule.entry(*index).or_default().push((path, error));
+            }
+        }
+        by_rule.retain(|index, _| *index < left.len());
+        if by_rule.is_empty() {
+            return;
+        }
+        for (index, errors) in by_rule {
+            let checked = &mut *left[index];
+            let Some(rule) = checked.rule.take() else { continue };
+            let (paths, errors): (Vec<_>, Vec<_>) = errors.into_iter().unzip();
+            let salvaged = salvage(&rule, &paths);
+            checked.rule = salvaged.rule;
+            checked.closes_routes |= salvaged.closes_routes;
+            checked.problems.extend(errors.into_iter().map(told));
+        }
+    }
+}
+
+/// Reduces `rules` to their valid parts, each by itself, and passes the problems to `report`. They must have no `deny` list.
+pub(crate) fn sound(rules: Vec<Item>, common: &Item, mut report: impl FnMut(&Origin, String)) -> Vec<Item> {
+    let alone = rules.iter().map(|rule| {
+        let mut rule = rule.clone();
+        rule.take("one_of");
+        rule.set("route", ROUTES[1]);
+        vec![rule]
+    });
+    let checked = self::rules(alone.collect(), common).into_iter().flatten();
+    let restored = rules
+        .into_iter()
+        .zip(checked)
+        .filter_map(|(mut written, checked)| {
+            let effect = effect(&checked);
+            for problem in checked.problems {
+                report(written.origin(), format!("{problem} ({effect})"));
+            }
+            let mut rule = checked.rule?;
+            for key in ["route", "one_of"] {
+                if let Some(value) = written.take(key) {
+                    rule.put(key, value);
+                }
+            }
+            Some(rule)
+        });
+    restored.collect()
+}
+
+/// Describes the effect of a rule's problems.
+pub(crate) fn effect(checked: &Checked) -> &'static str {
+    match checked {
+        Checked {
+            closes_routes: true, ..
+        } => "`deny` cannot be enforced, so requests are rejected with 503",
+        Checked { rule: None, .. } => "the rule is not enforced",
+        Checked { .. } => "the rest of the rule is enforced",
+    }
+}
+
+type Read<'r, T> = &'r dyn Fn(&[T]) -> Result<Config, ConfigErrors>;
+
+fn all<T>(parts: &[T], read: Read<'_, T>) -> Vec<Option<String>> {
+    let mut problems = vec![None; parts.len()];
+    for (parts, problems) in parts.chunks(CHUNK).zip(problems.chunks_mut(CHUNK)) {
+        judge(parts, problems, read);
+    }
+    problems
+}
+
+/// Halves that are fine take one look, however many parts are in them.
+fn judge<T>(parts: &[T], problems: &mut [Option<String>], read: Read<'_, T>) {
+    let Err(errors) = read(parts) else { return };
+    if let [problem] = problems {
+        *problem = Some(errors.as_slice().first().map(told).unwrap_or_default());
+        return;
+    }
+    let middle = parts.len() / 2;
+    let (first, second) = problems.split_at_mut(middle);
+    judge(&parts[..middle], first, read);
+    judge(&parts[middle..], second, read);
+}
+
+fn read_rules(groups: &[Vec<Item>], common: &Item) -> Result<Config, ConfigErrors> {
+    let here = Origin::Nowhere;
+    let mut document = common.clone();
+    let routes = ROUTES.map(|name| {
+        let mut route = Item::section(&here);
+        route.set("name", name);
+        route.put("hosts", Item::texts(&here, [format!("{name}.judged")]));
+        route.set("upstream", UPSTREAM);
+        route.set("auth", if name == "guarded" { "on" } else { "off" });
+        route
+    });
+    document.put("upstreams", Item::list(&here, [upstream()]));
+    document.put("routes", Item::list(&here, routes));
+    document.put("rules", Item::list(&here, groups.iter().flatten().cloned()));
+    resolved(document)
+}
+
+fn upstream() -> Item {
+    let mut upstream = Item::section(&Origin::Nowhere);
+    upstream.set("name", UPSTREAM);
+    upstream.put("targets", Item::texts(&Origin::Nowhere, ["http://127.0.0.1:1"]));
+    upstream
+}
+
+fn read_routes(routes: &[Item]) -> Result<Config, ConfigErrors> {
+    let here = Origin::Nowhere;
+    let named = routes.iter().enumerate().map(|(index, route)| {
+        let mut route = route.clone();
+        route.set("name", index);
+        // So that none takes what another has.
+        route.put("hosts", Item::texts(&here, [format!("host{index}.judged")]));
+        route
+    });
+    let mut document = Item::section(&here);
+    document.put("upstreams", Item::list(&here, [upstream()]));
+    document.put("routes", Item::list(&here, named));
+    resolved(document)
+}
+
+fn resolved(document: Item) -> Result<Config, ConfigErrors> {
+    let anywhere = Surroundings {
+        host_name: Some(UPSTREAM.to_owned()),
+        ..Surroundings::default()
+    };
+    Config::resolve(document.into_layer(), &anywhere)
+}
+
+/// What `error` says, with the key as an object has it: without the place of the part that the object became.
+pub(crate) fn told(error: &ConfigError) -> String {
+    let key = error.key.split_once("].").map_or("", |(_, key)| key);
+    let remedy = if error.remedy.is_empty() { "" } else { "; " };
+    let colon = if key.is_empty() { "" } else { ": " };
+    format!("{key}{colon}{}{remedy}{}", error.problem, error.remedy)
+}

@@ -1,0 +1,438 @@
+//! The last step of the translation: validates the assembled configuration and confines each error to the element that has it.
+//!
+//! Earlier steps validate objects one by one, but valid objects can be invalid in combination, and the proxy accepts a
+//! configuration only as a whole. An invalid route is closed, an invalid rule is reduced to its valid parts, and any other invalid
+//! element is removed together with the references to it. Every repair shrinks the document, so the process ends.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use super::dry_run::told;
+use super::salvage::{root_causes, salvage, without};
+use crate::backend::upstream::service_of;
+use weir_settings::config::{Config, ConfigErrors, Origin, Step, Surroundings, maxima};
+use weir_settings::document::Item;
+
+/// The lists of a configuration. An error in one can cause errors in later ones, so they are repaired in this order.
+const LISTS: [&str; 6] = [
+    "listen",
+    "consumer_groups",
+    "consumers",
+    "upstreams",
+    "routes",
+    "rules",
+];
+
+/// The status of a closed route.
+pub(crate) const CLOSED: u16 = 503;
+
+/// Names that the node's configuration file uses, by list: `listen`, `upstreams`, `routes` or `rules`.
+pub type ReservedNames = BTreeMap<&'static str, BTreeSet<String>>;
+
+/// An element that is not served as written.
+#[derive(Debug)]
+pub(crate) struct Rejection {
+    pub(crate) list: &'static str,
+    pub(crate) name: String,
+    pub(crate) origin: Origin,
+    pub(crate) message: String,
+}
+
+/// The outcome of [`validate`].
+pub(crate) struct Validated {
+    /// An error only if no element is at fault.
+    pub(crate) config: Result<Config, ConfigErrors>,
+    pub(crate) rejections: Vec<Rejection>,
+    /// The document that `config` was read from, if it needed repairs.
+    pub(crate) repaired: Option<Item>,
+}
+
+/// Validates the document that `assemble` returns. It is called again if repairs are needed, which saves a copy otherwise.
+pub(crate) fn validate(
+    assemble: &dyn Fn() -> Item,
+    reserved: &ReservedNames,
+    has_system_roots: bool,
+) -> Validated {
+    let mut draft = Draft::new(assemble());
+    draft.remove_reserved(reserved);
+    if !has_system_roots {
+        let message = "its certificate cannot be verified, so requests are rejected with 503: the Weir image has no system CA \
+            certificates; add them, or specify a CA";
+        draft.remove_where("upstreams", needs_system_roots, message);
+    }
+    if draft.rejections.is_empty() {
+        if let Ok(config) = resolve(draft.document) {
+            return Validated {
+                config: Ok(config),
+                rejections: Vec::new(),
+                repaired: None,
+            };
+        }
+        draft = Draft::new(assemble());
+    }
+    let config = loop {
+        draft.remove_dangling_references();
+        match resolve(draft.document.clone()) {
+            Err(errors) if draft.repair(&errors) => {}
+            outcome => break outcome,
+        }
+    };
+    Validated {
+        config,
+        rejections: draft.rejections,
+        repaired: Some(draft.document),
+    }
+}
+
+fn resolve(document: Item) -> Result<Config, ConfigErrors> {
+    let surroundings = Surroundings {
+        host_name: Some("kubernetes".to_owned()),
+        services: true,
+        ..Surroundings::default()
+    };
+    Config::resolve(document.into_layer(), &surroundings)
+}
+
+/// A route that matches the same requests as `route` and rejects them. It keeps `auth`, which rules may depend on.
+pub(crate) fn closed(route: &Item) -> Item {
+    let mut closed = Item::section(route.origin());
+    for key in ["name", "listeners", "hosts", "matches", "auth"] {
+        if let Some(value) = route.get(key) {
+            closed.put(key, value.clone());
+        }
+    }
+    let mut response = Item::section(route.origin());
+    response.set("status", CLOSED);
+    closed.put("respond", response);
+    closed
+}
+
+/// The route of a configuration that has no other: a configuration needs at least one.
+pub(crate) fn placeholder_route() -> Item {
+    let mut response = Item::section(&Origin::Nowhere);
+    response.set("status", 404);
+    let mut route = Item::section(&Origin::Nowhere);
+    route.set("name", "none_");
+    route.put("respond", response);
+    route
+}
+
+struct Draft {
+    document: Item,
+    rejections: Vec<Rejection>,
+}
+
+impl Draft {
+    fn new(document: Item) -> Self {
+        Self {
+            document,
+            rejections: Vec::new(),
+        }
+    }
+
+    fn list(&self, list: &str) -> &[Item] {
+        self.document.get(list).map_or(&[], Item::elements)
+    }
+
+    fn names(&self, list: &str) -> BTreeSet<String> {
+        self.list(list).iter().map(|one| name(one).to_owned()).collect()
+    }
+
+    /// Replaces each element of `list` with the result of `edit`, which gets its index.
+    fn edit(&mut self, list: &str, mut edit: impl FnMut(usize, &Item) -> Option<Item>) {
+        if let Some(old) = self.document.take(list) {
+            let elements = old.elements().iter().enumerate();
+            let kept = elements.filter_map(|(index, element)| edit(index, element));
+            self.document.put(list, Item::list(old.origin(), kept));
+        }
+    }
+
+    fn reject(&mut self, list: &'static str, index: usize, message: String) {
+        if let Some(element) = self.list(list).get(index) {
+            let (name, origin) = (name(element).to_owned(), element.origin().clone());
+            self.rejections.push(Rejection {
+                list,
+                name,
+                origin,
+                message,
+            });
+        }
+    }
+
+    fn remove_reserved(&mut self, reserved: &ReservedNames) {
+        for (list, names) in reserved {
+            let message =
+                format!("its generated name is already used under `{list}` in the configuration file");
+            self.remove_where(list, |element| names.contains(name(element)), &message);
+        }
+    }
+
+    fn remove_where(&mut self, list: &'static str, is_rejected: impl Fn(&Item) -> bool, message: &str) {
+        let elements = self.list(list).iter().enumerate();
+        let rejected = elements.filter(|(_, element)| is_rejected(element));
+        let rejected: BTreeSet<usize> = rejected.map(|(index, _)| index).collect();
+        for index in &rejected {
+            self.reject(list, *index, message.to_owned());
+        }
+        if !rejected.is_empty() {
+            self.edit(list, |index, element| {
+                (!rejected.contains(&index)).then(|| element.clone())
+            });
+        }
+    }
+
+    /// Repairs the first list that has `errors`. Returns false if nothing can be repaired.
+    fn repair(&mut self, errors: &ConfigErrors) -> bool {
+        for list in LISTS {
+            let mut paths = BTreeMap::<usize, Vec<&[Step]>>::new();
+            for (path, error) in root_causes(errors) {
+                let length = self.list(list).len();
+                let (indexes, path) = match path {
+                    [of, Step::Index(index), path @ ..] if of.is_key(list) => {
+                        (*index..length.min(index + 1), path)
+                    }
+                    // An error of the list itself is an exceeded maximum, and the newest elements come last.
+                    [of, path @ ..] if of.is_key(list) => (excess(list, length), path),
+                    _ => continue,
+                };
+                for index in indexes {
+                    paths.entry(index).or_default().push(path);
+                    self.reject(list, index, told(error));
+                }
+            }
+            if !paths.is_empty() {
+                self.repair_list(list, &paths);
+                return true;
+            }
+        }
+        false
+    }
+
+    fn repair_list(&mut self, list: &str, paths: &BTreeMap<usize, Vec<&[Step]>>) {
+        let (mut routes, mut services) = (BTreeSet::new(), BTreeSet::new());
+        self.edit(list, |index, element| {
+            let Some(paths) = paths.get(&index) else {
+                return Some(element.clone());
+            };
+            match list {
+                "listen" => repaired_listener(element, paths),
+                "routes" => repaired_route(element, paths),
+                "rules" => {
+                    let salvaged = salvage(element, paths);
+                    if salvaged.closes_routes {
+                        routes.extend(texts(element, "route").map(str::to_owned));
+                        services.extend(texts(element, "upstream").map(|one| service_of(one).to_owned()));
+                    }
+                    salvaged.rule
+                }
+                _ => None,
+            }
+        });
+        if !routes.is_empty() || !services.is_empty() {
+            self.edit("routes", |_, route| {
+                let closes = routes.contains(name(route))
+                    || upstreams_of(route).any(|one| services.contains(service_of(one)));
+                Some(if closes { closed(route) } else { route.clone() })
+            });
+        }
+    }
+
+    /// Closes routes whose upstream was removed, and removes routes and rules that no longer apply to anything.
+    fn remove_dangling_references(&mut self) {
+        let (listeners, upstreams) = (self.names("listen"), self.names("upstreams"));
+        self.edit("routes", |_, route| {
+            let route = restricted(route, "listeners", &listeners)?;
+            let is_complete = upstreams_of(&route).all(|one| upstreams.contains(one));
+            Some(if is_complete { route } else { closed(&route) })
+        });
+        let routes = self.names("routes");
+        let by_service: BTreeMap<_, _> = upstreams.iter().map(|one| (service_of(one), one)).collect();
+        self.edit("rules", |_, rule| {
+            let mut rule = restricted(rule, "route", &routes)?;
+            // A rule of a Service remains as long as any of its upstreams does.
+            let removed = texts(&rule, "upstream").find(|one| !upstreams.contains(*one));
+            if let Some(other) = removed.map(|one| by_service.get(service_of(one)).copied()) {
+                rule.set("upstream", other?);
+            }
+            Some(rule)
+        });
+        // If even the placeholder was rejected, the error is not in any route.
+        let placeholder = placeholder_route();
+        if routes.is_empty() && !self.rejections.iter().any(|one| one.name == name(&placeholder)) {
+            self.document
+                .put("routes", Item::list(&Origin::Nowhere, [placeholder]));
+        }
+    }
+}
+
+/// The elements to remove from a `list` of this length that exceeds a maximum.
+fn excess(list: &str, length: usize) -> Range<usize> {
+    let maximum = match list {
+        "consumers" => maxima::CONSUMERS,
+        "rules" => maxima::RULES,
+        _ => length,
+    };
+    // If the maximum is not that of the length, several passes approach it.
+    let kept = if length > maximum {
+        maximum
+    } else {
+        length - length.div_ceil(64)
+    };
+    kept..length
+}
+
+/// Only certificates are removed from a listener: without any other TLS setting it would be less secure than specified.
+fn repaired_listener(listener: &Item, paths: &[&[Step]]) -> Option<Item> {
+    let certificates = paths.iter().map(|path| match path {
+        [tls, list, Step::Index(_), ..] if tls.is_key("tls") && list.is_key("certificates") => path.get(..3),
+        _ => None,
+    });
+    let rest = without(listener, &certificates.collect::<Option<Vec<_>>>()?)?;
+    rest.get("tls")?.get("certificates")?;
+    Some(rest)
+}
+
+/// Closes a route, or removes it if it is invalid even when closed.
+fn repaired_route(route: &Item, paths: &[&[Step]]) -> Option<Item> {
+    let mut repaired = closed(route);
+    if paths
+        .iter()
+        .any(|path| path.first().is_some_and(|step| step.is_key("auth")))
+    {
+        repaired.take("auth");
+    }
+    (repaired.to_yaml() != route.to_yaml()).then_some(repaired)
+}
+
+/// `element` with only the `known` names under `key`; `None` if it had some and none is left.
+fn restricted(element: &Item, key: &str, known: &BTreeSet<String>) -> Option<Item> {
+    let mut restricted = element.clone();
+    if texts(element, key).any(|one| !known.contains(one)) {
+        let kept = Item::texts(
+            element.origin(),
+            texts(element, key).filter(|one| known.contains(*one)),
+        );
+        if kept.is_empty() {
+            return None;
+        }
+        restricted.put(key, kept);
+    }
+    Some(restricted)
+}
+
+fn needs_system_roots(upstream: &Item) -> bool {
+    let has_own_trust = |tls: &Item| {
+        tls.get("ca_file")
+            .or(tls.get("insecure_accept_any_certificate"))
+            .is_some()
+    };
+    match upstream.get("tls") {
+        Some(tls) => !has_own_trust(tls),
+        None => texts(upstream, "targets").any(|target| target.starts_with("https:")),
+    }
+}
+
+fn upstreams_of(route: &Item) -> impl Iterator<Item = &str> {
+    let nested = move |list, key| {
+        let elements = route.get(list).map_or(&[][..], Item::elements);
+        elements.iter().flat_map(move |element| texts(element, key))
+    };
+    texts(route, "upstream")
+        .chain(nested("upstreams", "name"))
+        .chain(nested("mirror", "upstream"))
+        .chain(
+            route
+                .get("external_auth")
+                .into_iter()
+                .flat_map(|auth| texts(auth, "upstream")),
+        )
+}
+
+fn texts<'i>(element: &'i Item, key: &str) -> impl Iterator<Item = &'i str> + use<'i> {
+    let elements = element.get(key).map_or(&[][..], Item::elements);
+    elements.iter().filter_map(Item::as_text)
+}
+
+fn name(element: &Item) -> &str {
+    element
+        .get("name")
+        .unwrap_or(element)
+        .as_text()
+        .unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Validates a document with one healthy listener, upstream, route and rule, plus `extra` elements.
+    fn validated(extra: &Value) -> (Value, Vec<String>) {
+        let mut document = json!({
+            "listen": [{"name": "web", "address": "0.0.0.0:10000"}],
+            "upstreams": [{"name": "good", "targets": ["service:a/good:80"]}],
+            "routes": [{"name": "good", "listeners": ["web"], "hosts": ["good.test"], "upstream": "good"}],
+            "rules": [{"name": "good", "route": ["good"], "windows": ["5/minute"]}],
+        });
+        let healthy = document.clone();
+        for (list, elements) in extra.as_object().unwrap() {
+            document[list]
+                .as_array_mut()
+                .unwrap()
+                .extend(elements.as_array().unwrap().clone());
+        }
+        let reserved = [("upstreams", ["of-file".to_owned()].into())].into();
+        let outcome = validate(&|| Item::of_json(&Origin::Nowhere, &document), &reserved, true);
+        outcome.config.unwrap();
+        let repaired: Value = serde_saphyr::from_str(&outcome.repaired.unwrap().to_yaml()).unwrap();
+        for list in ["listen", "upstreams", "routes", "rules"] {
+            assert_eq!(repaired[list][0], healthy[list][0]);
+        }
+        let rejected = outcome
+            .rejections
+            .iter()
+            .map(|one| format!("{} {}", one.list, one.name));
+        (repaired, rejected.collect())
+    }
+
+    #[test]
+    fn an_invalid_route_is_closed_or_else_removed_with_its_rules() {
+        let (document, rejected) = validated(&json!({
+            "routes": [
+                {"name": "action", "hosts": ["a.test"], "upstream": "good", "rewrite": {"path": "no slash"}},
+                {"name": "host", "hosts": ["not a host"], "upstream": "good"},
+            ],
+            "rules": [{"name": "of-host", "route": ["host"], "windows": "1/minute"}],
+        }));
+        assert_eq!(rejected, ["routes action", "routes host", "routes host"]);
+        assert_eq!(document["routes"][1]["respond"]["status"], 503);
+        assert_eq!(
+            (&document["routes"][2], &document["rules"][1]),
+            (&Value::Null, &Value::Null)
+        );
+    }
+
+    #[test]
+    fn an_invalid_or_reserved_upstream_closes_its_routes() {
+        for (name, target) in [("bad", "service:a/b:0"), ("of-file", "service:a/b:80")] {
+            let (document, _) = validated(&json!({
+                "upstreams": [{"name": name, "targets": [target]}],
+                "routes": [{"name": "a", "hosts": ["a.test"], "upstream": name}],
+            }));
+            assert_eq!(document["routes"][1]["respond"]["status"], 503);
+        }
+    }
+
+    #[test]
+    fn an_invalid_listener_is_removed_with_its_routes_and_never_loses_tls() {
+        let (document, _) = validated(&json!({
+            "listen": [{"name": "tls", "address": "0.0.0.0:10001", "tls": {"certificates": [{"cert": "a"}]}}],
+            "routes": [{"name": "a", "listeners": ["tls"], "upstream": "good"}],
+        }));
+        assert_eq!(
+            (&document["listen"][1], &document["routes"][1]),
+            (&Value::Null, &Value::Null)
+        );
+    }
+}

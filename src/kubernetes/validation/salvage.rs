@@ -1,0 +1,122 @@
+//! Reduces an invalid rate limit rule to its valid parts.
+//!
+//! An invalid window, option or list entry is removed, and the rest of the rule is enforced. `deny` is an access rule and fails
+//! closed: if a client that it names could otherwise get through, the rule's routes are closed.
+
+use super::enforcement::is_shadow;
+use weir_rules::Who;
+use weir_settings::config::{ConfigError, ConfigErrors, Step};
+use weir_settings::document::Item;
+
+/// Replaces the windows of a rule that has no valid one left but must still enforce its `deny` list.
+const UNREACHABLE_WINDOW: &str = "1000000000/second";
+
+/// The valid remainder of a rule.
+pub(crate) struct Salvaged {
+    /// `None` if nothing can be enforced.
+    pub(crate) rule: Option<Item>,
+    /// Whether the rule's routes must reject all requests.
+    pub(crate) closes_routes: bool,
+}
+
+/// Removes the values at `paths` from `rule`. A path is relative to the rule, and the empty path is the rule
+/// itself. The result can be invalid in turn, so callers validate it again.
+pub(crate) fn salvage(rule: &Item, paths: &[&[Step]]) -> Salvaged {
+    let has_deny = rule.get("deny").is_some() && !is_shadow(rule);
+    let mut closes_routes = has_deny && paths.iter().any(|path| weakens_deny(rule, path));
+    let Some(mut rest) = without(rule, paths).filter(|rest| rest.get("name").is_some()) else {
+        return Salvaged {
+            rule: None,
+            closes_routes: has_deny,
+        };
+    };
+    if !has_quota(&rest) && rest.get("deny").is_some() {
+        let was_replaced = rule.get("windows").and_then(Item::as_text) == Some(UNREACHABLE_WINDOW);
+        closes_routes |= has_deny && was_replaced;
+        if !was_replaced {
+            rest.set("windows", UNREACHABLE_WINDOW);
+            rest.set("headers", "none");
+        }
+    }
+    // Without its last `for` entry or its scope, the rule would apply to requests that it was not written for.
+    let is_lost = |key: &&str| rule.get(key).is_some() && rest.get(key).is_none();
+    let is_enforceable = has_quota(&rest) && !["for", "route", "upstream"].iter().any(is_lost);
+    Salvaged {
+        rule: is_enforceable.then_some(rest),
+        closes_routes,
+    }
+}
+
+fn has_quota(rule: &Item) -> bool {
+    ["concurrent", "rate", "windows"]
+        .iter()
+        .any(|key| rule.get(key).is_some())
+}
+
+/// Whether removing the value at `path` could admit a client that the rule denies.
+fn weakens_deny(rule: &Item, path: &[Step]) -> bool {
+    let entries = |key| -> Vec<Option<Who>> {
+        let elements = rule.get(key).map_or(&[][..], Item::elements);
+        elements.iter().map(|one| one.as_text()?.parse().ok()).collect()
+    };
+    let is_first = |key: &&str| path.first().is_some_and(|step| step.is_key(key));
+    let Some(key) = ["deny", "for"].into_iter().find(is_first) else {
+        return false;
+    };
+    let listed = entries(key);
+    let index = match path {
+        [_, Step::Index(index)] => Some(*index),
+        _ => (listed.len() == 1).then_some(0),
+    };
+    let Some((index, Some(who))) = index.and_then(|index: usize| Some((index, listed.get(index)?))) else {
+        return true;
+    };
+    let is_redundant = listed.iter().take(index).flatten().any(|other| other.covers(who));
+    // A consumer or group that does not exist matches no request.
+    let denies_audience = key == "deny" && entries("for").iter().flatten().any(|only| who.covers(only));
+    let matches_nobody = matches!(who, Who::Consumer(_) | Who::Group(_)) && !denies_audience;
+    !is_redundant && !matches_nobody
+}
+
+/// Returns `item` without the values at `paths`, or `None` if it has to go as a whole: a path names it or a key that it lacks, or
+/// nothing is left of it.
+pub(crate) fn without(item: &Item, paths: &[&[Step]]) -> Option<Item> {
+    if paths.is_empty() {
+        return Some(item.clone());
+    }
+    if item.as_text().is_some() {
+        return None;
+    }
+    let mut matched = 0;
+    let mut child = |step: Step, child: &Item| {
+        let paths: Vec<_> = paths
+            .iter()
+            .filter_map(|path| path.strip_prefix(std::slice::from_ref(&step)))
+            .collect();
+        matched += paths.len();
+        without(child, &paths)
+    };
+    let rest = if item.elements().is_empty() {
+        let mut section = Item::section(item.origin());
+        for (key, value) in item.entries() {
+            if let Some(value) = child(Step::Key(key.into()), value) {
+                section.put(key, value);
+            }
+        }
+        section
+    } else {
+        let elements = item.elements().iter().enumerate();
+        let kept = elements.filter_map(|(index, element)| child(Step::Index(index), element));
+        Item::list(item.origin(), kept)
+    };
+    (matched >= paths.len() && !rest.is_empty()).then_some(rest)
+}
+
+/// The errors to repair first, with their paths. An invalid part of one rule can make it appear to hide another rule, so errors of a
+/// rule as a whole wait until no other error is left.
+pub(crate) fn root_causes(errors: &ConfigErrors) -> Vec<(&[Step], &ConfigError)> {
+    let all = errors.located().map(|(path, error)| (path.steps(), error));
+    let (of_rules, of_parts): (Vec<_>, Vec<_>) =
+        all.partition(|(path, _)| matches!(path, [list, Step::Index(_)] if list.is_key("rules")));
+    if of_parts.is_empty() { of_rules } else { of_parts }
+}
