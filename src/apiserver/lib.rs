@@ -10,27 +10,18 @@
 //! - `lease` and `election` elect the one node that writes. `due` selects the pending writes, and `writer` sends them.
 //! - [`metrics`] has the counters of this crate.
 
-mod access;
-mod api;
-mod attend;
-mod backoff;
+mod client;
 mod clock;
-mod copy;
-mod due;
-mod election;
-mod fetch;
-mod follow;
-mod keeper;
-mod lease;
+mod controller;
+mod leader_election;
 pub mod metrics;
-mod mirror;
-mod referenced;
-mod writer;
+mod reflector;
+mod status_writer;
 
 #[cfg(test)]
 mod tests;
 
-pub use access::{Access, AccessError};
-pub use attend::{AttendError, Handle, Options, Pace, Writing, attend};
+pub use client::connection::{Access, AccessError};
+pub use controller::{AttendError, Handle, Options, Pace, Writing, attend};
 pub use metrics::ApiserverMetrics;
-pub use mirror::Standing;
+pub use reflector::store::Standing;

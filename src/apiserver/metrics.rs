@@ -4,13 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use weir_io::metrics::{Metric, counter, gauge};
-
+use crate::client::request::Failure;
+use crate::reflector::store::Standing;
 use weir_io::log::warn;
+use weir_io::metrics::{Metric, counter, gauge};
 use weir_kubernetes::{Kind, Unenforced};
-
-use crate::api::Failure;
-use crate::mirror::Standing;
 
 /// How a request to the API server failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

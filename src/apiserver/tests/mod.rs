@@ -1,19 +1,21 @@
 //! Nodes that talk to a false API server. After each of its faults they know what a fresh list would tell.
 
-mod following;
-mod writing;
+mod reflector;
+mod status_writer;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::client::connection::Access;
+use crate::clock::now;
+use crate::controller::{Handle, Options, Pace, Writing, attend};
+use crate::reflector::store::Standing;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use weir_kubernetes::{Answer, Kind, Name, Objects};
 
-use crate::clock::now;
-use crate::{Access, Handle, Options, Pace, Standing, Writing, attend};
 use cluster_tests::api_server::{Fault, Name as ApiName, Server};
 
 /// For whatever a test waits for.

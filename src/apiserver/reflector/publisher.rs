@@ -5,21 +5,19 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::fetcher::Fetch;
+use super::object_cache::CopyFile;
+use super::reference_tracker::Key;
+use super::store::{Change, Known, Mirror, References, Source, Standing};
+use crate::clock::now;
+use crate::controller::Pace;
+use crate::metrics::ApiserverMetrics;
+use crate::status_writer::writer::Answered;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, sleep_until};
 use weir_io::log::{error, info, warn};
-
 use weir_kubernetes::{Answer, Objects};
-
-use crate::attend::Pace;
-use crate::clock::now;
-use crate::copy::CopyFile;
-use crate::fetch::Fetch;
-use crate::metrics::ApiserverMetrics;
-use crate::mirror::{Change, Known, Mirror, References, Source, Standing};
-use crate::referenced::Key;
-use crate::writer::Answered;
 
 /// News that wait to be put together. Who has more waits as well.
 pub(crate) const NEWS_MAX: usize = 256;

@@ -7,6 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::diff;
+use super::diff::{Owned, Write};
+use crate::client::backoff::Backoff;
+use crate::client::request::{Api, Failure, api_version, requests};
+use crate::clock::{now, time_of_day};
+use crate::controller::Pace;
+use crate::leader_election::elector::Tenure;
+use crate::metrics::{ApiserverMetrics, ErrorKind};
+use crate::reflector::object_cache::checksum_of;
+use crate::reflector::store::{Known, Standing};
 use futures_util::{StreamExt as _, stream};
 use http::Request;
 use http::header::{CONTENT_TYPE, HeaderValue};
@@ -17,18 +27,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use weir_io::log::{error, info, warn};
-
 use weir_kubernetes::{Answer, Event, Kind, Manifest, Name};
-
-use crate::api::{Api, Failure, api_version, requests};
-use crate::attend::Pace;
-use crate::backoff::Backoff;
-use crate::clock::{now, time_of_day};
-use crate::copy::checksum_of;
-use crate::due::{self, Owned, Write};
-use crate::lease::Tenure;
-use crate::metrics::{ApiserverMetrics, ErrorKind};
-use crate::mirror::{Known, Standing};
 
 /// Writes at the same time: thousands of statuses take seconds, and the API server hardly notices.
 const AT_ONCE: usize = 4;
@@ -140,13 +139,13 @@ impl Writer {
         let mut writes = Vec::new();
         // What a copy says may have been changed long ago.
         if known.footing.standing == Standing::Synced {
-            writes.extend(due::statuses(answer, objects));
+            writes.extend(diff::statuses(answer, objects));
         }
         let since = std::mem::take(&mut self.record.unwanted);
         // During an uninstall the pods outlive the owner. A Service that they wrote then would have none, and be left behind.
         let is_uninstalling = self.record.had_owner && self.owned.owner_references(objects).is_none();
         if known.footing.is_current && answered.is_current && !is_uninstalling {
-            writes.extend(due::services(answer, objects, &self.owned, |service| {
+            writes.extend(diff::services(answer, objects, &self.owned, |service| {
                 if self.record.troubles.insert((Kind::Service, ErrorKind::Conflict)) {
                     warn!(
                         %service,
@@ -154,7 +153,7 @@ impl Writer {
                     );
                 }
             }));
-            for removal in due::unwanted(answer, objects, &self.owned) {
+            for removal in diff::unwanted(answer, objects, &self.owned) {
                 let (_, name) = removal.target();
                 let since = since.get(name).copied().unwrap_or(now);
                 self.record.unwanted.insert(name.clone(), since);

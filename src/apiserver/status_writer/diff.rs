@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
+use crate::reflector::object_cache::checksum_of;
+use crate::reflector::store::name;
 use weir_kubernetes::{Answer, Event, Kind, Manifest, Name, Objects, Status};
-
-use crate::copy::checksum_of;
-use crate::mirror::name;
 
 /// Says what a Service was made of. By it a node sees that something is no longer asked for, which the API server keeps.
 const MADE_OF: &str = "weir-gateway.github.io/made-of";

@@ -2,6 +2,12 @@
 
 use std::sync::Arc;
 
+use super::lease_record::Election;
+use crate::client::backoff::spread;
+use crate::client::request::{Api, Failure};
+use crate::clock::{now, time_of_day};
+use crate::controller::Pace;
+use crate::metrics::{ApiserverMetrics, ErrorKind};
 use http::Request;
 use kube::api::{GetParams, PostParams, Request as Requests};
 use rand::SeedableRng as _;
@@ -10,13 +16,6 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use weir_io::log::{error, info, warn};
-
-use crate::api::{Api, Failure};
-use crate::attend::Pace;
-use crate::backoff::spread;
-use crate::clock::{now, time_of_day};
-use crate::election::Election;
-use crate::metrics::{ApiserverMetrics, ErrorKind};
 
 const PATH: &str = "/apis/coordination.k8s.io/v1/namespaces";
 

@@ -14,8 +14,8 @@ use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 
 use super::*;
-use crate::AccessError;
-use crate::api::{Api, requests};
+use crate::client::connection::AccessError;
+use crate::client::request::{Api, requests};
 
 #[tokio::test]
 async fn lists_come_in_pages_and_changes_after_them() {
@@ -204,7 +204,7 @@ async fn a_start_without_the_api_server_is_by_the_copy_on_disk() {
     let node = Node::start(options.clone());
     node.knows_all_of(&server).await;
     let before = node.seen.borrow().clone();
-    let copy = crate::copy::CopyFile::new(folder.path().join("objects"));
+    let copy = crate::reflector::object_cache::CopyFile::new(folder.path().join("objects"));
     until("all of it is copied", || {
         copy.read().ok().flatten().as_ref() == Some(&before)
     })

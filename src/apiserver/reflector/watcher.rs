@@ -7,6 +7,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::store::{Change, Source, kept};
+use crate::client::backoff::{Backoff, spread};
+use crate::client::request::{Api, Complaint, Failure, Lines, PAGE_OBJECTS, requests};
+use crate::controller::Pace;
+use crate::metrics::{ApiserverMetrics, ErrorKind};
 use http::StatusCode;
 use kube::api::{ListParams, Request as Requests, WatchParams};
 use rand::Rng as _;
@@ -17,14 +22,7 @@ use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 use weir_io::log::{error, info, warn};
-
 use weir_kubernetes::Kind;
-
-use crate::api::{Api, Complaint, Failure, Lines, PAGE_OBJECTS, requests};
-use crate::attend::Pace;
-use crate::backoff::{Backoff, spread};
-use crate::metrics::{ApiserverMetrics, ErrorKind};
-use crate::mirror::{Change, Source, kept};
 
 /// How long a watch goes on, in seconds: as long as those of others, and not all end at once.
 const WATCH_SECONDS: std::ops::Range<u32> = 240..300;

@@ -7,11 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
+use super::fetcher::Fetch;
+use super::reference_tracker::{Key, Referenced};
+use crate::client::request::api_version;
 use weir_kubernetes::{Kind, Manifest, Name, Objects};
-
-use crate::api::api_version;
-use crate::fetch::Fetch;
-use crate::referenced::{Key, Referenced};
 
 /// Returns the Secrets and `ConfigMap`s that the objects refer to.
 pub(crate) type References<'r> = &'r dyn Fn(&Objects) -> BTreeSet<Key>;

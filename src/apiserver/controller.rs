@@ -7,26 +7,25 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::client::connection::{Access, AccessError};
+use crate::client::request::Api;
+use crate::leader_election::elector::Lease;
+use crate::metrics::ApiserverMetrics;
+use crate::reflector::fetcher::Fetcher;
+use crate::reflector::object_cache::CopyFile;
+use crate::reflector::publisher;
+use crate::reflector::publisher::{Loader, NEWS_MAX, OnObjects, OnReferences};
+use crate::reflector::store::{Known, Mirror, Source, Standing};
+use crate::reflector::watcher::Follower;
+use crate::status_writer::diff::Owned;
+use crate::status_writer::writer::{Answered, Record, Writer};
 use futures_util::future::join_all;
 use thiserror::Error;
 use tokio::runtime::Builder;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::timeout;
 use weir_io::log::{error, warn};
-
 use weir_kubernetes::{Answer, Kind, Name, Objects};
-
-use crate::access::{Access, AccessError};
-use crate::api::Api;
-use crate::copy::CopyFile;
-use crate::due::Owned;
-use crate::fetch::Fetcher;
-use crate::follow::Follower;
-use crate::keeper::{self, Loader, NEWS_MAX, OnObjects, OnReferences};
-use crate::lease::Lease;
-use crate::metrics::ApiserverMetrics;
-use crate::mirror::{Known, Mirror, Source, Standing};
-use crate::writer::{Answered, Record, Writer};
 
 /// Longest time that a stop waits for the lease to be given up.
 const GIVE_UP_MAX: Duration = Duration::from_secs(3);
@@ -274,7 +273,7 @@ impl Thread {
             references: self.references,
             fetches,
         };
-        let gathering = keeper::gather(
+        let gathering = publisher::gather(
             (Mirror::new(sources), loader),
             news,
             known_sender,
@@ -282,7 +281,7 @@ impl Thread {
             pace,
             Arc::clone(&self.metrics),
         );
-        let handing_over = keeper::hand_over(
+        let handing_over = publisher::hand_over(
             known.clone(),
             (self.on_objects, self.stale),
             answer_sender,
@@ -293,7 +292,7 @@ impl Thread {
             let known = known.clone();
             async move {
                 match copy {
-                    Some(copy) => keeper::keep_copy(known, copy, pace).await,
+                    Some(copy) => publisher::keep_copy(known, copy, pace).await,
                     None => std::future::pending().await,
                 }
             }

@@ -14,9 +14,8 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD as URL_SAFE_NO_PAD;
 use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 
+use super::store::kept;
 use weir_kubernetes::{Kind, Manifest, Objects};
-
-use crate::mirror::kept;
 
 /// Begins the first line, which ends with the checksum of all others. Another form gets another number.
 const HEAD: &str = "weir kubernetes objects 1 ";

@@ -5,6 +5,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use super::store::{Change, Source, kept};
+use super::watcher::selector;
+use crate::client::request::{Api, Failure, requests};
+use crate::controller::Pace;
+use crate::metrics::{ApiserverMetrics, ErrorKind};
 use futures_util::{StreamExt as _, stream};
 use kube::api::ListParams;
 use serde::Deserialize;
@@ -12,14 +17,7 @@ use serde_json::Value;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::sleep;
 use weir_io::log::warn;
-
 use weir_kubernetes::{Kind, Manifest, Name};
-
-use crate::api::{Api, Failure, requests};
-use crate::attend::Pace;
-use crate::follow::selector;
-use crate::metrics::{ApiserverMetrics, ErrorKind};
-use crate::mirror::{Change, Source, kept};
 
 /// The most concurrent requests.
 const REQUESTS_MAX: usize = 16;
