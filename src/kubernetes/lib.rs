@@ -28,7 +28,7 @@ mod limit_policy;
 mod references;
 mod report;
 mod resources;
-mod route;
+mod route_model;
 mod route_table;
 #[cfg(test)]
 mod tests;

@@ -12,8 +12,8 @@ use crate::report::conditions::Problem;
 use crate::resources::certificates::Keychain;
 use crate::resources::objects::{Kind, Name};
 use crate::resources::parse::{Reference, listed};
-use crate::route::matches::Path;
-use crate::route::rule::Rule;
+use crate::route_model::matches::Path;
+use crate::route_model::rule::Rule;
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
 

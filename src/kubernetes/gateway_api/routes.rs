@@ -12,8 +12,8 @@ use crate::resources::objects::{Kind, Name, ObjectKey, Objects, origin};
 use crate::resources::parse;
 use crate::resources::parse::{Metadata, Object, Part};
 use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, ParentRef, RouteSpec, Timeouts};
-use crate::route::matches::Match;
-use crate::route::rule::{Action, Context, Rule};
+use crate::route_model::matches::Match;
+use crate::route_model::rule::{Action, Context, Rule};
 use crate::validation::dry_run;
 use weir_settings::config::Origin;
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::builder::ProxyRoute;
 use crate::backend::upstream::Upstream;
-use crate::route::matches::Match;
+use crate::route_model::matches::Match;
 use weir_settings::config::{Pattern, maxima};
 
 /// The remaining capacity of the route table.

@@ -10,7 +10,7 @@ use crate::gateway_api::tenancy::Tenancy;
 use crate::ingress::routes::builder::PathOf;
 use crate::ingress::{Draft, Ingress, Role};
 use crate::resources::hostname::Hostname;
-use crate::route::matches::Path;
+use crate::route_model::matches::Path;
 use weir_settings::config::plain_beginning;
 
 /// Ingresses whose order among each other is defined.

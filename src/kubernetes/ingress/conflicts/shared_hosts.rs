@@ -21,7 +21,7 @@ use crate::limit_policy::policies::Limits;
 use crate::report::unenforced::Gaps;
 use crate::resources::hostname::Hostname;
 use crate::resources::objects::{Kind, Name, Objects};
-use crate::route::matches::Match;
+use crate::route_model::matches::Match;
 use weir_settings::document::Item;
 
 const REMEDY: &str = "if the namespaces trust each other, add the host to `kubernetes.shared_hosts`";

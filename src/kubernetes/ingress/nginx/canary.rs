@@ -2,8 +2,8 @@
 
 use super::{Annotations, PREFIX};
 use crate::ingress::settings::annotations::Ways;
-use crate::route::matches::{Compared, Match};
-use crate::route::rule::{Action, Backend, Rule, WEIGHT_MAX};
+use crate::route_model::matches::{Compared, Match};
+use crate::route_model::rule::{Action, Backend, Rule, WEIGHT_MAX};
 
 /// Which requests a canary gets.
 pub(crate) struct Canary {

@@ -138,7 +138,9 @@ fn parameters(query: &str) -> Option<Vec<(String, String)>> {
 
 fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location> {
     match modifier {
-        "" | "=" | "^~" if path.starts_with('/') => crate::route::matches::normal(path).map(drop).ok()?,
+        "" | "=" | "^~" if path.starts_with('/') => {
+            crate::route_model::matches::normal(path).map(drop).ok()?
+        }
         "~" | "~*" => Pattern::try_new(path).map(drop).ok()?,
         _ => return None,
     }

@@ -11,8 +11,8 @@ use regex_syntax::ParserBuilder;
 use regex_syntax::ast::{self, AssertionKind, Ast, RepetitionKind, Span};
 use regex_syntax::hir::{Class, HirKind};
 
-use crate::route::matches::{Match, Path, normal};
-use crate::route::rule::{Action, Rule};
+use crate::route_model::matches::{Match, Path, normal};
+use crate::route_model::rule::{Action, Rule};
 
 /// The most characters with two spellings in a literal path. Each doubles its matches, of which a route can have 64.
 const AMBIGUOUS_MAX: usize = 3;

@@ -3,8 +3,8 @@
 use super::builder::{PathOf, is_root};
 use super::encoding::matches;
 use crate::ingress::Ingress;
-use crate::route::matches::{Match, Path, normal};
-use crate::route::rule::{Action, Rule};
+use crate::route_model::matches::{Match, Path, normal};
+use crate::route_model::rule::{Action, Rule};
 use weir_settings::document::Item;
 
 impl Ingress<'_> {

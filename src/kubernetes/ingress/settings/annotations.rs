@@ -10,7 +10,7 @@ use crate::resources::certificates::Keychain;
 use crate::resources::hostname::Hostname;
 use crate::resources::objects::Name;
 use crate::resources::spec::ingress::IngressPath;
-use crate::route::matches::Path;
+use crate::route_model::matches::Path;
 use crate::validation::enforcement::{is_enforcing, restricts_addresses};
 use weir_kong::redirect_to;
 use weir_settings::config::Origin;
