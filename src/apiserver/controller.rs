@@ -11,14 +11,17 @@ use crate::client::connection::{Access, AccessError};
 use crate::client::request::Api;
 use crate::leader_election::elector::Lease;
 use crate::metrics::ApiserverMetrics;
+use crate::options::Options;
+use crate::reconciler::{Answered, OnObjects};
 use crate::reflector::fetcher::Fetcher;
 use crate::reflector::object_cache::CopyFile;
 use crate::reflector::publisher;
-use crate::reflector::publisher::{Loader, NEWS_MAX, OnObjects, OnReferences};
-use crate::reflector::store::{Known, Mirror, Source, Standing};
+use crate::reflector::publisher::{Loader, NEWS_MAX, OnReferences};
+use crate::reflector::source::Source;
+use crate::reflector::store::{Known, Mirror, Standing};
 use crate::reflector::watcher::Follower;
 use crate::status_writer::diff::Owned;
-use crate::status_writer::writer::{Answered, Record, Writer};
+use crate::status_writer::writer::{Record, Writer};
 use futures_util::future::join_all;
 use thiserror::Error;
 use tokio::runtime::Builder;
@@ -29,89 +32,6 @@ use weir_kubernetes::{Answer, Kind, Name, Objects};
 
 /// Longest time that a stop waits for the lease to be given up.
 const GIVE_UP_MAX: Duration = Duration::from_secs(3);
-
-/// What is to be heard and written.
-#[derive(Clone, Debug)]
-pub struct Options {
-    /// The API server.
-    pub access: Access,
-    /// The namespace that this node is in, as [`Access::namespace`] says where nothing else does.
-    pub namespace: String,
-    /// The only namespaces whose objects are heard of; none: all.
-    pub namespaces: Vec<String>,
-    /// How statuses and Services are written; `None`: not at all.
-    pub writing: Option<Writing>,
-    /// A file that keeps the objects for a start without the API server. Secrets are in it: it belongs in memory.
-    pub copy: Option<PathBuf>,
-    /// How long things may take.
-    pub pace: Pace,
-}
-
-/// How the nodes agree on one that writes.
-#[derive(Clone, Debug)]
-pub struct Writing {
-    /// The Lease in this node's namespace that whoever writes holds.
-    pub lease: String,
-    /// A name that no other process has, as that of the pod.
-    pub node: String,
-    /// The labels that all Services of an [`Answer`] have. What has them and is not in it is removed.
-    pub service_labels: BTreeMap<String, String>,
-    /// A Service of the installation, in this node's namespace. If it exists, it owns the Services that this node creates, so that
-    /// Kubernetes deletes them on uninstall.
-    pub owner: String,
-}
-
-/// How long things may take.
-#[derive(Clone, Copy, Debug)]
-pub struct Pace {
-    /// Changes are gathered for so long before they are handed over.
-    pub gather: Duration,
-    /// The same for changes of statuses alone, which ask for nothing.
-    pub statuses: Duration,
-    /// So long after the start, the copy on disk stands in for what the API server has not told.
-    pub patience: Duration,
-    /// A watch on which nothing comes for so long is not believed any more.
-    pub silence: Duration,
-    /// The first wait after a failure.
-    pub retry_min: Duration,
-    /// The longest wait after failures.
-    pub retry_max: Duration,
-    /// How often a kind of object is looked for that the cluster does not know.
-    pub look_again: Duration,
-    /// For how long the lease is good; whole seconds.
-    pub lease: Duration,
-    /// How often it is renewed.
-    pub renewal: Duration,
-    /// How often all that is written is compared with what should be.
-    pub comparison: Duration,
-    /// A Service goes when nothing has asked for it for so long.
-    pub unwanted: Duration,
-    /// Least time between two copies on disk.
-    pub copy: Duration,
-}
-
-impl Default for Pace {
-    fn default() -> Self {
-        Self {
-            // Nobody notices it, and a rollout changes many endpoints together.
-            gather: Duration::from_millis(20),
-            statuses: Duration::from_secs(1),
-            patience: Duration::from_secs(10),
-            // An API server says something every minute.
-            silence: Duration::from_secs(90),
-            retry_min: Duration::from_millis(500),
-            retry_max: Duration::from_secs(15),
-            look_again: Duration::from_secs(15),
-            // As client-go has it by default, with a little more time for a renewal.
-            lease: Duration::from_secs(15),
-            renewal: Duration::from_secs(5),
-            comparison: Duration::from_secs(60),
-            // Longer than `silence`: what a watch has missed is known by then. A balancer takes longer to make than to keep.
-            unwanted: Duration::from_secs(120),
-            copy: Duration::from_secs(5),
-        }
-    }
-}
 
 /// Why the API server is not talked to.
 #[derive(Debug, Error)]
@@ -281,7 +201,7 @@ impl Thread {
             pace,
             Arc::clone(&self.metrics),
         );
-        let handing_over = publisher::hand_over(
+        let handing_over = crate::reconciler::hand_over(
             known.clone(),
             (self.on_objects, self.stale),
             answer_sender,

@@ -15,6 +15,8 @@ mod clock;
 mod controller;
 mod leader_election;
 pub mod metrics;
+mod options;
+mod reconciler;
 mod reflector;
 mod status_writer;
 
@@ -22,6 +24,7 @@ mod status_writer;
 mod tests;
 
 pub use client::connection::{Access, AccessError};
-pub use controller::{AttendError, Handle, Options, Pace, Writing, attend};
+pub use controller::{AttendError, Handle, attend};
 pub use metrics::ApiserverMetrics;
+pub use options::{Options, Pace, Writing};
 pub use reflector::store::Standing;

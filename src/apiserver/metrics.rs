@@ -4,71 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::client::request::Failure;
+use crate::client::error::ErrorKind;
 use crate::reflector::store::Standing;
 use weir_io::log::warn;
 use weir_io::metrics::{Metric, counter, gauge};
 use weir_kubernetes::{Kind, Unenforced};
-
-/// How a request to the API server failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ErrorKind {
-    Unauthorized,
-    Forbidden,
-    Missing,
-    Conflict,
-    Gone,
-    Throttled,
-    Refused,
-    Server,
-    Silent,
-    Unreachable,
-    Malformed,
-}
-
-impl ErrorKind {
-    pub(crate) fn of(failure: &Failure) -> Self {
-        match failure {
-            Failure::Refused { code, .. } => match code {
-                401 => Self::Unauthorized,
-                403 => Self::Forbidden,
-                404 => Self::Missing,
-                409 => Self::Conflict,
-                410 => Self::Gone,
-                429 => Self::Throttled,
-                500.. => Self::Server,
-                _ => Self::Refused,
-            },
-            Failure::Silent(_) => Self::Silent,
-            Failure::Unreachable(_) => Self::Unreachable,
-            Failure::TooLong(_) | Failure::Malformed(_) => Self::Malformed,
-        }
-    }
-
-    /// Whether the same request may well succeed later.
-    pub(crate) fn is_passing(self) -> bool {
-        matches!(
-            self,
-            Self::Throttled | Self::Server | Self::Silent | Self::Unreachable
-        )
-    }
-
-    fn label(self) -> &'static str {
-        match self {
-            Self::Unauthorized => "unauthorized",
-            Self::Forbidden => "forbidden",
-            Self::Missing => "missing",
-            Self::Conflict => "conflict",
-            Self::Gone => "gone",
-            Self::Throttled => "throttled",
-            Self::Refused => "refused",
-            Self::Server => "server",
-            Self::Silent => "silent",
-            Self::Unreachable => "unreachable",
-            Self::Malformed => "malformed",
-        }
-    }
-}
 
 /// Counters of the talk with the API server.
 #[derive(Debug, Default)]

@@ -4,15 +4,16 @@ use std::collections::BTreeSet;
 
 use crate::backend::kong_annotations;
 use crate::gateway_api::{gateways, listener_sets};
-use crate::ingress::Ingresses;
+use crate::ingress::ingresses::Ingresses;
+use crate::options::Options;
 use crate::report::unenforced::Gaps;
-use crate::resources::objects::{Kind, Name, Objects};
+use crate::resources::kind::Kind;
+use crate::resources::objects::{Name, Objects};
 use crate::resources::parse;
 use crate::resources::parse::{Part, Reference};
 use crate::resources::reference_grants::Grants;
 use crate::resources::spec::gateway::{BackendTlsPolicySpec, GatewaySpec, Listener};
 use crate::resources::spec::kong::{Consumer, Plugin};
-use crate::translate::pipeline::Options;
 
 /// The longest name of an object (RFC 1123 subdomain).
 const NAME_BYTES_MAX: usize = 253;

@@ -2,4 +2,5 @@
 
 pub(crate) mod backoff;
 pub(crate) mod connection;
+pub(crate) mod error;
 pub(crate) mod request;

@@ -11,12 +11,10 @@ use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use kube::Client;
 use kube::api::{ApiResource, DynamicObject, Request as Requests, Resource as _};
 use kube::client::Body;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use thiserror::Error;
 use tokio::time::timeout;
-use weir_rules::text::plain;
 
+use super::error::{Complaint, Failure};
 use weir_kubernetes::Kind;
 
 /// Longest time for a whole answer: the API server gives up on a request after a minute by itself.
@@ -33,98 +31,10 @@ const LINE_BYTES_MAX: usize = 8 << 20;
 
 /// Longest answer that is looked at for what went wrong, and how much of that is told.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
-const MESSAGE_CHARS_MAX: usize = 300;
 
 /// Speaks to the API server. Copies share its connections.
 #[derive(Clone)]
 pub(crate) struct Api(Client);
-
-/// Why a request did not lead to what was asked for.
-#[derive(Debug, Error)]
-pub(crate) enum Failure {
-    #[error("API server returned {code}: {message}")]
-    Refused {
-        code: u16,
-        message: String,
-        /// When to come back, where it says so.
-        retry_after: Option<Duration>,
-    },
-    #[error("API server timed out after {0:?}")]
-    Silent(Duration),
-    #[error("{0}")]
-    Unreachable(String),
-    #[error("API server response exceeds {0} bytes")]
-    TooLong(usize),
-    #[error("malformed API server message: {0}")]
-    Malformed(String),
-}
-
-impl Failure {
-    /// What the API server answered, where it did.
-    pub(crate) fn code(&self) -> Option<u16> {
-        match self {
-            Self::Refused { code, .. } => Some(*code),
-            _ => None,
-        }
-    }
-
-    /// When to come back, where the API server says so.
-    pub(crate) fn retry_after(&self) -> Option<Duration> {
-        match self {
-            Self::Refused { retry_after, .. } => *retry_after,
-            _ => None,
-        }
-    }
-
-    /// Tells where, and not what stands there.
-    pub(crate) fn malformed(error: &serde_json::Error) -> Self {
-        let (what, line, column) = (error.classify(), error.line(), error.column());
-        Self::Malformed(format!("{what:?} error in line {line}, column {column}"))
-    }
-
-    fn unreachable(error: &(dyn StdError + 'static)) -> Self {
-        let causes = iter::successors(Some(error), |error: &&(dyn StdError + 'static)| (*error).source());
-        let mut texts: Vec<_> = causes
-            .map(|cause| plain(&cause.to_string()).into_owned())
-            .collect();
-        // What says no more than its cause does.
-        texts.dedup_by(|cause, error| error.contains(cause.as_str()));
-        Self::Unreachable(texts.join(": "))
-    }
-}
-
-impl From<kube::core::request::Error> for Failure {
-    fn from(error: kube::core::request::Error) -> Self {
-        Self::Malformed(format!("failed to build the request: {error}"))
-    }
-}
-
-/// What the API server says of a failure: a `Status`.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(crate) struct Complaint {
-    code: u16,
-    message: String,
-    details: Details,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Details {
-    retry_after_seconds: u64,
-}
-
-impl From<Complaint> for Failure {
-    fn from(complaint: Complaint) -> Self {
-        let seconds = complaint.details.retry_after_seconds;
-        let message = complaint.message.trim();
-        Self::Refused {
-            code: complaint.code,
-            message: plain(message).chars().take(MESSAGE_CHARS_MAX).collect(),
-            retry_after: (seconds > 0).then(|| Duration::from_secs(seconds)),
-        }
-    }
-}
 
 /// The requests about the objects of `kind` in `namespace`, or in all.
 pub(crate) fn requests(kind: Kind, namespace: Option<&str>) -> Requests {
@@ -204,7 +114,7 @@ impl Api {
     }
 }
 
-fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+pub(super) fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let seconds = headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
     Some(Duration::from_secs(seconds))
 }

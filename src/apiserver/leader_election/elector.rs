@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use super::lease_record::Election;
 use crate::client::backoff::spread;
-use crate::client::request::{Api, Failure};
+use crate::client::error::{ErrorKind, Failure};
+use crate::client::request::Api;
 use crate::clock::{now, time_of_day};
-use crate::controller::Pace;
-use crate::metrics::{ApiserverMetrics, ErrorKind};
+use crate::metrics::ApiserverMetrics;
+use crate::options::Pace;
 use http::Request;
 use kube::api::{GetParams, PostParams, Request as Requests};
 use rand::SeedableRng as _;

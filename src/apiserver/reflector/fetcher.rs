@@ -5,11 +5,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use super::store::{Change, Source, kept};
-use super::watcher::selector;
-use crate::client::request::{Api, Failure, requests};
-use crate::controller::Pace;
-use crate::metrics::{ApiserverMetrics, ErrorKind};
+use super::source::{Change, Fetch, Source, kept, selector};
+use crate::client::error::{ErrorKind, Failure};
+use crate::client::request::{Api, requests};
+use crate::metrics::ApiserverMetrics;
+use crate::options::Pace;
 use futures_util::{StreamExt as _, stream};
 use kube::api::ListParams;
 use serde::Deserialize;
@@ -24,15 +24,6 @@ const REQUESTS_MAX: usize = 16;
 
 /// The most fetches in progress, including those that wait to retry.
 const FETCHES_MAX: usize = 1024;
-
-/// One object to fetch.
-#[derive(Debug)]
-pub(crate) struct Fetch {
-    pub(crate) source: Source,
-    pub(crate) name: Name,
-    /// Consecutive failures so far.
-    pub(crate) failures: u32,
-}
 
 pub(crate) struct Fetcher {
     pub(crate) api: Api,

@@ -14,7 +14,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD as URL_SAFE_NO_PAD;
 use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 
-use super::store::kept;
+use super::source::kept;
 use weir_kubernetes::{Kind, Manifest, Objects};
 
 /// Begins the first line, which ends with the checksum of all others. Another form gets another number.

@@ -5,25 +5,21 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::fetcher::Fetch;
 use super::object_cache::CopyFile;
 use super::reference_tracker::Key;
-use super::store::{Change, Known, Mirror, References, Source, Standing};
+use super::source::{Change, Fetch, Source};
+use super::store::{Known, Mirror, References, Standing};
 use crate::clock::now;
-use crate::controller::Pace;
 use crate::metrics::ApiserverMetrics;
-use crate::status_writer::writer::Answered;
-use tokio::sync::{Notify, mpsc, watch};
+use crate::options::Pace;
+use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, sleep_until};
 use weir_io::log::{error, info, warn};
-use weir_kubernetes::{Answer, Objects};
+use weir_kubernetes::Objects;
 
 /// News that wait to be put together. Who has more waits as well.
 pub(crate) const NEWS_MAX: usize = 256;
-
-/// Told of all objects, returns what they come to.
-pub(crate) type OnObjects = Arc<dyn Fn(Objects) -> Answer + Send + Sync>;
 
 /// The longest time that an update waits for the Secrets and `ConfigMap`s that it newly refers to. Applied without them, it would
 /// briefly close routes or listeners.
@@ -139,47 +135,6 @@ async fn settle(mirror: &mut Mirror, copy: Option<CopyFile>, references: Referen
             missing,
             "failed to list these resources and no object cache is available; this node is not ready until they are listed"
         ),
-    }
-}
-
-/// Hands over what is `known` whenever it changed, and passes on what is answered.
-pub(crate) async fn hand_over(
-    mut known: watch::Receiver<Arc<Known>>,
-    (on_objects, stale): (OnObjects, Arc<Notify>),
-    answers: watch::Sender<Answered>,
-    standing: watch::Sender<Standing>,
-    metrics: Arc<ApiserverMetrics>,
-) {
-    let mut edition = None;
-    loop {
-        tokio::select! {
-            changed = known.changed() => if changed.is_err() { return },
-            () = stale.notified(), if edition.is_some() => edition = None,
-        }
-        let now = Arc::clone(&known.borrow_and_update());
-        let footing = now.footing;
-        let mut answer = Arc::clone(&answers.borrow().answer);
-        if edition != Some(footing.edition) {
-            let (on_objects, objects) = (Arc::clone(&on_objects), now.objects.clone());
-            // It may take a while, and the lease has to be renewed.
-            match spawn_blocking(move || on_objects(objects)).await {
-                Ok(fresh) => {
-                    metrics.set_unenforced(&fresh.unenforced);
-                    answer = Arc::new(fresh);
-                }
-                Err(error) => {
-                    error!(%error, "failed to translate Kubernetes resources; retrying on the next change");
-                    continue;
-                }
-            }
-            edition = Some(footing.edition);
-        }
-        answers.send_replace(Answered {
-            answer,
-            is_current: footing.is_current,
-        });
-        metrics.set_standing(footing.standing);
-        standing.send_replace(footing.standing);
     }
 }
 

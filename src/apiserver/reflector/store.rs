@@ -5,93 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::fetcher::Fetch;
 use super::reference_tracker::{Key, Referenced};
-use crate::client::request::api_version;
+use super::source::{Change, Fetch, Source, kept, name};
 use weir_kubernetes::{Kind, Manifest, Name, Objects};
 
 /// Returns the Secrets and `ConfigMap`s that the objects refer to.
 pub(crate) type References<'r> = &'r dyn Fn(&Objects) -> BTreeSet<Key>;
-
-/// What one list and its watch tell of: a kind, everywhere or in one namespace.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Source {
-    pub(crate) kind: Kind,
-    pub(crate) namespace: Option<String>,
-}
-
-impl Source {
-    /// All that is to be heard: `namespaces` only, where there are any, and for Services `own`, where Weir's are.
-    pub(crate) fn all(namespaces: &[String], own: &str) -> BTreeSet<Self> {
-        let everywhere = |kind| Self {
-            kind,
-            namespace: None,
-        };
-        let of = |kind: Kind| -> Vec<Self> {
-            if namespaces.is_empty() || !kind.resource().is_namespaced {
-                return vec![everywhere(kind)];
-            }
-            let own = (kind == Kind::Service).then_some(own);
-            let namespaces = namespaces.iter().map(String::as_str).chain(own);
-            namespaces
-                .map(|namespace| Self {
-                    kind,
-                    namespace: Some(namespace.to_owned()),
-                })
-                .collect()
-        };
-        Kind::ALL.into_iter().flat_map(of).collect()
-    }
-
-    /// Whether a node must be able to list this source before it serves requests. Without the other kinds, routes are missing or
-    /// fail closed; without these, they would be served unprotected or not work at all.
-    fn is_required(&self) -> bool {
-        !matches!(
-            self.kind,
-            Kind::GatewayClass
-                | Kind::Gateway
-                | Kind::ListenerSet
-                | Kind::HttpRoute
-                | Kind::GrpcRoute
-                | Kind::ReferenceGrant
-                | Kind::IngressClass
-                | Kind::Ingress
-                | Kind::Namespace
-        )
-    }
-
-    fn tells_of(&self, name: &Name) -> bool {
-        let namespace = self.namespace.as_deref();
-        namespace.is_none_or(|namespace| namespace == name.namespace)
-    }
-}
-
-/// News from a [`Source`].
-#[derive(Debug)]
-pub(crate) enum Change {
-    /// All that there is. For a kind that is loaded by reference it is empty, and means that changes may have been missed.
-    Listed(Vec<(Name, Manifest)>),
-    /// There is an object, new or changed.
-    Applied(Name, Manifest),
-    /// An object of a kind that is loaded by reference was created or changed.
-    Modified(Name),
-    /// A referenced object was fetched; `None` if it does not exist.
-    Fetched(Name, Option<Manifest>),
-    /// A referenced object could not be fetched.
-    FetchFailed(Name),
-    /// An object is gone.
-    Deleted(Name),
-    /// The API server does not know the kind.
-    Unknown,
-    /// Changes are heard from here on.
-    Followed,
-    /// Changes are not heard for now, and why.
-    Lost(String),
-    /// This node has no right to hear of it.
-    Forbidden,
-}
 
 /// How well a source is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -411,26 +332,6 @@ fn source_of<'s>(
             namespace,
         })
     })
-}
-
-/// What an object is called; `None` for what is no object.
-pub(crate) fn name(object: &Value) -> Option<Name> {
-    let metadata = &object["metadata"];
-    let namespace = metadata["namespace"].as_str().unwrap_or_default();
-    Some(Name::new(namespace, metadata["name"].as_str()?))
-}
-
-/// An object of `kind` as it is kept: a list leaves out what kind it is, and who wrote which field is half of many objects.
-pub(crate) fn kept(kind: Kind, mut object: Value) -> Option<(Name, Manifest)> {
-    let name = name(&object)?;
-    object["apiVersion"] = json!(api_version(kind));
-    object["kind"] = json!(kind.resource().kind);
-    let metadata = object["metadata"].as_object_mut()?;
-    metadata.remove("managedFields");
-    if let Some(annotations) = metadata.get_mut("annotations").and_then(Value::as_object_mut) {
-        annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
-    }
-    Some((name, object.into()))
 }
 
 #[cfg(test)]

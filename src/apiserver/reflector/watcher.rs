@@ -7,22 +7,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::store::{Change, Source, kept};
+use super::source::{Change, Source, kept, selector};
 use crate::client::backoff::{Backoff, spread};
-use crate::client::request::{Api, Complaint, Failure, Lines, PAGE_OBJECTS, requests};
-use crate::controller::Pace;
-use crate::metrics::{ApiserverMetrics, ErrorKind};
+use crate::client::error::{Complaint, ErrorKind, Failure};
+use crate::client::request::{Api, Lines, PAGE_OBJECTS, requests};
+use crate::metrics::ApiserverMetrics;
+use crate::options::Pace;
 use http::StatusCode;
 use kube::api::{ListParams, Request as Requests, WatchParams};
-use rand::Rng as _;
-use rand::SeedableRng as _;
 use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 use weir_io::log::{error, info, warn};
-use weir_kubernetes::Kind;
 
 /// How long a watch goes on, in seconds: as long as those of others, and not all end at once.
 const WATCH_SECONDS: std::ops::Range<u32> = 240..300;
@@ -316,11 +315,6 @@ impl Follower {
         // Without a receiver the loop ends.
         let _ = self.news.send((self.source.clone(), change)).await;
     }
-}
-
-/// The field selector for objects of `kind`. It excludes Helm's release Secrets, which change often and are never referenced.
-pub(crate) fn selector(kind: Kind) -> Option<String> {
-    (kind == Kind::Secret).then(|| "type!=helm.sh/release.v1".to_owned())
 }
 
 fn is_gone(failure: &Failure) -> bool {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use crate::reflector::object_cache::checksum_of;
-use crate::reflector::store::name;
+use crate::reflector::source::name;
 use weir_kubernetes::{Answer, Event, Kind, Manifest, Name, Objects, Status};
 
 /// Says what a Service was made of. By it a node sees that something is no longer asked for, which the API server keeps.

@@ -10,11 +10,13 @@ use std::time::Duration;
 use super::diff;
 use super::diff::{Owned, Write};
 use crate::client::backoff::Backoff;
-use crate::client::request::{Api, Failure, api_version, requests};
+use crate::client::error::{ErrorKind, Failure};
+use crate::client::request::{Api, api_version, requests};
 use crate::clock::{now, time_of_day};
-use crate::controller::Pace;
 use crate::leader_election::elector::Tenure;
-use crate::metrics::{ApiserverMetrics, ErrorKind};
+use crate::metrics::ApiserverMetrics;
+use crate::options::Pace;
+use crate::reconciler::Answered;
 use crate::reflector::object_cache::checksum_of;
 use crate::reflector::store::{Known, Standing};
 use futures_util::{StreamExt as _, stream};
@@ -27,7 +29,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use weir_io::log::{error, info, warn};
-use weir_kubernetes::{Answer, Event, Kind, Manifest, Name};
+use weir_kubernetes::{Event, Kind, Manifest, Name};
 
 /// Writes at the same time: thousands of statuses take seconds, and the API server hardly notices.
 const AT_ONCE: usize = 4;
@@ -44,13 +46,6 @@ const TOLD: Duration = Duration::from_secs(55 * 60);
 
 /// Who writes, in the API server's account of each field.
 const MANAGER: &str = "weir";
-
-/// What was answered for the objects, and whether these were known as they were.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Answered {
-    pub(crate) answer: Arc<Answer>,
-    pub(crate) is_current: bool,
-}
 
 /// Writes what the answers ask for.
 pub(crate) struct Writer {

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use crate::client::connection::Access;
 use crate::clock::now;
-use crate::controller::{Handle, Options, Pace, Writing, attend};
+use crate::controller::{Handle, attend};
+use crate::options::{Options, Pace, Writing};
 use crate::reflector::store::Standing;
 use serde_json::{Value, json};
 use tokio::sync::watch;

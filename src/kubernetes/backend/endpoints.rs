@@ -5,7 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::upstream::{parse_target, target};
 use crate::ingress;
-use crate::resources::objects::{Kind, Name, Objects};
+use crate::resources::kind::Kind;
+use crate::resources::objects::{Name, Objects};
 use crate::resources::parse;
 use crate::resources::parse::Part;
 use crate::resources::spec::core::{Endpoint, EndpointSlice, Service, ServicePort};

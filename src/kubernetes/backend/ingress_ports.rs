@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use crate::resources::objects::{Kind, Name, Objects};
+use crate::resources::kind::Kind;
+use crate::resources::objects::{Name, Objects};
 use crate::resources::parse;
 use crate::resources::spec::core::{Service, ServicePort};
 use crate::resources::spec::ingress::{IngressService, IngressSpec};

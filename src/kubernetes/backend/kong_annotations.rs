@@ -6,18 +6,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::timeouts::{DEFAULT_TIMEOUT, TIMEOUT_MAX};
 use super::tls_policy::BackendTls;
-use crate::gateway_api::filters::{DEFAULT_TIMEOUT, TIMEOUT_MAX, unsupported};
-use crate::report::conditions::Problem;
 use crate::resources::certificates::Keychain;
-use crate::resources::objects::{Kind, Name};
+use crate::resources::kind::Kind;
+use crate::resources::objects::Name;
 use crate::resources::parse::{Reference, listed};
-use crate::route_model::matches::Path;
-use crate::route_model::rule::Rule;
-use weir_settings::config::Origin;
+use crate::resources::problem::{Problem, unsupported};
 use weir_settings::document::Item;
 
-const PREFIX: &str = "konghq.com/";
+pub(crate) const PREFIX: &str = "konghq.com/";
 
 /// The largest values of the corresponding upstream settings.
 const CONNECT_TIMEOUT_MS_MAX: u64 = 5 * 60 * 1000;
@@ -191,77 +189,4 @@ fn tls(
         }
     }
     Ok(tls)
-}
-
-/// Applies `path` and `host-header` of the rule's Services. As in Kong, they must agree, and `host-header` applies only if the
-/// route does not preserve the client's Host header.
-pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
-    let upstreams = rule
-        .action
-        .backends
-        .iter()
-        .filter_map(|backend| backend.upstream.as_ref());
-    let wanted = upstreams.map(|upstream| match &upstream.kong {
-        Some(settings) => (
-            settings.path.clone(),
-            settings.host.clone().filter(|_| !preserves_host),
-        ),
-        None => (String::new(), None),
-    });
-    let mut wanted: BTreeSet<_> = wanted.collect();
-    let Some((path, host)) = wanted.pop_first() else {
-        return;
-    };
-    if !wanted.is_empty() {
-        let message =
-            format!("the Services of a rule must have the same `{PREFIX}path` and `{PREFIX}host-header`");
-        return rule.refuse(unsupported(message));
-    }
-    if !path.is_empty() {
-        prepend_path(rule, &path, origin);
-    }
-    let filters = &mut rule.action.filters;
-    let has_host = filters
-        .upstream
-        .iter()
-        .any(|(key, item)| *key == "rewrite" && item.get("host").is_some());
-    match host {
-        _ if preserves_host || has_host => {}
-        Some(host) => filters.rewrite(origin).set("host", host),
-        None => filters
-            .upstream
-            .push(("preserve_host", Item::text(origin, false))),
-    }
-}
-
-/// Prepends `base` to the path that the rule would otherwise forward.
-fn prepend_path(rule: &mut Rule, base: &str, origin: &Origin) {
-    let filters = &mut rule.action.filters;
-    let strips = filters.upstream.iter().any(|(key, _)| *key == "strip_prefix");
-    filters.upstream.retain(|(key, _)| *key != "strip_prefix");
-    let rewrite = filters.rewrite(origin);
-    let text = |rewrite: &Item, key| rewrite.get(key).and_then(Item::as_text).map(str::to_owned);
-    let literal = base.replace('$', "$$");
-    let paths: BTreeSet<&Path> = rule.matches.iter().map(|one| &one.path).collect();
-    if strips {
-        rewrite.set("prefix", base);
-    } else if let Some((key, path)) = ["prefix", "path"]
-        .into_iter()
-        .find_map(|key| Some((key, text(rewrite, key)?)))
-    {
-        rewrite.set(key, format!("{base}{}", if path == "/" { "" } else { &path }));
-    } else if let Some((regex, replacement)) = text(rewrite, "regex").zip(text(rewrite, "replacement")) {
-        // The remainder of a stripped path may or may not start with a slash.
-        rewrite.set("regex", regex.replace("(?P<rest>", "/?(?P<rest>"));
-        rewrite.set(
-            "replacement",
-            format!("{literal}/{}", replacement.trim_start_matches('/')),
-        );
-    } else if let (1, Some(Path::Prefix(prefix))) = (paths.len(), paths.first()) {
-        // The common case needs no regular expression, of which there is a limited number.
-        rewrite.set("prefix", format!("{base}{prefix}"));
-    } else {
-        rewrite.set("regex", "(/.*)");
-        rewrite.set("replacement", format!("{literal}${{1}}"));
-    }
 }

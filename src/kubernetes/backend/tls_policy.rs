@@ -2,20 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
-
-use crate::gateway_api::attachment::Attachment;
-use crate::gateway_api::gateways::Gateway;
-use crate::gateway_api::routes::Route;
-use crate::gateway_api::status;
-use crate::report::conditions::Problem;
 use crate::resources::certificates::{Certificate, Keychain};
 use crate::resources::hostname::Hostname;
-use crate::resources::objects::{Kind, Name};
+use crate::resources::kind::Kind;
+use crate::resources::objects::Name;
 use crate::resources::parse;
 use crate::resources::parse::Object;
+use crate::resources::problem::Problem;
 use crate::resources::spec::gateway::{BackendTlsPolicySpec, PolicyTarget};
-use crate::translate::pipeline::{Options, Status};
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
 
@@ -141,46 +135,9 @@ impl<'o> Policies<'o> {
             Problem::new("InvalidBackendTLSPolicy", message)
         })
     }
-
-    /// The statuses of the policies, which speak of each Gateway whose routes lead to their Services.
-    pub(crate) fn statuses(
-        &self,
-        routes: &[Route<'_>],
-        attachments: &[Vec<Attachment>],
-        gateways: &[Gateway<'_>],
-        options: &Options,
-    ) -> Vec<Status<Value>> {
-        let mut ancestors = BTreeMap::<&Name, BTreeSet<usize>>::new();
-        for (route, attachments) in routes.iter().zip(attachments) {
-            let places = attachments
-                .iter()
-                .filter(|attachment| attachment.listeners.is_ok());
-            let places: Vec<usize> = places.map(|attachment| attachment.gateway).collect();
-            for service in &route.services {
-                ancestors.entry(service).or_default().extend(&places);
-            }
-        }
-        let status = |policy: &Policy<'_>| {
-            let targets = policy
-                .object
-                .spec
-                .target_refs
-                .iter()
-                .filter(|target| is_service(target));
-            let services = targets.map(|target| Name::new(&*policy.object.name.namespace, &*target.name));
-            let places: BTreeSet<usize> = services
-                .filter_map(|service| ancestors.get(&service))
-                .flatten()
-                .copied()
-                .collect();
-            let of_places = places.into_iter().map(|place| &gateways[place]);
-            status::policy(policy, of_places, options)
-        };
-        self.policies.iter().filter_map(status).collect()
-    }
 }
 
-fn is_service(target: &PolicyTarget) -> bool {
+pub(crate) fn is_service(target: &PolicyTarget) -> bool {
     target.group.is_empty() && target.kind == "Service"
 }
 

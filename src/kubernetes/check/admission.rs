@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use crate::resources::objects::{Kind, Name};
+use crate::resources::kind::Kind;
+use crate::resources::objects::Name;
 
 /// Returns the first reason for which the API server would reject `object`.
 pub(crate) fn validate(kind: Kind, name: &Name, object: &Value) -> Result<(), String> {

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::backend::upstream::parse_target;
-use crate::ingress::{IS_DEFAULT, OTHERS};
-use crate::resources::objects::{Kind, Name, Objects, WEIR};
-use crate::translate::pipeline::{CLASS, KONG_CONTROLLER, Options};
+use crate::ingress::classes::{IS_DEFAULT, OTHERS};
+use crate::options::{CLASS, KONG_CONTROLLER, Options};
+use crate::resources::kind::{Kind, WEIR};
+use crate::resources::objects::{Name, Objects};
 use weir_settings::config::Config;
 
 /// Adds the classes that objects name but the input lacks, and returns a sentence for each one that is a guess.

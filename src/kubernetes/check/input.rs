@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use super::admission::validate;
 use super::syntax::{Parsed, parse};
-use crate::resources::objects::{Kind, Name};
+use crate::resources::kind::Kind;
+use crate::resources::objects::Name;
 
 /// The largest input: 10,000 Ingresses with their Services and Secrets take about half of it.
 pub const MANIFEST_BYTES_MAX: usize = 256 << 20;

@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::gateways::{Gateway, Listener};
-use super::routes::Route;
-use crate::report::conditions::Problem;
+use super::gateways::Gateway;
+use super::listeners::Listener;
 use crate::resources::hostname::Hostname;
-use crate::resources::objects::{GATEWAY_API, Kind, Name, Objects};
+use crate::resources::kind::{GATEWAY_API, Kind};
+use crate::resources::objects::{Name, Objects};
+use crate::resources::problem::Problem;
 use crate::resources::spec::route::ParentRef;
+use crate::route_model::route::Route;
 
 /// A listener: the places of its Gateway and of itself in that.
 pub(crate) type ListenerPlace = (usize, usize);

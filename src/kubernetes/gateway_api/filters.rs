@@ -3,50 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use humantime::{format_duration, parse_duration};
+use humantime::parse_duration;
 
-use crate::report::conditions::Problem;
+use crate::backend::timeouts::{DEFAULT_TIMEOUT, timeout};
+use crate::resources::problem::{Problem, unsupported};
 use crate::resources::spec::route::{
     Cors, HeaderModifier, Mirror, NamedValue, PathModifier, Redirect, Timeouts, UrlRewrite,
 };
+use crate::route_model::filters::{RedirectTo, origin_match};
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
-
-/// The keys of a route that filters come to.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Filters {
-    /// For every request, whatever becomes of it.
-    pub(crate) always: Vec<(&'static str, Item)>,
-    /// Only for requests that go upstream.
-    pub(crate) upstream: Vec<(&'static str, Item)>,
-    /// Instead of an upstream.
-    pub(crate) redirect: Option<RedirectTo>,
-}
-
-impl Filters {
-    /// The `rewrite` section, which is added if there is none. The caller must not leave it empty.
-    pub(crate) fn rewrite(&mut self, origin: &Origin) -> &mut Item {
-        let index = self.upstream.iter().position(|(key, _)| *key == "rewrite");
-        let index = index.unwrap_or_else(|| {
-            self.upstream.push(("rewrite", Item::section(origin)));
-            self.upstream.len() - 1
-        });
-        &mut self.upstream[index].1
-    }
-}
-
-/// Where clients are sent.
-#[derive(Clone, Debug)]
-pub(crate) struct RedirectTo {
-    pub(crate) item: Item,
-    /// Whether the port is that of the listener.
-    pub(crate) has_listeners_port: bool,
-}
-
-/// That a value is none that Weir knows.
-pub(crate) fn unsupported(message: impl Into<String>) -> Problem {
-    Problem::new("UnsupportedValue", message)
-}
 
 /// The changes of `modifier`. No field may be in two of them in the configuration: to remove one and then give it a value is
 /// to set it, and to set it and then add a value is to set both.
@@ -190,31 +156,6 @@ pub(crate) fn cors(spec: &Cors, origin: &Origin) -> Item {
     item
 }
 
-/// An origin, in whose host a `*` stands for any number of labels.
-pub(crate) fn origin_match(text: &str, origin: &Origin) -> Item {
-    if !text.contains('*') {
-        return Item::text(origin, text);
-    }
-    let mut pattern = String::new();
-    for c in text.chars() {
-        match c {
-            '*' if text == "*" => pattern.push_str(".+"),
-            '*' => pattern.push_str("[^/:]+"),
-            c if c.is_ascii_alphanumeric() => pattern.push(c),
-            c => pattern.extend(['\\', c]),
-        }
-    }
-    let mut item = Item::section(origin);
-    item.set("regex", pattern);
-    item
-}
-
-/// The default `response_timeout` and `idle_timeout` of an upstream, which is also that of ingress-nginx and Kong.
-pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// The longest response, idle or total timeout of a route or upstream.
-pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-
 /// Translates the `timeouts` of a rule to route keys. `total_timeout` overrides shorter defaults by itself.
 pub(crate) fn timeouts(spec: &Timeouts, origin: &Origin) -> Result<Vec<(&'static str, Item)>, Problem> {
     let read =
@@ -232,10 +173,4 @@ pub(crate) fn timeouts(spec: &Timeouts, origin: &Origin) -> Result<Vec<(&'static
         .into_iter()
         .filter_map(|(key, time)| Some((key, timeout(time?, origin))))
         .collect())
-}
-
-/// A timeout of a route. One above the maximum is disabled, so that it never fires early.
-pub(crate) fn timeout(time: Duration, origin: &Origin) -> Item {
-    let time = if time > TIMEOUT_MAX { Duration::ZERO } else { time };
-    Item::text(origin, format_duration(time))
 }

@@ -6,12 +6,14 @@
 use std::collections::BTreeMap;
 
 use super::gateways;
-use super::gateways::{Gateway, Listener, Namespaces};
-use crate::report::conditions::Problem;
+use super::gateways::Gateway;
+use super::listeners::{Listener, Namespaces};
 use crate::resources::certificates::Keychain;
-use crate::resources::objects::{GATEWAY_API, Kind, Name, Objects};
+use crate::resources::kind::{GATEWAY_API, Kind};
+use crate::resources::objects::{Name, Objects};
 use crate::resources::parse;
 use crate::resources::parse::Object;
+use crate::resources::problem::Problem;
 use crate::resources::spec::gateway::{GatewaySpec, ListenerSetSpec};
 use weir_settings::config::maxima;
 
@@ -65,7 +67,7 @@ pub(crate) fn attach<'o>(
         if refused.is_none() {
             let owner = (Kind::ListenerSet, object.name);
             for mut listener in
-                gateways::listeners(&object.spec.listeners, owner, &gateway.object, keychain, notes)
+                super::listeners::listeners(&object.spec.listeners, owner, &gateway.object, keychain, notes)
             {
                 listener.set = Some(gateway.sets.len());
                 listener.conflict = conflict(&listener, &object.spec, &gateway.listeners);

@@ -2,74 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::filters::unsupported;
-use crate::backend::upstream::Backends;
+use super::actions::Context;
+use crate::backend::resolver::Backends;
 use crate::kong;
-use crate::report::conditions::Problem;
 use crate::resources::hostname::Hostname;
-use crate::resources::manifest::Json;
-use crate::resources::objects::{Kind, Name, ObjectKey, Objects, origin};
+use crate::resources::kind::Kind;
+use crate::resources::objects::{Objects, origin};
 use crate::resources::parse;
-use crate::resources::parse::{Metadata, Object, Part};
-use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, ParentRef, RouteSpec, Timeouts};
+use crate::resources::parse::{Object, Part};
+use crate::resources::problem::{Problem, unsupported};
+use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, RouteSpec, Timeouts};
 use crate::route_model::matches::Match;
-use crate::route_model::rule::{Action, Context, Rule};
-use crate::validation::dry_run;
-use weir_settings::config::Origin;
-
-/// A route of either kind.
-#[derive(Debug)]
-pub(crate) struct Route<'o> {
-    pub(crate) kind: Kind,
-    pub(crate) name: &'o Name,
-    pub(crate) metadata: Metadata,
-    pub(crate) status: &'o Json,
-    pub(crate) parents: Vec<ParentRef>,
-    pub(crate) hostnames: Vec<Hostname>,
-    /// On these hostnames, a route with a higher tier goes first, whatever it matches. The default is 0.
-    pub(crate) tiers: BTreeMap<Hostname, usize>,
-    pub(crate) rules: Vec<Rule>,
-    /// The first reference that leads nowhere.
-    pub(crate) unresolved: Option<Problem>,
-    /// The Services that it refers to.
-    pub(crate) services: BTreeSet<Name>,
-    /// About annotations that do not work as written.
-    pub(crate) notes: Vec<String>,
-}
-
-impl Route<'_> {
-    /// What errors name in the configuration.
-    pub(crate) fn origin(&self) -> Origin {
-        origin(self.kind, self.name)
-    }
-
-    /// All that is wrong with it.
-    pub(crate) fn troubles(&self) -> impl Iterator<Item = String> + '_ {
-        let broken = self.rules.iter().filter_map(|rule| rule.broken.as_ref());
-        broken
-            .chain(&self.unresolved)
-            .map(|problem| problem.message.clone())
-    }
-
-    /// The notes about its own annotations and those of its Services, each with its object.
-    pub(crate) fn annotation_notes(&self) -> impl Iterator<Item = (ObjectKey, String)> {
-        let own = self
-            .notes
-            .iter()
-            .map(|note| ((self.kind, self.name.clone()), note.clone()));
-        let upstreams = self.rules.iter().flat_map(|rule| rule.action.upstreams());
-        own.chain(upstreams.flat_map(|upstream| {
-            let notes = upstream.kong.iter().flat_map(|settings| &settings.notes);
-            notes.map(|note| ((Kind::Service, upstream.service.clone()), note.clone()))
-        }))
-    }
-
-    /// Why none of its rules can be followed; `None` where one can.
-    pub(crate) fn refused(&self) -> Option<&Problem> {
-        let problems: Option<Vec<_>> = self.rules.iter().map(|rule| rule.broken.as_ref()).collect();
-        problems?.first().copied()
-    }
-}
+use crate::route_model::route::{Route, judge_rules};
+use crate::route_model::rule::{Action, Rule};
 
 /// What both kinds of rules have.
 struct RuleParts<'r> {
@@ -114,7 +59,7 @@ pub(crate) fn read<'o>(
     routes
 }
 
-fn route<'o, R: Default + Clone>(
+pub(crate) fn route<'o, R: Default + Clone>(
     kind: Kind,
     object: Object<'o, RouteSpec<R>>,
     backends: Backends<'_>,
@@ -201,7 +146,7 @@ fn read_rule(parts: &RuleParts<'_>, context: Context<'_>, unresolved: &mut Vec<P
     }
 }
 
-fn broken(matches: Vec<Match>, context: Context<'_>, problem: Problem) -> Rule {
+pub(crate) fn broken(matches: Vec<Match>, context: Context<'_>, problem: Problem) -> Rule {
     Rule {
         label: String::new(),
         counted_as: None,
@@ -210,37 +155,4 @@ fn broken(matches: Vec<Match>, context: Context<'_>, problem: Problem) -> Rule {
         class: 0,
         broken: Some(problem),
     }
-}
-
-/// Has all rules judged. What one does may be wrong, then its requests are refused; or what it matches, then it is left out.
-pub(crate) fn judge_rules(routes: &mut [Route<'_>]) {
-    let all = routes.iter().enumerate();
-    let all = all.flat_map(|(place, route)| (0..route.rules.len()).map(move |index| (place, index)));
-    let all: Vec<_> = all.collect();
-    let chunks = all.chunks(dry_run::CHUNK);
-    let refused: BTreeMap<_, _> = chunks.flat_map(|some| judged(routes, some)).collect();
-    for ((place, index), problem) in &refused {
-        routes[*place].rules[*index].refuse(problem.clone());
-    }
-    let refused: Vec<_> = refused.into_keys().collect();
-    for ((place, index), _) in judged(routes, &refused) {
-        routes[place].rules[index].matches.clear();
-    }
-}
-
-/// What is wrong with the rules at `places`: those of a route, and of the rule in it.
-fn judged(routes: &[Route<'_>], places: &[(usize, usize)]) -> BTreeMap<(usize, usize), Problem> {
-    let (mut items, mut owners) = (Vec::new(), Vec::new());
-    for (place, index) in places {
-        let route = &routes[*place];
-        let rule = &route.rules[*index];
-        if !rule.matches.is_empty() {
-            items.extend(rule.action.judged(&rule.matches, &route.origin()));
-            owners.resize(items.len(), (*place, *index));
-        }
-    }
-    let problems = owners.into_iter().zip(dry_run::problems(&items));
-    let problems = problems.filter_map(|(owner, problem)| Some((owner, unsupported(problem?))));
-    // The first that is told of a rule is that of its conditions.
-    problems.rev().collect()
 }

@@ -5,20 +5,19 @@ use std::ops::RangeInclusive;
 
 use serde::Deserialize as _;
 use serde_json::{Value, json};
-use sha2::{Digest as _, Sha256};
+use sha2::Digest as _;
 
-use super::gateways::Gateway;
+use super::gateways::{Gateway, INGRESSES};
+use crate::options::Options;
 use crate::report::unenforced::Gaps;
-use crate::resources::objects::{Kind, Name, ObjectKey, Objects};
+use crate::resources::kind::Kind;
+use crate::resources::names::{bounded, hashed};
+use crate::resources::objects::{Name, ObjectKey, Objects};
 use crate::resources::spec::core::{Ingress, Service};
-use crate::translate::pipeline::{INGRESSES, Options};
 
 /// The ports of the pods that Gateways can have: above those of Weir itself, and below those that Linux gives to outgoing
 /// connections.
 const POD_PORTS: RangeInclusive<u16> = 10_000..=32_767;
-
-/// Longest name of a Service, and longest value of a label.
-const LABEL_BYTES_MAX: usize = 63;
 
 /// The annotation with the namespace and name of a Service's Gateway.
 const GATEWAY: &str = "weir-gateway.github.io/gateway";
@@ -241,21 +240,4 @@ pub(crate) fn service_name(gateway: &Name, options: &Options) -> String {
     let readable = format!("weir-{}-{}", gateway.namespace, gateway.name).replace(['.', '_'], "-");
     let whole = format!("{}/{gateway}", options.instance);
     hashed(&readable, &whole)
-}
-
-/// `text` if it fits into a label, else its beginning with a hash of `whole`.
-fn bounded(text: &str, whole: &str) -> String {
-    if text.len() <= LABEL_BYTES_MAX {
-        return text.to_owned();
-    }
-    hashed(text, whole)
-}
-
-/// The beginning of `readable` with a hash of `whole`, as long as a label can be.
-pub(crate) fn hashed(readable: &str, whole: &str) -> String {
-    let digest = Sha256::digest(whole.as_bytes());
-    let hash: String = digest.iter().take(5).map(|byte| format!("{byte:02x}")).collect();
-    let room = LABEL_BYTES_MAX - 1 - hash.len();
-    let beginning: String = readable.chars().take(room).collect();
-    format!("{}-{hash}", beginning.trim_end_matches(['-', '.']))
 }

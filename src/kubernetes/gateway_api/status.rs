@@ -2,22 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use super::attachment::Attachment;
-use super::gateways::{Gateway, Listener, Protocol};
+use super::gateways::Gateway;
 use super::listener_sets::ListenerSet;
-use super::routes::Route;
-use super::services::{Entrance, of_ingresses};
-use crate::backend::tls_policy::Policy;
-use crate::report::conditions::{Condition, Problem, merged};
-use crate::report::unenforced::Gaps;
-use crate::resources::objects::{GATEWAY_API, Kind, Name, Objects};
-use crate::resources::parse;
-use crate::resources::parse::{Metadata, Object};
+use super::listeners::{Listener, Protocol};
+use super::services::Entrance;
+use crate::options::Options;
+use crate::report::conditions::{Condition, merged};
+use crate::report::status::{Status, status, with};
+use crate::resources::kind::{GATEWAY_API, Kind};
+use crate::resources::parse::Object;
+use crate::resources::problem::Problem;
 use crate::resources::spec::gateway::GatewayClassSpec;
-use crate::resources::spec::limit_policy::LimitPolicySpec;
-use crate::translate::pipeline::{INGRESSES, Options, Status};
 
 /// The features of Gateway API that are built, sorted: the conformance suite tries them all. `GatewayInfrastructure` wants what
 /// is made for a Gateway to be in its namespace, where no Service could select Weir's pods.
@@ -61,31 +58,8 @@ const FEATURES: [&str; 35] = [
 
 /// Most addresses of a Gateway, parents of a route, and ancestors of a policy, that a status can have.
 const ADDRESSES_MAX: usize = 16;
-const PARENTS_MAX: usize = 32;
-const ANCESTORS_MAX: usize = 16;
 
 const ATTACHED_SETS: &str = "attachedListenerSets";
-
-fn status(kind: Kind, object: (&Name, &Metadata), status: Value) -> Status<Value> {
-    Status {
-        kind,
-        name: object.0.clone(),
-        resource_version: object.1.resource_version.clone(),
-        status,
-    }
-}
-
-/// `known` with other values of the keys of `new`.
-fn with(known: Value, new: Value) -> Value {
-    let mut whole = match known {
-        Value::Object(known) => known,
-        _ => Map::new(),
-    };
-    if let Value::Object(new) = new {
-        whole.extend(new);
-    }
-    Value::Object(whole)
-}
 
 /// That of a class of Weir's.
 pub(crate) fn class(class: &Object<'_, GatewayClassSpec>, options: &Options) -> Status<Value> {
@@ -279,184 +253,4 @@ fn of_listener(listener: &Listener, entrance: &Entrance) -> Vec<Condition> {
         conditions.push(Condition::so("OverlappingTLSConfig", problem));
     }
     conditions
-}
-
-/// That of a route; `None` where no parent is Weir's, and none was.
-pub(crate) fn route(
-    route: &Route<'_>,
-    attachments: &[Attachment],
-    gateways: &[Gateway<'_>],
-    options: &Options,
-) -> Option<Status<Value>> {
-    let conditions = |attachment: &Attachment| {
-        let refused = attachment.listeners.as_ref().err().or(route.refused());
-        let mut conditions = vec![
-            Condition::of("Accepted", refused),
-            Condition::of("ResolvedRefs", route.unresolved.as_ref()),
-        ];
-        conditions.extend(partially_invalid(route).filter(|_| refused.is_none()));
-        conditions
-    };
-    let entries = attachments.iter().map(|attachment| Entry {
-        controller: gateways[attachment.gateway].controller.clone(),
-        reference: json!(attachment.parent),
-        conditions: conditions(attachment),
-    });
-    let generation = route.metadata.generation;
-    let known = route.status.to_value();
-    let parents = entries_of(&known["parents"], "parentRef", entries, generation, options)?;
-    let parents: Vec<_> = parents.into_iter().take(PARENTS_MAX).collect();
-    let whole = with(known, Value::from_iter([("parents", parents)]));
-    Some(status(route.kind, (route.name, &route.metadata), whole))
-}
-
-/// That some rules of an accepted route are not followed.
-fn partially_invalid(route: &Route<'_>) -> Option<Condition> {
-    let broken = route
-        .rules
-        .iter()
-        .filter_map(|rule| Some((&rule.label, rule.broken.as_ref()?)));
-    let told: Vec<_> = broken
-        .map(|(label, problem)| format!("Dropped Rule {label}: {}", problem.message))
-        .collect();
-    let message = told.join("; ");
-    (!told.is_empty()).then(|| Condition::so("PartiallyInvalid", Problem::new("UnsupportedValue", message)))
-}
-
-/// That of a policy for `gateways`; `None` where there are none, and were none.
-pub(crate) fn policy<'g>(
-    policy: &Policy<'_>,
-    gateways: impl Iterator<Item = &'g Gateway<'g>>,
-    options: &Options,
-) -> Option<Status<Value>> {
-    let entries = gateways.take(ANCESTORS_MAX).map(|gateway| {
-        let name = gateway.object.name;
-        // The Gateway of the Ingresses is no object, so their Service stands for it.
-        let (group, kind, name, controller) = match name.name == INGRESSES {
-            true => ("", "Service", &of_ingresses(options), &options.controller),
-            false => (GATEWAY_API, "Gateway", name, &gateway.controller),
-        };
-        let ancestor = json!({"group": group, "kind": kind, "namespace": name.namespace, "name": name.name});
-        let conditions = vec![
-            Condition::of("Accepted", policy.refused()),
-            Condition::of("ResolvedRefs", policy.unresolved.as_ref()),
-        ];
-        Entry {
-            controller: controller.clone(),
-            reference: ancestor,
-            conditions,
-        }
-    });
-    let object = &policy.object;
-    let generation = object.metadata.generation;
-    let known = object.status.to_value();
-    let ancestors = entries_of(&known["ancestors"], "ancestorRef", entries, generation, options)?;
-    let ancestors: Vec<_> = ancestors.into_iter().take(ANCESTORS_MAX).collect();
-    let whole = with(known, json!({ "ancestors": ancestors }));
-    Some(status(
-        Kind::BackendTlsPolicy,
-        (object.name, &object.metadata),
-        whole,
-    ))
-}
-
-/// Those of Kong's objects that have a say, by what is wrong with each.
-pub(crate) fn kong<'a>(
-    told: &'a BTreeMap<(Kind, Name), Option<Problem>>,
-    gaps: &'a Gaps,
-    objects: &'a Objects,
-    options: &'a Options,
-) -> impl Iterator<Item = Status<Value>> + 'a {
-    told.iter().filter_map(|((kind, name), problem)| {
-        let object = objects.get(*kind, name)?;
-        let metadata = parse::metadata(object)?;
-        let known = object.status().to_value();
-        let mut conditions = vec![Condition::of("Programmed", problem.as_ref())];
-        let gap = gaps.of(&(*kind, name.clone())).filter(|_| problem.is_none());
-        conditions
-            .extend(gap.map(|message| Condition::so("PartiallyInvalid", Problem::new("Invalid", message))));
-        let merged = merged(&known["conditions"], conditions, metadata.generation, options);
-        let whole = with(known, json!({ "conditions": merged }));
-        Some(status(*kind, (name, &metadata), whole))
-    })
-}
-
-/// That of a `LimitPolicy`, from each target's reference, conditions and whether a route uses it; `None` where there are none, and were none.
-pub(crate) fn limits(
-    policy: &Object<'_, LimitPolicySpec>,
-    entries: impl Iterator<Item = (Value, Vec<Condition>, bool)>,
-    options: &Options,
-) -> Option<Status<Value>> {
-    let known = policy.status.to_value();
-    let generation = policy.metadata.generation;
-    // With several Weir releases in a cluster, the one that enforces the policy for a target reports on it alone.
-    let is_enforced_by_another = |reference: &Value| {
-        let mut ancestors = known["ancestors"].as_array().into_iter().flatten();
-        ancestors.any(|entry| {
-            let mut conditions = entry["conditions"].as_array().into_iter().flatten();
-            entry["ancestorRef"] == *reference
-                && entry["controllerName"] != *options.controller
-                && conditions.any(|one| {
-                    one["type"] == "Enforced"
-                        && (one["status"] == "True" || one["reason"] == "PartiallyEnforced")
-                })
-        })
-    };
-    let entries =
-        entries.filter(|(reference, _, is_reached)| *is_reached || !is_enforced_by_another(reference));
-    let entries = entries
-        .take(ANCESTORS_MAX)
-        .map(|(reference, conditions, _)| Entry {
-            controller: options.controller.clone(),
-            reference,
-            conditions,
-        });
-    let ancestors = entries_of(&known["ancestors"], "ancestorRef", entries, generation, options)?;
-    let ancestors: Vec<_> = ancestors.into_iter().take(ANCESTORS_MAX).collect();
-    let whole = with(known, json!({ "ancestors": ancestors }));
-    Some(status(Kind::LimitPolicy, (policy.name, &policy.metadata), whole))
-}
-
-/// What one of several controllers says of an object, for what that refers to.
-struct Entry {
-    controller: String,
-    reference: Value,
-    conditions: Vec<Condition>,
-}
-
-/// The entries of a status that several controllers write, each for what stands under `key`. Those of others stay as and where
-/// they are; `None` where there is none of Weir's, and was none.
-fn entries_of(
-    known: &Value,
-    key: &str,
-    new: impl Iterator<Item = Entry>,
-    generation: i64,
-    options: &Options,
-) -> Option<Vec<Value>> {
-    let known = known.as_array().map_or(&[][..], Vec::as_slice);
-    let is_own = |entry: &Value| options.controllers().any(|own| entry["controllerName"] == *own);
-    let mut new: Vec<Entry> = new.collect();
-    if new.is_empty() && !known.iter().any(is_own) {
-        return None;
-    }
-    let entry = |entry: Entry, former: &Value| {
-        Value::from_iter([
-            (key, entry.reference),
-            ("controllerName", entry.controller.into()),
-            (
-                "conditions",
-                merged(former, entry.conditions, generation, options),
-            ),
-        ])
-    };
-    let mut entries = Vec::new();
-    for former in known {
-        if !is_own(former) {
-            entries.push(former.clone());
-        } else if let Some(place) = new.iter().position(|one| one.reference == former[key]) {
-            entries.push(entry(new.remove(place), &former["conditions"]));
-        }
-    }
-    entries.extend(new.into_iter().map(|one| entry(one, &Value::Null)));
-    Some(entries)
 }

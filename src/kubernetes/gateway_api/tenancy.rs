@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use super::attachment::Attachment;
 use super::gateways::Gateway;
-use super::routes::Route;
+use crate::options::Options;
 use crate::resources::hostname::Hostname;
-use crate::translate::pipeline::Options;
+use crate::route_model::route::Route;
 
 /// The operator's rules for hosts with objects of several namespaces.
 pub(crate) struct Tenancy {

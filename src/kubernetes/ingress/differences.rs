@@ -1,10 +1,11 @@
 //! The differences from ingress-nginx that no Event reports. `weir check --manifests` and docs/from-ingress-nginx.md both come from
 //! this table.
 
-use super::routes::builder::PathOf;
+use super::nginx::annotations::PREFIX as NGINX_PREFIX;
+use super::resource::Ingress;
 use super::routes::encoding::has_too_many_spellings;
-use super::{Ingress, NGINX_PREFIX};
-use crate::translate::pipeline::Options;
+use super::routes::paths::PathOf;
+use crate::options::Options;
 use Scope::{All, Paths};
 
 struct Difference {

@@ -4,9 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Ingress;
 use super::passthrough::Passthrough;
-use super::routes::builder::is_root;
+use super::resource::{Ingress, is_root};
 use crate::gateway_api::tenancy::Tenancy;
 use crate::resources::hostname::Hostname;
 use crate::resources::objects::Name;

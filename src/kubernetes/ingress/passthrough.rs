@@ -1,9 +1,7 @@
 //! Decides for each host whether `ssl-passthrough` applies. It never does if it would bypass an access control.
 
-use super::routes::builder::{ACME_PREFIX, PathOf, is_root};
-use super::{Ingress, Told};
-use crate::report::unenforced::Gaps;
-use crate::resources::objects::{Kind, Name};
+use super::resource::{ACME_PREFIX, Ingress, is_root};
+use crate::resources::objects::Name;
 use crate::resources::spec::ingress::IngressPath;
 
 /// What the Ingresses of one host say about TLS passthrough.
@@ -69,42 +67,5 @@ impl<'i> Passthrough<'i> {
             }
         }
         Ok(Some(owner))
-    }
-}
-
-impl Ingress<'_> {
-    /// Reports where passthrough for the host of a path differs from ingress-nginx, or defeats a limit.
-    pub(crate) fn report_passthrough(&self, of: &PathOf<'_>, told: &mut Told, gaps: &mut Gaps) {
-        let (key, host) = ((Kind::Ingress, self.object.name.clone()), of.host_name);
-        if let Some(relay) = of.host.relayed_by {
-            let message = format!(
-                "it gets no HTTPS requests for `{host}`: TLS is passed through to the older Ingress `{relay}`"
-            );
-            told.push((key.clone(), message.clone()));
-            gaps.extend(self.may_restrict_access().then(|| (key.clone(), message)));
-        }
-        match of.host.passthrough.owner(host) {
-            Err(reason) if self.ways.is_passthrough => {
-                told.push((
-                    key,
-                    format!(
-                        "TLS for `{host}` is not passed through, and so needs a certificate, because {reason}"
-                    ),
-                ));
-            }
-            Ok(Some(owner)) => {
-                if owner == self.object.name && self.ways.restricts_addresses() {
-                    let message = "unlike in ingress-nginx, the source ranges also apply to TLS passthrough connections";
-                    told.push((key.clone(), message.to_owned()));
-                }
-                if !self.ways.limits.is_empty() {
-                    let message =
-                        format!("limits do not apply to the TLS passthrough connections of `{host}`");
-                    told.push((key.clone(), message.clone()));
-                    gaps.add(key, message);
-                }
-            }
-            Ok(None) | Err(_) => {}
-        }
     }
 }

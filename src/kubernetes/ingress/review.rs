@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::hosts::Hosts;
-use super::{Ingresses, Told, differences};
+use super::ingresses::Ingresses;
+use super::{Told, differences};
+use crate::options::Options;
 use crate::report::unenforced::Gaps;
 use crate::resources::objects::{Name, Objects};
-use crate::translate::pipeline::Options;
 
 /// An Ingress of one of Weir's classes.
 pub(crate) struct Review {

@@ -2,12 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Told;
 use super::hosts::Hosts;
-use super::{Ingress, Ingresses, Told};
+use super::ingresses::Ingresses;
+use super::resource::Ingress;
 use crate::gateway_api::tenancy::{Owners, Tenancy};
 use crate::resources::certificates::{Certificate, Keychain};
 use crate::resources::hostname::Hostname;
-use crate::resources::objects::{Kind, Name};
+use crate::resources::kind::Kind;
+use crate::resources::objects::Name;
 use weir_settings::config::maxima;
 
 impl Ingresses<'_> {

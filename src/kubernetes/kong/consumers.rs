@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::de::DeserializeOwned;
 
 use super::plugins::Plugins;
-use crate::report::conditions::Problem;
-use crate::resources::objects::{Kind, Name, ObjectKey, Objects, origin};
+use crate::options::Options;
+use crate::resources::kind::Kind;
+use crate::resources::objects::{Name, ObjectKey, Objects, origin};
 use crate::resources::parse;
+use crate::resources::problem::Problem;
 use crate::resources::reference_grants::Grants;
 use crate::resources::spec::core::Texts;
 use crate::resources::spec::kong::{Consumer, ConsumerGroup};
-use crate::translate::pipeline::Options;
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
 

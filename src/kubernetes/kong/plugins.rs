@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use super::UNREADABLE;
-use crate::report::conditions::Problem;
-use crate::resources::objects::{Kind, Name, ObjectKey, Objects, origin};
+use crate::options::Options;
+use crate::resources::kind::Kind;
+use crate::resources::objects::{Name, ObjectKey, Objects, origin};
 use crate::resources::parse;
+use crate::resources::problem::Problem;
 use crate::resources::reference_grants::Grants;
 use crate::resources::spec::core::Texts;
 use crate::resources::spec::kong::{ConfigSource, Plugin};
-use crate::translate::pipeline::Options;
 use crate::validation::dry_run::told;
 use crate::validation::enforcement::has_all_addresses;
 use serde_json::Value;
@@ -436,6 +437,9 @@ fn put(root: &mut Value, path: &str, value: Value) -> bool {
     *place = value;
     true
 }
+
+/// The plugin name that replaces an invalid plugin. Like any unknown plugin, it closes its routes.
+pub(super) const UNREADABLE: &str = "unreadable";
 
 #[cfg(test)]
 mod tests {

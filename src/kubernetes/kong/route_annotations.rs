@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::backend::kong_annotations;
-use crate::gateway_api::filters::unsupported;
-use crate::gateway_api::routes::Route;
 use crate::resources::hostname::Hostname;
-use crate::resources::objects::Kind;
+use crate::resources::kind::Kind;
 use crate::resources::parse::listed;
+use crate::resources::problem::unsupported;
 use crate::route_model::matches::{Compared, Match, Path};
+use crate::route_model::route::Route;
 use crate::route_model::rule::{Action, Rule};
 use crate::validation::dry_run;
 use weir_settings::config::{Origin, Pattern};
@@ -59,7 +59,7 @@ pub(crate) fn apply(route: &mut Route<'_>) {
             route.notes.extend(strip_path(rule, &origin));
         }
         let preserves_host = !is("preserve-host", "false");
-        kong_annotations::apply(rule, preserves_host, &origin);
+        super::service_annotations::apply(rule, preserves_host, &origin);
     }
     let is_forced = all.get(FORCE_SSL_REDIRECT).is_some_and(|value| value == "true");
     if let Some(status) = plain_http_status(&own, is_forced) {

@@ -2,3 +2,5 @@
 
 pub(crate) mod policies;
 pub(crate) mod schema;
+pub(crate) mod scope;
+mod status;

@@ -151,7 +151,7 @@ fn meets_expressions(spec: &Value) -> Result<(), (String, String)> {
         let group = match target["kind"].as_str() {
             Some("Service") => "",
             Some("Ingress") => "networking.k8s.io",
-            _ => crate::resources::objects::GATEWAY_API,
+            _ => crate::resources::kind::GATEWAY_API,
         };
         let problem = if target["group"].as_str().unwrap_or_default() != group {
             WRONG_GROUP

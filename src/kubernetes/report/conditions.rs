@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::translate::pipeline::Options;
+use crate::options::Options;
+use crate::resources::problem::Problem;
 
 /// The types of conditions that are written here. What has another type is somebody else's.
 const OWN: [&str; 7] = [
@@ -14,22 +15,6 @@ const OWN: [&str; 7] = [
     "PartiallyInvalid",
     "Enforced",
 ];
-
-/// Why something is not as its object asks for: a reason that Gateway API has a word for, and what to do in a sentence.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Problem {
-    pub(crate) reason: &'static str,
-    pub(crate) message: String,
-}
-
-impl Problem {
-    pub(crate) fn new(reason: &'static str, message: impl Into<String>) -> Self {
-        Self {
-            reason,
-            message: message.into(),
-        }
-    }
-}
 
 /// One condition.
 #[derive(Clone, Debug)]

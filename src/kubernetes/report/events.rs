@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use super::status::Status;
+use crate::options::Options;
+use crate::resources::kind::Kind;
 use crate::resources::manifest::{Json, Manifest};
-use crate::resources::objects::{Kind, Name, ObjectKey, Objects};
+use crate::resources::objects::{Name, ObjectKey, Objects};
 use crate::resources::parse;
-use crate::translate::pipeline::{Options, Status};
 
 /// The most Events per translation, because the API server keeps each for an hour. Advisories are dropped first.
 const EVENTS_MAX: usize = 1_000;

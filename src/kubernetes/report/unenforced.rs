@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::resources::objects::{Kind, Name, ObjectKey};
+use crate::resources::kind::Kind;
+use crate::resources::objects::{Name, ObjectKey};
 
 /// The most messages per object: a status condition has a limited size.
 const MESSAGES_MAX: usize = 8;

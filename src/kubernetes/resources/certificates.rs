@@ -2,11 +2,12 @@
 //! takes all of its certificates or none.
 
 use super::hostname::Hostname;
-use super::objects::{Kind, Name, Objects};
+use super::kind::Kind;
+use super::objects::{Name, Objects};
 use super::parse::Reference;
+use super::problem::Problem;
 use super::reference_grants::Grants;
 use super::spec::core::Texts;
-use crate::report::conditions::Problem;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rustls::RootCertStore;

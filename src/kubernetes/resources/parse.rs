@@ -6,8 +6,9 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
+use super::kind::Kind;
 use super::manifest::{Json, Manifest};
-use super::objects::{Kind, Name, Objects};
+use super::objects::{Name, Objects};
 
 /// An object whose status is written.
 #[derive(Clone, Debug)]

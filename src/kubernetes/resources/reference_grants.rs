@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::objects::{Kind, Name, Objects};
+use super::kind::Kind;
+use super::objects::{Name, Objects};
 use super::parse;
 use super::spec::gateway::ReferenceGrantSpec;
 

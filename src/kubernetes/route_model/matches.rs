@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::report::conditions::Problem;
+use crate::resources::problem::Problem;
 use crate::resources::spec::route::{GrpcMatch, HttpMatch, NamedValue};
 use weir_settings::config::Origin;
 use weir_settings::document::Item;

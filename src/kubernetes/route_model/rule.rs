@@ -1,19 +1,14 @@
 //! What becomes of the requests that one rule of a route takes.
 
+use super::filters::{Filters, RedirectTo};
 use super::matches::Match;
-use crate::backend::upstream::{Backends, Upstream};
+use crate::backend::upstream::Upstream;
 use crate::gateway_api::filters;
-use crate::gateway_api::filters::{Filters, RedirectTo, unsupported};
-use crate::report::conditions::Problem;
-use crate::resources::objects::{Kind, Name};
-use crate::resources::spec::route::{BackendRef, Filter, Timeouts};
+use crate::resources::problem::{Problem, unsupported};
 use crate::validation::dry_run;
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
 
-/// The most backends, copies and weight that a route can have.
-const BACKENDS_MAX: usize = 64;
-const MIRRORS_MAX: usize = 16;
 pub(crate) const WEIGHT_MAX: u32 = 1_000_000;
 
 /// One rule, as far as it could be followed.
@@ -26,7 +21,7 @@ pub(crate) struct Rule {
     /// Empty where it is left out.
     pub(crate) matches: Vec<Match>,
     pub(crate) action: Action,
-    /// Which of Kong's plugins hold for it: see [`crate::kong::Terms`].
+    /// Which of Kong's plugins hold for it: see [`crate::kong::conversion::Terms`].
     pub(crate) class: usize,
     /// What of it cannot be done. Its requests are answered with an error then, or by other rules if it is left out.
     pub(crate) broken: Option<Problem>,
@@ -55,15 +50,6 @@ pub(crate) struct Backend {
     pub(crate) weight: u32,
     /// What changes in the header of what goes there.
     pub(crate) headers: Option<Item>,
-}
-
-/// Whose rule it is, and where its references lead.
-#[derive(Clone, Copy)]
-pub(crate) struct Context<'c> {
-    pub(crate) kind: Kind,
-    pub(crate) route: &'c Name,
-    pub(crate) origin: &'c Origin,
-    pub(crate) backends: Backends<'c>,
 }
 
 impl Rule {
@@ -117,99 +103,6 @@ impl Action {
             has_listeners_port: false,
         });
         action
-    }
-
-    /// Reads what a rule does. References that lead nowhere come to `unresolved`; their share of requests is refused.
-    pub(crate) fn read(
-        filters: &[Filter],
-        backends: &[BackendRef],
-        timeouts: &Timeouts,
-        context: Context<'_>,
-        unresolved: &mut Vec<Problem>,
-    ) -> Result<Self, Problem> {
-        let mut action = Self::failing(context.failure());
-        for reference in backends {
-            let upstream = context.upstream(reference, unresolved);
-            action.backends.push(Backend {
-                upstream,
-                weight: reference.weight.unwrap_or(1).min(WEIGHT_MAX),
-                headers: own_headers(&reference.filters, context.origin)?,
-            });
-        }
-        for (index, filter) in filters.iter().enumerate() {
-            let is_repeated = filters[..index].iter().any(|other| other.r#type == filter.r#type);
-            if is_repeated && !matches!(&*filter.r#type, "RequestMirror" | "ExtensionRef") {
-                return Err(incompatible(format!(
-                    "filter {} is specified more than once",
-                    filter.r#type
-                )));
-            }
-            action.add(filter, context, unresolved)?;
-        }
-        if action.backends.len() > BACKENDS_MAX || action.mirrors.len() > MIRRORS_MAX {
-            let message =
-                format!("a rule supports at most {BACKENDS_MAX} backends and {MIRRORS_MAX} mirrors");
-            return Err(unsupported(message));
-        }
-        let has = |key| action.filters.upstream.iter().any(|(known, _)| *known == key);
-        if action.filters.redirect.is_some() && has("rewrite") {
-            let message = "RequestRedirect and URLRewrite cannot be combined; remove one of them";
-            return Err(incompatible(message.to_owned()));
-        }
-        action
-            .filters
-            .upstream
-            .extend(filters::timeouts(timeouts, context.origin)?);
-        Ok(action)
-    }
-
-    fn add(
-        &mut self,
-        filter: &Filter,
-        context: Context<'_>,
-        unresolved: &mut Vec<Problem>,
-    ) -> Result<(), Problem> {
-        let origin = context.origin;
-        let filters = &mut self.filters;
-        if let ("RequestHeaderModifier", Some(spec)) = (&*filter.r#type, &filter.request_header_modifier) {
-            let mut names = spec.set.iter().chain(&spec.add).map(|one| &one.name);
-            if names.any(|name| name.eq_ignore_ascii_case("host")) {
-                let message = "RequestHeaderModifier cannot change the Host header; use a URLRewrite filter with `hostname`";
-                return Err(unsupported(message));
-            }
-            let changes = filters::header_changes(spec, origin);
-            filters.upstream.push(("request_headers", changes));
-        } else if let ("ResponseHeaderModifier", Some(spec)) =
-            (&*filter.r#type, &filter.response_header_modifier)
-        {
-            let changes = filters::header_changes(spec, origin);
-            filters.always.push(("response_headers", changes));
-        } else if let ("RequestRedirect", Some(spec)) = (&*filter.r#type, &filter.request_redirect) {
-            filters.redirect = Some(filters::redirect(spec, origin)?);
-        } else if let ("URLRewrite", Some(spec)) = (&*filter.r#type, &filter.url_rewrite) {
-            let rewrite = filters::rewrite(spec, origin)?;
-            if !rewrite.is_empty() {
-                filters.upstream.push(("rewrite", rewrite));
-            }
-        } else if let ("CORS", Some(spec)) = (&*filter.r#type, &filter.cors) {
-            filters.always.push(("cors", filters::cors(spec, origin)));
-        } else if let ("RequestMirror", Some(spec)) = (&*filter.r#type, &filter.request_mirror) {
-            let share = filters::share(spec)?;
-            let upstream = context.upstream(&spec.backend_ref, unresolved);
-            self.mirrors.extend(upstream.map(|upstream| (upstream, share)));
-        } else if let ("ExtensionRef", Some(reference)) = (&*filter.r#type, &filter.extension_ref) {
-            let plugin = Kind::KongPlugin.resource();
-            if reference.group != plugin.group || reference.kind.as_deref() != Some(plugin.kind) {
-                return Err(unsupported(
-                    "filter type ExtensionRef is not supported for kinds other than KongPlugin",
-                ));
-            }
-            self.plugins.push(reference.name.clone());
-        } else {
-            let message = format!("filter type {} is not supported", filter.r#type);
-            return Err(unsupported(message));
-        }
-        Ok(())
     }
 
     /// The upstreams that it needs.
@@ -366,46 +259,4 @@ impl Backend {
         }
         item
     }
-}
-
-impl Context<'_> {
-    /// What a request gets that has no backend: clients of gRPC take 503 for `UNAVAILABLE`.
-    pub(crate) fn failure(self) -> u16 {
-        if self.kind == Kind::GrpcRoute { 503 } else { 500 }
-    }
-
-    fn upstream(self, reference: &BackendRef, unresolved: &mut Vec<Problem>) -> Option<Upstream> {
-        let from = (self.kind, &*self.route.namespace);
-        match self.backends.upstream(reference, from) {
-            Ok(upstream) => Some(upstream),
-            Err(problem) => {
-                unresolved.push(problem);
-                None
-            }
-        }
-    }
-}
-
-/// What the filters of a single backend change in the header of its requests.
-fn own_headers(filters: &[Filter], origin: &Origin) -> Result<Option<Item>, Problem> {
-    let [filter] = filters else {
-        let other = filters.first().map(|filter| {
-            let message = format!(
-                "a backendRef supports only one filter, of type RequestHeaderModifier; found several, including {}",
-                filter.r#type
-            );
-            incompatible(message)
-        });
-        return other.map_or(Ok(None), Err);
-    };
-    match (&*filter.r#type, &filter.request_header_modifier) {
-        ("RequestHeaderModifier", Some(spec)) => Ok(Some(filters::header_changes(spec, origin))),
-        (other, _) => Err(unsupported(format!(
-            "filter type {other} is not supported on a backendRef"
-        ))),
-    }
-}
-
-fn incompatible(message: String) -> Problem {
-    Problem::new("IncompatibleFilters", message)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::builder::ProxyRoute;
+use super::table::ProxyRoute;
 use crate::backend::upstream::Upstream;
 use crate::route_model::matches::Match;
 use weir_settings::config::{Pattern, maxima};

@@ -2,3 +2,5 @@
 
 pub(crate) mod builder;
 mod capacity;
+mod host_precedence;
+pub(crate) mod table;

@@ -2,8 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::translate::pipeline::Options;
-use crate::{ManifestReport, Manifests, Verdict};
+use crate::check::manifests::Manifests;
+use crate::options::Options;
+use crate::{ManifestReport, Verdict};
 
 fn ingress(name: &str, class: Option<&str>, annotations: &Value) -> Value {
     let prefixed =

@@ -5,7 +5,8 @@ use serde_json::json;
 use super::{Cluster, elements};
 use crate::backend::endpoints::endpoints;
 use crate::gateway_api::services::service_name;
-use crate::resources::objects::{Kind, Name};
+use crate::resources::kind::Kind;
+use crate::resources::objects::Name;
 use crate::translate::pipeline::answer;
 
 const INGRESSES: &str = "weir_ingress__80";

@@ -21,8 +21,10 @@ use base64::engine::general_purpose::STANDARD;
 use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
 
-use crate::resources::objects::{Kind, Name, Objects};
-use crate::translate::pipeline::{Options, worked_out};
+use crate::options::Options;
+use crate::resources::kind::Kind;
+use crate::resources::objects::{Name, Objects};
+use crate::translate::pipeline::worked_out;
 use weir_settings::config::Pattern;
 
 /// What all tests share, in the shape of what the conformance suite of Gateway API begins with.

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::gateway_api::attachment::Attachment;
-use crate::gateway_api::routes::Route;
-use crate::limit_policy::policies::Reached;
-use crate::resources::objects::{Kind, ObjectKey};
-use crate::route_table::builder::Table;
+use crate::limit_policy::scope::Reached;
+use crate::resources::kind::Kind;
+use crate::resources::objects::ObjectKey;
+use crate::route_model::route::Route;
+use crate::route_table::table::Table;
 use weir_settings::config::{Config, RouteAction};
 
 /// The proxy routes of each object.

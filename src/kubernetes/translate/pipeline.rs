@@ -3,161 +3,34 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::outcomes::Outcomes;
+use crate::backend::resolver::Backends;
 use crate::backend::tls_policy::Policies;
-use crate::backend::upstream::Backends;
-use crate::gateway_api::filters::unsupported;
-use crate::gateway_api::gateways::Gateway;
-use crate::gateway_api::routes::Route;
+use crate::gateway_api::gateways::{Gateway, INGRESSES};
 use crate::gateway_api::{attachment, gateways, routes, services, status, tenancy};
-use crate::ingress::{Ingresses, NginxConfigMap, Told};
+use crate::ingress::ingresses::Ingresses;
 use crate::limit_policy::policies;
 use crate::limit_policy::policies::Limits;
+use crate::options::Options;
+use crate::report::diagnostics::Told;
 use crate::report::events::{Event, News};
+use crate::report::status::Status;
 use crate::report::unenforced::{Gaps, Unenforced};
 use crate::resources::certificates::Keychain;
-use crate::resources::manifest::Json;
-use crate::resources::objects::{Kind, Name, Objects, key_of};
+use crate::resources::kind::Kind;
+use crate::resources::objects::{Name, Objects, key_of};
+use crate::resources::problem::unsupported;
 use crate::resources::reference_grants::Grants;
+use crate::route_model::route::Route;
 use crate::route_table::builder;
-use crate::route_table::builder::ProxyRoute;
-use crate::validation::repair::{Rejection, ReservedNames};
+use crate::route_table::table::ProxyRoute;
+use crate::validation::repair::Rejection;
 use crate::validation::{dry_run, repair};
 use crate::{ingress, kong};
 use weir_settings::config::{Config, Origin};
 use weir_settings::document::Item;
-
-/// The name of the Gateway that all Ingresses share. It is not a valid object name.
-pub(crate) const INGRESSES: &str = "ingress_";
-
-/// The label that assigns a Service to an installation of Weir.
-const INSTANCE: &str = "weir-gateway.github.io/instance";
-
-/// The inputs of the translation other than the objects.
-#[derive(Clone, Debug)]
-pub struct Options {
-    /// The `controllerName` of the classes whose Gateways are Weir's.
-    pub controller: String,
-    /// The names of other controllers whose objects are Weir's as well: `kong`, `nginx`.
-    pub take_over: BTreeSet<String>,
-    /// The cluster's sync mode, which restricts the valid rules.
-    pub mode: String,
-    /// Whether rules in bounded mode may have windows above an hour.
-    pub allows_long_windows: bool,
-    /// Whether routes may lead to Services of type `ExternalName`.
-    pub allows_external_names: bool,
-    /// Whether `routing.escaped_slashes` is `pass`.
-    pub passes_escaped_slashes: bool,
-    /// The ConfigMap with the defaults of Ingresses that are taken over from ingress-nginx.
-    pub nginx_config_map: NginxConfigMap,
-    /// The TLS Secret for Ingress hosts without their own.
-    pub default_certificate: Option<Name>,
-    /// The namespace of Weir's pods, in which the Gateways' Services are.
-    pub namespace: String,
-    /// The name of this installation within the namespace; a valid label value.
-    pub instance: String,
-    /// Whether another controller still serves the objects. Then no status is written, and the Gateways' Services take neither the
-    /// addresses nor the annotations that the Gateways request, which could move DNS records.
-    pub is_trial: bool,
-    /// The labels that Weir's pods have and no others.
-    pub pod_labels: BTreeMap<String, String>,
-    /// The `spec` fields of each Service other than selector and ports, such as `externalTrafficPolicy`.
-    pub service_spec: Map<String, Value>,
-    /// The annotations of each Service.
-    pub service_annotations: BTreeMap<String, String>,
-    /// The annotation and label keys that a Gateway may set on its Service, each with an optional final `*`. If empty, it may set
-    /// all but those of `service_annotations`.
-    pub gateway_keys: Vec<String>,
-    /// The hosts on which namespaces trust each other: `NAME`, `*.NAME` or `*`.
-    pub shared_hosts: Vec<String>,
-    /// Whether every other host is reserved for the namespace with its oldest route.
-    pub has_exclusive_hosts: bool,
-    /// The [`Answer::nginx_settings`] of the previous translation.
-    pub last_nginx_settings: Option<String>,
-    /// The address that the listeners bind.
-    pub address: IpAddr,
-    /// Names that the node's configuration file uses.
-    pub reserved_names: ReservedNames,
-    /// Ports that the node's configuration file or another process uses.
-    pub reserved_ports: BTreeSet<u16>,
-    /// Whether the node has system CA certificates. Without them, routes to backends that need them are closed.
-    pub has_system_roots: bool,
-    /// Rules whose runtime override conflicts with them. They are enforced as written, under another name.
-    pub conflicting_overrides: BTreeSet<String>,
-    /// The current time in RFC 3339, for the `lastTransitionTime` of conditions.
-    pub now: String,
-}
-
-impl Default for Options {
-    fn default() -> Self {
-        Self {
-            controller: "weir-gateway.github.io/gateway".to_owned(),
-            take_over: BTreeSet::new(),
-            mode: "gossip".to_owned(),
-            allows_long_windows: false,
-            allows_external_names: false,
-            passes_escaped_slashes: false,
-            nginx_config_map: NginxConfigMap::default(),
-            default_certificate: None,
-            namespace: "weir".to_owned(),
-            instance: "weir".to_owned(),
-            is_trial: false,
-            pod_labels: [("app.kubernetes.io/name".to_owned(), "weir".to_owned())].into(),
-            service_spec: Map::new(),
-            service_annotations: BTreeMap::new(),
-            gateway_keys: Vec::new(),
-            shared_hosts: Vec::new(),
-            has_exclusive_hosts: false,
-            last_nginx_settings: None,
-            address: Ipv4Addr::UNSPECIFIED.into(),
-            reserved_names: ReservedNames::new(),
-            reserved_ports: BTreeSet::new(),
-            has_system_roots: true,
-            conflicting_overrides: BTreeSet::new(),
-            now: "1970-01-01T00:00:00Z".to_owned(),
-        }
-    }
-}
-
-/// The controller of Kong's own GatewayClass.
-pub(crate) const KONG_CONTROLLER: &str = "konghq.com/kic-gateway-controller";
-
-/// The class annotation, for objects without a class in their `spec`.
-pub(crate) const CLASS: &str = "kubernetes.io/ingress.class";
-
-impl Options {
-    /// The controllers of the classes whose Gateways are Weir's.
-    pub(crate) fn controllers(&self) -> impl Iterator<Item = &str> {
-        let kong = Some(KONG_CONTROLLER).filter(|_| self.take_over.contains("kong"));
-        std::iter::once(&*self.controller).chain(kong)
-    }
-
-    /// Returns the configuration sections that rule validation depends on.
-    fn modes(&self) -> Item {
-        let mut sync = Item::section(&Origin::Nowhere);
-        sync.set("mode", &self.mode);
-        let mut bounded = Item::section(&Origin::Nowhere);
-        bounded.set("allow_long_windows", self.allows_long_windows);
-        let mut modes = Item::section(&Origin::Nowhere);
-        modes.put("sync", sync);
-        modes.put("bounded", bounded);
-        modes
-    }
-
-    /// Whether an object with `annotations` has no class, or one of Weir's.
-    pub(crate) fn is_own(&self, annotations: &BTreeMap<String, String>) -> bool {
-        let is_known = |class: &String| class == "weir" || self.take_over.contains(class);
-        annotations.get(CLASS).is_none_or(is_known)
-    }
-
-    /// Returns the labels that identify the Services of [`Answer::services`].
-    #[must_use]
-    pub fn service_labels(&self) -> BTreeMap<String, String> {
-        [(INSTANCE.to_owned(), self.instance.clone())].into()
-    }
-}
 
 /// The result of the translation.
 #[derive(Clone, Debug, Default)]
@@ -177,19 +50,6 @@ pub struct Answer {
     pub notes: Vec<String>,
     /// The settings from the ConfigMap of ingress-nginx, which still apply if it is deleted.
     pub nginx_settings: Option<String>,
-}
-
-/// The desired `status` of an object.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Status<S = Json> {
-    /// The object's kind.
-    pub kind: Kind,
-    /// The object's name.
-    pub name: Name,
-    /// The `metadata.resourceVersion` that the status was computed from.
-    pub resource_version: String,
-    /// The complete status, including the entries of other controllers.
-    pub status: S,
 }
 
 /// Translates `objects`. The result depends only on the arguments.
@@ -273,7 +133,7 @@ fn translate(
     let served = routes.iter_mut().zip(&attachments);
     let served = served.filter(|(_, parents)| parents.iter().any(|parent| parent.listeners.is_ok()));
     let served = served.map(|(route, _)| route);
-    let mut terms = kong::read(objects, &grants, served, options, &mut notes);
+    let mut terms = crate::kong::translate::read(objects, &grants, served, options, &mut notes);
     notes.extend(terms.trouble.clone());
     told.append(&mut terms.differences);
     gaps.extend(terms.unenforced.drain(..));
@@ -297,7 +157,7 @@ fn translate(
     rules.extend(dry_run::sound(others, &common, |origin, problem| {
         report_rule(origin, problem, &mut told, &mut gaps);
     }));
-    let rules = policies::settled(rules, objects, options, &mut gaps);
+    let rules = crate::validation::rule_names::settled(rules, objects, options, &mut gaps);
     let assemble = || {
         let mut document = table.to_document(&gateways, (&terms, &reached), options);
         let all_routes = terms.common.iter().filter(|(key, _)| *key == "all_routes");
@@ -350,11 +210,13 @@ fn translate(
             );
             continue;
         }
-        news.extend(status::route(route, parents, &gateways, options));
+        news.extend(crate::gateway_api::route_status::route(
+            route, parents, &gateways, options,
+        ));
     }
     news.extend(policies.statuses(&routes, &attachments, &gateways, options));
     news.extend(limits.statuses((&reached, &gaps), &gateways, objects, options));
-    news.extend(status::kong(&terms.told, &gaps, objects, options));
+    news.extend(crate::kong::status::kong(&terms.told, &gaps, objects, options));
     // After the statuses: a missing target does not affect the conditions of the other targets.
     limits.report_targets(objects, &mut gaps);
     news.advise(ingresses.advice().chain(advice));

@@ -3,4 +3,5 @@
 pub(crate) mod dry_run;
 pub(crate) mod enforcement;
 pub(crate) mod repair;
+pub(crate) mod rule_names;
 mod salvage;

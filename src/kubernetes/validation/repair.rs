@@ -10,6 +10,7 @@ use std::ops::Range;
 use super::dry_run::told;
 use super::salvage::{root_causes, salvage, without};
 use crate::backend::upstream::service_of;
+use crate::options::ReservedNames;
 use weir_settings::config::{Config, ConfigErrors, Origin, Step, Surroundings, maxima};
 use weir_settings::document::Item;
 
@@ -25,9 +26,6 @@ const LISTS: [&str; 6] = [
 
 /// The status of a closed route.
 pub(crate) const CLOSED: u16 = 503;
-
-/// Names that the node's configuration file uses, by list: `listen`, `upstreams`, `routes` or `rules`.
-pub type ReservedNames = BTreeMap<&'static str, BTreeSet<String>>;
 
 /// An element that is not served as written.
 #[derive(Debug)]

@@ -7,8 +7,9 @@
 use std::collections::BTreeMap;
 
 use crate::gateway_api::tenancy::Tenancy;
-use crate::ingress::routes::builder::PathOf;
-use crate::ingress::{Draft, Ingress, Role};
+use crate::ingress::resource::Ingress;
+use crate::ingress::routes::paths::PathOf;
+use crate::ingress::{Draft, Role};
 use crate::resources::hostname::Hostname;
 use crate::route_model::matches::Path;
 use weir_settings::config::plain_beginning;

@@ -13,15 +13,18 @@ use std::ops::Bound;
 use serde_json::json;
 
 use super::path_set::Area;
-use crate::gateway_api::filters::Filters;
-use crate::gateway_api::routes::Route;
-use crate::ingress::{Draft, Ingress, Ingresses, Role, Told};
+use crate::ingress::ingresses::Ingresses;
+use crate::ingress::resource::Ingress;
+use crate::ingress::{Draft, Role, Told};
 use crate::kong::Restrictions;
 use crate::limit_policy::policies::Limits;
 use crate::report::unenforced::Gaps;
 use crate::resources::hostname::Hostname;
-use crate::resources::objects::{Kind, Name, Objects};
+use crate::resources::kind::Kind;
+use crate::resources::objects::{Name, Objects};
+use crate::route_model::filters::Filters;
 use crate::route_model::matches::Match;
+use crate::route_model::route::Route;
 use weir_settings::document::Item;
 
 const REMEDY: &str = "if the namespaces trust each other, add the host to `kubernetes.shared_hosts`";

@@ -1,17 +1,11 @@
 //! Source address lists and `auth-url`.
 
-use super::{Annotations, PREFIX, snippet};
-use crate::backend::tls_policy::BackendTls;
-use crate::backend::upstream::{Backends, Tuning, Upstream};
-use crate::gateway_api::filters::unsupported;
+use super::annotations::{Annotations, PREFIX};
+use super::directives::is_redundant_snippet;
 use crate::ingress::settings::annotations::Ways;
-use crate::report::conditions::Problem;
-use crate::resources::hostname::Hostname;
-use crate::resources::objects::{Kind, Name, Objects};
-use crate::resources::parse::{Reference, listed};
-use crate::resources::spec::route::BackendRef;
+use crate::ingress::settings::external_auth::AuthService;
+use crate::resources::parse::listed;
 use crate::validation::enforcement::has_all_addresses;
-use weir_settings::config::Origin;
 use weir_settings::document::Item;
 
 /// nginx variables in `auth-signin` and their placeholders, longest first.
@@ -25,35 +19,6 @@ const VARIABLES: [(&str, &str); 8] = [
     ("$scheme", "{scheme}"),
     ("$host", "{host}"),
 ];
-
-/// The headers of every subrequest, with the nginx variables that have the same value.
-const SUBREQUEST_HEADERS: [(&str, &[&str]); 10] = [
-    ("x-auth-request-redirect", &["$request_uri"]),
-    ("x-forwarded-for", &["$remote_addr", "$proxy_add_x_forwarded_for"]),
-    ("x-forwarded-host", &["$best_http_host", "$host", "$http_host"]),
-    ("x-forwarded-method", &["$request_method"]),
-    ("x-forwarded-proto", &["$pass_access_scheme", "$scheme"]),
-    ("x-forwarded-uri", &["$request_uri"]),
-    ("x-original-method", &["$request_method"]),
-    ("x-original-uri", &["$request_uri"]),
-    (
-        "x-original-url",
-        &["$scheme://$host$request_uri", "$scheme://$http_host$request_uri"],
-    ),
-    ("x-real-ip", &["$remote_addr"]),
-];
-
-/// Whether an `auth-snippet` only sets headers that Weir sends anyway, as those of authentik and Authelia do, or tunes buffers.
-pub(crate) fn is_redundant_snippet(text: &str) -> bool {
-    let is_redundant = |directive: &snippet::Directive| match directive.words()[..] {
-        ["proxy_set_header", name, value] => SUBREQUEST_HEADERS
-            .iter()
-            .any(|(known, values)| known.eq_ignore_ascii_case(name) && values.contains(&value)),
-        [name, ..] => name.starts_with("proxy_buffer") || name == "proxy_busy_buffers_size",
-        [] => false,
-    };
-    snippet::parse(text).is_some_and(|directives| directives.iter().all(is_redundant))
-}
 
 /// Whether the Ingress adds an access rule, or lifts one of the ConfigMap.
 pub(crate) fn has_own_rules(annotations: &Annotations<'_>) -> bool {
@@ -90,16 +55,6 @@ pub(crate) fn addresses(annotations: &Annotations<'_>, ways: &mut Ways) {
         }
     }
     ways.always.push(("ip_restriction", item));
-}
-
-/// The target of `auth-url`, and the settings of its subrequest.
-pub(crate) struct AuthService {
-    is_secure: bool,
-    /// May be `$host`.
-    host: String,
-    port: u16,
-    /// The `external_auth` section without `upstream`.
-    pub(crate) settings: Item,
 }
 
 pub(crate) fn external_auth(annotations: &Annotations<'_>, ways: &mut Ways) {
@@ -149,7 +104,7 @@ pub(crate) fn external_auth(annotations: &Annotations<'_>, ways: &mut Ways) {
 }
 
 /// Adds the original URL as `parameter`, unless `url` already has that.
-fn sign_in(url: &str, parameter: &str) -> String {
+pub(crate) fn sign_in(url: &str, parameter: &str) -> String {
     let url = VARIABLES
         .iter()
         .fold(url.to_owned(), |url, (variable, placeholder)| {
@@ -164,125 +119,5 @@ fn sign_in(url: &str, parameter: &str) -> String {
     {
         true => url,
         false => format!("{url}&{parameter}={{scheme}}://{{host}}{{uri}}"),
-    }
-}
-
-impl AuthService {
-    fn parse(url: &str, origin: &Origin) -> Option<Self> {
-        let (is_secure, rest) = match url.split_once("://")? {
-            ("http", rest) => (false, rest),
-            ("https", rest) => (true, rest),
-            _ => return None,
-        };
-        let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-        let (host, port) = match authority.split_once(':') {
-            Some((host, port)) => (host, port.parse().ok()?),
-            None => (authority, if is_secure { 443 } else { 80 }),
-        };
-        let mut settings = Item::section(origin);
-        settings.set("path", format!("/{}", path.strip_prefix('/').unwrap_or(path)));
-        (!path.contains('$')).then(|| Self {
-            is_secure,
-            host: host.trim_end_matches('.').replace("$http_host", "$host"),
-            port,
-            settings,
-        })
-    }
-
-    /// The Service port that the URL names as `NAME.NAMESPACE.svc…`, or as `NAME.NAMESPACE` if that Service exists.
-    pub(crate) fn service(&self, objects: &Objects) -> Option<(Name, u16)> {
-        let mut labels = self.host.split('.');
-        let (name, namespace) = (labels.next()?, labels.next()?);
-        let service = Name::new(namespace, name);
-        let is_service = match labels.next() {
-            Some(label) => label == "svc",
-            None => objects.get(Kind::Service, &service).is_some(),
-        };
-        is_service.then_some((service, self.port))
-    }
-
-    /// The host and path of the URL, for a request to `host`.
-    pub(crate) fn endpoint(&self, host: &str) -> (String, &str) {
-        let path = self
-            .settings
-            .get("path")
-            .and_then(Item::as_text)
-            .unwrap_or_default();
-        (
-            self.host.replace("$host", host),
-            path.split('?').next().unwrap_or(path),
-        )
-    }
-
-    /// The path of the sign-in page, if that is on `host`.
-    pub(crate) fn sign_in_path(&self, host: &str) -> Option<&str> {
-        let url = self.settings.get("sign_in")?.as_text()?.split('?').next()?;
-        let Some((_, rest)) = url.split_once("://") else {
-            return Some(url);
-        };
-        let (authority, path) = rest.split_at(rest.find('/')?);
-        (authority == "{host}" || authority == host).then_some(path)
-    }
-
-    /// Resolves the URL for a path of `host`, in an Ingress of `namespace`.
-    pub(crate) fn upstream(
-        &self,
-        host: &str,
-        namespace: &str,
-        backends: Backends<'_>,
-    ) -> Result<Upstream, Problem> {
-        if let Some((service, port)) = self.service(backends.keychain.objects) {
-            let reference = BackendRef {
-                backend: Reference {
-                    name: service.name.clone(),
-                    ..Reference::default()
-                },
-                port: Some(port),
-                weight: None,
-                filters: Vec::new(),
-            };
-            let backends = Backends {
-                expects_tls: self.is_secure,
-                ignores_protocol_hints: true,
-                ..backends
-            };
-            // ingress-nginx needs no ReferenceGrant for a Service in another namespace.
-            let mut upstream = backends.upstream(&reference, (Kind::Ingress, &service.namespace))?;
-            if self.is_secure && upstream.tls.is_none() {
-                upstream.secure(BackendTls::with_anybody(&service));
-            }
-            return Ok(upstream);
-        }
-        let host = self.host.replace("$host", host);
-        let Some(Hostname::Exact(host)) = Hostname::read(&host).filter(|_| host.contains('.')) else {
-            return Err(unsupported(
-                "`auth-url` must name a Service or a fully qualified host",
-            ));
-        };
-        // Certificate verification keeps the subrequest away from internal endpoints, such as a metadata service.
-        if !self.is_secure && !backends.allows_external_names {
-            return Err(unsupported(
-                "`auth-url` outside the cluster requires HTTPS, or `kubernetes.external_names: true`",
-            ));
-        }
-        Ok(Upstream {
-            service: Name::new(namespace, &*host),
-            port: self.port,
-            is_http2: false,
-            tls: self.is_secure.then(|| BackendTls {
-                server_name: host.clone(),
-                authorities: None,
-                believes_anybody: false,
-                client: None,
-            }),
-            external_name: Some(host),
-            kong: None,
-            tuning: Tuning {
-                transport: (self.is_secure != (self.port == 443))
-                    .then(|| if self.is_secure { "tls" } else { "plain" }.to_owned()),
-                ..Tuning::default()
-            },
-            listener_tls: None,
-        })
     }
 }

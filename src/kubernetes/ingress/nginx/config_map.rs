@@ -2,17 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use super::annotations::Scope;
 use super::{access, boolean, snippet};
 use crate::gateway_api::services;
 use crate::gateway_api::services::NGINX_SETTINGS;
 use crate::ingress::Told;
+use crate::ingress::nginx::table::{Handling, Row, TABLE};
 use crate::ingress::settings::annotations::Ways;
 use crate::ingress::settings::headers::Headers;
+use crate::options::{NginxConfigMap, Options};
 use crate::report::unenforced::Gaps;
-use crate::resources::objects::{Kind, Name, Objects};
+use crate::resources::kind::Kind;
+use crate::resources::objects::Objects;
 use crate::resources::parse;
 use crate::resources::spec::core::Texts;
-use crate::translate::pipeline::Options;
 
 /// Keys that are the default of the annotation with the same name.
 const INHERITED: &[&str] = &[
@@ -70,25 +73,6 @@ const COPY_BYTES_MAX: usize = 128 * 1024;
 
 /// Stands for settings that are too large to be copied.
 const TOO_LARGE: &str = "too large";
-
-/// The location of the ConfigMap of ingress-nginx.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum NginxConfigMap {
-    /// `ingress-nginx/ingress-nginx-controller`, if it exists. If it is deleted, its last settings still apply.
-    #[default]
-    Standard,
-    /// This one, which must exist.
-    Named(Name),
-}
-
-impl NginxConfigMap {
-    pub(crate) fn name(&self) -> Name {
-        match self {
-            Self::Standard => Name::new("ingress-nginx", "ingress-nginx-controller"),
-            Self::Named(name) => name.clone(),
-        }
-    }
-}
 
 /// The settings that all Ingresses of ingress-nginx share.
 pub(crate) struct Defaults {
@@ -179,8 +163,8 @@ impl Defaults {
         for (key, value) in &data {
             let (key, is_on) = (key.as_str(), boolean(value.trim()) != Some(false));
             if (GUARDS.contains(&key) && is_on)
-                || (SNIPPETS.contains(&key) && !snippet::is_harmless(value))
-                || (key == "global-auth-snippet" && !access::is_redundant_snippet(value))
+                || (SNIPPETS.contains(&key) && !super::directives::is_harmless(value))
+                || (key == "global-auth-snippet" && !super::directives::is_redundant_snippet(value))
             {
                 closed = Some(format!(
                     "`{key}` in ConfigMap `{name}` is not supported and may restrict access"
@@ -237,7 +221,7 @@ impl Defaults {
         ways.hsts = self.hsts();
         ways.request_headers = Headers::forwarded();
         if let Some(snippet) = self.get("location-snippet") {
-            snippet::protect_headers(snippet, ways);
+            super::directives::protect_headers(snippet, ways);
         }
     }
 
@@ -254,5 +238,14 @@ impl Defaults {
             value.push_str("; preload");
         }
         Some(value).filter(|_| flag("hsts") != Some(false))
+    }
+}
+
+/// The spellings that Go's `strconv.ParseBool` accepts.
+pub(super) fn boolean(text: &str) -> Option<bool> {
+    match text {
+        "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
+        "0" | "f" | "F" | "false" | "False" | "FALSE" => Some(false),
+        _ => None,
     }
 }

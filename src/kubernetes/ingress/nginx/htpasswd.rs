@@ -1,8 +1,8 @@
 //! `auth-type: basic`: the users in an htpasswd Secret.
 
-use super::{Annotations, PREFIX};
+use super::annotations::{Annotations, PREFIX};
 use crate::ingress::settings::annotations::Ways;
-use crate::resources::objects::Kind;
+use crate::resources::kind::Kind;
 use crate::resources::spec::core::Texts;
 use weir_settings::consumers::HtpasswdUser;
 use weir_settings::document::Item;

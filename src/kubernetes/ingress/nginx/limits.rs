@@ -1,6 +1,6 @@
 //! Request rate, concurrency and body size limits.
 
-use super::{Annotations, PREFIX};
+use super::annotations::{Annotations, PREFIX};
 use crate::ingress::settings::annotations::Ways;
 use crate::resources::parse::listed;
 use weir_settings::document::Item;

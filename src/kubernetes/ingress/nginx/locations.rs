@@ -3,12 +3,12 @@
 use regex_syntax::ast::Ast;
 use regex_syntax::ast::parse::Parser;
 
+use super::annotations::Scope;
+use super::directives::Directive;
+use crate::ingress::settings::snippet_routes::{Location, Reply, Rewrite, SnippetRoutes};
 use weir_kong::redirect_to;
 use weir_settings::config::{Origin, Pattern};
 use weir_settings::document::Item;
-
-use super::snippet::Directive;
-use super::table::Scope;
 
 /// The most directives of one Ingress. Each rewrite is compared with all others.
 const DIRECTIVES_MAX: usize = 64;
@@ -19,48 +19,6 @@ const OWN_ORIGINS: [&str; 3] = [
     "$scheme://$http_host",
     "$scheme://$server_name",
 ];
-
-/// The rewrites and locations of an Ingress, in the order of its snippets.
-#[derive(Clone, Default)]
-pub(crate) struct SnippetRoutes {
-    pub(crate) rewrites: Vec<Rewrite>,
-    pub(crate) locations: Vec<Location>,
-}
-
-/// A `rewrite` directive.
-#[derive(Clone)]
-pub(crate) struct Rewrite {
-    /// Starts with `^`.
-    pub(crate) pattern: String,
-    /// The new path, in which `$1` is the first group.
-    pub(crate) path: String,
-    /// Constant query parameters to add.
-    pub(crate) query: Vec<(String, String)>,
-    /// It redirects the client, with this section apart from the path.
-    pub(crate) redirect: Option<Item>,
-    /// It comes from `server-snippet`, and so applies to all paths of the host.
-    pub(crate) is_host_wide: bool,
-    /// It has no flag, so the following rewrites see its result.
-    pub(crate) continues: bool,
-    /// It has the flag `break` in a `configuration-snippet`, so its result is not routed again.
-    pub(crate) keeps_backend: bool,
-}
-
-/// A `location` block that answers by itself.
-#[derive(Clone)]
-pub(crate) struct Location {
-    /// `=`, `~`, `~*`, `^~` or nothing.
-    pub(crate) modifier: String,
-    pub(crate) path: String,
-    pub(crate) reply: Reply,
-}
-
-#[derive(Clone)]
-pub(crate) enum Reply {
-    Status(u16),
-    /// A `redirect` section.
-    Redirect(Item),
-}
 
 impl SnippetRoutes {
     /// Adds a `rewrite` or `location`. `None` if it is not supported.
@@ -180,7 +138,7 @@ fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location>
 }
 
 /// The `redirect` section for `url`, whose path may have variables.
-fn redirect(url: &str, status: u16) -> Option<Item> {
+pub(crate) fn redirect(url: &str, status: u16) -> Option<Item> {
     let path = OWN_ORIGINS
         .iter()
         .find_map(|origin| url.strip_prefix(origin))

@@ -1,10 +1,10 @@
 //! Redirects, rewrites, aliases and CORS.
 
-use super::{Annotations, PREFIX};
-use crate::gateway_api::filters::origin_match;
+use super::annotations::{Annotations, PREFIX};
 use crate::ingress::settings::annotations::Ways;
 use crate::resources::hostname::Hostname;
 use crate::resources::parse::listed;
+use crate::route_model::filters::origin_match;
 use weir_kong::redirect_to;
 use weir_settings::document::Item;
 

@@ -1,7 +1,8 @@
 //! Every annotation of ingress-nginx 1.15, and what Weir does with it. The translation and docs/from-ingress-nginx.md both come
 //! from this table.
 
-use super::{Annotations, access, affinity, canary, htpasswd, limits, routing, upstream};
+use super::annotations::{Annotations, Scope};
+use super::{access, affinity, canary, htpasswd, limits, routing, upstream};
 use crate::ingress::settings::annotations::Ways;
 use crate::ingress::settings::headers;
 use Handling::{Closes, Ignored, NoEffect, Snippet, Supported, Unenforced};
@@ -30,14 +31,6 @@ pub(crate) enum Handling {
     Closes(Scope),
     /// nginx configuration: applied if it only changes headers, rewrites or answers, ignored with an Event if it cannot restrict access, or else like `Closes`.
     Snippet(Scope),
-}
-
-/// What an access control protects in ingress-nginx.
-#[derive(Clone, Copy)]
-pub(crate) enum Scope {
-    Ingress,
-    /// All Ingresses of its hosts.
-    Host,
 }
 
 const fn row(names: &'static [&'static str], handling: Handling, note: &'static str) -> Row {
@@ -85,7 +78,7 @@ pub(crate) const TABLE: &[Row] = &[
         "see [backends](#backends); `FCGI` closes the Ingress"),
     row(&["proxy-connect-timeout", "proxy-read-timeout", "proxy-send-timeout"], Supported(upstream::timeouts),
         "the read timeout also applies to sending; WebSockets use `proxy.tunnel_timeout`"),
-    row(&["upstream-vhost", "x-forwarded-prefix"], Supported(headers::read),
+    row(&["upstream-vhost", "x-forwarded-prefix"], Supported(super::headers::read),
         "the only variables are `$namespace`, `$ingress_name`, `$service_name` and `$service_port`"),
     row(&["affinity", "session-cookie-domain", "session-cookie-expires", "session-cookie-max-age", "session-cookie-name", "session-cookie-path",
           "session-cookie-samesite", "session-cookie-secure", "upstream-hash-by"], Supported(affinity::read),

@@ -2,16 +2,10 @@
 
 use std::time::Duration;
 
-use super::{Annotations, PREFIX};
-use crate::backend::tls_policy::BackendTls;
-use crate::backend::upstream::Upstream;
-use crate::gateway_api::filters::{timeout, unsupported};
+use super::annotations::{Annotations, PREFIX};
+use crate::backend::timeouts::timeout;
 use crate::ingress::settings::annotations::Ways;
-use crate::ingress::settings::headers::{Variables, expand};
-use crate::report::conditions::Problem;
-use crate::resources::certificates::Keychain;
-use crate::resources::hostname::Hostname;
-use crate::resources::objects::Name;
+use crate::ingress::settings::proxy_tls::ProxyTls;
 
 /// The default read timeout in seconds, of ingress-nginx and of Weir.
 const READ_TIMEOUT: u32 = 60;
@@ -22,60 +16,6 @@ const TUNNEL_TIMEOUT: u32 = 60 * 60;
 /// The largest `connect_timeout` and `idle_timeout` of an upstream, in seconds.
 const CONNECT_TIMEOUT_MAX: u32 = 5 * 60;
 const IDLE_TIMEOUT_MAX: u32 = 24 * 60 * 60;
-
-/// The `proxy-ssl-*` annotations.
-#[derive(Default)]
-pub(crate) struct ProxyTls {
-    server_name: Option<String>,
-    /// Has the CA certificates, and may have a client certificate.
-    pub(crate) secret: Option<Name>,
-    verifies: bool,
-}
-
-impl ProxyTls {
-    /// The TLS settings for `upstream`, in a path of `host`. Those of a BackendTLSPolicy take precedence.
-    pub(crate) fn resolve(
-        &self,
-        upstream: &Upstream,
-        (host, variables): (&str, Variables<'_>),
-        keychain: Keychain<'_>,
-    ) -> Result<BackendTls, Problem> {
-        let mut tls = upstream
-            .tls
-            .clone()
-            .unwrap_or_else(|| BackendTls::with_anybody(&upstream.service));
-        let secret = self
-            .secret
-            .as_ref()
-            .map(|name| keychain.proxy_secret(name))
-            .transpose()?;
-        let (authorities, client) = secret.unwrap_or_default();
-        tls.client = client.or(tls.client);
-        if !tls.believes_anybody {
-            return Ok(tls);
-        }
-        if let Some(written) = &self.server_name {
-            let name = expand(written, variables)
-                .replace("$host", host)
-                .replace("$http_host", host);
-            let Some(Hostname::Exact(name)) = Hostname::read(&name) else {
-                return Err(unsupported(format!(
-                    "`proxy-ssl-name: {written}` is not a hostname"
-                )));
-            };
-            tls.server_name = name;
-        }
-        if self.verifies {
-            let service = &upstream.service;
-            let message = format!(
-                "`proxy-ssl-verify` requires `ca.crt` in `proxy-ssl-secret`, or a BackendTLSPolicy for Service `{service}`"
-            );
-            tls.authorities = Some(authorities.ok_or_else(|| unsupported(message))?);
-            tls.believes_anybody = false;
-        }
-        Ok(tls)
-    }
-}
 
 pub(crate) fn protocol(annotations: &Annotations<'_>, ways: &mut Ways) {
     let protocol = annotations

@@ -1,76 +1,25 @@
 //! Translates one path of an Ingress to a route.
 
-use regex_syntax::ast::Ast;
-use regex_syntax::ast::parse::Parser;
-
-use super::encoding::{
-    PatternSource, encoded, for_normalized_paths, literal_percent_matches, matches, refuse_spellings,
-    supported_prefix,
-};
+use super::encoding::{literal_percent_matches, matches, refuse_spellings};
+use super::paths::PathOf;
 use crate::backend::ingress_ports::{nginx_port_of, port_of};
-use crate::backend::upstream::{Backends, Upstream};
-use crate::gateway_api::filters::unsupported;
-use crate::gateway_api::routes::Route;
+use crate::backend::resolver::Backends;
+use crate::backend::upstream::Upstream;
 use crate::ingress::conflicts::precedence::Claim;
 use crate::ingress::hosts::Host;
+use crate::ingress::resource::{ACME_PREFIX, Ingress, is_root};
 use crate::ingress::settings::headers::{Variables, expand};
-use crate::ingress::{Ingress, NO_BACKEND, Role};
-use crate::report::conditions::Problem;
 use crate::resources::hostname::Hostname;
-use crate::resources::objects::Kind;
+use crate::resources::kind::Kind;
 use crate::resources::parse::Reference;
-use crate::resources::spec::ingress::{IngressBackend, IngressPath};
+use crate::resources::problem::{Problem, unsupported};
+use crate::resources::spec::ingress::{IngressBackend, IngressClassSpec};
 use crate::resources::spec::route::{BackendRef, ParentRef};
-use crate::route_model::matches::{Path, normal, shortened};
+use crate::route_model::matches::Path;
+use crate::route_model::route::Route;
 use crate::route_model::rule::{Action, Backend, Rule};
-use weir_kong::beginning;
-use weir_settings::config::{Pattern, plain_beginning};
+use weir_settings::config::plain_beginning;
 use weir_settings::document::Item;
-
-/// ingress-nginx neither redirects nor authenticates paths with this prefix.
-pub(crate) const ACME_PREFIX: &str = "/.well-known/acme-challenge";
-
-/// One path of an Ingress, or its default backend for one host.
-pub(crate) struct PathOf<'p> {
-    pub(crate) label: String,
-    pub(crate) host_name: &'p str,
-    pub(crate) host: &'p Host<'p>,
-    pub(crate) path: Option<&'p IngressPath>,
-    /// It stands for `path` with a trailing slash; see [`Host::needs_slash_variant`].
-    pub(crate) has_slash: bool,
-    /// `None` for the requests of a host that match no path.
-    pub(crate) backend: Option<&'p IngressBackend>,
-}
-
-impl PathOf<'_> {
-    pub(crate) fn role(&self) -> Role {
-        match (self.path, self.backend) {
-            (Some(_), _) => Role::Path,
-            (None, Some(_)) => Role::DefaultBackend,
-            (None, None) => Role::NotFound,
-        }
-    }
-
-    /// Whether it is the path of a single HTTP-01 challenge, with a path type that cert-manager uses.
-    fn is_solver(&self) -> bool {
-        self.path
-            .is_some_and(|one| one.path_type != "Prefix" && Path::Exact(one.path.clone()).is_acme_challenge())
-    }
-
-    /// Why an access control of the whole host closes it. Like authentication, that does not apply to a challenge.
-    pub(crate) fn closed_by_host(&self) -> Option<&str> {
-        self.host.closed.as_deref().filter(|_| !self.is_solver())
-    }
-
-    /// The text of the path; `None` for a default backend.
-    pub(crate) fn written(&self) -> Option<String> {
-        Some(format!(
-            "{}{}",
-            self.path?.path,
-            if self.has_slash { "/" } else { "" }
-        ))
-    }
-}
 
 impl<'o> Ingress<'o> {
     pub(crate) fn route<'p>(
@@ -156,100 +105,6 @@ impl<'o> Ingress<'o> {
         of.path.is_none_or(is_root) && of.host.passthrough.owner(of.host_name) == Ok(Some(self.object.name))
     }
 
-    /// Whether its paths match every spelling of a request: as in nginx, or because a backend takes `/%40me` for a protected `/@me`.
-    fn matches_decoded(&self) -> bool {
-        self.ways.is_nginx || self.may_restrict_access()
-    }
-
-    /// The regular expression in a path with Kong's marker.
-    pub(crate) fn kong_pattern<'p>(&self, path: &'p str) -> Option<&'p str> {
-        let marker = self.ways.regex_prefix.as_deref().unwrap_or("/~");
-        path.strip_prefix(marker).filter(|_| !self.ways.is_nginx)
-    }
-
-    /// What the path matches, and why its requests must be rejected.
-    fn matched(&self, of: &PathOf<'_>, notes: &mut Vec<String>) -> Result<(Path, Option<Problem>), Problem> {
-        let (Some(one), Some(written)) = (of.path, of.written()) else {
-            return Ok((Path::Prefix("/".to_owned()), None));
-        };
-        let path = if written.is_empty() { "/" } else { &written };
-        // cert-manager's solver uses the type ImplementationSpecific, and must not lose to a regular expression of the same host.
-        if of.is_solver() {
-            return Ok((Path::Exact(path.to_owned()), None));
-        }
-        let is_exact = one.path_type == "Exact";
-        if let Some(pattern) = self.kong_pattern(path).filter(|_| !is_exact) {
-            return Ok(self.regex("", pattern, notes));
-        }
-        if of.host.has_patterns && (!is_exact || self.ways.is_nginx) {
-            return Ok(self.regex("(?i)", path, notes));
-        }
-        // Normalizing it would let it take the requests of another path, which may be protected.
-        let is_unreachable = ["//", "/./", "/../"].iter().any(|part| path.contains(part));
-        if is_unreachable && self.ways.is_nginx && !self.may_restrict_access() {
-            return Err(unsupported(format!(
-                "path `{path}` is not served: as in nginx, repeated slashes and dot segments match no request"
-            )));
-        }
-        let path = encoded(path, self.ways.is_nginx);
-        if let Some(prefix) = supported_prefix(&path).filter(|_| self.may_restrict_access()) {
-            let message = format!(
-                "path `{path}` is not supported; paths that start with `{prefix}` are rejected with 503"
-            );
-            return Ok((Path::Start(normal(prefix)?), Some(unsupported(message))));
-        }
-        let matched = match &*one.path_type {
-            "Exact" => Path::Exact(normal(&path)?),
-            "Prefix" => Path::Prefix(normal(shortened(&path))?),
-            _ => Path::Start(normal(&path)?),
-        };
-        Ok((matched, None))
-    }
-
-    /// Matches the paths that start with `pattern`. A protected pattern that cannot be compiled is widened to its literal prefix
-    /// and comes with a problem, because its requests would otherwise reach an unprotected path.
-    fn regex(&self, flags: &str, pattern: &str, notes: &mut Vec<String>) -> (Path, Option<Problem>) {
-        /// Keeps the widened pattern within the size limit.
-        const PREFIX_BYTES_MAX: usize = 64;
-        let as_written = |pattern: &str| format!("{flags}{}", beginning(&encoded(pattern, false)));
-        let whole = |pattern: &str| {
-            if !self.matches_decoded() {
-                return as_written(pattern);
-            }
-            let source = PatternSource {
-                is_nginx: self.ways.is_nginx,
-                is_protected: self.may_restrict_access(),
-            };
-            let pattern = for_normalized_paths(pattern, source);
-            format!("{flags}{}", beginning(&pattern))
-        };
-        let regex = match self.ways.is_nginx {
-            true => whole(&anchor_first_alternative(&keep_pcre_literals(pattern))),
-            false => whole(pattern),
-        };
-        let Some(error) = self
-            .may_restrict_access()
-            .then(|| Pattern::try_new(&regex).err())
-            .flatten()
-        else {
-            return (Path::Regex(regex), None);
-        };
-        // Kong does not decode reserved characters either, so the other spellings are no reason to close its path.
-        if self.ways.is_kong && Pattern::try_new(&as_written(pattern)).is_ok() {
-            notes.push(format!(
-                "path `{pattern}` is too large to match percent-encoded reserved characters too; as in Kong, they match only as written"
-            ));
-            return (Path::Regex(as_written(pattern)), None);
-        }
-        let mut prefix = plain_beginning(pattern);
-        prefix.truncate(PREFIX_BYTES_MAX);
-        let escaped: String = prefix.bytes().map(|byte| format!(r"\x{byte:02x}")).collect();
-        let message = format!(
-            "path `{pattern}` is not supported ({error}); paths that start with `{prefix}` are rejected with 503"
-        );
-        (Path::Regex(whole(&escaped)), Some(unsupported(message)))
-    }
-
     pub(crate) fn is_acme_challenge(&self, of: &PathOf<'_>, matched: &Path) -> bool {
         matched.is_acme_challenge()
             || (self.ways.is_nginx && of.path.is_some_and(|one| one.path.starts_with(ACME_PREFIX)))
@@ -267,7 +122,7 @@ impl<'o> Ingress<'o> {
         let redirect = ways
             .redirect
             .clone()
-            .or_else(|| crate::ingress::settings::annotations::redirect_of(target?, matched, origin));
+            .or_else(|| super::rewrites::redirect_of(target?, matched, origin));
         let variables = self.variables(of.backend);
         let variables = variables.each_ref().map(String::as_str);
         let mut action = match (redirect, of.backend) {
@@ -475,32 +330,5 @@ pub(crate) fn finish(route: &mut Route<'_>) {
     crate::kong::apply_annotations(route);
 }
 
-pub(crate) fn is_root(path: &IngressPath) -> bool {
-    matches!(&*path.path, "" | "/")
-}
-
-/// Respells text that is literal in PCRE but an operator in Rust: `&&` and `~~` in a class, `\<` and `\>`.
-pub(crate) fn keep_pcre_literals(pattern: &str) -> String {
-    let mut text = String::new();
-    let mut characters = pattern.chars().peekable();
-    while let Some(character) = characters.next() {
-        match (character, characters.peek()) {
-            ('\\', Some('<' | '>')) => {}
-            ('\\', _) => text.extend([character].into_iter().chain(characters.next())),
-            ('&', Some('&')) | ('~', Some('~')) => text.extend(['\\', character]),
-            _ => text.push(character),
-        }
-    }
-    text
-}
-
-/// ingress-nginx prepends `^` without a group, so in `/a|/b` the second alternative matches anywhere in the path.
-fn anchor_first_alternative(pattern: &str) -> String {
-    let mut text = pattern.to_owned();
-    if let Ok(Ast::Alternation(alternation)) = &Parser::new().parse(pattern) {
-        for branch in alternation.asts.iter().skip(1).rev() {
-            text.insert_str(branch.span().start.offset, ".*?");
-        }
-    }
-    text
-}
+/// The status of requests whose backend cannot be resolved.
+pub(super) const NO_BACKEND: u16 = 503;

@@ -2,5 +2,8 @@
 
 pub(super) mod builder;
 pub(super) mod encoding;
+mod matching;
+pub(super) mod paths;
 mod redirects;
+mod rewrites;
 mod snippets;

@@ -1,8 +1,8 @@
 //! The redirects that precede a path of an Ingress: to HTTPS, to `app-root`, to a trailing slash, and from or to `www.`.
 
-use super::builder::{PathOf, is_root};
 use super::encoding::matches;
-use crate::ingress::Ingress;
+use super::paths::PathOf;
+use crate::ingress::resource::{Ingress, is_root};
 use crate::route_model::matches::{Match, Path, normal};
 use crate::route_model::rule::{Action, Rule};
 use weir_settings::document::Item;

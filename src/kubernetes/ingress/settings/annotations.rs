@@ -1,19 +1,14 @@
 //! The settings that the annotations of an Ingress produce, for any controller.
 
-use regex_syntax::ParserBuilder;
-
 use super::headers::{Headers, Variables};
 use crate::backend::upstream::{Tuning, Upstream};
 use crate::ingress::nginx::{AuthService, Canary, Cookie, ProxyTls, SnippetRoutes};
-use crate::report::conditions::Problem;
 use crate::resources::certificates::Keychain;
 use crate::resources::hostname::Hostname;
 use crate::resources::objects::Name;
+use crate::resources::problem::Problem;
 use crate::resources::spec::ingress::IngressPath;
-use crate::route_model::matches::Path;
 use crate::validation::enforcement::{is_enforcing, restricts_addresses};
-use weir_kong::redirect_to;
-use weir_settings::config::Origin;
 use weir_settings::document::Item;
 
 /// The request handling that annotations add to the `spec`.
@@ -166,119 +161,4 @@ impl Ways {
     pub(crate) fn uses_tls(&self) -> bool {
         self.is_secure || self.is_passthrough
     }
-
-    /// Adds the rewrite of the matched `path` to `keys`. `nginx_target` comes from [`Self::target_for`].
-    pub(crate) fn rewrite(
-        &self,
-        nginx_target: Option<&str>,
-        path: &Path,
-        origin: &Origin,
-        keys: &mut Vec<(&'static str, Item)>,
-    ) {
-        let mut rewrite = Item::section(origin);
-        match (self.target.as_deref().or(nginx_target), path) {
-            (Some(target), Path::Regex(pattern)) if target.contains('$') => {
-                rewrite.set("regex", pattern);
-                rewrite.set("replacement", replacement(target, pattern));
-            }
-            // Without groups there is nothing to fill in.
-            (Some(target), _) => rewrite.set("path", rooted(&without_groups(target))),
-            (None, Path::Regex(pattern)) if self.strips => {
-                let matched = pattern.strip_suffix(".*").unwrap_or(pattern);
-                rewrite.set("regex", format!("(?:{matched})(?P<rest>.*)"));
-                rewrite.set("replacement", "${rest}");
-                keys.push(("forwarded_prefix", Item::text(origin, true)));
-            }
-            (None, Path::Exact(_)) if self.strips => rewrite.set("path", "/"),
-            (None, Path::Prefix(path) | Path::Start(path)) if self.strips && path != "/" => {
-                keys.push(("strip_prefix", Item::text(origin, true)));
-                keys.push(("forwarded_prefix", Item::text(origin, true)));
-            }
-            (None, _) => {}
-        }
-        if rewrite.is_empty() {
-            return;
-        }
-        match keys.iter_mut().find(|(key, _)| *key == "rewrite") {
-            Some((_, known)) => rewrite
-                .entries()
-                .for_each(|(key, item)| known.put(key, item.clone())),
-            None => keys.push(("rewrite", rewrite)),
-        }
-    }
-}
-
-/// The redirect that nginx sends for a `rewrite-target` that is a URL.
-pub(crate) fn redirect_of(target: &str, path: &Path, origin: &Origin) -> Option<Item> {
-    let mut item = redirect_to(target, 302, false, origin).filter(|_| target.starts_with("http"))?;
-    if let Path::Regex(pattern) = path
-        && let Some(written) = item
-            .get("path")
-            .and_then(Item::as_text)
-            .filter(|path| path.contains('$'))
-    {
-        let replacement = replacement(written, pattern);
-        item.take("path");
-        item.set("regex", pattern);
-        item.set("replacement", replacement);
-    }
-    Some(item)
-}
-
-/// `target` in the syntax of a replacement. As in nginx, groups that `pattern` lacks are empty.
-pub(crate) fn replacement(target: &str, pattern: &str) -> String {
-    let mut text = braced(target);
-    if let Ok(parsed) = ParserBuilder::new()
-        .unicode(false)
-        .utf8(false)
-        .build()
-        .parse(pattern)
-    {
-        for number in parsed.properties().explicit_captures_len() + 1..=9 {
-            text = text.replace(&format!("${{{number}}}"), "");
-        }
-    }
-    if text.starts_with('$') {
-        text
-    } else {
-        rooted(&text)
-    }
-}
-
-fn rooted(path: &str) -> String {
-    if path.starts_with('/') {
-        path.to_owned()
-    } else {
-        format!("/{path}")
-    }
-}
-
-/// Puts braces around group numbers, so that `$1x` means group 1 followed by `x`.
-fn braced(target: &str) -> String {
-    let mut text = String::new();
-    let mut letters = target.chars().peekable();
-    while let Some(letter) = letters.next() {
-        if letter != '$' {
-            text.push(letter);
-            continue;
-        }
-        let mut number = String::new();
-        while let Some(digit) = letters.next_if(char::is_ascii_digit) {
-            number.push(digit);
-        }
-        text.push_str(&if number.is_empty() {
-            "$$".to_owned()
-        } else {
-            format!("${{{number}}}")
-        });
-    }
-    text
-}
-
-fn without_groups(target: &str) -> String {
-    let mut text = String::new();
-    let mut parts = target.split('$');
-    text.extend(parts.next());
-    parts.for_each(|part| text.push_str(part.trim_start_matches(|c: char| c.is_ascii_digit())));
-    text
 }

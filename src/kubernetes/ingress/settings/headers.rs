@@ -1,7 +1,5 @@
 //! Header changes from annotations, from simple snippets and from the defaults of ingress-nginx.
 
-use super::annotations::Ways;
-use crate::ingress::nginx::{Annotations, PREFIX};
 use weir_settings::config::{Origin, refused_header};
 use weir_settings::document::Item;
 
@@ -9,7 +7,7 @@ use weir_settings::document::Item;
 const CONSTANTS: [&str; 4] = ["$namespace", "$ingress_name", "$service_name", "$service_port"];
 
 /// `proxy_set_header` directives that ask for Weir's own behavior.
-const BUILT_IN: [(&str, &[&str]); 7] = [
+pub(crate) const BUILT_IN: [(&str, &[&str]); 7] = [
     (
         "connection",
         &[
@@ -36,7 +34,7 @@ pub(crate) type Variables<'v> = [&'v str; 4];
 pub(crate) struct Headers(Vec<(String, Change)>);
 
 #[derive(Clone)]
-enum Change {
+pub(crate) enum Change {
     Set(String),
     /// Unless a trusted proxy sent it.
     Default(String),
@@ -137,63 +135,6 @@ pub(crate) fn expand(text: &str, variables: Variables<'_>) -> String {
     pairs.fold(text.to_owned(), |text, (name, value)| text.replace(name, value))
 }
 
-fn is_constant(text: &str) -> bool {
+pub(crate) fn is_constant(text: &str) -> bool {
     !expand(text, [""; 4]).contains('$')
-}
-
-pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
-    for name in ["upstream-vhost", "x-forwarded-prefix"] {
-        match (name, annotations.get(name)) {
-            (_, None) | ("upstream-vhost", Some("$host" | "$http_host")) => {}
-            (_, Some(value)) if !is_constant(value) => {
-                ways.lack(
-                    &format!("{PREFIX}{name}: {value}"),
-                    "use a value without request variables",
-                );
-            }
-            ("upstream-vhost", Some(host)) => ways.upstream_host = Some(host.to_owned()),
-            (_, Some(prefix)) => ways.forwarded_prefix = Some(prefix.to_owned()),
-        }
-    }
-}
-
-/// Applies a snippet that only changes headers. Any other snippet changes nothing, and returns `None`.
-pub(crate) fn apply_snippet(directives: &[Vec<String>], ways: &mut Ways) -> Option<()> {
-    let (mut request, mut response) = (ways.request_headers.clone(), ways.response_headers.clone());
-    let set_or_remove = |value: &str| match value {
-        "" => Change::Remove,
-        _ => Change::Set(value.to_owned()),
-    };
-    for words in directives {
-        match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-            [] | ["proxy_http_version", "1.1"] => {}
-            ["proxy_set_header", name, value] if is_built_in(name, value) => {}
-            ["proxy_set_header" | "grpc_set_header", name, value] => {
-                request.change(name, set_or_remove(value))?;
-            }
-            ["add_header", name, value] | ["add_header", name, value, "always"] if !value.is_empty() => {
-                response.change(name, Change::Add(vec![value.to_owned()]))?;
-            }
-            ["more_set_headers", ref lines @ ..] => {
-                for line in lines {
-                    let (name, value) = line.split_once(':')?;
-                    response.change(name.trim(), set_or_remove(value.trim()))?;
-                }
-            }
-            ["proxy_hide_header" | "more_clear_headers", ref names @ ..] => {
-                for name in names {
-                    response.change(Some(*name).filter(|name| !name.starts_with('-'))?, Change::Remove)?;
-                }
-            }
-            _ => return None,
-        }
-    }
-    (ways.request_headers, ways.response_headers) = (request, response);
-    Some(())
-}
-
-fn is_built_in(name: &str, value: &str) -> bool {
-    BUILT_IN.iter().any(|(known, values)| {
-        known.eq_ignore_ascii_case(name) && values.iter().any(|known| known.eq_ignore_ascii_case(value))
-    })
 }

@@ -3,7 +3,7 @@
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::resources::objects::GATEWAY_API;
+use crate::resources::kind::GATEWAY_API;
 use crate::resources::parse::Part;
 
 #[derive(Clone, Debug, Deserialize)]

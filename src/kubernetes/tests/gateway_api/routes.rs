@@ -277,7 +277,7 @@ fn what_other_controllers_have_written_stays() {
     route["status"]["parents"] = json!([theirs, marked]);
     let name = crate::resources::objects::Name::new("infra", "a");
     cluster.objects.insert(
-        crate::resources::objects::Kind::HttpRoute,
+        crate::resources::kind::Kind::HttpRoute,
         name.clone(),
         route.clone().into(),
     );
@@ -287,7 +287,7 @@ fn what_other_controllers_have_written_stays() {
     route["spec"]["parentRefs"] = json!([{"name": "theirs"}]);
     cluster
         .objects
-        .insert(crate::resources::objects::Kind::HttpRoute, name, route.into());
+        .insert(crate::resources::kind::Kind::HttpRoute, name, route.into());
     cluster.settle();
     assert_eq!(
         cluster.object("HTTPRoute a")["status"]["parents"],

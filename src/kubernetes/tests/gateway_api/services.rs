@@ -3,9 +3,10 @@
 use serde_json::{Value, json};
 
 use crate::gateway_api::services::service_name;
-use crate::resources::objects::{Kind, Name};
+use crate::options::Options;
+use crate::resources::kind::Kind;
+use crate::resources::objects::Name;
 use crate::tests::{Cluster, elements, text};
-use crate::translate::pipeline::Options;
 
 fn service(cluster: &Cluster, gateway: &str) -> Value {
     let name = service_name(&Name::new("infra", gateway), &cluster.options);

@@ -2,9 +2,10 @@
 
 use serde_json::Value;
 
-use crate::resources::objects::{Kind, Name};
+use crate::options::Options;
+use crate::resources::kind::Kind;
+use crate::resources::objects::Name;
 use crate::tests::{Cluster, assert_resolves, elements, text};
-use crate::translate::pipeline::Options;
 
 /// What the Gateway of all Ingresses is called.
 const LISTENER: &str = "weir_ingress__80";

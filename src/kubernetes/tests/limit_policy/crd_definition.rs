@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::limit_policy::schema::spec_schema;
-use crate::resources::objects::Kind;
+use crate::resources::kind::Kind;
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
 

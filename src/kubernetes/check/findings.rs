@@ -1,0 +1,181 @@
+//! TODO: the job of this module.
+
+use crate::check::assumptions;
+use crate::check::report::{CheckedObject, Verdict};
+use crate::ingress::{Review, differences};
+use crate::report::events::ADVISORY;
+use crate::resources::kind::Kind;
+use crate::resources::objects::{Name, ObjectKey, Objects};
+use crate::translate::outcomes::Outcomes;
+use crate::translate::pipeline::Answer;
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+
+const NO_REQUESTS: &str = "it gets no requests: other routes with the same hosts and matches take precedence, or its listener is not served";
+
+/// The translation's result by object.
+#[derive(Default)]
+pub(super) struct Findings<'a> {
+    problems: BTreeMap<(Kind, &'a Name), Vec<&'a str>>,
+    advice: BTreeMap<(Kind, &'a Name), Vec<&'a str>>,
+    /// The objects with a status from Weir.
+    accepted: BTreeSet<(Kind, &'a Name)>,
+    /// The Ingresses of Weir's classes.
+    ingresses: BTreeMap<&'a Name, Review>,
+    outcomes: Outcomes,
+    /// The notes that no object has claimed yet.
+    notes: BTreeSet<&'a str>,
+}
+
+impl<'a> Findings<'a> {
+    fn new(answer: &'a Answer, outcomes: Outcomes, ingresses: BTreeMap<&'a Name, Review>) -> Self {
+        let mut findings = Self {
+            outcomes,
+            ingresses,
+            accepted: answer.statuses.iter().map(|one| (one.kind, &one.name)).collect(),
+            notes: answer.notes.iter().map(String::as_str).collect(),
+            ..Self::default()
+        };
+        for event in &answer.events {
+            let list = match &*event.reason {
+                ADVISORY => &mut findings.advice,
+                _ => &mut findings.problems,
+            };
+            list.entry((event.kind, &event.name))
+                .or_default()
+                .push(&event.message);
+        }
+        for gap in &answer.unenforced {
+            // Events usually repeat these.
+            findings
+                .problems
+                .entry((gap.kind, &gap.name))
+                .or_insert_with(|| vec![&gap.message]);
+        }
+        findings
+    }
+
+    /// `None` for an object that only supports others, and has no problem.
+    fn judge(&mut self, key: &ObjectKey, source: &str, objects: &Objects) -> Option<CheckedObject> {
+        let (kind, name) = (key.0, &key.1);
+        let texts = |lists: &BTreeMap<(Kind, &Name), Vec<&str>>| -> Vec<String> {
+            let list = lists.get(&(kind, name)).into_iter().flatten();
+            list.map(|text| (*text).to_owned()).collect()
+        };
+        let (mut reasons, mut notes) = (texts(&self.problems), texts(&self.advice));
+        let ingress = self.ingresses.get(name).filter(|_| kind == Kind::Ingress);
+        let needs_routes =
+            matches!(kind, Kind::HttpRoute | Kind::GrpcRoute) || ingress.is_some_and(|one| one.needs_routes);
+        let differences = ingress.iter().flat_map(|one| &one.differences);
+        let differences = differences.map(|text| (*text).to_owned()).collect();
+        let mut shadowed = ingress.map(|one| one.shadowed.clone()).unwrap_or_default();
+        // Those of a protected Ingress have Events.
+        shadowed.retain(|text| !reasons.iter().any(|reason| reason.starts_with(text)));
+        let outcome = self.outcomes.take(key);
+        let result = if let Some(error) = self.take_parse_error(key) {
+            reasons.push(format!("invalid object: {error}"));
+            Verdict::Closed
+        } else if let Some((result, reason)) = self.foreign(key, objects) {
+            reasons.push(reason);
+            result
+        } else if outcome.fails {
+            let causes = outcome
+                .causes
+                .into_iter()
+                .filter(|cause| !reasons.contains(cause));
+            reasons.extend(causes.collect::<Vec<_>>());
+            Verdict::Closed
+        } else if needs_routes && !outcome.has_routes {
+            reasons.append(&mut shadowed);
+            if outcome.is_accepted {
+                reasons.push(NO_REQUESTS.to_owned());
+            } else if reasons.is_empty() {
+                reasons.push("it has no rule that can be served; see the warnings".to_owned());
+            }
+            Verdict::Closed
+        } else if reasons.is_empty() {
+            is_reported(kind).then_some(Verdict::Working)?
+        } else {
+            Verdict::Different
+        };
+        notes.append(&mut shadowed);
+        Some(CheckedObject {
+            kind: kind.resource().kind.to_owned(),
+            name: name.to_string(),
+            source: source.to_owned(),
+            result,
+            reasons,
+            differences,
+            notes,
+        })
+    }
+
+    fn take_parse_error(&mut self, (kind, name): &ObjectKey) -> Option<&'a str> {
+        let prefix = crate::resources::parse::invalid(*kind, name);
+        let note = self
+            .notes
+            .iter()
+            .copied()
+            .find(|note| note.starts_with(&prefix))?;
+        self.notes.remove(note);
+        note.strip_prefix(&prefix)
+    }
+
+    /// The result and the reason for an object that Weir does not adopt.
+    fn foreign(&self, (kind, name): &ObjectKey, objects: &Objects) -> Option<(Verdict, String)> {
+        let reason = match kind {
+            Kind::Ingress if self.ingresses.contains_key(name) => return None,
+            Kind::Ingress => return Some(foreign_ingress(&objects.get(*kind, name)?.to_value())),
+            _ if self.accepted.contains(&(*kind, name)) => return None,
+            Kind::Gateway => "its GatewayClass is not Weir's, or is not in the input",
+            Kind::HttpRoute | Kind::GrpcRoute | Kind::ListenerSet => {
+                "its Gateway is not Weir's, or is not in the input"
+            }
+            _ => return None,
+        };
+        Some((Verdict::Skipped, reason.to_owned()))
+    }
+}
+
+/// An Ingress that seems to be written for ingress-nginx would lose its controller.
+fn foreign_ingress(ingress: &serde_json::Value) -> (Verdict, String) {
+    let mut annotations = ingress["metadata"]["annotations"]
+        .as_object()
+        .into_iter()
+        .flatten();
+    let has_annotations =
+        annotations.any(|(key, _)| key.starts_with(crate::ingress::nginx::annotations::PREFIX));
+    match assumptions::ingress_class(ingress) {
+        None => (
+            if has_annotations {
+                Verdict::Closed
+            } else {
+                Verdict::Skipped
+            },
+            "it has no class, and no default IngressClass is Weir's; set `ingressClassName`".to_owned(),
+        ),
+        Some(class) => (
+            if class.contains("nginx") {
+                Verdict::Closed
+            } else {
+                Verdict::Skipped
+            },
+            format!("Weir does not adopt the class `{class}`; see `kubernetes.take_over`"),
+        ),
+    }
+}
+
+/// Whether objects of this kind are listed even without a problem.
+fn is_reported(kind: Kind) -> bool {
+    !matches!(
+        kind,
+        Kind::ConfigMap
+            | Kind::EndpointSlice
+            | Kind::GatewayClass
+            | Kind::IngressClass
+            | Kind::Namespace
+            | Kind::ReferenceGrant
+            | Kind::Secret
+            | Kind::Service
+    )
+}

@@ -1,0 +1,134 @@
+//! TODO: the job of this module.
+
+use crate::check::findings::Findings;
+use crate::check::report::{CheckedObject, ManifestReport, Verdict};
+use crate::check::{assumptions, input};
+use crate::ingress::{Review, differences, review};
+use crate::options::Options;
+use crate::report::events::ADVISORY;
+use crate::resources::kind::Kind;
+use crate::resources::objects::{Name, ObjectKey, Objects};
+use crate::translate::pipeline::{Answer, answer_with_outcomes};
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Sorts after every real `creationTimestamp`.
+const NOT_YET_CREATED: &str = "9999-12-31T23:59:59Z";
+
+/// Manifests from any number of files.
+#[derive(Debug, Default)]
+pub struct Manifests {
+    objects: Objects,
+    sources: BTreeMap<ObjectKey, String>,
+    /// Objects that Weir cannot read.
+    unsupported: Vec<CheckedObject>,
+    warnings: Vec<String>,
+    count: usize,
+}
+
+impl Manifests {
+    /// Adds the objects in `text`, which is YAML or JSON from `source`.
+    ///
+    /// # Errors
+    /// The parts that cannot be parsed, each with `source` and its place. All other objects are added.
+    pub fn add(&mut self, source: &str, text: &str) -> Result<(), Vec<String>> {
+        let input = input::read(text);
+        let located = |message: &String| format!("{source}: {message}");
+        self.count += input.count;
+        self.warnings.extend(input.warnings.iter().map(located));
+        for document in input.documents {
+            let name = document.name;
+            match document.content {
+                Ok((kind, mut object)) => {
+                    if object["metadata"]["creationTimestamp"].is_null() {
+                        object["metadata"]["creationTimestamp"] = self.creation_time(kind, &name).into();
+                    }
+                    let object = object.into();
+                    let differs = self
+                        .objects
+                        .get(kind, &name)
+                        .is_some_and(|known| *known != object);
+                    let former = self.sources.insert((kind, name.clone()), source.to_owned());
+                    if let Some(former) = former.filter(|_| differs) {
+                        self.warnings.push(format!(
+                            "{} {name} in {former} is not checked, because {source} defines it again",
+                            document.kind
+                        ));
+                    }
+                    self.objects.insert(kind, name, object);
+                }
+                Err(reason) => self.unsupported.push(CheckedObject {
+                    kind: document.kind,
+                    name: name.to_string(),
+                    source: source.to_owned(),
+                    result: Verdict::Closed,
+                    reasons: vec![reason],
+                    differences: Vec::new(),
+                    notes: Vec::new(),
+                }),
+            }
+        }
+        match &input.errors[..] {
+            [] => Ok(()),
+            errors => Err(errors.iter().map(located).collect()),
+        }
+    }
+
+    /// The `creationTimestamp` that an undated manifest gets when it is applied: that of the object it replaces, or else the latest.
+    fn creation_time(&self, kind: Kind, name: &Name) -> String {
+        let replaced = self
+            .objects
+            .get(kind, name)
+            .and_then(crate::resources::parse::metadata);
+        replaced.map_or_else(
+            || NOT_YET_CREATED.to_owned(),
+            |metadata| metadata.creation_timestamp,
+        )
+    }
+
+    /// Whether no Kubernetes object of any kind was found.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// Judges the objects as a controller with `options` would serve them.
+    #[must_use]
+    pub fn check(mut self, options: &Options) -> ManifestReport {
+        self.objects.mark_partial();
+        let used = options.nginx_config_map.name();
+        for (kind, name) in self.sources.keys() {
+            let is_of_controller = name.name.contains("nginx") && name.name.ends_with("controller");
+            if *kind == Kind::ConfigMap && *name != used && is_of_controller {
+                self.warnings.push(format!(
+                    "ConfigMap {name} may restrict access but is not used; if it is that of ingress-nginx, set \
+                     `kubernetes.nginx_config_map`"
+                ));
+            }
+        }
+        let assumptions = assumptions::classes(&mut self.objects, options);
+        let options = &Options {
+            is_trial: false,
+            ..options.clone()
+        };
+        let (answer, outcomes) = answer_with_outcomes(&self.objects, options);
+        let ingresses = review(&self.objects, options);
+        let has_nginx = ingresses.values().any(|ingress| ingress.is_nginx);
+        let mut findings = Findings::new(&answer, outcomes, ingresses);
+        let judge = |(key, source): (&ObjectKey, &String)| findings.judge(key, source, &self.objects);
+        let mut objects: Vec<_> = self.sources.iter().filter_map(judge).collect();
+        objects.append(&mut self.unsupported);
+        self.warnings
+            .extend(findings.notes.into_iter().map(str::to_owned));
+        ManifestReport {
+            objects,
+            unchecked: assumptions::unchecked(&self.objects, options, answer.configuration.as_ref()),
+            assumptions,
+            differences: differences::common()
+                .filter(|_| has_nginx)
+                .map(str::to_owned)
+                .collect(),
+            warnings: self.warnings,
+        }
+    }
+}

@@ -1,0 +1,333 @@
+//! TODO: the job of this module.
+
+use super::gateways::problem;
+use crate::gateway_api::gateways::read;
+use crate::resources::certificates::{Certificate, Keychain};
+use crate::resources::hostname::Hostname;
+use crate::resources::kind::{GATEWAY_API, Kind};
+use crate::resources::objects::{Name, Objects, origin};
+use crate::resources::parse;
+use crate::resources::parse::{Object, Part};
+use crate::resources::problem::Problem;
+use crate::resources::spec::gateway;
+use crate::resources::spec::gateway::{ClientValidation, GatewaySpec, LabelSelector};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr};
+
+/// The kinds of routes that can be attached.
+pub(crate) const ROUTES: [Kind; 2] = [Kind::HttpRoute, Kind::GrpcRoute];
+
+/// The label that holds the name of a namespace.
+const NAME_LABEL: &str = "kubernetes.io/metadata.name";
+
+/// One of its listeners.
+#[derive(Debug)]
+pub(crate) struct Listener {
+    pub(crate) name: String,
+    /// The index of its `ListenerSet` in the Gateway; `None` for the Gateway's own.
+    pub(crate) set: Option<usize>,
+    pub(crate) port: u16,
+    /// `None` is one that Weir does not speak.
+    pub(crate) protocol: Option<Protocol>,
+    pub(crate) hostname: Hostname,
+    /// The kinds of routes that it takes.
+    pub(crate) kinds: Vec<Kind>,
+    pub(crate) certificates: Vec<Certificate>,
+    /// The authorities of clients' certificates, as PEM; clients need none without.
+    pub(crate) client_ca: Option<String>,
+    /// What keeps it from being accepted.
+    pub(crate) refused: Option<Problem>,
+    /// What it refers to in vain.
+    pub(crate) unresolved: Option<Problem>,
+    /// Another listener that it cannot be told from.
+    pub(crate) conflict: Option<Problem>,
+    /// Whether a connection made for it may be used for a host of another.
+    pub(crate) overlaps: bool,
+    namespaces: Namespaces,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Protocol {
+    Http,
+    Https,
+}
+
+/// The namespaces from which routes or `ListenerSet`s may attach to an object.
+#[derive(Debug)]
+pub(crate) enum Namespaces {
+    All,
+    /// The object's own.
+    Same,
+    Selected(LabelSelector),
+    None,
+}
+
+/// Reads the listeners of `owner`, which is `gateway` or one of its `ListenerSet`s.
+pub(crate) fn listeners(
+    specs: &[Part<gateway::Listener>],
+    owner: (Kind, &Name),
+    gateway: &Object<'_, GatewaySpec>,
+    keychain: Keychain<'_>,
+    notes: &mut Vec<String>,
+) -> Vec<Listener> {
+    let mut listeners = Vec::new();
+    for part in specs {
+        match part {
+            Part::Known(spec) => {
+                listeners.push(listener(spec, (owner.0, &owner.1.namespace), gateway, keychain));
+            }
+            Part::Unknown(why) => {
+                notes.push(format!(
+                    "ignoring an invalid listener of {}: {why}",
+                    origin(owner.0, owner.1)
+                ));
+            }
+        }
+    }
+    listeners
+}
+
+pub(super) fn listener(
+    spec: &gateway::Listener,
+    owner: (Kind, &str),
+    of: &Object<'_, GatewaySpec>,
+    keychain: Keychain<'_>,
+) -> Listener {
+    let protocol = match spec.protocol.as_str() {
+        "HTTP" => Some(Protocol::Http),
+        "HTTPS" => Some(Protocol::Https),
+        _ => None,
+    };
+    let hostname = match spec.hostname.as_str() {
+        "" => Some(Hostname::Any),
+        text => Hostname::read(text),
+    };
+    let mut refused = None;
+    if protocol.is_none() {
+        let message = format!("protocol {} is not supported; use HTTP or HTTPS", spec.protocol);
+        refused = Some(Problem::new("UnsupportedProtocol", message));
+    } else if hostname.is_none() {
+        let message = format!("invalid hostname `{}`", spec.hostname);
+        refused = Some(Problem::new("UnsupportedValue", message));
+    }
+    let (kinds, mut unresolved) = kinds(&spec.allowed_routes.kinds, protocol);
+    let mut listener = Listener {
+        name: spec.name.clone(),
+        set: None,
+        port: spec.port,
+        protocol,
+        hostname: hostname.unwrap_or(Hostname::Any),
+        kinds,
+        certificates: Vec::new(),
+        client_ca: None,
+        refused,
+        unresolved: None,
+        conflict: None,
+        overlaps: false,
+        namespaces: Namespaces::read(&spec.allowed_routes.namespaces, "Same"),
+    };
+    if protocol == Some(Protocol::Https) {
+        let namespace = &of.name.namespace;
+        let found = certificates(&spec.tls, owner, keychain, &mut unresolved);
+        listener.certificates = found;
+        if spec.tls.mode.as_deref().is_some_and(|mode| mode != "Terminate") {
+            let message = "HTTPS listeners require TLS termination; set `tls.mode: Terminate`";
+            listener.refused = Some(Problem::new("UnsupportedValue", message));
+        }
+        if let Some(validation) = validation(&of.spec, spec.port) {
+            match client_ca(validation, namespace, keychain, &mut unresolved) {
+                Ok(ca) => listener.client_ca = Some(ca),
+                Err(problem) => listener.refused = Some(problem),
+            }
+        }
+    }
+    listener.unresolved = unresolved;
+    listener
+}
+
+/// The kinds of routes that a listener takes, and what is wrong with those that it names.
+pub(super) fn kinds(
+    named: &[gateway::GroupKind],
+    protocol: Option<Protocol>,
+) -> (Vec<Kind>, Option<Problem>) {
+    if protocol.is_none() {
+        return (Vec::new(), None);
+    }
+    if named.is_empty() {
+        return (ROUTES.to_vec(), None);
+    }
+    let mut kinds = Vec::new();
+    let mut problem = None;
+    for one in named {
+        let group = one.group.as_deref().unwrap_or(GATEWAY_API);
+        let is_named = |kind: &Kind| group == GATEWAY_API && kind.resource().kind == one.kind;
+        match ROUTES.into_iter().find(is_named) {
+            Some(kind) => kinds.push(kind),
+            None => {
+                let message = format!(
+                    "route kind {} in group `{group}` is not supported by this listener",
+                    one.kind
+                );
+                problem.get_or_insert(Problem::new("InvalidRouteKinds", message));
+            }
+        }
+    }
+    (kinds, problem)
+}
+
+pub(super) fn certificates(
+    tls: &gateway::ListenerTls,
+    owner: (Kind, &str),
+    keychain: Keychain<'_>,
+    unresolved: &mut Option<Problem>,
+) -> Vec<Certificate> {
+    if tls.certificate_refs.is_empty() {
+        let message = "HTTPS listeners require a certificate; reference a Secret in `tls.certificateRefs`";
+        unresolved.get_or_insert(Problem::new("InvalidCertificateRef", message));
+    }
+    let mut certificates = Vec::new();
+    for reference in &tls.certificate_refs {
+        match keychain.certificate_for(reference, owner, "InvalidCertificateRef") {
+            Ok(certificate) => certificates.push(certificate),
+            Err(problem) => drop(unresolved.get_or_insert(problem)),
+        }
+    }
+    certificates
+}
+
+/// What clients that connect to `port` have to show.
+fn validation(spec: &GatewaySpec, port: u16) -> Option<&ClientValidation> {
+    let frontend = &spec.tls.frontend;
+    let of_port = frontend.per_port.iter().find(|one| one.port == port);
+    of_port
+        .map_or(&frontend.default, |one| &one.tls)
+        .validation
+        .as_ref()
+}
+
+/// The authorities that `validation` names.
+///
+/// # Errors
+/// What keeps the listener from being accepted: without them it would take everybody, or nobody.
+pub(super) fn client_ca(
+    validation: &ClientValidation,
+    namespace: &str,
+    keychain: Keychain<'_>,
+    unresolved: &mut Option<Problem>,
+) -> Result<String, Problem> {
+    const REASONS: [&str; 2] = ["InvalidCACertificateRef", "InvalidCACertificateKind"];
+    let mode = validation.mode.as_deref().unwrap_or("AllowValidOnly");
+    if mode != "AllowValidOnly" {
+        let message =
+            format!("client certificate validation mode {mode} is not supported; use AllowValidOnly");
+        return Err(Problem::new("UnsupportedValue", message));
+    }
+    let mut bundle = String::new();
+    for reference in &validation.ca_certificate_refs {
+        match keychain.authorities(reference, namespace, REASONS) {
+            Ok(pem) => {
+                bundle.push_str(pem.trim_end());
+                bundle.push('\n');
+            }
+            Err(problem) => drop(unresolved.get_or_insert(problem)),
+        }
+    }
+    if bundle.is_empty() {
+        let message = "no valid CA certificate is available to verify client certificates";
+        return Err(Problem::new("NoValidCACertificate", message));
+    }
+    Ok(bundle)
+}
+
+/// Finds listeners of one port that no request could be told to be for.
+pub(super) fn tell_apart(listeners: &mut [Listener]) {
+    let mut protocols = BTreeMap::<_, BTreeSet<_>>::new();
+    let mut same = BTreeMap::<_, usize>::new();
+    for listener in listeners.iter() {
+        let Some(protocol) = listener.protocol else {
+            continue;
+        };
+        protocols.entry(listener.port).or_default().insert(protocol);
+        *same
+            .entry((listener.port, listener.hostname.clone()))
+            .or_default() += 1;
+    }
+    for listener in listeners.iter_mut().filter(|one| one.protocol.is_some()) {
+        let (port, hostname) = (listener.port, &listener.hostname);
+        if protocols[&port].len() > 1 {
+            let message = format!("another listener uses a different protocol on port {port}");
+            listener.conflict = Some(Problem::new("ProtocolConflict", message));
+        } else if same[&(port, hostname.clone())] > 1 {
+            let message = format!("another listener uses the same hostname on port {port}");
+            listener.conflict = Some(Problem::new("HostnameConflict", message));
+        }
+    }
+}
+
+/// Marks the HTTPS listeners that share a port and some hosts with another one.
+pub(super) fn mark_overlaps(listeners: &mut [Listener]) {
+    let is_secure = |one: &Listener| one.protocol == Some(Protocol::Https);
+    for index in 0..listeners.len() {
+        let listener = &listeners[index];
+        let mut others = listeners.iter().enumerate().filter(|(other, _)| *other != index);
+        listeners[index].overlaps = is_secure(listener)
+            && others.any(|(_, other)| {
+                is_secure(other)
+                    && other.port == listener.port
+                    && other.hostname.shared(&listener.hostname).is_some()
+            });
+    }
+}
+
+impl Listener {
+    pub(crate) fn is_accepted(&self) -> bool {
+        self.refused.is_none() && self.conflict.is_none()
+    }
+
+    /// Whether Weir serves it.
+    pub(crate) fn is_programmed(&self) -> bool {
+        let has_certificate = self.protocol != Some(Protocol::Https) || !self.certificates.is_empty();
+        self.is_accepted() && has_certificate && !self.kinds.is_empty()
+    }
+
+    /// Whether routes of `namespace` may be attached to it, a listener of `owner`.
+    pub(crate) fn admits(&self, namespace: &str, owner: &Name, objects: &Objects) -> bool {
+        self.namespaces.include(namespace, owner, objects)
+    }
+}
+
+/// The labels of a namespace. Its name is one of them, whoever may read the others.
+fn labels(namespace: &str, objects: &Objects) -> BTreeMap<String, String> {
+    let object = objects.get(Kind::Namespace, &Name::new("", namespace));
+    let metadata = object.and_then(parse::metadata);
+    let mut labels = metadata.unwrap_or_default().labels;
+    labels.insert(NAME_LABEL.to_owned(), namespace.to_owned());
+    labels
+}
+
+impl Namespaces {
+    /// Whether objects in `namespace` may attach to `owner`.
+    pub(crate) fn include(&self, namespace: &str, owner: &Name, objects: &Objects) -> bool {
+        match self {
+            Self::All => true,
+            Self::Same => owner.namespace == namespace,
+            Self::Selected(selector) => {
+                // If the Namespace cannot be read, the absence of a label proves nothing.
+                let is_known = objects.get(Kind::Namespace, &Name::new("", namespace)).is_some();
+                let mut expressions = selector.match_expressions.iter();
+                (is_known || expressions.all(|one| one.key == NAME_LABEL))
+                    && selector.selects(&labels(namespace, objects))
+            }
+            Self::None => false,
+        }
+    }
+
+    pub(crate) fn read(spec: &gateway::RouteNamespaces, default: &str) -> Self {
+        match (spec.from.as_deref().unwrap_or(default), &spec.selector) {
+            ("All", _) => Self::All,
+            ("Same", _) => Self::Same,
+            ("Selector", Some(selector)) => Self::Selected(selector.clone()),
+            _ => Self::None,
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! TODO: the job of this module.
+
+use super::gateways::{Gateway, INGRESSES};
+use super::services::of_ingresses;
+use crate::backend::tls_policy::{Policies, Policy, is_service};
+use crate::gateway_api::attachment::Attachment;
+use crate::gateway_api::status::gateway;
+use crate::options::Options;
+use crate::report::conditions::Condition;
+use crate::report::status::{ANCESTORS_MAX, Entry, Status, entries_of, status, with};
+use crate::resources::kind::{GATEWAY_API, Kind};
+use crate::resources::objects::Name;
+use crate::route_model::route::Route;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// That of a policy for `gateways`; `None` where there are none, and were none.
+pub(crate) fn policy<'g>(
+    policy: &Policy<'_>,
+    gateways: impl Iterator<Item = &'g Gateway<'g>>,
+    options: &Options,
+) -> Option<Status<Value>> {
+    let entries = gateways.take(ANCESTORS_MAX).map(|gateway| {
+        let name = gateway.object.name;
+        // The Gateway of the Ingresses is no object, so their Service stands for it.
+        let (group, kind, name, controller) = match name.name == INGRESSES {
+            true => ("", "Service", &of_ingresses(options), &options.controller),
+            false => (GATEWAY_API, "Gateway", name, &gateway.controller),
+        };
+        let ancestor = json!({"group": group, "kind": kind, "namespace": name.namespace, "name": name.name});
+        let conditions = vec![
+            Condition::of("Accepted", policy.refused()),
+            Condition::of("ResolvedRefs", policy.unresolved.as_ref()),
+        ];
+        Entry {
+            controller: controller.clone(),
+            reference: ancestor,
+            conditions,
+        }
+    });
+    let object = &policy.object;
+    let generation = object.metadata.generation;
+    let known = object.status.to_value();
+    let ancestors = entries_of(&known["ancestors"], "ancestorRef", entries, generation, options)?;
+    let ancestors: Vec<_> = ancestors.into_iter().take(ANCESTORS_MAX).collect();
+    let whole = with(known, json!({ "ancestors": ancestors }));
+    Some(status(
+        Kind::BackendTlsPolicy,
+        (object.name, &object.metadata),
+        whole,
+    ))
+}
+
+impl<'o> Policies<'o> {
+    /// The statuses of the policies, which speak of each Gateway whose routes lead to their Services.
+    pub(crate) fn statuses(
+        &self,
+        routes: &[Route<'_>],
+        attachments: &[Vec<Attachment>],
+        gateways: &[Gateway<'_>],
+        options: &Options,
+    ) -> Vec<Status<Value>> {
+        let mut ancestors = BTreeMap::<&Name, BTreeSet<usize>>::new();
+        for (route, attachments) in routes.iter().zip(attachments) {
+            let places = attachments
+                .iter()
+                .filter(|attachment| attachment.listeners.is_ok());
+            let places: Vec<usize> = places.map(|attachment| attachment.gateway).collect();
+            for service in &route.services {
+                ancestors.entry(service).or_default().extend(&places);
+            }
+        }
+        let status = |policy: &Policy<'_>| {
+            let targets = policy
+                .object
+                .spec
+                .target_refs
+                .iter()
+                .filter(|target| is_service(target));
+            let services = targets.map(|target| Name::new(&*policy.object.name.namespace, &*target.name));
+            let places: BTreeSet<usize> = services
+                .filter_map(|service| ancestors.get(&service))
+                .flatten()
+                .copied()
+                .collect();
+            let of_places = places.into_iter().map(|place| &gateways[place]);
+            crate::gateway_api::tls_policy_status::policy(policy, of_places, options)
+        };
+        self.policies.iter().filter_map(status).collect()
+    }
+}

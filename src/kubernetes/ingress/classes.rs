@@ -1,0 +1,62 @@
+//! TODO: the job of this module.
+
+use crate::options::Options;
+use crate::resources::kind::Kind;
+use crate::resources::objects::Objects;
+use crate::resources::parse;
+use crate::resources::spec::ingress::IngressClassSpec;
+use std::collections::BTreeMap;
+
+/// The default class and the controller name of each replaceable controller. The class name applies even without an IngressClass.
+pub(crate) const OTHERS: [(&str, &str); 2] = [
+    ("kong", "ingress-controllers.konghq.com/kong"),
+    ("nginx", "k8s.io/ingress-nginx"),
+];
+
+/// The annotation that marks the default IngressClass.
+pub(crate) const IS_DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class";
+
+/// The adopted IngressClasses, each with the controller whose behavior applies.
+pub(super) struct Classes {
+    by_name: BTreeMap<String, &'static str>,
+    /// The controller for Ingresses without a class.
+    default: Option<&'static str>,
+}
+
+impl Classes {
+    fn read(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> Self {
+        let others = OTHERS
+            .into_iter()
+            .filter(|(name, _)| options.take_over.contains(*name));
+        let others: Vec<_> = others.collect();
+        let mut by_name: BTreeMap<_, _> = others
+            .iter()
+            .map(|(name, _)| ((*name).to_owned(), *name))
+            .collect();
+        let known: Vec<_> = others
+            .into_iter()
+            .chain([("weir", &*options.controller)])
+            .collect();
+        let mut default = None;
+        for class in parse::all::<IngressClassSpec>(objects, Kind::IngressClass, notes) {
+            let own = known
+                .iter()
+                .find(|(_, controller)| *controller == class.spec.controller);
+            match own {
+                Some((name, _)) => {
+                    by_name.insert(class.name.name.clone(), name);
+                    let is_default = class.metadata.annotations.get(IS_DEFAULT);
+                    default = default.or(is_default.filter(|value| *value == "true").map(|_| *name));
+                }
+                // A class with this name belongs to an unrelated controller.
+                None => drop(by_name.remove(&class.name.name)),
+            }
+        }
+        Self { by_name, default }
+    }
+
+    /// Returns the controller whose behavior applies to `class`, or `None` if Weir does not adopt it.
+    fn controller(&self, class: Option<&str>) -> Option<&'static str> {
+        class.map_or(self.default, |class| self.by_name.get(class).copied())
+    }
+}

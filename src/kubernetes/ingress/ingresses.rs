@@ -1,0 +1,277 @@
+//! TODO: the job of this module.
+
+use super::resource::Ingress;
+use crate::backend::ingress_ports::backends;
+use crate::backend::resolver::Backends;
+use crate::gateway_api::services::Entrance;
+use crate::gateway_api::tenancy::Tenancy;
+use crate::ingress::classes::Classes;
+use crate::ingress::conflicts::draft::Draft;
+use crate::ingress::conflicts::precedence::Claim;
+use crate::ingress::hosts::Hosts;
+use crate::ingress::routes::paths::{PathOf, Role};
+use crate::ingress::settings::annotations::Ways;
+use crate::ingress::{conflicts, kong, nginx};
+use crate::kong::Restrictions;
+use crate::limit_policy::policies::Limits;
+use crate::options::{CLASS, Options};
+use crate::report::diagnostics::Told;
+use crate::report::status::Status;
+use crate::report::unenforced::Gaps;
+use crate::resources::hostname::Hostname;
+use crate::resources::kind::{GATEWAY_API, Kind};
+use crate::resources::objects::{Name, ObjectKey, Objects, origin};
+use crate::resources::parse;
+use crate::resources::spec::ingress::{IngressClassSpec, IngressPath, IngressSpec};
+use crate::resources::spec::route::ParentRef;
+use crate::route_model::route::{Route, judge_rules};
+use serde_json::{Value, json};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use weir_settings::document::Item;
+
+const ESCAPED_SLASHES: &str = "with `routing.escaped_slashes: pass`, a request with `%2F` can match another path of the host and \
+                               bypass the access control of this Ingress; use `check` or `refuse`";
+
+/// All Ingresses of Weir's classes, oldest first.
+pub(crate) struct Ingresses<'o> {
+    all: Vec<Ingress<'o>>,
+    tenancy: Tenancy,
+    restrictions: Restrictions,
+}
+
+impl<'o> Ingresses<'o> {
+    pub(crate) fn read(
+        objects: &'o Objects,
+        options: &Options,
+        (told, gaps): (&mut Told, &mut Gaps),
+        notes: &mut Vec<String>,
+    ) -> Self {
+        let classes = Classes::read(objects, options, notes);
+        let restrictions = Restrictions::read(objects, options);
+        let mut defaults = None;
+        let mut all = Vec::new();
+        for object in parse::all::<IngressSpec>(objects, Kind::Ingress, notes) {
+            let annotations = &object.metadata.annotations;
+            let class = object.spec.ingress_class_name.as_ref().or(annotations.get(CLASS));
+            let Some(controller) = classes.controller(class.map(String::as_str)) else {
+                continue;
+            };
+            let origin = origin(Kind::Ingress, object.name);
+            let mut ways = Ways {
+                // Kong redirects only if an annotation requests it.
+                https_status: Some(308).filter(|_| controller != "kong"),
+                is_kong: controller == "kong",
+                is_nginx: controller == "nginx",
+                ..Ways::default()
+            };
+            let read_defaults = || nginx::Defaults::read(objects, options, (told, gaps));
+            let defaults = ways
+                .is_nginx
+                .then(|| &*defaults.get_or_insert_with(read_defaults));
+            super::nginx::translate::read(
+                annotations,
+                defaults,
+                (&origin, &object.name.namespace),
+                objects,
+                &mut ways,
+            );
+            kong::read(annotations, &mut ways);
+            if options.passes_escaped_slashes && ways.is_protected() {
+                ways.unenforced.push(ESCAPED_SLASHES.to_owned());
+            }
+            let key = (Kind::Ingress, object.name.clone());
+            ways.has_restricting_plugins = restrictions.apply_to(&key, annotations);
+            told.extend(ways.told.drain(..).map(|text| (key.clone(), text)));
+            for text in ways.unenforced.drain(..) {
+                told.push((key.clone(), text.clone()));
+                gaps.add(key.clone(), text);
+            }
+            all.push(Ingress {
+                object,
+                origin,
+                ways,
+                age: 0,
+            });
+        }
+        all.sort_by_cached_key(|one| {
+            // Among equally old ones, ingress-nginx prefers the last name.
+            let reversed = one.ways.is_nginx.then(|| Reverse(one.object.name.to_string()));
+            (
+                one.object.metadata.creation_timestamp.clone(),
+                reversed,
+                one.object.name,
+            )
+        });
+        for (age, ingress) in all.iter_mut().enumerate() {
+            ingress.age = age;
+        }
+        Self {
+            all,
+            tenancy: Tenancy::new(options),
+            restrictions,
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    pub(crate) fn has_passthrough(&self) -> bool {
+        self.all.iter().any(|ingress| ingress.ways.is_passthrough)
+    }
+
+    /// Remarks that are no difference from the previous controller.
+    pub(crate) fn advice(&self) -> impl Iterator<Item = (ObjectKey, String)> {
+        self.all.iter().flat_map(|Ingress { object, ways, .. }| {
+            ways.advice
+                .iter()
+                .map(|text| ((Kind::Ingress, object.name.clone()), text.clone()))
+        })
+    }
+
+    /// Returns the referenced Secrets.
+    pub(crate) fn secrets(&self) -> impl Iterator<Item = Name> {
+        self.all.iter().flat_map(|Ingress { object, ways, .. }| {
+            object
+                .spec
+                .tls
+                .iter()
+                .map(|tls| Name::new(&*object.name.namespace, &*tls.secret_name))
+                .chain(ways.htpasswd_secret.clone())
+                .chain(ways.proxy_tls.secret.clone())
+        })
+    }
+
+    /// Returns their paths as routes of the shared `gateway`, and advisories about hosts that namespaces share. Longer paths come
+    /// first, as among the patterns of ingress-nginx.
+    pub(crate) fn routes(
+        &self,
+        backends: Backends<'_>,
+        (gateway, limits): (&Name, &Limits<'_>),
+        (told, gaps): (&mut Told, &mut Gaps),
+    ) -> (Vec<Route<'o>>, Told) {
+        let parent = ParentRef {
+            group: GATEWAY_API.to_owned(),
+            kind: "Gateway".to_owned(),
+            namespace: Some(gateway.namespace.clone()),
+            name: gateway.name.clone(),
+            section_name: None,
+            port: None,
+        };
+        let hosts = Hosts::new(&self.all, &self.tenancy);
+        let (mut drafts, mut canaries_used) = (Vec::new(), BTreeSet::new());
+        for ingress in self.all.iter().filter(|ingress| ingress.ways.canary.is_none()) {
+            let key = (Kind::Ingress, ingress.object.name.clone());
+            let (paths, shadowed) = ingress.paths(&hosts);
+            for message in ingress.unenforced(&paths, &shadowed) {
+                told.push((key.clone(), message.clone()));
+                gaps.add(key.clone(), message);
+            }
+            let mut add = |role, rank, (claim, route)| {
+                drafts.push(Draft {
+                    ingress,
+                    role,
+                    rank,
+                    claim,
+                    route,
+                });
+            };
+            for path in &paths {
+                ingress.report_passthrough(path, told, gaps);
+                let canary = path.path.and_then(|one| path.host.canary(one));
+                canaries_used.extend(canary.map(|(canary, _)| canary.object.name));
+                match ingress.route(path, backends, &parent) {
+                    Ok(claimed) => add(path.role(), ingress.rank(path), claimed),
+                    Err(problem) => told.push((key.clone(), problem.message)),
+                }
+            }
+            for route in ingress.snippet_routes(&paths, backends, &parent) {
+                add(Role::Snippet, (usize::MAX, String::new()), (None, route));
+            }
+            for (number, rule) in ingress.object.spec.rules.iter().enumerate() {
+                if let Some((host, rule)) = ingress.www_redirect(&rule.host, format!("{number}-www"))
+                    && let Some(hostname) =
+                        Hostname::read(&host).filter(|_| !hosts.cancels_redirect(ingress, &host))
+                {
+                    let mut route = ingress.empty_route(vec![hostname], &parent);
+                    route.rules.push(rule);
+                    add(Role::Path, (0, String::new()), (None, route));
+                }
+            }
+        }
+        for Ingress { object, ways, .. } in &self.all {
+            if ways.canary.is_some() && !canaries_used.contains(object.name) {
+                let message = "the canary gets no requests: no main Ingress in its namespace has its host, path and path type, or an older canary has them too";
+                told.push(((Kind::Ingress, object.name.clone()), message.to_owned()));
+            }
+        }
+        // The sort is stable: of equal paths the older Ingress is first.
+        drafts.sort_by(|one, other| other.rank.cmp(&one.rank));
+        conflicts::precedence::assign_tiers(&mut drafts, &self.tenancy);
+        let advice = conflicts::shared_hosts::confine(
+            &mut drafts,
+            (self, limits, backends.keychain.objects),
+            (told, gaps),
+        );
+        let routes = drafts.into_iter().map(|draft| draft.route);
+        let mut routes: Vec<_> = routes.filter(|route| !route.hostnames.is_empty()).collect();
+        judge_rules(&mut routes);
+        (routes, advice)
+    }
+
+    /// The Ingresses that may restrict access.
+    pub(crate) fn restricted(&self) -> BTreeSet<&'o Name> {
+        let restricted = self.all.iter().filter(|ingress| ingress.may_restrict_access());
+        restricted.map(|ingress| ingress.object.name).collect()
+    }
+
+    /// Returns the rate limit rules from annotations. `names` has the proxy routes of each Ingress.
+    pub(crate) fn limits(&self, names: &BTreeMap<&Name, Vec<&str>>, options: &Options) -> Vec<Item> {
+        let mut rules = Vec::new();
+        for ingress in &self.all {
+            let Name { namespace, name } = ingress.object.name;
+            let Some(routes) = names.get(ingress.object.name) else {
+                continue;
+            };
+            for (label, item) in &ingress.ways.limits {
+                let mut item = item.clone();
+                item.set("name", format!("ingress_{namespace}_{name}_{label}"));
+                item.put("route", Item::texts(&ingress.origin, routes));
+                // Bounded mode has neither token buckets nor concurrency limits.
+                if options.mode == "bounded" {
+                    item.set("mode", "gossip");
+                }
+                rules.push(item);
+            }
+        }
+        rules
+    }
+
+    /// Returns the statuses with the load balancer's addresses. An Ingress keeps its address until there is a new one, because
+    /// external-dns deletes the records of an Ingress without an address.
+    pub(crate) fn statuses(&self, entrance: &Entrance) -> impl Iterator<Item = Status<Value>> {
+        let addresses = entrance
+            .ingress
+            .iter()
+            .filter_map(|one| match (&*one.ip, &*one.hostname) {
+                ("", "") => None,
+                ("", hostname) => Some(json!({"hostname": hostname})),
+                (ip, _) => Some(json!({"ip": ip})),
+            });
+        let addresses: Vec<_> = addresses.collect();
+        let (has_address, is_internal) = (!addresses.is_empty(), entrance.is_internal);
+        // A cluster IP must not replace an address that clients outside the cluster use.
+        let is_due = move |ingress: &&Ingress<'_>| {
+            has_address
+                && (!is_internal || ingress.object.status.to_value()["loadBalancer"]["ingress"][0].is_null())
+        };
+        let status = move |ingress: &Ingress<'_>| Status {
+            kind: Kind::Ingress,
+            name: ingress.object.name.clone(),
+            resource_version: ingress.object.metadata.resource_version.clone(),
+            status: json!({"loadBalancer": {"ingress": addresses}}),
+        };
+        self.all.iter().filter(is_due).map(status)
+    }
+}

@@ -1,0 +1,192 @@
+//! TODO: the job of this module.
+
+use super::snippet;
+use crate::ingress::settings::annotations::Ways;
+
+/// Directives that cannot deny a request or keep it from its backend. A final `*` matches any ending.
+const HARMLESS: &[&str] = &[
+    "access_log",
+    "add_header",
+    "brotli*",
+    "charset",
+    "chunked_transfer_encoding",
+    "client_body_buffer_size",
+    "client_body_timeout",
+    "client_header_buffer_size",
+    "client_header_timeout",
+    "error_log",
+    "etag",
+    "expires",
+    "grpc_read_timeout",
+    "grpc_send_timeout",
+    "gzip*",
+    "if",
+    "keepalive_*",
+    "large_client_header_buffers",
+    "log_not_found",
+    "more_clear_headers",
+    "more_set_headers",
+    "proxy_buffer*",
+    "proxy_busy_buffers_size",
+    "proxy_cache*",
+    "proxy_connect_timeout",
+    "proxy_cookie_*",
+    "proxy_hide_header",
+    "proxy_http_version",
+    "proxy_read_timeout",
+    "proxy_redirect",
+    "proxy_request_buffering",
+    "proxy_send_timeout",
+    "proxy_set_header",
+    "send_timeout",
+    "server_tokens",
+    "set",
+    "sub_filter*",
+    "underscores_in_headers",
+];
+
+/// The deepest nesting of blocks.
+const DEPTH_MAX: usize = 16;
+
+/// One directive of a snippet.
+#[derive(Default)]
+pub(crate) struct Directive {
+    words: Vec<String>,
+    /// The directives between its braces.
+    pub(crate) block: Vec<Directive>,
+}
+
+impl Directive {
+    /// Its name and arguments.
+    pub(crate) fn words(&self) -> Vec<&str> {
+        self.words.iter().map(String::as_str).collect()
+    }
+
+    /// Whether neither it nor its block can deny a request or keep it from its backend.
+    pub(crate) fn is_harmless(&self) -> bool {
+        is_harmless_directive(&self.words) && self.block.iter().all(Self::is_harmless)
+    }
+
+    /// Keeps clients from forging the request headers that it would set.
+    fn protect_headers(&self, ways: &mut Ways) {
+        if let ["proxy_set_header", name, value] = self.words()[..] {
+            ways.request_headers.set_or_remove(name, value);
+        }
+        self.block
+            .iter()
+            .for_each(|directive| directive.protect_headers(ways));
+    }
+}
+
+/// Keeps clients from forging the request headers that an ignored snippet sets.
+pub(crate) fn protect_headers(snippet: &str, ways: &mut Ways) {
+    for directive in parse(snippet).unwrap_or_default() {
+        directive.protect_headers(ways);
+    }
+}
+
+pub(crate) fn is_harmless(snippet: &str) -> bool {
+    parse(snippet).is_some_and(|directives| directives.iter().all(Directive::is_harmless))
+}
+
+fn is_harmless_directive(words: &[String]) -> bool {
+    let Some((name, arguments)) = words.split_first() else {
+        return true;
+    };
+    let is_named = |known: &&str| {
+        known
+            .strip_suffix('*')
+            .map_or(known == name, |start| name.starts_with(start))
+    };
+    match (&**name, arguments) {
+        // These keep clients from forging a header that the backend trusts.
+        ("proxy_set_header", [header, value]) if !header.eq_ignore_ascii_case("connection") => {
+            !(value.is_empty() || value.contains("$ssl_client"))
+        }
+        // This one selects the backend.
+        ("set", [variable, ..]) => variable != "$proxy_upstream_name",
+        _ => HARMLESS.iter().any(is_named),
+    }
+}
+
+/// The directives of a snippet; `None` if its quotes or braces do not match.
+pub(crate) fn parse(snippet: &str) -> Option<Vec<Directive>> {
+    // The directives whose blocks are open, below one for the snippet itself.
+    let mut open = vec![Directive::default()];
+    let mut words = Vec::new();
+    // The last directive may lack its semicolon.
+    let mut chars = snippet.chars().chain("\n;".chars()).peekable();
+    while let Some(first) = chars.next() {
+        match first {
+            '{' if words.is_empty() || open.len() > DEPTH_MAX => return None,
+            '{' => open.push(Directive {
+                words: std::mem::take(&mut words),
+                block: Vec::new(),
+            }),
+            ';' | '}' => {
+                if !words.is_empty() {
+                    open.last_mut()?.block.push(Directive {
+                        words: std::mem::take(&mut words),
+                        block: Vec::new(),
+                    });
+                }
+                if first == '}' {
+                    let closed = open.pop()?;
+                    open.last_mut()?.block.push(closed);
+                }
+            }
+            '#' => while chars.next_if(|c| *c != '\n').is_some() {},
+            '"' | '\'' => words.push(quoted(&mut chars, first)?),
+            c if c.is_whitespace() => {}
+            c => {
+                let rest = std::iter::from_fn(|| chars.next_if(|c| !c.is_whitespace() && !";{".contains(*c)));
+                words.push(std::iter::once(c).chain(rest).collect());
+            }
+        }
+    }
+    open.pop().filter(|_| open.is_empty()).map(|root| root.block)
+}
+
+/// The text up to the closing `quote`. As in nginx, a backslash before any other character stays, as in `"\.php$"`.
+fn quoted(chars: &mut impl Iterator<Item = char>, quote: char) -> Option<String> {
+    let mut word = String::new();
+    loop {
+        match chars.next()? {
+            '\\' => match chars.next()? {
+                escaped @ ('"' | '\'' | '\\') => word.push(escaped),
+                other => word.extend(['\\', other]),
+            },
+            c if c == quote => return Some(word),
+            c => word.push(c),
+        }
+    }
+}
+
+/// The headers of every subrequest, with the nginx variables that have the same value.
+const SUBREQUEST_HEADERS: [(&str, &[&str]); 10] = [
+    ("x-auth-request-redirect", &["$request_uri"]),
+    ("x-forwarded-for", &["$remote_addr", "$proxy_add_x_forwarded_for"]),
+    ("x-forwarded-host", &["$best_http_host", "$host", "$http_host"]),
+    ("x-forwarded-method", &["$request_method"]),
+    ("x-forwarded-proto", &["$pass_access_scheme", "$scheme"]),
+    ("x-forwarded-uri", &["$request_uri"]),
+    ("x-original-method", &["$request_method"]),
+    ("x-original-uri", &["$request_uri"]),
+    (
+        "x-original-url",
+        &["$scheme://$host$request_uri", "$scheme://$http_host$request_uri"],
+    ),
+    ("x-real-ip", &["$remote_addr"]),
+];
+
+/// Whether an `auth-snippet` only sets headers that Weir sends anyway, as those of authentik and Authelia do, or tunes buffers.
+pub(crate) fn is_redundant_snippet(text: &str) -> bool {
+    let is_redundant = |directive: &Directive| match directive.words()[..] {
+        ["proxy_set_header", name, value] => SUBREQUEST_HEADERS
+            .iter()
+            .any(|(known, values)| known.eq_ignore_ascii_case(name) && values.contains(&value)),
+        [name, ..] => name.starts_with("proxy_buffer") || name == "proxy_busy_buffers_size",
+        [] => false,
+    };
+    parse(text).is_some_and(|directives| directives.iter().all(is_redundant))
+}

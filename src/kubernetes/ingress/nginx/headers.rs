@@ -1,0 +1,62 @@
+//! TODO: the job of this module.
+
+use super::annotations::{Annotations, PREFIX};
+use crate::ingress::settings::annotations::Ways;
+use crate::ingress::settings::headers::{BUILT_IN, Change, is_constant};
+
+pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
+    for name in ["upstream-vhost", "x-forwarded-prefix"] {
+        match (name, annotations.get(name)) {
+            (_, None) | ("upstream-vhost", Some("$host" | "$http_host")) => {}
+            (_, Some(value)) if !is_constant(value) => {
+                ways.lack(
+                    &format!("{PREFIX}{name}: {value}"),
+                    "use a value without request variables",
+                );
+            }
+            ("upstream-vhost", Some(host)) => ways.upstream_host = Some(host.to_owned()),
+            (_, Some(prefix)) => ways.forwarded_prefix = Some(prefix.to_owned()),
+        }
+    }
+}
+
+/// Applies a snippet that only changes headers. Any other snippet changes nothing, and returns `None`.
+pub(crate) fn apply_snippet(directives: &[Vec<String>], ways: &mut Ways) -> Option<()> {
+    let (mut request, mut response) = (ways.request_headers.clone(), ways.response_headers.clone());
+    let set_or_remove = |value: &str| match value {
+        "" => Change::Remove,
+        _ => Change::Set(value.to_owned()),
+    };
+    for words in directives {
+        match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+            [] | ["proxy_http_version", "1.1"] => {}
+            ["proxy_set_header", name, value] if is_built_in(name, value) => {}
+            ["proxy_set_header" | "grpc_set_header", name, value] => {
+                request.change(name, set_or_remove(value))?;
+            }
+            ["add_header", name, value] | ["add_header", name, value, "always"] if !value.is_empty() => {
+                response.change(name, Change::Add(vec![value.to_owned()]))?;
+            }
+            ["more_set_headers", ref lines @ ..] => {
+                for line in lines {
+                    let (name, value) = line.split_once(':')?;
+                    response.change(name.trim(), set_or_remove(value.trim()))?;
+                }
+            }
+            ["proxy_hide_header" | "more_clear_headers", ref names @ ..] => {
+                for name in names {
+                    response.change(Some(*name).filter(|name| !name.starts_with('-'))?, Change::Remove)?;
+                }
+            }
+            _ => return None,
+        }
+    }
+    (ways.request_headers, ways.response_headers) = (request, response);
+    Some(())
+}
+
+fn is_built_in(name: &str, value: &str) -> bool {
+    BUILT_IN.iter().any(|(known, values)| {
+        known.eq_ignore_ascii_case(name) && values.iter().any(|known| known.eq_ignore_ascii_case(value))
+    })
+}

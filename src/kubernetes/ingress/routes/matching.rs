@@ -1,0 +1,134 @@
+//! TODO: the job of this module.
+
+use super::encoding::{PatternSource, encoded, for_normalized_paths, supported_prefix};
+use super::paths::PathOf;
+use crate::ingress::resource::Ingress;
+use crate::resources::problem::{Problem, unsupported};
+use crate::resources::spec::ingress::IngressClassSpec;
+use crate::route_model::matches::{Path, normal, shortened};
+use regex_syntax::ast::Ast;
+use regex_syntax::ast::parse::Parser;
+use weir_kong::beginning;
+use weir_settings::config::{Pattern, plain_beginning};
+
+impl<'o> Ingress<'o> {
+    /// Whether its paths match every spelling of a request: as in nginx, or because a backend takes `/%40me` for a protected `/@me`.
+    fn matches_decoded(&self) -> bool {
+        self.ways.is_nginx || self.may_restrict_access()
+    }
+
+    /// The regular expression in a path with Kong's marker.
+    pub(crate) fn kong_pattern<'p>(&self, path: &'p str) -> Option<&'p str> {
+        let marker = self.ways.regex_prefix.as_deref().unwrap_or("/~");
+        path.strip_prefix(marker).filter(|_| !self.ways.is_nginx)
+    }
+
+    /// What the path matches, and why its requests must be rejected.
+    fn matched(&self, of: &PathOf<'_>, notes: &mut Vec<String>) -> Result<(Path, Option<Problem>), Problem> {
+        let (Some(one), Some(written)) = (of.path, of.written()) else {
+            return Ok((Path::Prefix("/".to_owned()), None));
+        };
+        let path = if written.is_empty() { "/" } else { &written };
+        // cert-manager's solver uses the type ImplementationSpecific, and must not lose to a regular expression of the same host.
+        if of.is_solver() {
+            return Ok((Path::Exact(path.to_owned()), None));
+        }
+        let is_exact = one.path_type == "Exact";
+        if let Some(pattern) = self.kong_pattern(path).filter(|_| !is_exact) {
+            return Ok(self.regex("", pattern, notes));
+        }
+        if of.host.has_patterns && (!is_exact || self.ways.is_nginx) {
+            return Ok(self.regex("(?i)", path, notes));
+        }
+        // Normalizing it would let it take the requests of another path, which may be protected.
+        let is_unreachable = ["//", "/./", "/../"].iter().any(|part| path.contains(part));
+        if is_unreachable && self.ways.is_nginx && !self.may_restrict_access() {
+            return Err(unsupported(format!(
+                "path `{path}` is not served: as in nginx, repeated slashes and dot segments match no request"
+            )));
+        }
+        let path = encoded(path, self.ways.is_nginx);
+        if let Some(prefix) = supported_prefix(&path).filter(|_| self.may_restrict_access()) {
+            let message = format!(
+                "path `{path}` is not supported; paths that start with `{prefix}` are rejected with 503"
+            );
+            return Ok((Path::Start(normal(prefix)?), Some(unsupported(message))));
+        }
+        let matched = match &*one.path_type {
+            "Exact" => Path::Exact(normal(&path)?),
+            "Prefix" => Path::Prefix(normal(shortened(&path))?),
+            _ => Path::Start(normal(&path)?),
+        };
+        Ok((matched, None))
+    }
+
+    /// Matches the paths that start with `pattern`. A protected pattern that cannot be compiled is widened to its literal prefix
+    /// and comes with a problem, because its requests would otherwise reach an unprotected path.
+    fn regex(&self, flags: &str, pattern: &str, notes: &mut Vec<String>) -> (Path, Option<Problem>) {
+        /// Keeps the widened pattern within the size limit.
+        const PREFIX_BYTES_MAX: usize = 64;
+        let as_written = |pattern: &str| format!("{flags}{}", beginning(&encoded(pattern, false)));
+        let whole = |pattern: &str| {
+            if !self.matches_decoded() {
+                return as_written(pattern);
+            }
+            let source = PatternSource {
+                is_nginx: self.ways.is_nginx,
+                is_protected: self.may_restrict_access(),
+            };
+            let pattern = for_normalized_paths(pattern, source);
+            format!("{flags}{}", beginning(&pattern))
+        };
+        let regex = match self.ways.is_nginx {
+            true => whole(&anchor_first_alternative(&keep_pcre_literals(pattern))),
+            false => whole(pattern),
+        };
+        let Some(error) = self
+            .may_restrict_access()
+            .then(|| Pattern::try_new(&regex).err())
+            .flatten()
+        else {
+            return (Path::Regex(regex), None);
+        };
+        // Kong does not decode reserved characters either, so the other spellings are no reason to close its path.
+        if self.ways.is_kong && Pattern::try_new(&as_written(pattern)).is_ok() {
+            notes.push(format!(
+                "path `{pattern}` is too large to match percent-encoded reserved characters too; as in Kong, they match only as written"
+            ));
+            return (Path::Regex(as_written(pattern)), None);
+        }
+        let mut prefix = plain_beginning(pattern);
+        prefix.truncate(PREFIX_BYTES_MAX);
+        let escaped: String = prefix.bytes().map(|byte| format!(r"\x{byte:02x}")).collect();
+        let message = format!(
+            "path `{pattern}` is not supported ({error}); paths that start with `{prefix}` are rejected with 503"
+        );
+        (Path::Regex(whole(&escaped)), Some(unsupported(message)))
+    }
+}
+
+/// Respells text that is literal in PCRE but an operator in Rust: `&&` and `~~` in a class, `\<` and `\>`.
+pub(crate) fn keep_pcre_literals(pattern: &str) -> String {
+    let mut text = String::new();
+    let mut characters = pattern.chars().peekable();
+    while let Some(character) = characters.next() {
+        match (character, characters.peek()) {
+            ('\\', Some('<' | '>')) => {}
+            ('\\', _) => text.extend([character].into_iter().chain(characters.next())),
+            ('&', Some('&')) | ('~', Some('~')) => text.extend(['\\', character]),
+            _ => text.push(character),
+        }
+    }
+    text
+}
+
+/// ingress-nginx prepends `^` without a group, so in `/a|/b` the second alternative matches anywhere in the path.
+fn anchor_first_alternative(pattern: &str) -> String {
+    let mut text = pattern.to_owned();
+    if let Ok(Ast::Alternation(alternation)) = &Parser::new().parse(pattern) {
+        for branch in alternation.asts.iter().skip(1).rev() {
+            text.insert_str(branch.span().start.offset, ".*?");
+        }
+    }
+    text
+}

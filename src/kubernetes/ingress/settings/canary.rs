@@ -1,0 +1,59 @@
+//! TODO: the job of this module.
+
+use crate::route_model::matches::{Compared, Match};
+use crate::route_model::rule::{Action, Backend, Rule};
+
+/// Which requests a canary gets.
+pub(crate) struct Canary {
+    /// In order of precedence.
+    conditions: Vec<Condition>,
+    weight: u32,
+    weight_total: u32,
+}
+
+pub(crate) struct Condition {
+    header: String,
+    value: Compared,
+    selects_canary: bool,
+}
+
+impl Canary {
+    pub(crate) fn has_conditions(&self) -> bool {
+        !self.conditions.is_empty()
+    }
+
+    pub(crate) fn has_weight(&self) -> bool {
+        self.weight > 0
+    }
+
+    /// The rules for requests that select `backend` or the main one by header or cookie. They keep the filters of `main`.
+    pub(crate) fn conditional_rules(&self, main: &Rule, backend: &Backend) -> Vec<Rule> {
+        let rule = |(index, condition): (usize, &Condition)| {
+            let matches = main.matches.iter().map(|one| Match {
+                headers: [(condition.header.clone(), condition.value.clone())].into(),
+                ..one.clone()
+            });
+            let mut action = main.action.clone();
+            if condition.selects_canary {
+                action.backends = vec![backend.clone()];
+            }
+            Rule::new(
+                format!("{}-canary-{index}", main.label),
+                matches.collect(),
+                action,
+            )
+        };
+        self.conditions.iter().enumerate().map(rule).collect()
+    }
+
+    /// Gives `backend` its weight of the remaining requests.
+    pub(crate) fn split(&self, main: &mut Action, backend: Backend) {
+        if let Some(first) = main.backends.first_mut().filter(|_| self.weight > 0) {
+            first.weight = self.weight_total - self.weight;
+            main.backends.push(Backend {
+                weight: self.weight,
+                ..backend
+            });
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! TODO: the job of this module.
+
+use crate::backend::resolver::Backends;
+use crate::backend::tls_policy::BackendTls;
+use crate::backend::upstream::{Tuning, Upstream};
+use crate::ingress::nginx::access::sign_in;
+use crate::resources::hostname::Hostname;
+use crate::resources::kind::Kind;
+use crate::resources::objects::{Name, Objects};
+use crate::resources::parse::Reference;
+use crate::resources::problem::{Problem, unsupported};
+use crate::resources::spec::route::BackendRef;
+use weir_settings::config::Origin;
+use weir_settings::document::Item;
+
+/// The target of `auth-url`, and the settings of its subrequest.
+pub(crate) struct AuthService {
+    is_secure: bool,
+    /// May be `$host`.
+    host: String,
+    port: u16,
+    /// The `external_auth` section without `upstream`.
+    pub(crate) settings: Item,
+}
+
+impl AuthService {
+    fn parse(url: &str, origin: &Origin) -> Option<Self> {
+        let (is_secure, rest) = match url.split_once("://")? {
+            ("http", rest) => (false, rest),
+            ("https", rest) => (true, rest),
+            _ => return None,
+        };
+        let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+        let (host, port) = match authority.split_once(':') {
+            Some((host, port)) => (host, port.parse().ok()?),
+            None => (authority, if is_secure { 443 } else { 80 }),
+        };
+        let mut settings = Item::section(origin);
+        settings.set("path", format!("/{}", path.strip_prefix('/').unwrap_or(path)));
+        (!path.contains('$')).then(|| Self {
+            is_secure,
+            host: host.trim_end_matches('.').replace("$http_host", "$host"),
+            port,
+            settings,
+        })
+    }
+
+    /// The Service port that the URL names as `NAME.NAMESPACE.svc…`, or as `NAME.NAMESPACE` if that Service exists.
+    pub(crate) fn service(&self, objects: &Objects) -> Option<(Name, u16)> {
+        let mut labels = self.host.split('.');
+        let (name, namespace) = (labels.next()?, labels.next()?);
+        let service = Name::new(namespace, name);
+        let is_service = match labels.next() {
+            Some(label) => label == "svc",
+            None => objects.get(Kind::Service, &service).is_some(),
+        };
+        is_service.then_some((service, self.port))
+    }
+
+    /// The host and path of the URL, for a request to `host`.
+    pub(crate) fn endpoint(&self, host: &str) -> (String, &str) {
+        let path = self
+            .settings
+            .get("path")
+            .and_then(Item::as_text)
+            .unwrap_or_default();
+        (
+            self.host.replace("$host", host),
+            path.split('?').next().unwrap_or(path),
+        )
+    }
+
+    /// The path of the sign-in page, if that is on `host`.
+    pub(crate) fn sign_in_path(&self, host: &str) -> Option<&str> {
+        let url = self.settings.get("sign_in")?.as_text()?.split('?').next()?;
+        let Some((_, rest)) = url.split_once("://") else {
+            return Some(url);
+        };
+        let (authority, path) = rest.split_at(rest.find('/')?);
+        (authority == "{host}" || authority == host).then_some(path)
+    }
+
+    /// Resolves the URL for a path of `host`, in an Ingress of `namespace`.
+    pub(crate) fn upstream(
+        &self,
+        host: &str,
+        namespace: &str,
+        backends: Backends<'_>,
+    ) -> Result<Upstream, Problem> {
+        if let Some((service, port)) = self.service(backends.keychain.objects) {
+            let reference = BackendRef {
+                backend: Reference {
+                    name: service.name.clone(),
+                    ..Reference::default()
+                },
+                port: Some(port),
+                weight: None,
+                filters: Vec::new(),
+            };
+            let backends = Backends {
+                expects_tls: self.is_secure,
+                ignores_protocol_hints: true,
+                ..backends
+            };
+            // ingress-nginx needs no ReferenceGrant for a Service in another namespace.
+            let mut upstream = backends.upstream(&reference, (Kind::Ingress, &service.namespace))?;
+            if self.is_secure && upstream.tls.is_none() {
+                upstream.secure(BackendTls::with_anybody(&service));
+            }
+            return Ok(upstream);
+        }
+        let host = self.host.replace("$host", host);
+        let Some(Hostname::Exact(host)) = Hostname::read(&host).filter(|_| host.contains('.')) else {
+            return Err(unsupported(
+                "`auth-url` must name a Service or a fully qualified host",
+            ));
+        };
+        // Certificate verification keeps the subrequest away from internal endpoints, such as a metadata service.
+        if !self.is_secure && !backends.allows_external_names {
+            return Err(unsupported(
+                "`auth-url` outside the cluster requires HTTPS, or `kubernetes.external_names: true`",
+            ));
+        }
+        Ok(Upstream {
+            service: Name::new(namespace, &*host),
+            port: self.port,
+            is_http2: false,
+            tls: self.is_secure.then(|| BackendTls {
+                server_name: host.clone(),
+                authorities: None,
+                believes_anybody: false,
+                client: None,
+            }),
+            external_name: Some(host),
+            kong: None,
+            tuning: Tuning {
+                transport: (self.is_secure != (self.port == 443))
+                    .then(|| if self.is_secure { "tls" } else { "plain" }.to_owned()),
+                ..Tuning::default()
+            },
+            listener_tls: None,
+        })
+    }
+}

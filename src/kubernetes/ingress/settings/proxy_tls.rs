@@ -1,0 +1,63 @@
+//! TODO: the job of this module.
+
+use crate::backend::tls_policy::BackendTls;
+use crate::backend::upstream::Upstream;
+use crate::ingress::settings::headers::{Variables, expand};
+use crate::resources::certificates::Keychain;
+use crate::resources::hostname::Hostname;
+use crate::resources::objects::Name;
+use crate::resources::problem::{Problem, unsupported};
+
+/// The `proxy-ssl-*` annotations.
+#[derive(Default)]
+pub(crate) struct ProxyTls {
+    server_name: Option<String>,
+    /// Has the CA certificates, and may have a client certificate.
+    pub(crate) secret: Option<Name>,
+    verifies: bool,
+}
+
+impl ProxyTls {
+    /// The TLS settings for `upstream`, in a path of `host`. Those of a BackendTLSPolicy take precedence.
+    pub(crate) fn resolve(
+        &self,
+        upstream: &Upstream,
+        (host, variables): (&str, Variables<'_>),
+        keychain: Keychain<'_>,
+    ) -> Result<BackendTls, Problem> {
+        let mut tls = upstream
+            .tls
+            .clone()
+            .unwrap_or_else(|| BackendTls::with_anybody(&upstream.service));
+        let secret = self
+            .secret
+            .as_ref()
+            .map(|name| keychain.proxy_secret(name))
+            .transpose()?;
+        let (authorities, client) = secret.unwrap_or_default();
+        tls.client = client.or(tls.client);
+        if !tls.believes_anybody {
+            return Ok(tls);
+        }
+        if let Some(written) = &self.server_name {
+            let name = expand(written, variables)
+                .replace("$host", host)
+                .replace("$http_host", host);
+            let Some(Hostname::Exact(name)) = Hostname::read(&name) else {
+                return Err(unsupported(format!(
+                    "`proxy-ssl-name: {written}` is not a hostname"
+                )));
+            };
+            tls.server_name = name;
+        }
+        if self.verifies {
+            let service = &upstream.service;
+            let message = format!(
+                "`proxy-ssl-verify` requires `ca.crt` in `proxy-ssl-secret`, or a BackendTLSPolicy for Service `{service}`"
+            );
+            tls.authorities = Some(authorities.ok_or_else(|| unsupported(message))?);
+            tls.believes_anybody = false;
+        }
+        Ok(tls)
+    }
+}

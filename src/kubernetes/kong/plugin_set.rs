@@ -1,0 +1,70 @@
+//! TODO: the job of this module.
+
+use crate::kong::consumers::Callers;
+use crate::kong::plugins::{Plugins, Reference};
+use crate::resources::objects::ObjectKey;
+use crate::route_model::route::Route;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The kind of attachment of a plugin. Kong keeps separate counters for each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Level {
+    Route,
+    Service,
+    Everything,
+}
+
+/// The plugins of a rule of a route.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Class {
+    route: BTreeSet<ObjectKey>,
+    service: BTreeSet<ObjectKey>,
+    /// A referenced plugin is missing or not permitted, and may restrict access.
+    lacks: bool,
+    /// The namespace of its routes, if consumers or groups there scope one of its plugins.
+    namespace: Option<String>,
+}
+
+impl Class {
+    /// Finds protective plugins of one type at one level, of which only one can run, and returns messages about them. A conflict
+    /// between access rules closes the class.
+    fn check_conflicts(&mut self, plugins: &Plugins, callers: &Callers) -> Vec<String> {
+        let mut messages = Vec::new();
+        let none = BTreeMap::new();
+        for level in [&self.route, &self.service] {
+            let mut first = BTreeMap::new();
+            let competes = |key: &&ObjectKey| {
+                plugins.protects(key)
+                    && plugins.is_active(key, &none)
+                    && callers.on_route(key, self.namespace.as_deref(), &none) == [None]
+            };
+            for key in level.iter().filter(competes) {
+                let (kind, name) = (plugins.kind(key), &key.1);
+                let winner = *first.entry(kind).or_insert(name);
+                if winner == name {
+                    continue;
+                }
+                self.lacks |= !plugins.is_limit(key);
+                let effect = if plugins.is_limit(key) {
+                    "only the first is enforced"
+                } else {
+                    "requests are rejected with 503"
+                };
+                messages.push(format!(
+                    "plugins `{winner}` and `{name}` both have type {kind}; {effect}"
+                ));
+            }
+        }
+        messages
+    }
+
+    fn add(&mut self, references: &[Reference], level: Level) {
+        for reference in references {
+            match (reference, level) {
+                (Ok(plugin), Level::Route) => drop(self.route.insert(plugin.clone())),
+                (Ok(plugin), _) => drop(self.service.insert(plugin.clone())),
+                (Err(_), _) => self.lacks = true,
+            }
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! TODO: the job of this module.
+
+use super::policies::{Policy, kind_of};
+use super::scope::Reached;
+use crate::gateway_api::gateways::Gateway;
+use crate::gateway_api::tls_policy_status::policy;
+use crate::limit_policy::policies::Limits;
+use crate::options::Options;
+use crate::report::conditions::Condition;
+use crate::report::status::{ANCESTORS_MAX, Entry, Status, entries_of, status, with};
+use crate::report::unenforced::Gaps;
+use crate::resources::kind::Kind;
+use crate::resources::objects::{Name, Objects};
+use crate::resources::parse::Object;
+use crate::resources::problem::Problem;
+use crate::resources::spec::gateway::PolicyTarget;
+use crate::resources::spec::limit_policy::LimitPolicySpec;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// That of a `LimitPolicy`, from each target's reference, conditions and whether a route uses it; `None` where there are none, and were none.
+pub(crate) fn limits(
+    policy: &Object<'_, LimitPolicySpec>,
+    entries: impl Iterator<Item = (Value, Vec<Condition>, bool)>,
+    options: &Options,
+) -> Option<Status<Value>> {
+    let known = policy.status.to_value();
+    let generation = policy.metadata.generation;
+    // With several Weir releases in a cluster, the one that enforces the policy for a target reports on it alone.
+    let is_enforced_by_another = |reference: &Value| {
+        let mut ancestors = known["ancestors"].as_array().into_iter().flatten();
+        ancestors.any(|entry| {
+            let mut conditions = entry["conditions"].as_array().into_iter().flatten();
+            entry["ancestorRef"] == *reference
+                && entry["controllerName"] != *options.controller
+                && conditions.any(|one| {
+                    one["type"] == "Enforced"
+                        && (one["status"] == "True" || one["reason"] == "PartiallyEnforced")
+                })
+        })
+    };
+    let entries =
+        entries.filter(|(reference, _, is_reached)| *is_reached || !is_enforced_by_another(reference));
+    let entries = entries
+        .take(ANCESTORS_MAX)
+        .map(|(reference, conditions, _)| Entry {
+            controller: options.controller.clone(),
+            reference,
+            conditions,
+        });
+    let ancestors = entries_of(&known["ancestors"], "ancestorRef", entries, generation, options)?;
+    let ancestors: Vec<_> = ancestors.into_iter().take(ANCESTORS_MAX).collect();
+    let whole = with(known, json!({ "ancestors": ancestors }));
+    Some(status(Kind::LimitPolicy, (policy.name, &policy.metadata), whole))
+}
+
+impl<'o> Limits<'o> {
+    /// Reports the invalid parts of the policies that apply to a route.
+    pub(crate) fn report(&self, reached: &Reached, gaps: &mut Gaps) {
+        let places: BTreeSet<usize> = reached.targets.iter().map(|(policy, _)| *policy).collect();
+        for policy in places.into_iter().map(|place| &self.policies[place]) {
+            let key = (Kind::LimitPolicy, policy.object.name.clone());
+            gaps.extend(
+                policy
+                    .problems
+                    .iter()
+                    .map(|problem| (key.clone(), problem.clone())),
+            );
+        }
+    }
+
+    /// Reports the targets that do not exist or are not supported.
+    pub(crate) fn report_targets(&self, objects: &Objects, gaps: &mut Gaps) {
+        for Policy { object, .. } in &self.policies {
+            for target in &object.spec.target_refs {
+                let namespace = &object.name.namespace;
+                let problem = missing(target, namespace, objects).map(|problem| problem.message);
+                let problem = problem.or_else(|| missing_section(target, namespace, objects));
+                gaps.extend(problem.map(|message| ((Kind::LimitPolicy, object.name.clone()), message)));
+            }
+        }
+    }
+
+    /// The statuses of the policies: whether each is enforced, by target.
+    pub(crate) fn statuses(
+        &self,
+        (reached, gaps): (&Reached, &Gaps),
+        gateways: &[Gateway<'_>],
+        objects: &Objects,
+        options: &Options,
+    ) -> Vec<Status<Value>> {
+        let status = |(place, policy): (usize, &Policy<'_>)| {
+            let namespace = &policy.object.name.namespace;
+            let gap = gaps.of(&(Kind::LimitPolicy, policy.object.name.clone()));
+            let gap = gap.or_else(|| policy.problems.first().cloned());
+            let invalid = gap.as_ref().filter(|_| !policy.has_rules());
+            let invalid = invalid.map(|message| Problem::new("Invalid", message));
+            let entries = policy.object.spec.target_refs.iter().enumerate();
+            let entries = entries.map(|(index, target)| {
+                let missing =
+                    missing(target, namespace, objects).or_else(|| foreign(target, namespace, gateways));
+                let refused = missing.as_ref().or(invalid.as_ref());
+                let is_reached = reached.targets.contains(&(place, index));
+                (
+                    ancestor(target, namespace),
+                    conditions(refused, is_reached, gap.as_deref()),
+                    is_reached,
+                )
+            });
+            super::status::limits(&policy.object, entries, options)
+        };
+        self.policies.iter().enumerate().filter_map(status).collect()
+    }
+}
+
+/// The conditions of one target of a policy. `gap` describes the policy's invalid parts.
+fn conditions(refused: Option<&Problem>, is_reached: bool, gap: Option<&str>) -> Vec<Condition> {
+    let idle = (!is_reached).then(|| {
+        let message = "no route served by Weir uses this target, or more specific policies override all of its default rules";
+        Problem::new("NotReached", message)
+    });
+    let partial = gap.map(|message| Problem::new("PartiallyEnforced", message));
+    let mut conditions = vec![
+        Condition::of("Accepted", refused),
+        Condition::of("Enforced", refused.or(idle.as_ref()).or(partial.as_ref())),
+    ];
+    let invalid = gap.filter(|_| refused.is_none());
+    conditions
+        .extend(invalid.map(|message| Condition::so("PartiallyInvalid", Problem::new("Invalid", message))));
+    conditions
+}
+
+/// The problem of a `target` that does not exist or is not supported.
+fn missing(target: &PolicyTarget, namespace: &str, objects: &Objects) -> Option<Problem> {
+    let PolicyTarget {
+        group, kind, name, ..
+    } = target;
+    let not_found = |message| Some(Problem::new("TargetNotFound", message));
+    let Some(found) = kind_of(target) else {
+        let message = format!("target kind {kind} in group `{group}` is not supported");
+        return Some(Problem::new("Invalid", message));
+    };
+    let full = Name::new(namespace, &**name);
+    if objects.get(found, &full).is_none() {
+        return not_found(format!("{kind} `{full}` not found"));
+    }
+    if found == Kind::Service && target.section_name.is_some() {
+        return Some(Problem::new(
+            "Invalid",
+            "`sectionName` is not supported for Service targets",
+        ));
+    }
+    None
+}
+
+/// The problem of a `target` that is a Gateway of another controller.
+fn foreign(target: &PolicyTarget, namespace: &str, gateways: &[Gateway<'_>]) -> Option<Problem> {
+    let name = Name::new(namespace, &*target.name);
+    let is_own = gateways.iter().any(|gateway| *gateway.object.name == name);
+    (kind_of(target) == Some(Kind::Gateway) && !is_own).then(|| {
+        let message = format!("Gateway `{name}` belongs to a GatewayClass that Weir does not manage");
+        Problem::new("TargetNotFound", message)
+    })
+}
+
+/// The problem of a `target` whose `sectionName` matches no listener or rule.
+fn missing_section(target: &PolicyTarget, namespace: &str, objects: &Objects) -> Option<String> {
+    let section = target.section_name.as_ref()?;
+    let (kind, name) = (kind_of(target)?, Name::new(namespace, &*target.name));
+    let object = objects.get(kind, &name)?.to_value();
+    let list = if kind == Kind::Gateway {
+        "listeners"
+    } else {
+        "rules"
+    };
+    let mut sections = object["spec"][list].as_array().into_iter().flatten().enumerate();
+    // The paths of an Ingress are addressed by their position.
+    let exists = kind == Kind::Ingress
+        || sections.any(|(index, one)| one["name"] == **section || index.to_string() == *section);
+    (!exists).then(|| format!("{} `{name}` has no section `{section}`", target.kind))
+}
+
+fn ancestor(target: &PolicyTarget, namespace: &str) -> Value {
+    let mut ancestor = json!({
+        "group": target.group,
+        "kind": target.kind,
+        "namespace": namespace,
+        "name": target.name,
+    });
+    if let Some(section) = &target.section_name {
+        ancestor["sectionName"] = json!(section);
+    }
+    ancestor
+}

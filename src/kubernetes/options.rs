@@ -1,0 +1,159 @@
+//! TODO: the job of this module.
+
+use crate::ingress::NginxConfigMap;
+use crate::kong;
+use crate::resources::objects::Name;
+use serde_json::{Map, Value};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr};
+use weir_settings::config::Origin;
+use weir_settings::document::Item;
+
+/// The label that assigns a Service to an installation of Weir.
+const INSTANCE: &str = "weir-gateway.github.io/instance";
+
+/// The inputs of the translation other than the objects.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The `controllerName` of the classes whose Gateways are Weir's.
+    pub controller: String,
+    /// The names of other controllers whose objects are Weir's as well: `kong`, `nginx`.
+    pub take_over: BTreeSet<String>,
+    /// The cluster's sync mode, which restricts the valid rules.
+    pub mode: String,
+    /// Whether rules in bounded mode may have windows above an hour.
+    pub allows_long_windows: bool,
+    /// Whether routes may lead to Services of type `ExternalName`.
+    pub allows_external_names: bool,
+    /// Whether `routing.escaped_slashes` is `pass`.
+    pub passes_escaped_slashes: bool,
+    /// The ConfigMap with the defaults of Ingresses that are taken over from ingress-nginx.
+    pub nginx_config_map: NginxConfigMap,
+    /// The TLS Secret for Ingress hosts without their own.
+    pub default_certificate: Option<Name>,
+    /// The namespace of Weir's pods, in which the Gateways' Services are.
+    pub namespace: String,
+    /// The name of this installation within the namespace; a valid label value.
+    pub instance: String,
+    /// Whether another controller still serves the objects. Then no status is written, and the Gateways' Services take neither the
+    /// addresses nor the annotations that the Gateways request, which could move DNS records.
+    pub is_trial: bool,
+    /// The labels that Weir's pods have and no others.
+    pub pod_labels: BTreeMap<String, String>,
+    /// The `spec` fields of each Service other than selector and ports, such as `externalTrafficPolicy`.
+    pub service_spec: Map<String, Value>,
+    /// The annotations of each Service.
+    pub service_annotations: BTreeMap<String, String>,
+    /// The annotation and label keys that a Gateway may set on its Service, each with an optional final `*`. If empty, it may set
+    /// all but those of `service_annotations`.
+    pub gateway_keys: Vec<String>,
+    /// The hosts on which namespaces trust each other: `NAME`, `*.NAME` or `*`.
+    pub shared_hosts: Vec<String>,
+    /// Whether every other host is reserved for the namespace with its oldest route.
+    pub has_exclusive_hosts: bool,
+    /// The [`Answer::nginx_settings`] of the previous translation.
+    pub last_nginx_settings: Option<String>,
+    /// The address that the listeners bind.
+    pub address: IpAddr,
+    /// Names that the node's configuration file uses.
+    pub reserved_names: ReservedNames,
+    /// Ports that the node's configuration file or another process uses.
+    pub reserved_ports: BTreeSet<u16>,
+    /// Whether the node has system CA certificates. Without them, routes to backends that need them are closed.
+    pub has_system_roots: bool,
+    /// Rules whose runtime override conflicts with them. They are enforced as written, under another name.
+    pub conflicting_overrides: BTreeSet<String>,
+    /// The current time in RFC 3339, for the `lastTransitionTime` of conditions.
+    pub now: String,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            controller: "weir-gateway.github.io/gateway".to_owned(),
+            take_over: BTreeSet::new(),
+            mode: "gossip".to_owned(),
+            allows_long_windows: false,
+            allows_external_names: false,
+            passes_escaped_slashes: false,
+            nginx_config_map: NginxConfigMap::default(),
+            default_certificate: None,
+            namespace: "weir".to_owned(),
+            instance: "weir".to_owned(),
+            is_trial: false,
+            pod_labels: [("app.kubernetes.io/name".to_owned(), "weir".to_owned())].into(),
+            service_spec: Map::new(),
+            service_annotations: BTreeMap::new(),
+            gateway_keys: Vec::new(),
+            shared_hosts: Vec::new(),
+            has_exclusive_hosts: false,
+            last_nginx_settings: None,
+            address: Ipv4Addr::UNSPECIFIED.into(),
+            reserved_names: ReservedNames::new(),
+            reserved_ports: BTreeSet::new(),
+            has_system_roots: true,
+            conflicting_overrides: BTreeSet::new(),
+            now: "1970-01-01T00:00:00Z".to_owned(),
+        }
+    }
+}
+
+/// The controller of Kong's own GatewayClass.
+pub(crate) const KONG_CONTROLLER: &str = "konghq.com/kic-gateway-controller";
+
+/// The class annotation, for objects without a class in their `spec`.
+pub(crate) const CLASS: &str = "kubernetes.io/ingress.class";
+
+impl Options {
+    /// The controllers of the classes whose Gateways are Weir's.
+    pub(crate) fn controllers(&self) -> impl Iterator<Item = &str> {
+        let kong = Some(KONG_CONTROLLER).filter(|_| self.take_over.contains("kong"));
+        std::iter::once(&*self.controller).chain(kong)
+    }
+
+    /// Returns the configuration sections that rule validation depends on.
+    fn modes(&self) -> Item {
+        let mut sync = Item::section(&Origin::Nowhere);
+        sync.set("mode", &self.mode);
+        let mut bounded = Item::section(&Origin::Nowhere);
+        bounded.set("allow_long_windows", self.allows_long_windows);
+        let mut modes = Item::section(&Origin::Nowhere);
+        modes.put("sync", sync);
+        modes.put("bounded", bounded);
+        modes
+    }
+
+    /// Whether an object with `annotations` has no class, or one of Weir's.
+    pub(crate) fn is_own(&self, annotations: &BTreeMap<String, String>) -> bool {
+        let is_known = |class: &String| class == "weir" || self.take_over.contains(class);
+        annotations.get(CLASS).is_none_or(is_known)
+    }
+
+    /// Returns the labels that identify the Services of [`Answer::services`].
+    #[must_use]
+    pub fn service_labels(&self) -> BTreeMap<String, String> {
+        [(INSTANCE.to_owned(), self.instance.clone())].into()
+    }
+}
+
+/// The location of the ConfigMap of ingress-nginx.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum NginxConfigMap {
+    /// `ingress-nginx/ingress-nginx-controller`, if it exists. If it is deleted, its last settings still apply.
+    #[default]
+    Standard,
+    /// This one, which must exist.
+    Named(Name),
+}
+
+impl NginxConfigMap {
+    pub(crate) fn name(&self) -> Name {
+        match self {
+            Self::Standard => Name::new("ingress-nginx", "ingress-nginx-controller"),
+            Self::Named(name) => name.clone(),
+        }
+    }
+}
+
+/// Names that the node's configuration file uses, by list: `listen`, `upstreams`, `routes` or `rules`.
+pub type ReservedNames = BTreeMap<&'static str, BTreeSet<String>>;

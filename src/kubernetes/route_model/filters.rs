@@ -1,0 +1,56 @@
+//! TODO: the job of this module.
+
+use crate::gateway_api::filters::{redirect, rewrite};
+use std::time::Duration;
+use weir_settings::config::Origin;
+use weir_settings::document::Item;
+
+/// The keys of a route that filters come to.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Filters {
+    /// For every request, whatever becomes of it.
+    pub(crate) always: Vec<(&'static str, Item)>,
+    /// Only for requests that go upstream.
+    pub(crate) upstream: Vec<(&'static str, Item)>,
+    /// Instead of an upstream.
+    pub(crate) redirect: Option<RedirectTo>,
+}
+
+impl Filters {
+    /// The `rewrite` section, which is added if there is none. The caller must not leave it empty.
+    pub(crate) fn rewrite(&mut self, origin: &Origin) -> &mut Item {
+        let index = self.upstream.iter().position(|(key, _)| *key == "rewrite");
+        let index = index.unwrap_or_else(|| {
+            self.upstream.push(("rewrite", Item::section(origin)));
+            self.upstream.len() - 1
+        });
+        &mut self.upstream[index].1
+    }
+}
+
+/// Where clients are sent.
+#[derive(Clone, Debug)]
+pub(crate) struct RedirectTo {
+    pub(crate) item: Item,
+    /// Whether the port is that of the listener.
+    pub(crate) has_listeners_port: bool,
+}
+
+/// An origin, in whose host a `*` stands for any number of labels.
+pub(crate) fn origin_match(text: &str, origin: &Origin) -> Item {
+    if !text.contains('*') {
+        return Item::text(origin, text);
+    }
+    let mut pattern = String::new();
+    for c in text.chars() {
+        match c {
+            '*' if text == "*" => pattern.push_str(".+"),
+            '*' => pattern.push_str("[^/:]+"),
+            c if c.is_ascii_alphanumeric() => pattern.push(c),
+            c => pattern.extend(['\\', c]),
+        }
+    }
+    let mut item = Item::section(origin);
+    item.set("regex", pattern);
+    item
+}

@@ -1,0 +1,269 @@
+//! TODO: the job of this module.
+
+use super::builder::sockets;
+use super::capacity::Room;
+use crate::backend::upstream::{Upstream, service_of};
+use crate::gateway_api::gateways::Gateway;
+use crate::gateway_api::listeners::Listener;
+use crate::kong::add_terms;
+use crate::kong::conversion::Terms;
+use crate::limit_policy::scope::Reached;
+use crate::options::Options;
+use crate::resources::hostname::Hostname;
+use crate::resources::kind::Kind;
+use crate::resources::objects::{Name, origin};
+use crate::route_model::matches::Match;
+use crate::route_model::route::Route;
+use crate::route_model::rule::Action;
+use crate::validation::repair::{closed, placeholder_route};
+use std::collections::{BTreeMap, BTreeSet};
+use weir_settings::config::{CounterNames, Origin, maxima};
+use weir_settings::document::Item;
+
+/// The listeners and routes of the proxy.
+#[derive(Debug, Default)]
+pub(crate) struct Table<'r> {
+    sockets: Vec<Socket>,
+    pub(crate) routes: Vec<ProxyRoute<'r>>,
+    /// The rules that exceed the capacity, by route index and rule index.
+    pub(crate) left_out: BTreeSet<(usize, usize)>,
+    /// The indexes of the Gateways with a port that exceeds the capacity.
+    pub(crate) unserved: BTreeSet<usize>,
+    room: Room,
+}
+
+/// A port of a Gateway that Weir serves.
+#[derive(Debug)]
+pub(super) struct Socket {
+    name: String,
+    gateway: usize,
+    port: u16,
+    pod_port: u16,
+    /// The indexes of its listeners in the Gateway.
+    listeners: Vec<usize>,
+    /// Whether the Gateway presents a certificate to TLS backends.
+    has_client_certificate: bool,
+    has_tls: bool,
+}
+
+/// A proxy route: one rule, for the hosts where it takes precedence.
+#[derive(Debug)]
+pub(crate) struct ProxyRoute<'r> {
+    pub(crate) name: String,
+    /// Its key for `by: route`, if that is not its name.
+    counter_key: Option<String>,
+    pub(crate) origin: Origin,
+    /// [`Hostname::Any`] occurs only alone.
+    pub(crate) hosts: Vec<Hostname>,
+    /// The names of the listeners.
+    pub(crate) listeners: Vec<String>,
+    pub(crate) matches: Vec<Match>,
+    pub(crate) priority: u16,
+    /// The client-facing port, if a redirect includes it.
+    port: Option<u16>,
+    /// The limits that are attached to its Gateway or listener.
+    pub(crate) limits: BTreeSet<Attached>,
+    /// The index of its set of Kong plugins.
+    pub(crate) class: usize,
+    /// The route index and rule index; `None` for the 404 route of a host.
+    pub(crate) source: Option<(usize, usize)>,
+    pub(crate) action: std::borrow::Cow<'r, Action>,
+}
+
+impl Table<'_> {
+    /// Closes the unprotected Ingress paths of each host where a path of a `restricted` Ingress was left out, because they would
+    /// get its requests. Returns the reason for each, by the indexes of the route and its rule.
+    pub(crate) fn close_exposed(
+        &mut self,
+        routes: &[Route<'_>],
+        restricted: &BTreeSet<&Name>,
+    ) -> BTreeMap<(usize, usize), String> {
+        let is_protected =
+            |route: &Route<'_>| (route.kind == Kind::Ingress).then(|| restricted.contains(route.name));
+        let missing = self.left_out.iter().map(|(route, _)| &routes[*route]);
+        let hosts: BTreeMap<_, _> = missing
+            .filter(|route| is_protected(route) == Some(true))
+            .flat_map(|route| {
+                route
+                    .hostnames
+                    .iter()
+                    .map(|host| ((host, &route.name.namespace), route.name))
+            })
+            .collect();
+        let mut closed = BTreeMap::new();
+        for one in &mut self.routes {
+            let source = one
+                .source
+                .filter(|(route, _)| is_protected(&routes[*route]) == Some(false));
+            let Some(source) = source else { continue };
+            // The paths of another namespace cannot lead to the protected backend.
+            let namespace = &routes[source.0].name.namespace;
+            if let Some(name) = one.hosts.iter().find_map(|host| hosts.get(&(host, namespace))) {
+                one.action = std::borrow::Cow::Owned(Action::failing(503));
+                let reason = format!(
+                    "the route table has no room for a protected path of Ingress `{name}` on the same host; requests are rejected with 503"
+                );
+                closed.insert(source, reason);
+            }
+        }
+        closed
+    }
+
+    /// Returns the names of each Ingress's proxy routes, except redirects.
+    pub(crate) fn names_by_ingress<'o>(&self, routes: &[Route<'o>]) -> BTreeMap<&'o Name, Vec<&str>> {
+        let mut names = BTreeMap::<_, Vec<_>>::new();
+        for one in self
+            .routes
+            .iter()
+            .filter(|one| one.action.filters.redirect.is_none())
+        {
+            let route = one.source.map(|(route, _)| &routes[route]);
+            if let Some(route) = route.filter(|route| route.kind == Kind::Ingress) {
+                names.entry(route.name).or_default().push(&*one.name);
+            }
+        }
+        names
+    }
+
+    /// The names by which rate limits count its routes and upstreams, however other objects split them.
+    pub(crate) fn counter_names(&self) -> CounterNames {
+        let mut names = CounterNames::default();
+        for route in &self.routes {
+            if let Some(key) = &route.counter_key {
+                names.add_route(route.name.clone(), key.clone());
+            }
+            for upstream in route.action.upstreams() {
+                let name = upstream.name();
+                // The slash keeps it apart from the upstreams of the configuration file.
+                let group = format!("service/{}", service_of(&name));
+                names.add_upstream(name, upstream.counter_key(), group);
+            }
+        }
+        names
+    }
+
+    /// Returns the names of the proxy routes for each set of Kong plugins.
+    pub(crate) fn names_by_class(&self) -> BTreeMap<usize, Vec<&str>> {
+        let mut names = BTreeMap::<_, Vec<_>>::new();
+        for route in self.routes.iter().filter(|route| route.source.is_some()) {
+            names.entry(route.class).or_default().push(&*route.name);
+        }
+        names
+    }
+
+    /// Converts the table to a configuration document.
+    pub(crate) fn to_document(
+        &self,
+        gateways: &[Gateway<'_>],
+        (terms, reached): (&Terms, &Reached),
+        options: &Options,
+    ) -> Item {
+        let here = Origin::Nowhere;
+        let mut document = Item::section(&here);
+        let listen = self
+            .sockets
+            .iter()
+            .map(|socket| socket.to_item(gateways, options));
+        document.put("listen", Item::list(&here, listen));
+        let upstreams = self.routes.iter().flat_map(|route| route.action.all_upstreams());
+        let upstreams: BTreeMap<String, &Upstream> = upstreams.map(|one| (one.name(), one)).collect();
+        let upstreams = upstreams.values().map(|upstream| upstream.to_item());
+        document.put("upstreams", Item::list(&here, upstreams));
+        let routes = self.routes.iter().map(|route| {
+            let item = route.to_item(terms);
+            if reached.closes(route) {
+                closed(&item)
+            } else {
+                item
+            }
+        });
+        let mut routes: Vec<Item> = routes.collect();
+        if routes.is_empty() {
+            routes.push(placeholder_route());
+        }
+        document.put("routes", Item::list(&here, routes));
+        document
+    }
+}
+
+impl ProxyRoute<'_> {
+    /// Converts it to an element of `routes`.
+    pub(crate) fn to_item(&self, terms: &Terms) -> Item {
+        let mut item = Item::section(&self.origin);
+        item.set("name", &self.name);
+        item.put("listeners", Item::texts(&self.origin, &self.listeners));
+        if self.hosts != [Hostname::Any] {
+            item.put("hosts", Item::texts(&self.origin, &self.hosts));
+        }
+        let matches = self
+            .matches
+            .iter()
+            .map(|one| one.to_item(&self.origin, self.priority));
+        item.put("matches", Item::list(&self.origin, matches));
+        let terms = terms.of(self.class).filter(|_| self.source.is_some());
+        let is_answered = terms.is_some_and(|terms| terms.get("respond").or(terms.get("redirect")).is_some());
+        if is_answered {
+            self.action.put_always(&mut item);
+        } else {
+            self.action.put_into(&mut item, self.port);
+        }
+        if let Some(terms) = terms {
+            add_terms(&mut item, terms);
+        }
+        item
+    }
+}
+
+impl Socket {
+    /// Converts it to an element of `listen`.
+    fn to_item(&self, gateways: &[Gateway<'_>], options: &Options) -> Item {
+        let gateway = &gateways[self.gateway];
+        let origin = origin(Kind::Gateway, gateway.object.name);
+        let mut item = Item::section(&origin);
+        item.set("name", &self.name);
+        let address = std::net::SocketAddr::new(options.address, self.pod_port);
+        item.set("address", address);
+        let mut listeners: Vec<&Listener> = self
+            .listeners
+            .iter()
+            .map(|index| &gateway.listeners[*index])
+            .collect();
+        // Clients that ask for an unknown name get the first certificate: that of the least specific listener.
+        listeners.sort_by_key(|listener| listener.hostname.precedence());
+        let certificates = listeners.iter().flat_map(|listener| {
+            let of_listener = std::slice::from_ref(&listener.hostname);
+            let of_listener = if listener.hostname == Hostname::Any {
+                &[]
+            } else {
+                of_listener
+            };
+            listener.certificates.iter().map(move |one| {
+                let mut item = Item::section(&Origin::Nowhere);
+                item.set("cert", &one.cert);
+                item.set("key", &one.key);
+                let hosts = if one.hosts.is_empty() {
+                    of_listener
+                } else {
+                    &one.hosts
+                };
+                if !hosts.is_empty() {
+                    item.put("hosts", Item::texts(&Origin::Nowhere, hosts));
+                }
+                item
+            })
+        });
+        let certificates: Vec<_> = certificates.take(maxima::CERTIFICATES).collect();
+        if !certificates.is_empty() {
+            let mut tls = Item::section(&origin);
+            tls.put("certificates", Item::list(&origin, certificates));
+            if let Some(ca) = listeners.iter().find_map(|listener| listener.client_ca.as_ref()) {
+                tls.set("client_ca", ca);
+            }
+            item.put("tls", tls);
+        }
+        item
+    }
+}
+
+/// A policy index and a target index.
+pub(crate) type Attached = (usize, usize);
