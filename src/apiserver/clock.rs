@@ -1,4 +1,4 @@
-//! The clocks of this room, read in one place.
+//! The only place where this crate reads the clocks.
 
 #![expect(
     clippy::disallowed_methods,

@@ -1,27 +1,11 @@
-//! The thread that talks to the API server, and what its owner holds of it.
+//! Starts the controller on a dedicated thread, connects its tasks, and returns a handle to it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client::connection::{Access, AccessError};
-use crate::client::request::Api;
-use crate::leader_election::elector::Lease;
-use crate::metrics::ApiserverMetrics;
-use crate::options::Options;
-use crate::reconciler::{Answered, OnObjects};
-use crate::reflector::fetcher::Fetcher;
-use crate::reflector::object_cache::CopyFile;
-use crate::reflector::publisher;
-use crate::reflector::publisher::{Loader, NEWS_MAX, OnReferences};
-use crate::reflector::source::Source;
-use crate::reflector::store::{Known, Mirror, Standing};
-use crate::reflector::watcher::Follower;
-use crate::status_writer::diff::Owned;
-use crate::status_writer::writer::{Record, Writer};
 use futures_util::future::join_all;
 use thiserror::Error;
 use tokio::runtime::Builder;
@@ -29,6 +13,16 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::timeout;
 use weir_io::log::{error, warn};
 use weir_kubernetes::{Answer, Kind, Name, Objects};
+
+use crate::client::{AccessError, Api};
+use crate::leader_election::Lease;
+use crate::metrics::ApiserverMetrics;
+use crate::options::Options;
+use crate::reconciler::{Answered, OnObjects, hand_over};
+use crate::reflector::{
+    CopyFile, Fetcher, Follower, Known, Loader, Mirror, NEWS_MAX, OnReferences, Source, Standing, publisher,
+};
+use crate::status_writer::{Owned, Record, Writer};
 
 /// Longest time that a stop waits for the lease to be given up.
 const GIVE_UP_MAX: Duration = Duration::from_secs(3);
@@ -103,8 +97,8 @@ pub fn attend(
         let _entered = runtime.enter();
         options.access.client()
     };
-    let client = match client {
-        Ok(client) => client,
+    let api = match client {
+        Ok(client) => Api(client),
         Err(error) => {
             // The caller may be asynchronous, and could not wait for its end.
             runtime.shutdown_background();
@@ -119,7 +113,7 @@ pub fn attend(
     let (end, ended) = oneshot::channel();
     let thread = Thread {
         options,
-        api: Api::new(client),
+        api,
         on_objects: Arc::new(on_objects),
         references: Box::new(references),
         metrics: Arc::clone(&metrics),
@@ -164,16 +158,10 @@ struct Thread {
 
 impl Thread {
     async fn run(self, stopped: oneshot::Receiver<()>) {
-        let Options {
-            namespace,
-            namespaces,
-            writing,
-            copy,
-            pace,
-            ..
-        } = self.options;
-        let copy = copy.map(CopyFile::new);
-        let sources = Source::all(&namespaces, &namespace);
+        let (namespace, pace) = (&self.options.namespace, self.options.pace);
+        let writing = self.options.writing.as_ref();
+        let copy = self.options.copy.map(CopyFile);
+        let sources = Source::all(&self.options.namespaces, namespace);
         let (news_sender, news) = mpsc::channel(NEWS_MAX);
         let followers = sources.iter().map(|source| {
             let (api, metrics) = (self.api.clone(), Arc::clone(&self.metrics));
@@ -201,29 +189,21 @@ impl Thread {
             pace,
             Arc::clone(&self.metrics),
         );
-        let handing_over = crate::reconciler::hand_over(
+        let handing_over = hand_over(
             known.clone(),
             (self.on_objects, self.stale),
             answer_sender,
             self.standing,
             Arc::clone(&self.metrics),
         );
-        let copying = {
-            let known = known.clone();
-            async move {
-                match copy {
-                    Some(copy) => publisher::keep_copy(known, copy, pace).await,
-                    None => std::future::pending().await,
-                }
-            }
-        };
+        let copying = publisher::keep_copy(known.clone(), copy, pace);
         let (tenure_sender, tenure) = watch::channel(None);
-        let mut lease = writing.as_ref().map(|writing| {
+        let mut lease = writing.map(|writing| {
             let place = (namespace.as_str(), writing.lease.as_str());
             let (api, metrics) = (self.api.clone(), Arc::clone(&self.metrics));
             Lease::new(api, place, writing.node.clone(), pace, metrics, tenure_sender)
         });
-        let reporter = writing.as_ref().map(|writing| writing.node.clone());
+
         let contending = async {
             if let Some(lease) = &mut lease {
                 tokio::select! {
@@ -236,14 +216,8 @@ impl Thread {
         };
         let owned = Owned {
             namespace: namespace.clone(),
-            owner: writing
-                .as_ref()
-                .map(|writing| writing.owner.clone())
-                .unwrap_or_default(),
-            labels: writing
-                .as_ref()
-                .map(|writing| writing.service_labels.clone())
-                .unwrap_or_default(),
+            owner: writing.map(|one| one.owner.clone()).unwrap_or_default(),
+            labels: writing.map(|one| one.service_labels.clone()).unwrap_or_default(),
         };
         let writer = Writer {
             api: self.api.clone(),
@@ -254,7 +228,7 @@ impl Thread {
             answers,
             tenure,
             record: Record::default(),
-            reporter: reporter.unwrap_or_default(),
+            reporter: writing.map(|one| one.node.clone()).unwrap_or_default(),
         };
         // None of them ends by itself.
         tokio::select! {

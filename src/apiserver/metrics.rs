@@ -1,14 +1,15 @@
-//! What is counted of the talk with the API server, for operators.
+//! The controller's metrics, and the problems that `weir status` shows.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::client::error::ErrorKind;
-use crate::reflector::store::Standing;
 use weir_io::log::warn;
 use weir_io::metrics::{Metric, counter, gauge};
 use weir_kubernetes::{Kind, Unenforced};
+
+use crate::client::ErrorKind;
 
 /// Counters of the talk with the API server.
 #[derive(Debug, Default)]
@@ -89,8 +90,7 @@ impl ApiserverMetrics {
             &["objects", "error"],
             "Failed API server requests, by resource type and error",
             |it, to| {
-                let errors = it.errors.lock().expect("nothing panics while it counts");
-                for ((objects, kind), count) in &*errors {
+                for ((objects, kind), count) in &*locked(&it.errors) {
                     to.of([*objects, kind.label()], *count);
                 }
             },
@@ -146,15 +146,14 @@ impl ApiserverMetrics {
 
     /// A request about `objects` failed.
     pub(crate) fn failed(&self, objects: &'static str, kind: ErrorKind) {
-        let mut errors = self.errors.lock().expect("nothing panics while it counts");
-        *errors.entry((objects, kind)).or_default() += 1;
+        *locked(&self.errors).entry((objects, kind)).or_default() += 1;
     }
 
     pub(crate) fn set_writer(&self, is_writer: bool) {
         self.is_writer.store(is_writer, Relaxed);
     }
 
-    pub(crate) fn set_standing(&self, standing: Standing) {
-        self.has_copy.store(standing == Standing::Copy, Relaxed);
+    pub(crate) fn set_cache_in_use(&self, is_in_use: bool) {
+        self.has_copy.store(is_in_use, Relaxed);
     }
 }

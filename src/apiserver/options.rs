@@ -1,9 +1,10 @@
-//! TODO: the job of this module.
+//! The controller's options: the resources to watch, how to write their statuses, and the timeouts.
 
-use crate::client::connection::Access;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
+
+use crate::client::Access;
 
 /// What is to be heard and written.
 #[derive(Clone, Debug)]
@@ -29,7 +30,7 @@ pub struct Writing {
     pub lease: String,
     /// A name that no other process has, as that of the pod.
     pub node: String,
-    /// The labels that all Services of an [`Answer`] have. What has them and is not in it is removed.
+    /// The labels that all Services of an [`weir_kubernetes::Answer`] have. What has them and is not in it is removed.
     pub service_labels: BTreeMap<String, String>,
     /// A Service of the installation, in this node's namespace. If it exists, it owns the Services that this node creates, so that
     /// Kubernetes deletes them on uninstall.

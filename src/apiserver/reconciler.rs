@@ -1,15 +1,14 @@
-//! TODO: the job of this module.
+//! Runs the translation on each snapshot of the objects, and passes the result to the status writer.
 
-use crate::clock::now;
-use crate::metrics::ApiserverMetrics;
-use crate::reflector::store::{Known, Standing};
-use futures_util::StreamExt as _;
-use rand::SeedableRng as _;
 use std::sync::Arc;
+
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use weir_io::log::error;
 use weir_kubernetes::{Answer, Objects};
+
+use crate::metrics::ApiserverMetrics;
+use crate::reflector::{Known, Standing};
 
 /// What was answered for the objects, and whether these were known as they were.
 #[derive(Clone, Debug, Default)]
@@ -57,7 +56,7 @@ pub(crate) async fn hand_over(
             answer,
             is_current: footing.is_current,
         });
-        metrics.set_standing(footing.standing);
+        metrics.set_cache_in_use(footing.standing == Standing::Copy);
         standing.send_replace(footing.standing);
     }
 }

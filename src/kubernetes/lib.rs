@@ -1,26 +1,29 @@
 //! Translates Kubernetes objects into a configuration, Services, statuses and Events.
 //!
 //! This crate does no I/O and reads no clock. `weir-apiserver` supplies the objects and writes the results. An invalid object affects
-//! only itself.
+//! only itself. Start at [`answer`], which runs all steps.
 //!
-//! Start at [`answer`](mod@answer), which runs these steps in order:
+//! Each module depends only on those before it:
 //!
-//! - [`objects`] indexes the objects by kind and name, and `types` declares the fields that are read.
-//! - `gateways` validates listeners, with their `certificates` and `listener_sets`. `services` derives their Services.
-//! - `routes` translates each `rule` with its `matches`, `filters` and `backends`, and `judge` validates the result.
-//! - `ingress` does the same for Ingresses and their annotations.
-//! - `attachment` binds routes to listeners, and `table` orders them into the proxy's route table.
-//! - `kong` translates Kong plugins, and `limits` translates rate limit policies.
-//! - `tenancy` keeps namespaces from affecting each other, and `enforcement` recognizes settings that protect nothing.
-//! - `isolation` confines any remaining error to one element, `salvage` keeps the valid parts of a rule, and `unenforced` reports
-//!   limits and access rules that are not enforced as written.
-//! - `statuses`, `conditions` and `events` report the outcome.
-//!
-//! `check` runs the same translation on manifest files. [`references`] lists the Secrets and `ConfigMap`s to load, and
-//! [`endpoints`](mod@endpoints) finds the addresses of backends.
+//! - `resources`: the objects, and the fields that are read.
+//! - `document`: shorthands for the configuration document.
+//! - `options`: the other inputs.
+//! - `report`: statuses, conditions and Events.
+//! - `backend`: Services as upstreams, and their pod addresses.
+//! - `validation`: confines each configuration error to its object.
+//! - `route_model`: the intermediate form of all routes.
+//! - `kong`: Kong's plugins, consumers and annotations.
+//! - `gateway_api`: Gateways, listeners, `HTTPRoute`s and `GRPCRoute`s.
+//! - `route_table`: orders the attached routes into the proxy's route table.
+//! - `limit_policy`: `LimitPolicy` objects as rate limit rules.
+//! - `ingress`: Ingresses, with the annotations of ingress-nginx.
+//! - `translate`: runs these steps in order.
+//! - `references`: lists the Secrets and `ConfigMap`s to load.
+//! - `check`: runs the translation on manifest files.
 
 mod backend;
 mod check;
+mod document;
 mod gateway_api;
 mod ingress;
 mod kong;
@@ -36,17 +39,10 @@ mod tests;
 mod translate;
 mod validation;
 
-pub use backend::endpoints::{endpoints, endpoints_with};
-pub use check::MANIFEST_BYTES_MAX;
-pub use check::manifests::Manifests;
-pub use check::report::{CheckedObject, ManifestReport, Verdict};
-pub use ingress::NginxConfigMap;
-pub use options::{Options as ControllerOptions, ReservedNames};
+pub use backend::endpoints_with;
+pub use check::{CheckedObject, MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict};
+pub use options::{NginxConfigMap, Options as ControllerOptions, ReservedNames};
 pub use references::references;
-pub use report::events::Event;
-pub use report::status::Status;
-pub use report::unenforced::Unenforced;
-pub use resources::kind::Kind;
-pub use resources::manifest::{Json, Manifest};
-pub use resources::objects::{Name, Objects};
-pub use translate::pipeline::{Answer, answer};
+pub use report::{Event, Status, Unenforced};
+pub use resources::{Json, Kind, Manifest, Name, Objects, Resource};
+pub use translate::{Answer, answer};

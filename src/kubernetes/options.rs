@@ -1,13 +1,14 @@
-//! TODO: the job of this module.
+//! The inputs of the translation other than the objects.
 
-use crate::ingress::NginxConfigMap;
-use crate::kong;
-use crate::resources::objects::Name;
-use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
+
+use serde_json::{Map, Value};
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
+
+use crate::document::section_of;
+use crate::resources::Name;
 
 /// The label that assigns a Service to an installation of Weir.
 const INSTANCE: &str = "weir-gateway.github.io/instance";
@@ -51,7 +52,7 @@ pub struct Options {
     pub shared_hosts: Vec<String>,
     /// Whether every other host is reserved for the namespace with its oldest route.
     pub has_exclusive_hosts: bool,
-    /// The [`Answer::nginx_settings`] of the previous translation.
+    /// The [`crate::Answer::nginx_settings`] of the previous translation.
     pub last_nginx_settings: Option<String>,
     /// The address that the listeners bind.
     pub address: IpAddr,
@@ -112,11 +113,12 @@ impl Options {
     }
 
     /// Returns the configuration sections that rule validation depends on.
-    fn modes(&self) -> Item {
-        let mut sync = Item::section(&Origin::Nowhere);
-        sync.set("mode", &self.mode);
-        let mut bounded = Item::section(&Origin::Nowhere);
-        bounded.set("allow_long_windows", self.allows_long_windows);
+    pub(crate) fn modes(&self) -> Item {
+        let sync = section_of(&Origin::Nowhere, &[("mode", &self.mode)]);
+        let bounded = section_of(
+            &Origin::Nowhere,
+            &[("allow_long_windows", &self.allows_long_windows)],
+        );
         let mut modes = Item::section(&Origin::Nowhere);
         modes.put("sync", sync);
         modes.put("bounded", bounded);
@@ -129,7 +131,7 @@ impl Options {
         annotations.get(CLASS).is_none_or(is_known)
     }
 
-    /// Returns the labels that identify the Services of [`Answer::services`].
+    /// Returns the labels that identify the Services of [`crate::Answer::services`].
     #[must_use]
     pub fn service_labels(&self) -> BTreeMap<String, String> {
         [(INSTANCE.to_owned(), self.instance.clone())].into()

@@ -4,16 +4,12 @@ use std::collections::BTreeSet;
 
 use crate::backend::kong_annotations;
 use crate::gateway_api::{gateways, listener_sets};
-use crate::ingress::ingresses::Ingresses;
+use crate::ingress::Ingresses;
 use crate::options::Options;
-use crate::report::unenforced::Gaps;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, Objects};
-use crate::resources::parse;
-use crate::resources::parse::{Part, Reference};
-use crate::resources::reference_grants::Grants;
+use crate::report::Diagnostics;
 use crate::resources::spec::gateway::{BackendTlsPolicySpec, GatewaySpec, Listener};
 use crate::resources::spec::kong::{Consumer, Plugin};
+use crate::resources::{Grants, Kind, Name, Objects, Part, Reference, has_name_characters};
 
 /// The longest name of an object (RFC 1123 subdomain).
 const NAME_BYTES_MAX: usize = 253;
@@ -42,40 +38,32 @@ pub fn references(objects: &Objects, options: &Options) -> BTreeSet<(Kind, Name)
     // Invalid objects are reported by the translation.
     let notes = &mut Vec::new();
     let mut found = of_gateways(objects, options, notes);
-    let ingresses = Ingresses::read(objects, options, (&mut Vec::new(), &mut Gaps::default()), notes);
-    found.extend(ingresses.secrets().map(|name| (Kind::Secret, name)));
-    found.extend(
-        options
-            .default_certificate
-            .clone()
-            .map(|name| (Kind::Secret, name)),
-    );
+    let ingresses = Ingresses::read(objects, options, &mut Diagnostics::default(), notes);
+    let secrets = ingresses.secrets().chain(options.default_certificate.clone());
+    found.extend(secrets.map(|name| (Kind::Secret, name)));
     // Even without an Ingress, so that the first one is never served before the ConfigMap's allowlist is known.
-    found.extend(
-        options
-            .take_over
-            .contains("nginx")
-            .then(|| (Kind::ConfigMap, options.nginx_config_map.name())),
-    );
-    for policy in parse::each::<BackendTlsPolicySpec>(objects, Kind::BackendTlsPolicy, notes) {
+    if options.take_over.contains("nginx") {
+        found.insert((Kind::ConfigMap, options.nginx_config_map.name()));
+    }
+    for policy in objects.each::<BackendTlsPolicySpec>(Kind::BackendTlsPolicy, notes) {
         let authorities = policy.spec.validation.ca_certificate_refs.iter();
         found.extend(authorities.map(|one| (Kind::ConfigMap, one.target(&policy.name.namespace))));
     }
     for kind in [Kind::KongPlugin, Kind::KongClusterPlugin] {
-        for plugin in parse::all_flat::<Plugin>(objects, kind, notes) {
+        for plugin in objects.all_flat::<Plugin>(kind, notes) {
             let patches = plugin.spec.config_patches.iter().map(|patch| &patch.value_from);
             let sources = plugin.spec.config_from.iter().chain(patches);
             found.extend(sources.map(|source| (Kind::Secret, source.secret(&plugin.name.namespace))));
         }
     }
-    for consumer in parse::all_flat::<Consumer>(objects, Kind::KongConsumer, notes) {
+    for consumer in objects.all_flat::<Consumer>(Kind::KongConsumer, notes) {
         if options.is_own(&consumer.metadata.annotations) {
             let secrets = consumer.spec.credentials.iter();
             found.extend(secrets.map(|name| (Kind::Secret, Name::new(&*consumer.name.namespace, name))));
         }
     }
     for (service, object) in objects.of(Kind::Service) {
-        let annotations = parse::metadata(object).unwrap_or_default().annotations;
+        let annotations = object.metadata().unwrap_or_default().annotations;
         let named = kong_annotations::references(&annotations);
         found.extend(named.map(|(_, kind, name)| (kind, Name::new(&*service.namespace, name))));
     }
@@ -88,7 +76,7 @@ fn of_gateways(objects: &Objects, options: &Options, notes: &mut Vec<String>) ->
     let classes = gateways::classes(objects, options, notes);
     let sets = listener_sets::by_parent(objects, notes);
     let mut found = BTreeSet::new();
-    for gateway in parse::each::<GatewaySpec>(objects, Kind::Gateway, notes) {
+    for gateway in objects.each::<GatewaySpec>(Kind::Gateway, notes) {
         if classes
             .iter()
             .all(|class| class.name.name != gateway.spec.gateway_class_name)
@@ -118,11 +106,8 @@ fn of_gateways(objects: &Objects, options: &Options, notes: &mut Vec<String>) ->
             gateway.spec.tls.backend.client_certificate_ref.as_slice(),
         );
         let frontend = &gateway.spec.tls.frontend;
-        let all = frontend
-            .per_port
-            .iter()
-            .map(|one| &one.tls)
-            .chain([&frontend.default]);
+        let per_port = frontend.per_port.iter().map(|one| &one.tls);
+        let all = per_port.chain([&frontend.default]);
         for validation in all.filter_map(|tls| tls.validation.as_ref()) {
             add(own, Kind::ConfigMap, &validation.ca_certificate_refs);
         }
@@ -131,8 +116,7 @@ fn of_gateways(objects: &Objects, options: &Options, notes: &mut Vec<String>) ->
 }
 
 fn is_valid(name: &str) -> bool {
-    let is_allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-.".contains(&b);
     name.len() <= NAME_BYTES_MAX
         && name.starts_with(|c: char| c.is_ascii_alphanumeric())
-        && name.bytes().all(is_allowed)
+        && has_name_characters(name)
 }

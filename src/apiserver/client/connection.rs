@@ -1,4 +1,4 @@
-//! Where the API server is, and who this node is there.
+//! Finds the API server and the credentials, from a kubeconfig or the pod's service account, and builds the HTTP client.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,12 +1,10 @@
-//! TODO: the job of this module.
+//! The failures of API server requests, and their classes for retries and metrics.
 
-use super::request::retry_after;
-use http_body_util::BodyExt as _;
-use kube::api::Resource as _;
-use serde::Deserialize;
 use std::error::Error as StdError;
 use std::iter;
 use std::time::Duration;
+
+use serde::Deserialize;
 use thiserror::Error;
 use weir_rules::text::plain;
 
@@ -33,19 +31,43 @@ pub(crate) enum Failure {
 }
 
 impl Failure {
-    /// What the API server answered, where it did.
-    pub(crate) fn code(&self) -> Option<u16> {
-        match self {
-            Self::Refused { code, .. } => Some(*code),
-            _ => None,
+    /// The API server rejected a request. Its `Retry-After` header, if any, takes precedence over the delay in `complaint`.
+    pub(crate) fn refused(complaint: Complaint, retry_after: Option<Duration>) -> Self {
+        let Complaint {
+            code,
+            message,
+            details,
+        } = complaint;
+        let seconds = details.retry_after_seconds;
+        Self::Refused {
+            code,
+            message: plain(message.trim()).chars().take(MESSAGE_CHARS_MAX).collect(),
+            retry_after: retry_after.or((seconds > 0).then(|| Duration::from_secs(seconds))),
         }
     }
 
-    /// When to come back, where the API server says so.
-    pub(crate) fn retry_after(&self) -> Option<Duration> {
+    /// How long the API server asks to wait before a retry; zero if it does not say.
+    pub(crate) fn retry_after(&self) -> Duration {
         match self {
-            Self::Refused { retry_after, .. } => *retry_after,
-            _ => None,
+            Self::Refused { retry_after, .. } => retry_after.unwrap_or_default(),
+            _ => Duration::ZERO,
+        }
+    }
+
+    /// The class of this failure.
+    pub(crate) fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Refused { code: 401, .. } => ErrorKind::Unauthorized,
+            Self::Refused { code: 403, .. } => ErrorKind::Forbidden,
+            Self::Refused { code: 404, .. } => ErrorKind::Missing,
+            Self::Refused { code: 409, .. } => ErrorKind::Conflict,
+            Self::Refused { code: 410, .. } => ErrorKind::Gone,
+            Self::Refused { code: 429, .. } => ErrorKind::Throttled,
+            Self::Refused { code: 500.., .. } => ErrorKind::Server,
+            Self::Refused { .. } => ErrorKind::Refused,
+            Self::Silent(_) => ErrorKind::Silent,
+            Self::Unreachable(_) => ErrorKind::Unreachable,
+            Self::TooLong(_) | Self::Malformed(_) => ErrorKind::Malformed,
         }
     }
 
@@ -55,7 +77,7 @@ impl Failure {
         Self::Malformed(format!("{what:?} error in line {line}, column {column}"))
     }
 
-    fn unreachable(error: &(dyn StdError + 'static)) -> Self {
+    pub(super) fn unreachable(error: &(dyn StdError + 'static)) -> Self {
         let causes = iter::successors(Some(error), |error: &&(dyn StdError + 'static)| (*error).source());
         let mut texts: Vec<_> = causes
             .map(|cause| plain(&cause.to_string()).into_owned())
@@ -76,27 +98,15 @@ impl From<kube::core::request::Error> for Failure {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Complaint {
-    code: u16,
-    message: String,
-    details: Details,
+    pub(super) code: u16,
+    pub(super) message: String,
+    pub(super) details: Details,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Details {
+pub(super) struct Details {
     retry_after_seconds: u64,
-}
-
-impl From<Complaint> for Failure {
-    fn from(complaint: Complaint) -> Self {
-        let seconds = complaint.details.retry_after_seconds;
-        let message = complaint.message.trim();
-        Self::Refused {
-            code: complaint.code,
-            message: plain(message).chars().take(MESSAGE_CHARS_MAX).collect(),
-            retry_after: (seconds > 0).then(|| Duration::from_secs(seconds)),
-        }
-    }
 }
 
 /// How a request to the API server failed.
@@ -116,24 +126,6 @@ pub(crate) enum ErrorKind {
 }
 
 impl ErrorKind {
-    pub(crate) fn of(failure: &Failure) -> Self {
-        match failure {
-            Failure::Refused { code, .. } => match code {
-                401 => Self::Unauthorized,
-                403 => Self::Forbidden,
-                404 => Self::Missing,
-                409 => Self::Conflict,
-                410 => Self::Gone,
-                429 => Self::Throttled,
-                500.. => Self::Server,
-                _ => Self::Refused,
-            },
-            Failure::Silent(_) => Self::Silent,
-            Failure::Unreachable(_) => Self::Unreachable,
-            Failure::TooLong(_) | Failure::Malformed(_) => Self::Malformed,
-        }
-    }
-
     /// Whether the same request may well succeed later.
     pub(crate) fn is_passing(self) -> bool {
         matches!(
@@ -142,7 +134,7 @@ impl ErrorKind {
         )
     }
 
-    fn label(self) -> &'static str {
+    pub(crate) fn label(self) -> &'static str {
         match self {
             Self::Unauthorized => "unauthorized",
             Self::Forbidden => "forbidden",

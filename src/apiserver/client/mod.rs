@@ -1,6 +1,16 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Sends requests to the API server.
+//!
+//! - `connection`: finds the API server and the credentials.
+//! - `request`: sends one request.
+//! - `error`: classifies failures.
+//! - `backoff`: delays retries.
 
-pub(crate) mod backoff;
-pub(crate) mod connection;
-pub(crate) mod error;
+mod backoff;
+mod connection;
+mod error;
 pub(crate) mod request;
+
+pub(crate) use backoff::{Backoff, spread};
+pub use connection::{Access, AccessError};
+pub(crate) use error::{Complaint, ErrorKind, Failure};
+pub(crate) use request::{Api, Lines, PAGE_OBJECTS, api_version, requests};

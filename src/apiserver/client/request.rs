@@ -1,7 +1,5 @@
-//! One request to the API server, and what became of it.
+//! Sends one request to the API server, and reads the response as JSON or as the lines of a watch.
 
-use std::error::Error as StdError;
-use std::iter;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -13,9 +11,9 @@ use kube::api::{ApiResource, DynamicObject, Request as Requests, Resource as _};
 use kube::client::Body;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
+use weir_kubernetes::Kind;
 
 use super::error::{Complaint, Failure};
-use weir_kubernetes::Kind;
 
 /// Longest time for a whole answer: the API server gives up on a request after a minute by itself.
 const ANSWER_MAX: Duration = Duration::from_secs(65);
@@ -34,16 +32,16 @@ const MESSAGE_BYTES_MAX: usize = 64 << 10;
 
 /// Speaks to the API server. Copies share its connections.
 #[derive(Clone)]
-pub(crate) struct Api(Client);
+pub(crate) struct Api(pub(crate) Client);
 
 /// The requests about the objects of `kind` in `namespace`, or in all.
 pub(crate) fn requests(kind: Kind, namespace: Option<&str>) -> Requests {
     let resource = kind.resource();
-    let api_version = api_version(kind);
+
     let resource = ApiResource {
         group: resource.group.to_owned(),
         version: resource.version.to_owned(),
-        api_version,
+        api_version: api_version(kind),
         kind: resource.kind.to_owned(),
         plural: resource.plural.to_owned(),
     };
@@ -60,10 +58,6 @@ pub(crate) fn api_version(kind: Kind) -> String {
 }
 
 impl Api {
-    pub(crate) fn new(client: Client) -> Self {
-        Self(client)
-    }
-
     /// The answer to `request`. Nothing of it is ever logged: it may be a Secret.
     pub(crate) async fn ask<T: DeserializeOwned>(&self, request: Request<Vec<u8>>) -> Result<T, Failure> {
         let answer = async { whole(self.send(request).await?.into_body(), ANSWER_BYTES_MAX).await };
@@ -103,18 +97,11 @@ impl Api {
             message: String::from_utf8_lossy(&text).into_owned(),
             ..Complaint::default()
         });
-        let mut failure = Failure::from(Complaint { code, ..complaint });
-        if let Failure::Refused {
-            retry_after: told, ..
-        } = &mut failure
-        {
-            *told = retry_after.or(*told);
-        }
-        Err(failure)
+        Err(Failure::refused(Complaint { code, ..complaint }, retry_after))
     }
 }
 
-pub(super) fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let seconds = headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
     Some(Duration::from_secs(seconds))
 }

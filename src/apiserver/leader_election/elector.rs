@@ -1,14 +1,7 @@
-//! Agrees with the other nodes on one that writes: it holds a Lease, and renews it.
+//! Acquires, renews and releases the leader election Lease through the API server.
 
 use std::sync::Arc;
 
-use super::lease_record::Election;
-use crate::client::backoff::spread;
-use crate::client::error::{ErrorKind, Failure};
-use crate::client::request::Api;
-use crate::clock::{now, time_of_day};
-use crate::metrics::ApiserverMetrics;
-use crate::options::Pace;
 use http::Request;
 use kube::api::{GetParams, PostParams, Request as Requests};
 use rand::SeedableRng as _;
@@ -17,6 +10,12 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use weir_io::log::{error, info, warn};
+
+use super::lease_record::Election;
+use crate::client::{Api, ErrorKind, Failure, spread};
+use crate::clock::{now, time_of_day};
+use crate::metrics::ApiserverMetrics;
+use crate::options::Pace;
 
 const PATH: &str = "/apis/coordination.k8s.io/v1/namespaces";
 
@@ -92,12 +91,11 @@ impl Lease {
     /// Takes or renews the lease; `false` where another node has it.
     async fn attempt(&mut self, now: Instant) -> Result<bool, Failure> {
         let lease = match self.read().await {
-            Err(failure) if failure.code() == Some(404) => None,
+            Err(failure) if failure.kind() == ErrorKind::Missing => None,
             lease => Some(lease?),
         };
-        if lease
-            .as_ref()
-            .is_some_and(|lease| !self.election.may_take(lease, now))
+        if let Some(lease) = &lease
+            && !self.election.may_take(lease, now)
         {
             return Ok(false);
         }
@@ -117,7 +115,7 @@ impl Lease {
         };
         match self.api.ask::<Value>(request).await {
             // Another node was faster.
-            Err(failure) if failure.code() == Some(409) => Ok(false),
+            Err(failure) if failure.kind() == ErrorKind::Conflict => Ok(false),
             answer => answer.map(|_| true),
         }
     }
@@ -149,9 +147,8 @@ impl Lease {
 
     /// Fails where the lease has changed since it was read.
     fn replace(&self, lease: &Value) -> Result<Request<Vec<u8>>, Failure> {
-        Ok(self
-            .requests
-            .replace(&self.name, &PostParams::default(), bytes(lease))?)
+        let params = PostParams::default();
+        Ok(self.requests.replace(&self.name, &params, bytes(lease))?)
     }
 
     fn set(&mut self, tenure: Tenure) {
@@ -166,7 +163,7 @@ impl Lease {
     }
 
     fn log(&mut self, failure: &Failure) {
-        let kind = ErrorKind::of(failure);
+        let kind = failure.kind();
         self.metrics.failed("leases", kind);
         if self.trouble.replace(kind) == Some(kind) {
             return;

@@ -1,7 +1,7 @@
-//! The rule by which nodes agree on one of them, through a Lease that all can read and write. Pure.
+//! The rules for acquiring, renewing and releasing a Lease. It does no I/O.
 //!
-//! As client-go's `tools/leaderelection`: the clocks of the nodes are never compared. A node may take the lease when it has not
-//! changed for as long as it is good, by the node's own clock. Whoever holds it stops earlier than that.
+//! As in client-go's `tools/leaderelection`, the clocks of different nodes are never compared. A node may acquire a Lease that has
+//! not changed for its duration, by the node's own clock. The holder stops writing earlier than that.
 
 use std::time::Duration;
 
@@ -79,7 +79,7 @@ impl Election {
 }
 
 /// Who holds `lease`.
-pub(crate) fn holder(lease: &Value) -> Option<&str> {
+fn holder(lease: &Value) -> Option<&str> {
     lease["spec"]["holderIdentity"]
         .as_str()
         .filter(|holder| !holder.is_empty())

@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Elects the one node that writes statuses, Events and Services.
+//!
+//! - `lease_record`: the rules for taking a Lease.
+//! - `elector`: acquires, renews and releases it.
 
-pub(crate) mod elector;
+mod elector;
 mod lease_record;
+
+pub(crate) use elector::{Lease, Tenure};

@@ -3,13 +3,9 @@
 //! Each fetch is a list with a name selector, so it needs no RBAC verb beyond `list`.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
-use super::source::{Change, Fetch, Source, kept, selector};
-use crate::client::error::{ErrorKind, Failure};
-use crate::client::request::{Api, requests};
-use crate::metrics::ApiserverMetrics;
-use crate::options::Pace;
 use futures_util::{StreamExt as _, stream};
 use kube::api::ListParams;
 use serde::Deserialize;
@@ -18,6 +14,11 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::sleep;
 use weir_io::log::warn;
 use weir_kubernetes::{Kind, Manifest, Name};
+
+use super::source::{Change, Fetch, Source, kept, selector};
+use crate::client::{Api, Failure, requests};
+use crate::metrics::ApiserverMetrics;
+use crate::options::Pace;
 
 /// The most concurrent requests.
 const REQUESTS_MAX: usize = 16;
@@ -42,11 +43,8 @@ impl Fetcher {
     pub(crate) async fn run(self, mut fetches: mpsc::UnboundedReceiver<Fetch>) {
         let (permits, is_failing) = (Semaphore::new(REQUESTS_MAX), AtomicBool::new(false));
         let (this, permits, is_failing) = (&self, &permits, &is_failing);
-        let perform = |Fetch {
-                           source,
-                           name,
-                           failures,
-                       }| async move {
+        let perform = |fetch: Fetch| async move {
+            let (source, name, failures) = (fetch.source, fetch.name, fetch.failures);
             if failures > 0 {
                 let wait = this.pace.retry_min.saturating_mul(1 << (failures - 1).min(16));
                 sleep(wait.min(this.pace.retry_max)).await;
@@ -58,11 +56,11 @@ impl Fetcher {
                 Ok(object) => Change::Fetched(name, object),
                 Err(failure) => {
                     let objects = source.kind.resource().plural;
-                    this.metrics.failed(objects, ErrorKind::of(&failure));
+                    this.metrics.failed(objects, failure.kind());
                     if !was_failing {
                         warn!(objects, %name, %failure, "failed to fetch a referenced resource; retrying");
                     }
-                    sleep(failure.retry_after().unwrap_or_default().min(this.pace.retry_max)).await;
+                    sleep(failure.retry_after().min(this.pace.retry_max)).await;
                     Change::FetchFailed(name)
                 }
             };
@@ -74,21 +72,10 @@ impl Fetcher {
 
     async fn fetch(&self, kind: Kind, name: &Name) -> Result<Option<Manifest>, Failure> {
         let by_name = format!("metadata.name={}", name.name);
-        let params = ListParams {
-            field_selector: Some(
-                selector(kind).map_or(by_name.clone(), |watched| format!("{by_name},{watched}")),
-            ),
-            ..ListParams::default()
-        };
-        let list: List = self
-            .api
-            .ask(requests(kind, Some(&name.namespace)).list(&params)?)
-            .await?;
-        let mut objects = list
-            .items
-            .into_iter()
-            .flatten()
-            .filter_map(|object| kept(kind, object));
+        let fields = selector(kind).map_or(by_name.clone(), |watched| format!("{by_name},{watched}"));
+        let request = requests(kind, Some(&name.namespace)).list(&ListParams::default().fields(&fields))?;
+        let items = self.api.ask::<List>(request).await?.items.into_iter().flatten();
+        let mut objects = items.filter_map(|object| kept(kind, object));
         Ok(objects.find(|(found, _)| found == name).map(|(_, object)| object))
     }
 }

@@ -1,9 +1,25 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Keeps a local copy of the cluster's objects up to date, like the reflector of client-go.
+//!
+//! - `source`: a watched resource type, and its events.
+//! - `watcher`: lists and watches one source.
+//! - `reference_tracker`: selects the Secrets and `ConfigMap`s to fetch.
+//! - `fetcher`: fetches them.
+//! - `store`: applies the events to the objects.
+//! - `publisher`: batches the events, and publishes snapshots.
+//! - `object_cache`: stores a snapshot on disk.
 
-pub(crate) mod fetcher;
+mod fetcher;
 pub(crate) mod object_cache;
 pub(crate) mod publisher;
 mod reference_tracker;
-pub(crate) mod source;
-pub(crate) mod store;
-pub(crate) mod watcher;
+mod source;
+mod store;
+mod watcher;
+
+pub(crate) use fetcher::Fetcher;
+pub(crate) use object_cache::{CopyFile, checksum_of};
+pub(crate) use publisher::{Loader, NEWS_MAX, OnReferences};
+pub(crate) use source::{Source, name};
+pub use store::Standing;
+pub(crate) use store::{Known, Mirror};
+pub(crate) use watcher::Follower;

@@ -1,21 +1,22 @@
-//! The objects on disk, for a start while the API server is away.
+//! Stores the objects on disk, so that a node can start during an API server outage.
 //!
-//! Promises that a file is whole or not read, whenever its writer was stopped, and that only its owner can read it: Secrets are in
-//! it.
+//! An incomplete file is never read, whenever its writer was stopped. Only the owner can read the file, because it contains
+//! Secrets.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
+use std::fs::{File, OpenOptions};
+use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as URL_SAFE_NO_PAD;
 use sha2::{Digest as _, Sha256};
 use thiserror::Error;
+use weir_kubernetes::{Kind, Manifest, Objects};
 
 use super::source::kept;
-use weir_kubernetes::{Kind, Manifest, Objects};
 
 /// Begins the first line, which ends with the checksum of all others. Another form gets another number.
 const HEAD: &str = "weir kubernetes objects 1 ";
@@ -25,7 +26,7 @@ const BYTES_MAX: u64 = 1 << 30;
 
 /// Where the copy is.
 #[derive(Clone, Debug)]
-pub(crate) struct CopyFile(PathBuf);
+pub(crate) struct CopyFile(pub(crate) PathBuf);
 
 /// Why a copy was not written, or not read.
 #[derive(Debug, Error)]
@@ -43,14 +44,6 @@ pub(crate) enum CopyError {
 }
 
 impl CopyFile {
-    pub(crate) fn new(path: PathBuf) -> Self {
-        Self(path)
-    }
-
-    pub(crate) fn path(&self) -> &Path {
-        &self.0
-    }
-
     /// What was written last; `None` where nothing was.
     pub(crate) fn read(&self) -> Result<Option<Objects>, CopyError> {
         let about = match fs::metadata(&self.0) {
@@ -71,10 +64,7 @@ impl CopyFile {
         let mut objects = Objects::default();
         for kind in Kind::ALL {
             let of_kind = by_kind.remove(kind.resource().kind).unwrap_or_default();
-            for (name, object) in of_kind
-                .into_iter()
-                .filter_map(|object| kept(kind, object.to_value()))
-            {
+            for (name, object) in of_kind.iter().filter_map(|object| kept(kind, object.to_value())) {
                 objects.insert(kind, name, object);
             }
         }
@@ -142,14 +132,14 @@ mod tests {
     #[test]
     fn what_is_read_is_what_was_written_last() {
         let folder = tempfile::tempdir().unwrap();
-        let copy = CopyFile::new(folder.path().join("objects"));
+        let copy = CopyFile(folder.path().join("objects"));
         assert_eq!(copy.read().unwrap(), None);
         copy.write(&objects("1")).unwrap();
         // What a writer left that was stopped is in nobody's way.
         fs::write(folder.path().join("objects.new"), "weir").unwrap();
         copy.write(&objects("2")).unwrap();
         assert_eq!(copy.read().unwrap(), Some(objects("2")));
-        let mode = fs::metadata(copy.path()).unwrap().permissions().mode();
+        let mode = fs::metadata(&copy.0).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
     }
@@ -157,22 +147,22 @@ mod tests {
     #[test]
     fn a_file_that_is_not_whole_is_not_read() {
         let folder = tempfile::tempdir().unwrap();
-        let copy = CopyFile::new(folder.path().join("objects"));
+        let copy = CopyFile(folder.path().join("objects"));
         copy.write(&objects("1")).unwrap();
-        let bytes = fs::read(copy.path()).unwrap();
+        let bytes = fs::read(&copy.0).unwrap();
         for end in [0, 10, bytes.len() / 2, bytes.len() - 1] {
-            fs::write(copy.path(), &bytes[..end]).unwrap();
+            fs::write(&copy.0, &bytes[..end]).unwrap();
             assert!(copy.read().is_err(), "{end} bytes");
         }
         let mut changed = bytes.clone();
         *changed.last_mut().unwrap() ^= 1;
-        fs::write(copy.path(), &changed).unwrap();
+        fs::write(&copy.0, &changed).unwrap();
         assert!(matches!(copy.read(), Err(CopyError::Checksum)));
-        fs::write(copy.path(), [b"x", &bytes[..]].concat()).unwrap();
+        fs::write(&copy.0, [b"x", &bytes[..]].concat()).unwrap();
         assert!(matches!(copy.read(), Err(CopyError::Strange)));
-        assert!(CopyFile::new(folder.path().to_owned()).read().is_err());
+        assert!(CopyFile(folder.path().to_owned()).read().is_err());
         assert!(
-            CopyFile::new(folder.path().join("no/folder"))
+            CopyFile(folder.path().join("no/folder"))
                 .write(&objects("1"))
                 .is_err()
         );

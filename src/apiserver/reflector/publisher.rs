@@ -1,9 +1,15 @@
-//! Puts the news together, hands over all objects whenever they changed, and keeps the copy on disk.
+//! Applies batches of events to the store, publishes a snapshot after each, and keeps the object cache up to date.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+
+use tokio::sync::{mpsc, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, sleep_until};
+use weir_io::log::{error, info, warn};
+use weir_kubernetes::Objects;
 
 use super::object_cache::CopyFile;
 use super::reference_tracker::Key;
@@ -12,11 +18,6 @@ use super::store::{Known, Mirror, References, Standing};
 use crate::clock::now;
 use crate::metrics::ApiserverMetrics;
 use crate::options::Pace;
-use tokio::sync::{mpsc, watch};
-use tokio::task::spawn_blocking;
-use tokio::time::{sleep, sleep_until};
-use weir_io::log::{error, info, warn};
-use weir_kubernetes::Objects;
 
 /// News that wait to be put together. Who has more waits as well.
 pub(crate) const NEWS_MAX: usize = 256;
@@ -94,10 +95,7 @@ pub(crate) async fn gather(
 
 /// The API server was waited for long enough.
 async fn settle(mirror: &mut Mirror, copy: Option<CopyFile>, references: References<'_>) {
-    let missing: Vec<_> = mirror
-        .missing()
-        .map(|source| source.kind.resource().plural)
-        .collect();
+    let missing: Vec<_> = mirror.missing().map(|one| one.kind.resource().plural).collect();
     let missing = if missing.is_empty() {
         "referenced secrets and configmaps".to_owned()
     } else {
@@ -106,7 +104,7 @@ async fn settle(mirror: &mut Mirror, copy: Option<CopyFile>, references: Referen
     let found = match copy {
         None => None,
         Some(copy) => {
-            let path = copy.path().display().to_string();
+            let path = copy.0.display().to_string();
             match spawn_blocking(move || copy.read()).await {
                 Ok(Ok(found)) => found,
                 Ok(Err(error)) => {
@@ -139,7 +137,10 @@ async fn settle(mirror: &mut Mirror, copy: Option<CopyFile>, references: Referen
 }
 
 /// Keeps what the API server told on disk.
-pub(crate) async fn keep_copy(mut known: watch::Receiver<Arc<Known>>, copy: CopyFile, pace: Pace) {
+pub(crate) async fn keep_copy(mut known: watch::Receiver<Arc<Known>>, copy: Option<CopyFile>, pace: Pace) {
+    let Some(copy) = copy else {
+        return std::future::pending().await;
+    };
     let (mut edition, mut is_troubled) = (None, false);
     while known.changed().await.is_ok() {
         let now = Arc::clone(&known.borrow_and_update());
@@ -150,15 +151,12 @@ pub(crate) async fn keep_copy(mut known: watch::Receiver<Arc<Known>>, copy: Copy
         let file = copy.clone();
         let outcome =
             spawn_blocking(move || file.write(&now.objects).map_err(|error| error.to_string())).await;
-        if let Err(error) = outcome.unwrap_or_else(|error| Err(error.to_string())) {
-            if !is_troubled {
-                let path = copy.path().display();
-                error!(%path, %error, "failed to write the object cache; this node cannot restart during an API server outage");
-            }
-            is_troubled = true;
-        } else {
-            is_troubled = false;
+        let outcome = outcome.unwrap_or_else(|error| Err(error.to_string()));
+        if !is_troubled && let Err(error) = &outcome {
+            let path = copy.0.display();
+            error!(%path, %error, "failed to write the object cache; this node cannot restart during an API server outage");
         }
+        is_troubled = outcome.is_err();
         sleep(pace.copy).await;
     }
 }

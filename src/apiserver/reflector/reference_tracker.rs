@@ -86,19 +86,14 @@ impl Referenced {
 
     /// The objects that have never been fetched.
     pub(crate) fn unknown(&self) -> impl Iterator<Item = &Key> {
-        self.states
-            .iter()
-            .filter(|(_, state)| !state.is_known)
-            .map(|(key, _)| key)
+        let unknown = self.states.iter().filter(|(_, state)| !state.is_known);
+        unknown.map(|(key, _)| key)
     }
 
     /// The objects that a starting node waits for.
     pub(crate) fn awaited(&self) -> impl Iterator<Item = &Key> {
-        let is_awaited = |state: &State| !state.is_known && state.failures < STARTUP_FAILURES_MAX;
-        self.states
-            .iter()
-            .filter(move |(_, state)| is_awaited(state))
-            .map(|(key, _)| key)
+        self.unknown()
+            .filter(|key| self.states[*key].failures < STARTUP_FAILURES_MAX)
     }
 
     /// Whether the first fetch of a newly referenced object is in flight.

@@ -1,11 +1,11 @@
-//! TODO: the job of this module.
+//! A resource type that is watched in one namespace or in all, and the events that it produces.
 
-use crate::client::request::api_version;
-use futures_util::StreamExt as _;
-use rand::{Rng as _, SeedableRng as _};
-use serde_json::{Value, json};
 use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
 use weir_kubernetes::{Kind, Manifest, Name};
+
+use crate::client::api_version;
 
 /// What one list and its watch tell of: a kind, everywhere or in one namespace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -17,29 +17,22 @@ pub(crate) struct Source {
 impl Source {
     /// All that is to be heard: `namespaces` only, where there are any, and for Services `own`, where Weir's are.
     pub(crate) fn all(namespaces: &[String], own: &str) -> BTreeSet<Self> {
-        let everywhere = |kind| Self {
-            kind,
-            namespace: None,
-        };
-        let of = |kind: Kind| -> Vec<Self> {
+        let mut sources = BTreeSet::new();
+        for kind in Kind::ALL {
+            let source = |namespace| Self { kind, namespace };
             if namespaces.is_empty() || !kind.resource().is_namespaced {
-                return vec![everywhere(kind)];
+                sources.insert(source(None));
+            } else {
+                let own = (kind == Kind::Service).then(|| own.to_owned());
+                sources.extend(namespaces.iter().cloned().chain(own).map(Some).map(source));
             }
-            let own = (kind == Kind::Service).then_some(own);
-            let namespaces = namespaces.iter().map(String::as_str).chain(own);
-            namespaces
-                .map(|namespace| Self {
-                    kind,
-                    namespace: Some(namespace.to_owned()),
-                })
-                .collect()
-        };
-        Kind::ALL.into_iter().flat_map(of).collect()
+        }
+        sources
     }
 
     /// Whether a node must be able to list this source before it serves requests. Without the other kinds, routes are missing or
     /// fail closed; without these, they would be served unprotected or not work at all.
-    fn is_required(&self) -> bool {
+    pub(super) fn is_required(&self) -> bool {
         !matches!(
             self.kind,
             Kind::GatewayClass
@@ -54,7 +47,7 @@ impl Source {
         )
     }
 
-    fn tells_of(&self, name: &Name) -> bool {
+    pub(super) fn tells_of(&self, name: &Name) -> bool {
         let namespace = self.namespace.as_deref();
         namespace.is_none_or(|namespace| namespace == name.namespace)
     }

@@ -1,15 +1,14 @@
-//! All objects, put together from what is heard of each kind. Pure.
+//! The in-memory store of all objects, which applies the events of each source. It does no I/O.
 //!
-//! Promises that nothing which is merely not heard of empties anything: an object goes only when the API server says that it is
-//! gone, by an event, by a whole list without it, or since it no longer knows the kind.
+//! A lost watch never removes anything. An object is removed only if the API server says that it is gone: by an event, by a
+//! complete list without it, or because the resource type no longer exists.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::json;
+use weir_kubernetes::{Kind, Manifest, Name, Objects};
 
 use super::reference_tracker::{Key, Referenced};
-use super::source::{Change, Fetch, Source, kept, name};
-use weir_kubernetes::{Kind, Manifest, Name, Objects};
+use super::source::{Change, Fetch, Source};
 
 /// Returns the Secrets and `ConfigMap`s that the objects refer to.
 pub(crate) type References<'r> = &'r dyn Fn(&Objects) -> BTreeSet<Key>;
@@ -25,6 +24,13 @@ enum Grasp {
     Lost,
     /// It is known as it is.
     Followed,
+}
+
+impl Grasp {
+    /// Whether the source has been listed at least once.
+    fn is_listed(self) -> bool {
+        matches!(self, Self::Lost | Self::Followed)
+    }
 }
 
 /// What the objects that are in use rest on.
@@ -57,7 +63,7 @@ pub(crate) struct Footing {
 }
 
 /// Puts the objects together.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Mirror {
     objects: Objects,
     edition: u64,
@@ -78,19 +84,9 @@ pub(crate) struct Mirror {
 impl Mirror {
     pub(crate) fn new(sources: BTreeSet<Source>) -> Self {
         Self {
-            objects: Objects::default(),
-            edition: 0,
-            said: 0,
-            sources: sources
-                .into_iter()
-                .map(|source| (source, Grasp::Unheard))
-                .collect(),
-            is_settled: false,
-            has_copy: false,
-            forbidden: BTreeSet::new(),
-            referenced: Referenced::default(),
+            sources: sources.into_iter().map(|one| (one, Grasp::Unheard)).collect(),
             references_are_stale: true,
-            was_synced: false,
+            ..Self::default()
         }
     }
 
@@ -99,7 +95,7 @@ impl Mirror {
         let Some(&grasp) = self.sources.get(source) else {
             return;
         };
-        let is_heard = matches!(grasp, Grasp::Lost | Grasp::Followed);
+
         match change {
             Change::Forbidden if source.is_required() => drop(self.forbidden.insert(source.clone())),
             Change::Listed(_) | Change::Unknown | Change::Followed => drop(self.forbidden.remove(source)),
@@ -146,9 +142,9 @@ impl Mirror {
                 grasp
             }
             Change::Followed => Grasp::Followed,
-            Change::Lost(_) if is_heard => Grasp::Lost,
+            Change::Lost(_) | Change::Forbidden if grasp.is_listed() => Grasp::Lost,
             Change::Lost(_) => Grasp::Unheard,
-            Change::Forbidden if is_heard => Grasp::Lost,
+
             Change::Forbidden => Grasp::Forbidden,
         };
         self.sources.insert(source.clone(), grasp);
@@ -160,13 +156,8 @@ impl Mirror {
         self.is_settled = true;
         let Some(copy) = copy else { return };
         self.has_copy = true;
-        let sources: Vec<_> = self
-            .sources
-            .iter()
-            .map(|(source, grasp)| (source.clone(), *grasp))
-            .collect();
-        for (source, grasp) in sources {
-            if matches!(grasp, Grasp::Unheard | Grasp::Forbidden) && !source.kind.is_loaded_by_reference() {
+        for source in self.missing().cloned().collect::<Vec<_>>() {
+            if !source.kind.is_loaded_by_reference() {
                 for (name, object) in copy.of(source.kind).filter(|(name, _)| source.tells_of(name)) {
                     self.put(source.kind, name.clone(), object.clone());
                 }
@@ -227,11 +218,8 @@ impl Mirror {
 
     /// What was not heard yet.
     pub(crate) fn missing(&self) -> impl Iterator<Item = &Source> {
-        let missing = |grasp: &Grasp| matches!(grasp, Grasp::Unheard | Grasp::Forbidden);
-        self.sources
-            .iter()
-            .filter(move |(_, grasp)| missing(grasp))
-            .map(|(source, _)| source)
+        let missing = self.sources.iter().filter(|(_, grasp)| !grasp.is_listed());
+        missing.map(|(source, _)| source)
     }
 
     /// The required kinds that this node may not list or watch.
@@ -245,7 +233,7 @@ impl Mirror {
     }
 
     fn standing(&self) -> Standing {
-        let heard = |grasp: &Grasp| matches!(grasp, Grasp::Lost | Grasp::Followed);
+        let heard = |grasp: &Grasp| grasp.is_listed();
         let passes = |grasp: &Grasp| heard(grasp) || (self.is_settled && *grasp == Grasp::Forbidden);
         let has_references = || {
             let is_unavailable = |key| matches!(source_of(&self.sources, key), Some((_, Grasp::Forbidden)));
@@ -325,18 +313,17 @@ fn source_of<'s>(
     sources: &'s BTreeMap<Source, Grasp>,
     (kind, name): &Key,
 ) -> Option<(&'s Source, &'s Grasp)> {
-    let scopes = [None, Some(name.namespace.clone())];
-    scopes.into_iter().find_map(|namespace| {
-        sources.get_key_value(&Source {
-            kind: *kind,
-            namespace,
-        })
-    })
+    let kind = *kind;
+    let get = |namespace| sources.get_key_value(&Source { kind, namespace });
+    get(None).or_else(|| get(Some(name.namespace.clone())))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
+
+    use crate::reflector::source::kept;
 
     fn object(name: &str, version: u32) -> (Name, Manifest) {
         let object =

@@ -1,19 +1,12 @@
-//! Lists the objects of one source, and watches for changes.
+//! Lists the objects of one source, and watches them for changes.
 //!
-//! A list begins anew only where a watch cannot go on from the last version heard: that is what the API server's events are for
-//! (<https://kubernetes.io/docs/reference/using-api/api-concepts/>, "Efficient detection of changes"). `kube`'s own watcher waits
-//! for ever for a list that stalls, and does not wait as long as a `Retry-After` says.
+//! It lists again only if a watch cannot resume from the last resource version
+//! (<https://kubernetes.io/docs/reference/using-api/api-concepts/>, "Efficient detection of changes"). The watcher of `kube` is not
+//! used, because it waits forever for a stalled list and ignores `Retry-After`.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::source::{Change, Source, kept, selector};
-use crate::client::backoff::{Backoff, spread};
-use crate::client::error::{Complaint, ErrorKind, Failure};
-use crate::client::request::{Api, Lines, PAGE_OBJECTS, requests};
-use crate::metrics::ApiserverMetrics;
-use crate::options::Pace;
-use http::StatusCode;
 use kube::api::{ListParams, Request as Requests, WatchParams};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -22,6 +15,13 @@ use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 use weir_io::log::{error, info, warn};
+
+use super::source::{Change, Source, kept, selector};
+use crate::client::{
+    Api, Backoff, Complaint, ErrorKind, Failure, Lines, PAGE_OBJECTS, api_version, requests, spread,
+};
+use crate::metrics::ApiserverMetrics;
+use crate::options::Pace;
 
 /// How long a watch goes on, in seconds: as long as those of others, and not all end at once.
 const WATCH_SECONDS: std::ops::Range<u32> = 240..300;
@@ -116,7 +116,7 @@ impl Follower {
             let page = self.api.ask::<Page>(self.requests.list(&params)?).await;
             let page = match page {
                 // What the first pages were of is no longer known. So the next list comes at once, or it would never end.
-                Err(failure) if is_gone(&failure) && params.limit.is_some() => {
+                Err(failure) if failure.kind() == ErrorKind::Gone && params.limit.is_some() => {
                     objects.clear();
                     (params.limit, params.continue_token) = (None, None);
                     continue;
@@ -134,13 +134,8 @@ impl Follower {
                 }
                 page => page?,
             };
-            let kind = self.source.kind;
-            objects.extend(
-                page.items
-                    .into_iter()
-                    .flatten()
-                    .filter_map(|object| kept(kind, object)),
-            );
+            let items = page.items.into_iter().flatten();
+            objects.extend(items.filter_map(|object| kept(self.source.kind, object)));
             if page.metadata.r#continue.is_empty() {
                 break page.metadata.resource_version;
             }
@@ -182,7 +177,7 @@ impl Follower {
         let mut has_heard = false;
         let outcome = match self.api.listen(request, self.pace.silence).await {
             Ok(lines) => self.hear_all(lines, &mut has_heard).await,
-            Err(failure) if is_gone(&failure) => Err(failure),
+            Err(failure) if failure.kind() == ErrorKind::Gone => Err(failure),
             Err(failure) => return Err(failure),
         };
         self.metrics.restarted(self.source.kind);
@@ -196,7 +191,7 @@ impl Follower {
                 self.version = None;
                 Ok(Duration::ZERO)
             }
-            Err(failure) if is_gone(&failure) => {
+            Err(failure) if failure.kind() == ErrorKind::Gone => {
                 self.version = None;
                 Ok(self.backoff.next(&mut self.rng))
             }
@@ -219,7 +214,8 @@ impl Follower {
     async fn hear(&mut self, event: Event) -> Result<(), Failure> {
         if event.r#type == "ERROR" {
             let complaint = serde_json::from_value::<Complaint>(event.object);
-            return Err(complaint.map_err(|error| Failure::malformed(&error))?.into());
+            let complaint = complaint.map_err(|error| Failure::malformed(&error))?;
+            return Err(Failure::refused(complaint, None));
         }
         let version = event.object["metadata"]["resourceVersion"].as_str();
         let version =
@@ -242,9 +238,9 @@ impl Follower {
     /// Whether a list failed because the resource type does not exist. The API server authorizes a request first, so it answers
     /// 403 for a missing type that the role does not mention.
     async fn is_not_installed(&self, failure: &Failure) -> Result<bool, Failure> {
-        match failure.code() {
-            Some(404) => self.is_unknown().await,
-            Some(403) => Ok(self.is_unknown().await.unwrap_or(false)),
+        match failure.kind() {
+            ErrorKind::Missing => self.is_unknown().await,
+            ErrorKind::Forbidden => Ok(self.is_unknown().await.unwrap_or(false)),
             _ => Ok(false),
         }
     }
@@ -255,7 +251,7 @@ impl Follower {
         if resource.group.is_empty() {
             return Ok(false);
         }
-        let group_version = format!("{}/{}", resource.group, resource.version);
+        let group_version = api_version(self.source.kind);
         let groups: Groups = self.api.ask(get("/apis")).await?;
         let mut versions = groups.groups.into_iter().flat_map(|group| group.versions);
         if !versions.any(|version| version.group_version == group_version) {
@@ -267,7 +263,7 @@ impl Follower {
 
     /// Says what went wrong, and returns how long to wait.
     async fn after(&mut self, failure: &Failure) -> Duration {
-        let kind = ErrorKind::of(failure);
+        let kind = failure.kind();
         self.metrics.failed(self.source.kind.resource().plural, kind);
         if self.trouble.replace(kind) != Some(kind) {
             self.log(kind, failure);
@@ -281,16 +277,14 @@ impl Follower {
         if !kind.is_passing() {
             self.version = None;
         }
-        let told = failure.retry_after().unwrap_or_default().min(RETRY_AFTER_MAX);
+        let told = failure.retry_after().min(RETRY_AFTER_MAX);
         told + self.backoff.next(&mut self.rng)
     }
 
     /// What is wrong with these objects alone. Whoever hears the news says when the API server is away.
     fn log(&self, kind: ErrorKind, failure: &Failure) {
-        let (objects, namespace) = (
-            self.source.kind.resource().plural,
-            self.source.namespace.as_deref(),
-        );
+        let objects = self.source.kind.resource().plural;
+        let namespace = self.source.namespace.as_deref();
         match kind {
             ErrorKind::Forbidden => error!(
                 objects,
@@ -305,9 +299,7 @@ impl Follower {
                 "API server authentication failed; check the service account token"
             ),
             _ if kind.is_passing() => {}
-            _ => {
-                warn!(objects, namespace, %failure, "failed to list or watch resources");
-            }
+            _ => warn!(objects, namespace, %failure, "failed to list or watch resources"),
         }
     }
 
@@ -315,10 +307,6 @@ impl Follower {
         // Without a receiver the loop ends.
         let _ = self.news.send((self.source.clone(), change)).await;
     }
-}
-
-fn is_gone(failure: &Failure) -> bool {
-    failure.code() == Some(StatusCode::GONE.as_u16())
 }
 
 fn get(path: &str) -> http::Request<Vec<u8>> {

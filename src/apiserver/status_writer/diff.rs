@@ -1,12 +1,11 @@
-//! What has to be written so that the API server has what the objects come to. Pure.
+//! Compares the desired statuses and Services with the current objects, and returns the pending writes. It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-
-use crate::reflector::object_cache::checksum_of;
-use crate::reflector::source::name;
 use weir_kubernetes::{Answer, Event, Kind, Manifest, Name, Objects, Status};
+
+use crate::reflector::{checksum_of, name};
 
 /// Says what a Service was made of. By it a node sees that something is no longer asked for, which the API server keeps.
 const MADE_OF: &str = "weir-gateway.github.io/made-of";

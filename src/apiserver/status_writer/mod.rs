@@ -1,4 +1,10 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Writes statuses, Events and Services while this node is the leader.
+//!
+//! - `diff`: computes the pending writes.
+//! - `writer`: sends them.
 
-pub(crate) mod diff;
-pub(crate) mod writer;
+mod diff;
+mod writer;
+
+pub(crate) use diff::Owned;
+pub(crate) use writer::{Record, Writer};

@@ -1,27 +1,14 @@
-//! Writes statuses and Services, as long as this node has the lease.
+//! Sends the pending writes while this node is the leader, and retries those that fail.
 //!
-//! Whatever has not come to be what it should, by a fault or another's hand, is found by a comparison of everything, once a
-//! minute.
+//! A full comparison once a minute repairs anything that a failure or another writer has changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::diff;
-use super::diff::{Owned, Write};
-use crate::client::backoff::Backoff;
-use crate::client::error::{ErrorKind, Failure};
-use crate::client::request::{Api, api_version, requests};
-use crate::clock::{now, time_of_day};
-use crate::leader_election::elector::Tenure;
-use crate::metrics::ApiserverMetrics;
-use crate::options::Pace;
-use crate::reconciler::Answered;
-use crate::reflector::object_cache::checksum_of;
-use crate::reflector::store::{Known, Standing};
 use futures_util::{StreamExt as _, stream};
 use http::Request;
-use http::header::{CONTENT_TYPE, HeaderValue};
+use http::header::CONTENT_TYPE;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
@@ -30,6 +17,15 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use weir_io::log::{error, info, warn};
 use weir_kubernetes::{Event, Kind, Manifest, Name};
+
+use super::diff::{self, Owned, Write};
+use crate::client::{Api, Backoff, ErrorKind, Failure, api_version, requests};
+use crate::clock::{now, time_of_day};
+use crate::leader_election::Tenure;
+use crate::metrics::ApiserverMetrics;
+use crate::options::Pace;
+use crate::reconciler::Answered;
+use crate::reflector::{Known, Standing, checksum_of};
 
 /// Writes at the same time: thousands of statuses take seconds, and the API server hardly notices.
 const AT_ONCE: usize = 4;
@@ -84,10 +80,8 @@ impl Writer {
         let mut comparison = interval(self.pace.comparison);
         comparison.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            self.record.had_owner |= self
-                .owned
-                .owner_references(&self.known.borrow().objects)
-                .is_some();
+            let owner = self.owned.owner_references(&self.known.borrow().objects);
+            self.record.had_owner |= owner.is_some();
             let has_lease = self.has_lease();
             let retry = if has_lease && !self.write_all().await {
                 Some(backoff.next(&mut rng))
@@ -162,11 +156,8 @@ impl Writer {
             .told
             .retain(|_, since| now.duration_since(*since) < TOLD);
         if known.footing.standing == Standing::Synced {
-            let new = answer
-                .events
-                .iter()
-                .filter(|event| !self.record.told.contains_key(&event_name(event)));
-            writes.extend(new.cloned().map(Write::Event));
+            let is_new = |event: &&Event| !self.record.told.contains_key(&event_name(event));
+            writes.extend(answer.events.iter().filter(is_new).cloned().map(Write::Event));
         }
         writes
     }
@@ -185,15 +176,13 @@ impl Writer {
         let answer = async { self.api.ask::<Value>(request(write, &self.reporter)?).await };
         // Ends before others may write.
         let limit = self.pace.lease / 4;
-        let answer = timeout(limit, answer)
-            .await
-            .unwrap_or(Err(Failure::Silent(limit)));
-        Some(answer.map(|_| ()))
+        let answer = timeout(limit, answer).await;
+        Some(answer.unwrap_or(Err(Failure::Silent(limit))).map(drop))
     }
 
     fn learn_of_event(&mut self, event: &Event, outcome: Result<(), Failure>) -> bool {
         if let Err(failure) = outcome {
-            let error = ErrorKind::of(&failure);
+            let error = failure.kind();
             if error.is_passing() {
                 return false;
             }
@@ -223,9 +212,7 @@ impl Writer {
                 Write::Status(_) => self.metrics.wrote_status(),
                 Write::Service { .. } => info!(service = %name, "applied Gateway Service"),
                 Write::Event(_) => {}
-                Write::Removal { .. } => {
-                    info!(service = %name, "deleted unused Gateway Service");
-                }
+                Write::Removal { .. } => info!(service = %name, "deleted unused Gateway Service"),
             }
             if kind == Kind::Service {
                 self.metrics.wrote_service();
@@ -234,7 +221,7 @@ impl Writer {
             self.record.note(write);
             return true;
         };
-        let error = ErrorKind::of(&failure);
+        let error = failure.kind();
         self.metrics.failed(kind.resource().plural, error);
         // The object has changed, or is gone. Either is told, and worked out anew.
         if matches!(error, ErrorKind::Conflict | ErrorKind::Missing) {
@@ -331,11 +318,8 @@ fn event_request(event: &Event, reporter: &str) -> Request<Vec<u8>> {
         },
         "note": event.message.chars().take(NOTE_CHARS_MAX).collect::<String>(),
     });
-    let mut request = Request::post(format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events"));
-    if let Some(headers) = request.headers_mut() {
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    }
-    request
+    Request::post(format!("/apis/events.k8s.io/v1/namespaces/{namespace}/events"))
+        .header(CONTENT_TYPE, "application/json")
         .body(body.to_string().into_bytes())
         .expect("names of objects stand in addresses")
 }
@@ -365,11 +349,7 @@ fn request(write: &Write, reporter: &str) -> Result<Request<Vec<u8>>, Failure> {
                 resource_version: former.clone(),
                 uid: uid.clone(),
             };
-            let params = DeleteParams {
-                preconditions: Some(preconditions),
-                ..DeleteParams::default()
-            };
-            requests.delete(&name.name, &params)?
+            requests.delete(&name.name, &DeleteParams::default().preconditions(preconditions))?
         }
     })
 }

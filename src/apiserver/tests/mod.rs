@@ -1,4 +1,4 @@
-//! Nodes that talk to a false API server. After each of its faults they know what a fresh list would tell.
+//! Controllers that run against a fake API server. After each injected fault, their objects must equal a fresh list.
 
 mod reflector;
 mod status_writer;
@@ -8,16 +8,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client::connection::Access;
-use crate::clock::now;
-use crate::controller::{Handle, attend};
-use crate::options::{Options, Pace, Writing};
-use crate::reflector::store::Standing;
+use cluster_tests::api_server::{Fault, Name as ApiName, Server};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use weir_kubernetes::{Answer, Kind, Name, Objects};
 
-use cluster_tests::api_server::{Fault, Name as ApiName, Server};
+use crate::client::Access;
+use crate::clock::now;
+use crate::controller::{Handle, attend};
+use crate::options::{Options, Pace, Writing};
+use crate::reflector::Standing;
 
 /// For whatever a test waits for.
 const DEADLINE: Duration = Duration::from_secs(60);

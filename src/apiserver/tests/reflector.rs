@@ -14,7 +14,7 @@ use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 
 use super::*;
-use crate::client::connection::AccessError;
+use crate::client::AccessError;
 use crate::client::request::{Api, requests};
 
 #[tokio::test]
@@ -158,10 +158,8 @@ async fn a_server_that_has_too_much_to_do_is_asked_again() {
     let request = requests(Kind::HttpRoute, None)
         .list(&ListParams::default())
         .unwrap();
-    let answer = Api::new(options.access.client().unwrap())
-        .ask::<Value>(request)
-        .await;
-    assert_eq!(answer.unwrap_err().retry_after(), Some(Duration::from_secs(1)));
+    let answer = Api(options.access.client().unwrap()).ask::<Value>(request).await;
+    assert_eq!(answer.unwrap_err().retry_after(), Duration::from_secs(1));
     let node = Node::start(options);
     until("it is asked", || server.fired("HTTPRoute") > 0).await;
     server.set_fault("HTTPRoute", None);
@@ -204,7 +202,7 @@ async fn a_start_without_the_api_server_is_by_the_copy_on_disk() {
     let node = Node::start(options.clone());
     node.knows_all_of(&server).await;
     let before = node.seen.borrow().clone();
-    let copy = crate::reflector::object_cache::CopyFile::new(folder.path().join("objects"));
+    let copy = crate::reflector::object_cache::CopyFile(folder.path().join("objects"));
     until("all of it is copied", || {
         copy.read().ok().flatten().as_ref() == Some(&before)
     })

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use cluster_tests::api_server::Call;
 use http::Method;
 use weir_kubernetes::{Event, Status};
 
 use super::*;
-use cluster_tests::api_server::Call;
 
 /// The label of Weir's Services.
 const OF: (&str, &str) = ("app.kubernetes.io/managed-by", "weir");

@@ -1,25 +1,17 @@
-//! The addresses of pods behind the ports of Services. They are no configuration: pods come and go without one.
+//! Finds the pod addresses of Service ports in `EndpointSlice`s. They are not part of the configuration, so pods can change without
+//! a reload.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
+use super::ingress_ports;
 use super::upstream::{parse_target, target};
-use crate::ingress;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, Objects};
-use crate::resources::parse;
-use crate::resources::parse::Part;
 use crate::resources::spec::core::{Endpoint, EndpointSlice, Service, ServicePort};
 use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, RouteSpec};
+use crate::resources::{Kind, Name, Objects, Part};
 
-/// Who answers behind each target of the upstreams in [`crate::translate::pipeline::Answer::configuration`], sorted: pods that are ready; where there
-/// are none, those that still serve while they end.
-#[must_use]
-pub fn endpoints(objects: &Objects) -> BTreeMap<String, Vec<SocketAddr>> {
-    endpoints_with(objects, &BTreeSet::new())
-}
-
-/// The same, and the addresses of the `active` targets, which a configuration that is still being served may use.
+/// Returns the sorted addresses behind each Service target of the routes, and behind the `active` targets, which a configuration that
+/// is still being served may use. These are the ready pods or, if there are none, the terminating pods that still serve.
 #[must_use]
 pub fn endpoints_with(objects: &Objects, active: &BTreeSet<String>) -> BTreeMap<String, Vec<SocketAddr>> {
     let mut wanted = wanted(objects);
@@ -29,16 +21,13 @@ pub fn endpoints_with(objects: &Objects, active: &BTreeSet<String>) -> BTreeMap<
     let mut slices = BTreeMap::<Name, Vec<EndpointSlice>>::new();
     for (name, object) in objects.of(Kind::EndpointSlice) {
         // Most slices are of Services that no route refers to.
-        let mut labels = parse::metadata(object).unwrap_or_default().labels;
+        let mut labels = object.metadata().unwrap_or_default().labels;
         let service = labels.remove("kubernetes.io/service-name");
         let Some(service) = service.map(|service| Name::new(&*name.namespace, service)) else {
             continue;
         };
-        if let Some(slice) = wanted
-            .contains_key(&service)
-            .then(|| object.read::<EndpointSlice>().ok())
-        {
-            slices.entry(service).or_default().extend(slice);
+        if wanted.contains_key(&service) {
+            slices.entry(service).or_default().extend(object.read().ok());
         }
     }
     let mut endpoints = BTreeMap::new();
@@ -47,12 +36,8 @@ pub fn endpoints_with(objects: &Objects, active: &BTreeSet<String>) -> BTreeMap<
             continue;
         };
         let slices = slices.get(&name).map_or(&[][..], Vec::as_slice);
-        for port in service
-            .spec
-            .ports
-            .iter()
-            .filter(|one| one.is_tcp() && ports.contains(&one.port))
-        {
+        let declared = service.spec.ports.iter();
+        for port in declared.filter(|one| one.is_tcp() && ports.contains(&one.port)) {
             endpoints.insert(target(&name, port.port), behind(&service, port, slices));
         }
     }
@@ -72,21 +57,17 @@ fn wanted(objects: &Objects) -> BTreeMap<Name, BTreeSet<u16>> {
     };
     // What cannot be read is told of where the configuration is made.
     let notes = &mut Vec::new();
-    for route in parse::each::<RouteSpec<HttpRule>>(objects, Kind::HttpRoute, notes) {
-        for part in route.spec.rules.iter().flatten() {
-            if let Part::Known(rule) = part {
-                want(&route.name.namespace, &rule.backend_refs, &rule.filters);
-            }
+    for route in objects.each::<RouteSpec<HttpRule>>(Kind::HttpRoute, notes) {
+        for rule in route.spec.rules.iter().flatten().filter_map(Part::known) {
+            want(&route.name.namespace, &rule.backend_refs, &rule.filters);
         }
     }
-    for route in parse::each::<RouteSpec<GrpcRule>>(objects, Kind::GrpcRoute, notes) {
-        for part in route.spec.rules.iter().flatten() {
-            if let Part::Known(rule) = part {
-                want(&route.name.namespace, &rule.backend_refs, &rule.filters);
-            }
+    for route in objects.each::<RouteSpec<GrpcRule>>(Kind::GrpcRoute, notes) {
+        for rule in route.spec.rules.iter().flatten().filter_map(Part::known) {
+            want(&route.name.namespace, &rule.backend_refs, &rule.filters);
         }
     }
-    for (service, port) in ingress::backends(objects, notes) {
+    for (service, port) in ingress_ports::backends(objects, notes) {
         wanted.entry(service).or_default().insert(port);
     }
     wanted

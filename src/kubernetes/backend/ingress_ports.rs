@@ -2,16 +2,14 @@
 
 use serde_json::Value;
 
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, Objects};
-use crate::resources::parse;
 use crate::resources::spec::core::{Service, ServicePort};
 use crate::resources::spec::ingress::{IngressService, IngressSpec};
+use crate::resources::{Kind, Name, Objects};
 
 /// The ports of Services that the Ingresses among `objects` refer to.
 pub(crate) fn backends(objects: &Objects, notes: &mut Vec<String>) -> Vec<(Name, u16)> {
     let mut backends = Vec::new();
-    for ingress in parse::all::<IngressSpec>(objects, Kind::Ingress, notes) {
+    for ingress in objects.all::<IngressSpec>(Kind::Ingress, notes) {
         let namespace = &ingress.name.namespace;
         let paths = ingress.spec.rules.iter().flat_map(|rule| &rule.http.paths);
         let all = paths
@@ -22,12 +20,8 @@ pub(crate) fn backends(objects: &Objects, notes: &mut Vec<String>) -> Vec<(Name,
                 port_of(service, namespace, objects),
                 nginx_port_of(service, namespace, objects),
             ];
-            backends.extend(
-                ports
-                    .into_iter()
-                    .flatten()
-                    .map(|port| (Name::new(&**namespace, &*service.name), port)),
-            );
+            let name = Name::new(namespace, &service.name);
+            backends.extend(ports.into_iter().flatten().map(|port| (name.clone(), port)));
         }
     }
     backends
@@ -40,12 +34,8 @@ pub(crate) fn port_of(service: &IngressService, namespace: &str, objects: &Objec
         if objects.assumes(Kind::Service, &name) && !service.port.name.is_empty() {
             return Some(80);
         }
-        let object = objects.read::<Service>(Kind::Service, &name);
-        let ports = object?.spec.ports;
-        ports
-            .iter()
-            .find(|port| port.name == service.port.name)
-            .map(|port| port.port)
+        let ports = objects.read::<Service>(Kind::Service, &name)?.spec.ports;
+        Some(ports.iter().find(|port| port.name == service.port.name)?.port)
     })
 }
 
@@ -56,13 +46,9 @@ pub(crate) fn nginx_port_of(service: &IngressService, namespace: &str, objects: 
     else {
         return port_of(service, namespace, objects);
     };
-    let target = |port: &ServicePort| {
-        port.target_port
-            .as_u64()
-            .and_then(|number| u16::try_from(number).ok())
-    };
+
     let is_named = |port: &&ServicePort| match service.port.number {
-        Some(number) => port.port == number || target(port) == Some(number),
+        Some(number) => port.port == number || port.target_number() == Some(number),
         None => {
             port.name == service.port.name
                 || matches!(&port.target_port, Value::String(name) if *name == service.port.name)
@@ -70,7 +56,7 @@ pub(crate) fn nginx_port_of(service: &IngressService, namespace: &str, objects: 
     };
     let found = spec.ports.iter().filter(|port| port.is_tcp()).find(is_named);
     let found = found.map(|port| {
-        target(port)
+        port.target_number()
             .filter(|_| spec.r#type == "ExternalName")
             .unwrap_or(port.port)
     });

@@ -3,17 +3,15 @@
 //! Each annotation takes effect or adds a note, which becomes an Event. If one that secures the connection cannot be applied, the
 //! Service is not called at all.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
+
+use weir_settings::document::Item;
 
 use super::timeouts::{DEFAULT_TIMEOUT, TIMEOUT_MAX};
 use super::tls_policy::BackendTls;
-use crate::resources::certificates::Keychain;
-use crate::resources::kind::Kind;
-use crate::resources::objects::Name;
-use crate::resources::parse::{Reference, listed};
-use crate::resources::problem::{Problem, unsupported};
-use weir_settings::document::Item;
+use crate::document::section_of;
+use crate::resources::{Keychain, Kind, Name, Problem, Reference, listed, unsupported, with_prefix};
 
 pub(crate) const PREFIX: &str = "konghq.com/";
 
@@ -28,8 +26,8 @@ pub(crate) struct ServiceSettings {
     pub(crate) is_http2: bool,
     pub(crate) tls: Option<BackendTls>,
     /// Prepended to every path; without a trailing slash.
-    path: String,
-    host: Option<String>,
+    pub(crate) path: String,
+    pub(crate) host: Option<String>,
     connect_timeout_ms: Option<u64>,
     read_timeout_ms: Option<u64>,
     retries: Option<u64>,
@@ -44,10 +42,7 @@ impl ServiceSettings {
         annotations: &BTreeMap<String, String>,
         keychain: Keychain<'_>,
     ) -> Result<Option<Box<Self>>, Problem> {
-        let own = annotations
-            .iter()
-            .filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?, value.trim())));
-        let own: BTreeMap<_, _> = own.filter(|(_, value)| !value.is_empty()).collect();
+        let own = with_prefix(annotations, PREFIX);
         let mut settings = Self::default();
         for (key, value) in &own {
             settings.take(key, value);
@@ -125,9 +120,10 @@ impl ServiceSettings {
             }
         }
         if let Some(retries) = self.retries {
-            let mut section = Item::section(upstream.origin());
-            section.set("tries", retries + 1);
-            upstream.put("retries", section);
+            upstream.put(
+                "retries",
+                section_of(upstream.origin(), &[("tries", &(retries + 1))]),
+            );
         }
     }
 }
@@ -166,21 +162,15 @@ fn tls(
         host.clone_into(&mut tls.server_name);
     }
     for (key, kind, name) in references(annotations) {
-        let reference = Reference {
-            name: name.to_owned(),
-            ..Reference::default()
-        };
+        let reference = Reference::named(name);
+        let target = reference.target(&service.namespace);
         let invalid =
             |problem: Problem| unsupported(format!("`{key}` of Service `{service}`: {}", problem.message));
         if key == CLIENT_CERT {
-            tls.client = Some(
-                keychain
-                    .certificate(&reference, &service.namespace)
-                    .map_err(invalid)?,
-            );
+            tls.client = Some(keychain.named_certificate(&target).map_err(invalid)?);
         } else if !tls.believes_anybody {
             let pem = match kind {
-                Kind::Secret => keychain.kong_authorities(&reference.target(&service.namespace)),
+                Kind::Secret => keychain.kong_authorities(&target),
                 _ => keychain.authorities(&reference, &service.namespace, ["InvalidCACertificateRef"; 2]),
             };
             let bundle = tls.authorities.get_or_insert_default();

@@ -1,9 +1,24 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Translates references to Services into upstreams, and finds their addresses.
+//!
+//! - `upstream`: a Service port with its connection settings.
+//! - `resolver`: resolves a `backendRef` to an upstream.
+//! - `tls_policy`: `BackendTLSPolicy`.
+//! - `kong_annotations`: Kong's annotations on Services.
+//! - `timeouts`: the default and maximum timeouts.
+//! - `ingress_ports`: finds the Service port of an Ingress backend.
+//! - `endpoints`: finds pod addresses in `EndpointSlice`s.
 
-pub mod endpoints;
-pub(crate) mod ingress_ports;
+mod endpoints;
+mod ingress_ports;
 pub(crate) mod kong_annotations;
-pub(crate) mod resolver;
-pub(crate) mod timeouts;
-pub(crate) mod tls_policy;
-pub(crate) mod upstream;
+mod resolver;
+mod timeouts;
+mod tls_policy;
+mod upstream;
+
+pub use endpoints::endpoints_with;
+pub(crate) use ingress_ports::{nginx_port_of, port_of};
+pub(crate) use resolver::Backends;
+pub(crate) use timeouts::{DEFAULT_TIMEOUT, timeout};
+pub(crate) use tls_policy::{BackendTls, Policies, Policy, is_service};
+pub(crate) use upstream::{Tuning, Upstream, parse_target, service_of};

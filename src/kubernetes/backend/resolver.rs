@@ -1,16 +1,13 @@
-//! TODO: the job of this module.
+//! Resolves a `backendRef` to an upstream, with the protocol and TLS settings of its Service.
+
+use std::net::Ipv4Addr;
 
 use super::kong_annotations::ServiceSettings;
 use super::tls_policy::{BackendTls, Policies};
-use crate::backend::upstream::{Tuning, Upstream};
-use crate::resources::certificates::Keychain;
-use crate::resources::hostname::Hostname;
-use crate::resources::kind::Kind;
-use crate::resources::objects::Name;
-use crate::resources::problem::Problem;
+use super::upstream::{Tuning, Upstream};
 use crate::resources::spec::core::{Service, ServicePort};
 use crate::resources::spec::route::BackendRef;
-use std::net::Ipv4Addr;
+use crate::resources::{Hostname, Keychain, Kind, Name, Problem};
 
 /// Resolves the backend references of routes.
 #[derive(Clone, Copy)]
@@ -39,11 +36,8 @@ impl Backends<'_> {
                 format!("backend `{name}` has kind {kind} in group `{group}`; only Services are supported");
             return Err(Problem::new("InvalidKind", message));
         }
-        if !self
-            .keychain
-            .grants
-            .permit((from, namespace), Kind::Service, &name)
-        {
+        let Keychain { objects, grants } = self.keychain;
+        if !grants.permit((from, namespace), Kind::Service, &name) {
             let from = from.resource().kind;
             let message = format!(
                 "no ReferenceGrant allows {from} resources in namespace `{namespace}` to reference Service `{name}`"
@@ -51,8 +45,8 @@ impl Backends<'_> {
             return Err(Problem::new("RefNotPermitted", message));
         }
         let missing = |message| Problem::new("BackendNotFound", message);
-        let service = self.keychain.objects.read::<Service>(Kind::Service, &name);
-        let is_assumed = self.keychain.objects.assumes(Kind::Service, &name);
+        let service = objects.read::<Service>(Kind::Service, &name);
+        let is_assumed = objects.assumes(Kind::Service, &name);
         let service = service.or_else(|| is_assumed.then(Service::default));
         let service = service.ok_or_else(|| missing(format!("Service `{name}` not found")))?;
         let is_external = service.spec.r#type == "ExternalName";
@@ -116,7 +110,7 @@ impl Backends<'_> {
 }
 
 /// Whether the pods speak HTTP/2, by the protocol that the Service names (KEP-3726).
-pub(super) fn is_http2(port: &ServicePort, has_tls: bool, service: &Name) -> Result<bool, Problem> {
+fn is_http2(port: &ServicePort, has_tls: bool, service: &Name) -> Result<bool, Problem> {
     let refused = |message: String| Err(Problem::new("UnsupportedProtocol", message));
     let number = port.port;
     if !port.is_tcp() {

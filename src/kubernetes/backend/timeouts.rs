@@ -1,7 +1,8 @@
-//! TODO: the job of this module.
+//! The default and maximum timeouts of requests to a backend.
+
+use std::time::Duration;
 
 use humantime::format_duration;
-use std::time::Duration;
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
 

@@ -1,17 +1,12 @@
-//! `BackendTLSPolicy`: how the pods of a Service are spoken to by TLS.
+//! Reads `BackendTLSPolicy` objects, which specify TLS for the connections to a Service.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use crate::resources::certificates::{Certificate, Keychain};
-use crate::resources::hostname::Hostname;
-use crate::resources::kind::Kind;
-use crate::resources::objects::Name;
-use crate::resources::parse;
-use crate::resources::parse::Object;
-use crate::resources::problem::Problem;
-use crate::resources::spec::gateway::{BackendTlsPolicySpec, PolicyTarget};
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
+
+use crate::resources::spec::gateway::{BackendTlsPolicySpec, PolicyTarget};
+use crate::resources::{Certificate, Hostname, Keychain, Kind, Name, Object, Problem};
 
 /// Whom to trust.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,9 +25,17 @@ impl BackendTls {
     /// As ingress-nginx speaks to `service`: to whoever answers.
     pub(crate) fn with_anybody(service: &Name) -> Self {
         Self {
-            server_name: Self::default_server_name(service),
-            authorities: None,
             believes_anybody: true,
+            ..Self::verified(Self::default_server_name(service), None)
+        }
+    }
+
+    /// Verifies the backend's certificate for `server_name`, against `authorities` or else those of the system.
+    pub(crate) fn verified(server_name: String, authorities: Option<String>) -> Self {
+        Self {
+            server_name,
+            authorities,
+            believes_anybody: false,
             client: None,
         }
     }
@@ -61,7 +64,7 @@ impl BackendTls {
 
 /// All policies, the one that prevails first.
 pub(crate) struct Policies<'o> {
-    policies: Vec<Policy<'o>>,
+    pub(crate) policies: Vec<Policy<'o>>,
     /// Which of them holds for a Service, or for the port of that name.
     by_target: BTreeMap<(Name, Option<String>), usize>,
 }
@@ -84,11 +87,10 @@ impl Policy<'_> {
 
 impl<'o> Policies<'o> {
     pub(crate) fn read(keychain: Keychain<'o>, notes: &mut Vec<String>) -> Self {
-        let mut objects = parse::all::<BackendTlsPolicySpec>(keychain.objects, Kind::BackendTlsPolicy, notes);
-        objects.sort_by(|a, b| {
-            let key = |one: &Object<'o, _>| (one.metadata.creation_timestamp.clone(), one.name);
-            key(a).cmp(&key(b))
-        });
+        let mut objects = keychain
+            .objects
+            .all::<BackendTlsPolicySpec>(Kind::BackendTlsPolicy, notes);
+        objects.sort_by_cached_key(|one| (one.metadata.creation_timestamp.clone(), one.name));
         let mut by_target = BTreeMap::new();
         let mut policies = Vec::new();
         for object in objects {
@@ -146,7 +148,6 @@ fn backend_tls(
     keychain: Keychain<'_>,
     unresolved: &mut Option<Problem>,
 ) -> Result<BackendTls, Problem> {
-    const REASONS: [&str; 2] = ["InvalidCACertificateRef", "InvalidKind"];
     let invalid = |message: String| Err(Problem::new("Invalid", message));
     let validation = &object.spec.validation;
     let Some(Hostname::Exact(server_name)) = Hostname::read(&validation.hostname) else {
@@ -159,12 +160,7 @@ fn backend_tls(
     }
     match validation.well_known.as_deref() {
         Some("System") if validation.ca_certificate_refs.is_empty() => {
-            return Ok(BackendTls {
-                server_name,
-                authorities: None,
-                believes_anybody: false,
-                client: None,
-            });
+            return Ok(BackendTls::verified(server_name, None));
         }
         Some(other) if !matches!(other, "" | "System") => {
             return invalid(format!(
@@ -173,24 +169,11 @@ fn backend_tls(
         }
         _ => {}
     }
-    let mut authorities = String::new();
-    for reference in &validation.ca_certificate_refs {
-        match keychain.authorities(reference, &object.name.namespace, REASONS) {
-            Ok(pem) => {
-                authorities.push_str(pem.trim_end());
-                authorities.push('\n');
-            }
-            Err(problem) => drop(unresolved.get_or_insert(problem)),
-        }
-    }
-    if authorities.is_empty() {
+    let (references, namespace) = (&validation.ca_certificate_refs, &object.name.namespace);
+    let authorities = keychain.ca_bundle(references, namespace, "InvalidKind", unresolved);
+    if authorities.is_none() {
         let message = "`caCertificateRefs` references no valid CA certificate";
         return Err(Problem::new("NoValidCACertificate", message));
     }
-    Ok(BackendTls {
-        server_name,
-        authorities: Some(authorities),
-        believes_anybody: false,
-        client: None,
-    })
+    Ok(BackendTls::verified(server_name, authorities))
 }

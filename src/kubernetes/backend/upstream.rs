@@ -1,18 +1,13 @@
-//! Translates Service ports into upstreams.
+//! An upstream: a Service port with its connection settings, and its name in the configuration.
 
-use std::net::Ipv4Addr;
-
-use super::kong_annotations::ServiceSettings;
-use super::resolver::is_http2;
-use super::tls_policy::BackendTls;
-use crate::resources::certificates::Certificate;
-use crate::resources::kind::Kind;
-use crate::resources::names::hashed;
-use crate::resources::objects::{Name, origin};
 use weir_settings::document::Item;
 
+use super::kong_annotations::ServiceSettings;
+use super::tls_policy::BackendTls;
+use crate::resources::{Certificate, Kind, Name, hashed, origin};
+
 /// A Service port with its connection settings.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Upstream {
     pub(crate) service: Name,
     pub(crate) port: u16,
@@ -129,10 +124,8 @@ impl Upstream {
         }
         if let Some(tls) = &self.tls {
             let mut tls = tls.clone();
-            if let Some(host) = self
-                .external_name
-                .as_ref()
-                .filter(|_| tls.server_name == BackendTls::default_server_name(&self.service))
+            if let Some(host) = &self.external_name
+                && tls.server_name == BackendTls::default_server_name(&self.service)
             {
                 tls.server_name.clone_from(host);
             }
@@ -154,7 +147,7 @@ pub(crate) fn service_of(upstream: &str) -> &str {
         .map_or(upstream, |(end, _)| &upstream[..end])
 }
 
-/// How the configuration names a port of a Service, whose addresses come from [`super::endpoints::endpoints()`].
+/// How the configuration names a port of a Service, whose addresses come from [`super::endpoints_with`].
 pub(crate) fn target(service: &Name, port: u16) -> String {
     format!("service:{service}:{port}")
 }

@@ -2,13 +2,11 @@
 
 use serde_json::Value;
 
-use crate::resources::kind::Kind;
-use crate::resources::objects::Name;
+use crate::resources::{Kind, Name, array_items, has_name_characters};
 
 /// Returns the first reason for which the API server would reject `object`.
 pub(crate) fn validate(kind: Kind, name: &Name, object: &Value) -> Result<(), String> {
-    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte);
-    if !name.name.bytes().chain(name.namespace.bytes()).all(is_allowed) {
+    if !has_name_characters(&name.name) || !has_name_characters(&name.namespace) {
         return Err("names and namespaces can only have lowercase letters, digits, `-` and `.`".to_owned());
     }
     let mut annotations = object["metadata"]["annotations"]
@@ -40,7 +38,7 @@ fn ingress(spec: &Value) -> Result<(), String> {
     if !spec["defaultBackend"].is_null() {
         backend(&spec["defaultBackend"]).map_err(|problem| rejected("defaultBackend", problem))?;
     }
-    for (number, rule) in elements(&spec["rules"]) {
+    for (number, rule) in array_items(&spec["rules"]).enumerate() {
         if rule["host"]
             .as_str()
             .is_some_and(|host| host.contains(char::is_uppercase))
@@ -53,16 +51,12 @@ fn ingress(spec: &Value) -> Result<(), String> {
         if !rule["http"].is_null() && rule["http"]["paths"][0].is_null() {
             return Err(rejected(&format!("rules[{number}].http"), "it needs `paths`"));
         }
-        for (index, one) in elements(&rule["http"]["paths"]) {
+        for (index, one) in array_items(&rule["http"]["paths"]).enumerate() {
             path(one)
                 .map_err(|problem| rejected(&format!("rules[{number}].http.paths[{index}]"), problem))?;
         }
     }
     Ok(())
-}
-
-fn elements(list: &Value) -> impl Iterator<Item = (usize, &Value)> {
-    list.as_array().into_iter().flatten().enumerate()
 }
 
 fn path(entry: &Value) -> Result<(), &'static str> {

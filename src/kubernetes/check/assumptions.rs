@@ -3,13 +3,12 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-
-use crate::backend::upstream::parse_target;
-use crate::ingress::classes::{IS_DEFAULT, OTHERS};
-use crate::options::{CLASS, KONG_CONTROLLER, Options};
-use crate::resources::kind::{Kind, WEIR};
-use crate::resources::objects::{Name, Objects};
 use weir_settings::config::Config;
+
+use crate::backend::parse_target;
+use crate::ingress::{IS_DEFAULT, OTHERS};
+use crate::options::{CLASS, KONG_CONTROLLER, Options};
+use crate::resources::{Kind, Name, Objects, WEIR};
 
 /// Adds the classes that objects name but the input lacks, and returns a sentence for each one that is a guess.
 pub(crate) fn classes(objects: &mut Objects, options: &Options) -> Vec<String> {

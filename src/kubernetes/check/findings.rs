@@ -1,15 +1,14 @@
-//! TODO: the job of this module.
+//! Derives the verdict for each object from the Events, statuses and routes of the translation.
 
-use crate::check::assumptions;
-use crate::check::report::{CheckedObject, Verdict};
-use crate::ingress::{Review, differences};
-use crate::report::events::ADVISORY;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, ObjectKey, Objects};
-use crate::translate::outcomes::Outcomes;
-use crate::translate::pipeline::Answer;
-use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+
+use super::assumptions;
+use super::report::{CheckedObject, Verdict};
+use crate::ingress::NGINX_PREFIX;
+use crate::ingress::Review;
+use crate::report::ADVISORY;
+use crate::resources::{Kind, Name, ObjectKey, Objects, invalid};
+use crate::translate::{Answer, Outcomes};
 
 const NO_REQUESTS: &str = "it gets no requests: other routes with the same hosts and matches take precedence, or its listener is not served";
 
@@ -24,11 +23,11 @@ pub(super) struct Findings<'a> {
     ingresses: BTreeMap<&'a Name, Review>,
     outcomes: Outcomes,
     /// The notes that no object has claimed yet.
-    notes: BTreeSet<&'a str>,
+    pub(super) notes: BTreeSet<&'a str>,
 }
 
 impl<'a> Findings<'a> {
-    fn new(answer: &'a Answer, outcomes: Outcomes, ingresses: BTreeMap<&'a Name, Review>) -> Self {
+    pub(super) fn new(answer: &'a Answer, outcomes: Outcomes, ingresses: BTreeMap<&'a Name, Review>) -> Self {
         let mut findings = Self {
             outcomes,
             ingresses,
@@ -56,7 +55,12 @@ impl<'a> Findings<'a> {
     }
 
     /// `None` for an object that only supports others, and has no problem.
-    fn judge(&mut self, key: &ObjectKey, source: &str, objects: &Objects) -> Option<CheckedObject> {
+    pub(super) fn judge(
+        &mut self,
+        key: &ObjectKey,
+        source: &str,
+        objects: &Objects,
+    ) -> Option<CheckedObject> {
         let (kind, name) = (key.0, &key.1);
         let texts = |lists: &BTreeMap<(Kind, &Name), Vec<&str>>| -> Vec<String> {
             let list = lists.get(&(kind, name)).into_iter().flatten();
@@ -79,11 +83,9 @@ impl<'a> Findings<'a> {
             reasons.push(reason);
             result
         } else if outcome.fails {
-            let causes = outcome
-                .causes
-                .into_iter()
-                .filter(|cause| !reasons.contains(cause));
-            reasons.extend(causes.collect::<Vec<_>>());
+            let mut causes = outcome.causes;
+            causes.retain(|cause| !reasons.contains(cause));
+            reasons.extend(causes);
             Verdict::Closed
         } else if needs_routes && !outcome.has_routes {
             reasons.append(&mut shadowed);
@@ -111,12 +113,8 @@ impl<'a> Findings<'a> {
     }
 
     fn take_parse_error(&mut self, (kind, name): &ObjectKey) -> Option<&'a str> {
-        let prefix = crate::resources::parse::invalid(*kind, name);
-        let note = self
-            .notes
-            .iter()
-            .copied()
-            .find(|note| note.starts_with(&prefix))?;
+        let prefix = invalid(*kind, name);
+        let note = *self.notes.iter().find(|note| note.starts_with(&prefix))?;
         self.notes.remove(note);
         note.strip_prefix(&prefix)
     }
@@ -143,25 +141,20 @@ fn foreign_ingress(ingress: &serde_json::Value) -> (Verdict, String) {
         .as_object()
         .into_iter()
         .flatten();
-    let has_annotations =
-        annotations.any(|(key, _)| key.starts_with(crate::ingress::nginx::annotations::PREFIX));
-    match assumptions::ingress_class(ingress) {
+    let has_annotations = annotations.any(|(key, _)| key.starts_with(NGINX_PREFIX));
+    let (is_for_nginx, reason) = match assumptions::ingress_class(ingress) {
         None => (
-            if has_annotations {
-                Verdict::Closed
-            } else {
-                Verdict::Skipped
-            },
+            has_annotations,
             "it has no class, and no default IngressClass is Weir's; set `ingressClassName`".to_owned(),
         ),
         Some(class) => (
-            if class.contains("nginx") {
-                Verdict::Closed
-            } else {
-                Verdict::Skipped
-            },
+            class.contains("nginx"),
             format!("Weir does not adopt the class `{class}`; see `kubernetes.take_over`"),
         ),
+    };
+    match is_for_nginx {
+        true => (Verdict::Closed, reason),
+        false => (Verdict::Skipped, reason),
     }
 }
 

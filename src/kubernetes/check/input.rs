@@ -6,8 +6,7 @@ use serde_json::Value;
 
 use super::admission::validate;
 use super::syntax::{Parsed, parse};
-use crate::resources::kind::Kind;
-use crate::resources::objects::Name;
+use crate::resources::{Kind, Name};
 
 /// The largest input: 10,000 Ingresses with their Services and Secrets take about half of it.
 pub const MANIFEST_BYTES_MAX: usize = 256 << 20;

@@ -1,16 +1,14 @@
-//! TODO: the job of this module.
+//! Collects the objects of manifest files, and checks them together.
 
-use crate::check::findings::Findings;
-use crate::check::report::{CheckedObject, ManifestReport, Verdict};
-use crate::check::{assumptions, input};
-use crate::ingress::{Review, differences, review};
+use std::collections::BTreeMap;
+
+use super::findings::Findings;
+use super::report::{CheckedObject, ManifestReport, Verdict};
+use super::{assumptions, input};
+use crate::ingress::{differences, review};
 use crate::options::Options;
-use crate::report::events::ADVISORY;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, ObjectKey, Objects};
-use crate::translate::pipeline::{Answer, answer_with_outcomes};
-use serde::Serialize;
-use std::collections::{BTreeMap, BTreeSet};
+use crate::resources::{Kind, Name, ObjectKey, Objects};
+use crate::translate::answer_with_outcomes;
 
 /// Sorts after every real `creationTimestamp`.
 const NOT_YET_CREATED: &str = "9999-12-31T23:59:59Z";
@@ -76,14 +74,8 @@ impl Manifests {
 
     /// The `creationTimestamp` that an undated manifest gets when it is applied: that of the object it replaces, or else the latest.
     fn creation_time(&self, kind: Kind, name: &Name) -> String {
-        let replaced = self
-            .objects
-            .get(kind, name)
-            .and_then(crate::resources::parse::metadata);
-        replaced.map_or_else(
-            || NOT_YET_CREATED.to_owned(),
-            |metadata| metadata.creation_timestamp,
-        )
+        let replaced = self.objects.metadata(kind, name);
+        replaced.map_or_else(|| NOT_YET_CREATED.to_owned(), |one| one.creation_timestamp)
     }
 
     /// Whether no Kubernetes object of any kind was found.

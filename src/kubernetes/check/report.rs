@@ -1,6 +1,5 @@
-//! TODO: the job of this module.
+//! The result of `weir check --manifests`.
 
-use crate::ingress::differences;
 use serde::Serialize;
 
 /// The result of a check.

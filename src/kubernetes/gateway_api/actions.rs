@@ -1,15 +1,13 @@
-//! TODO: the job of this module.
+//! Translates the backends, filters and timeouts of a route rule into its action.
 
-use crate::backend::resolver::Backends;
-use crate::backend::upstream::Upstream;
-use crate::gateway_api::filters;
-use crate::resources::kind::Kind;
-use crate::resources::objects::Name;
-use crate::resources::problem::{Problem, unsupported};
-use crate::resources::spec::route::{BackendRef, Filter, Timeouts};
-use crate::route_model::rule::{Action, Backend, WEIGHT_MAX};
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
+
+use super::filters;
+use crate::backend::{Backends, Upstream};
+use crate::resources::spec::route::{BackendRef, Filter, Timeouts};
+use crate::resources::{Kind, Name, Problem, unsupported};
+use crate::route_model::{Action, Backend, WEIGHT_MAX};
 
 /// The most backends, copies and weight that a route can have.
 const BACKENDS_MAX: usize = 64;
@@ -63,10 +61,8 @@ impl Action {
             let message = "RequestRedirect and URLRewrite cannot be combined; remove one of them";
             return Err(incompatible(message.to_owned()));
         }
-        action
-            .filters
-            .upstream
-            .extend(filters::timeouts(timeouts, context.origin)?);
+        let timeouts = filters::timeouts(timeouts, context.origin)?;
+        action.filters.upstream.extend(timeouts);
         Ok(action)
     }
 
@@ -128,28 +124,22 @@ impl Context<'_> {
 
     fn upstream(self, reference: &BackendRef, unresolved: &mut Vec<Problem>) -> Option<Upstream> {
         let from = (self.kind, &*self.route.namespace);
-        match self.backends.upstream(reference, from) {
-            Ok(upstream) => Some(upstream),
-            Err(problem) => {
-                unresolved.push(problem);
-                None
-            }
-        }
+        let upstream = self.backends.upstream(reference, from);
+        upstream.map_err(|problem| unresolved.push(problem)).ok()
     }
 }
 
 /// What the filters of a single backend change in the header of its requests.
 fn own_headers(filters: &[Filter], origin: &Origin) -> Result<Option<Item>, Problem> {
-    let [filter] = filters else {
-        let other = filters.first().map(|filter| {
-            let message = format!(
-                "a backendRef supports only one filter, of type RequestHeaderModifier; found several, including {}",
-                filter.r#type
-            );
-            incompatible(message)
-        });
-        return other.map_or(Ok(None), Err);
+    let Some(filter) = filters.first() else {
+        return Ok(None);
     };
+    if filters.len() > 1 {
+        return Err(incompatible(format!(
+            "a backendRef supports only one filter, of type RequestHeaderModifier; found several, including {}",
+            filter.r#type
+        )));
+    }
     match (&*filter.r#type, &filter.request_header_modifier) {
         ("RequestHeaderModifier", Some(spec)) => Ok(Some(filters::header_changes(spec, origin))),
         (other, _) => Err(unsupported(format!(

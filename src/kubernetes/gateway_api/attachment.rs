@@ -1,15 +1,12 @@
-//! Which listeners take which routes, and why not others.
+//! Attaches routes to the listeners that their `parentRefs` select, or gives the reason why none accepts them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::gateways::Gateway;
 use super::listeners::Listener;
-use crate::resources::hostname::Hostname;
-use crate::resources::kind::{GATEWAY_API, Kind};
-use crate::resources::objects::{Name, Objects};
-use crate::resources::problem::Problem;
 use crate::resources::spec::route::ParentRef;
-use crate::route_model::route::Route;
+use crate::resources::{GATEWAY_API, Hostname, Kind, Name, Objects, Problem};
+use crate::route_model::Route;
 
 /// A listener: the places of its Gateway and of itself in that.
 pub(crate) type ListenerPlace = (usize, usize);
@@ -78,7 +75,7 @@ fn listeners(
         )
     })?;
     left.retain(|(_, listener)| {
-        listener.kinds.contains(&route.kind) && listener.admits(namespace, name, objects)
+        listener.kinds.contains(&route.kind) && listener.namespaces.include(namespace, name, objects)
     });
     some(&left, "NotAllowedByListeners", || {
         format!("no listener allows {kind} resources from namespace `{namespace}`")
@@ -94,11 +91,7 @@ fn listeners(
     Ok(left.into_iter().map(|(index, _)| index).collect())
 }
 
-fn some(
-    left: &[(usize, &Listener)],
-    reason: &'static str,
-    message: impl Fn() -> String,
-) -> Result<(), Problem> {
+fn some<T>(left: &[T], reason: &'static str, message: impl Fn() -> String) -> Result<(), Problem> {
     match left {
         [] => Err(Problem::new(reason, message())),
         _ => Ok(()),
@@ -107,10 +100,8 @@ fn some(
 
 /// The hosts that a route and a listener are both for.
 fn shared(route: &Route<'_>, listener: &Listener) -> Vec<Hostname> {
-    let shared = route
-        .hostnames
-        .iter()
-        .filter_map(|host| host.shared(&listener.hostname));
+    let hosts = route.hostnames.iter();
+    let shared = hosts.filter_map(|host| host.shared(&listener.hostname));
     shared.cloned().collect()
 }
 
@@ -153,16 +144,17 @@ pub(crate) fn counts(
         if route.refused().is_some() {
             continue;
         }
-        let here = attachments
-            .iter()
-            .filter(|attachment| attachment.gateway == place);
-        let listeners: BTreeSet<usize> = here
-            .flat_map(|attachment| attachment.listeners.iter().flatten())
-            .copied()
-            .collect();
+        let listeners = listeners_at(attachments, place);
         for listener in listeners {
             counts[listener] += 1;
         }
     }
     counts
+}
+
+/// Returns the listeners of the Gateway with the index `gateway` that accept a route with these `attachments`.
+pub(crate) fn listeners_at(attachments: &[Attachment], gateway: usize) -> BTreeSet<usize> {
+    let here = attachments.iter().filter(|one| one.gateway == gateway);
+    let listeners = here.flat_map(|one| one.listeners.iter().flatten());
+    listeners.copied().collect()
 }

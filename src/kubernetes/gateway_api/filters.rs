@@ -1,18 +1,18 @@
-//! Filters of a rule, as the keys that a route of the proxy has for them.
+//! Translates each type of route filter into settings of a proxy route.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use humantime::parse_duration;
+use weir_settings::config::Origin;
+use weir_settings::document::Item;
 
-use crate::backend::timeouts::{DEFAULT_TIMEOUT, timeout};
-use crate::resources::problem::{Problem, unsupported};
+use crate::backend::{DEFAULT_TIMEOUT, timeout};
+use crate::document::put_unless_empty;
 use crate::resources::spec::route::{
     Cors, HeaderModifier, Mirror, NamedValue, PathModifier, Redirect, Timeouts, UrlRewrite,
 };
-use crate::route_model::filters::{RedirectTo, origin_match};
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
+use crate::resources::{Problem, unsupported};
+use crate::route_model::{RedirectTo, origin_match};
 
 /// The changes of `modifier`. No field may be in two of them in the configuration: to remove one and then give it a value is
 /// to set it, and to set it and then add a value is to set both.
@@ -46,17 +46,13 @@ pub(crate) fn header_changes(modifier: &HeaderModifier, origin: &Origin) -> Item
         None => true,
     });
     let mut item = Item::section(origin);
-    if !remove.is_empty() {
-        item.put("remove", Item::texts(origin, remove.values()));
-    }
+    put_unless_empty(&mut item, "remove", Item::texts(origin, remove.values()));
     for (key, fields) in [("set", set), ("add", add)] {
         let mut section = Item::section(origin);
         for (name, value) in fields.into_values() {
             section.set(name, value);
         }
-        if !section.is_empty() {
-            item.put(key, section);
-        }
+        put_unless_empty(&mut item, key, section);
     }
     item
 }
@@ -96,13 +92,7 @@ pub(crate) fn rewrite(spec: &UrlRewrite, origin: &Origin) -> Result<Item, Proble
 }
 
 fn path_change(path: &PathModifier, item: &mut Item) -> Result<(), Problem> {
-    let rooted = |path: &str| {
-        if path.is_empty() {
-            "/".to_owned()
-        } else {
-            path.to_owned()
-        }
-    };
+    let rooted = |path: &str| if path.is_empty() { "/" } else { path }.to_owned();
     match path.r#type.as_str() {
         "ReplaceFullPath" => item.set("path", rooted(&path.replace_full_path)),
         "ReplacePrefixMatch" => item.set("prefix", rooted(&path.replace_prefix_match)),
@@ -146,9 +136,8 @@ pub(crate) fn cors(spec: &Cors, origin: &Origin) -> Item {
     if !is_any(&spec.allow_headers) {
         item.put("headers", Item::texts(origin, &spec.allow_headers));
     }
-    if !spec.expose_headers.is_empty() {
-        item.put("exposed_headers", Item::texts(origin, &spec.expose_headers));
-    }
+    let exposed = Item::texts(origin, &spec.expose_headers);
+    put_unless_empty(&mut item, "exposed_headers", exposed);
     if spec.allow_credentials {
         item.set("credentials", true);
     }

@@ -1,24 +1,12 @@
-//! What Weir makes of its Gateways: which of their listeners it can serve, and why not the others.
+//! Selects the `GatewayClass`es and Gateways that Weir manages, and validates them.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr};
+use std::collections::BTreeSet;
 
-use super::listener_sets;
-use super::listener_sets::ListenerSet;
-use super::listeners::{
-    Listener, Namespaces, Protocol, certificates, client_ca, kinds, listener, listeners, mark_overlaps,
-    tell_apart,
-};
+use super::listener_sets::{self, ListenerSet};
+use super::listeners::{Listener, Namespaces, Protocol, listeners, mark_overlaps, tell_apart};
 use crate::options::Options;
-use crate::resources::certificates::{Certificate, Keychain};
-use crate::resources::hostname::Hostname;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, Objects};
-use crate::resources::parse;
-use crate::resources::parse::Object;
-use crate::resources::problem::Problem;
-use crate::resources::spec::gateway;
 use crate::resources::spec::gateway::{GatewayClassSpec, GatewaySpec};
+use crate::resources::{Certificate, Keychain, Kind, Name, Object, Objects, Problem};
 
 /// A Gateway of a class of Weir's.
 #[derive(Debug)]
@@ -41,7 +29,7 @@ pub(crate) fn classes<'o>(
     options: &Options,
     notes: &mut Vec<String>,
 ) -> Vec<Object<'o, GatewayClassSpec>> {
-    let mut classes = parse::all::<GatewayClassSpec>(objects, Kind::GatewayClass, notes);
+    let mut classes = objects.all::<GatewayClassSpec>(Kind::GatewayClass, notes);
     classes.retain(|class| options.controllers().any(|own| own == class.spec.controller_name));
     classes
 }
@@ -54,7 +42,7 @@ pub(crate) fn read<'o>(
 ) -> Vec<Gateway<'o>> {
     let usable = classes.iter().filter(|class| class.spec.parameters_ref.is_none());
     let usable: BTreeSet<_> = usable.map(|class| class.name.name.as_str()).collect();
-    let mut gateways = parse::all::<GatewaySpec>(keychain.objects, Kind::Gateway, notes);
+    let mut gateways = keychain.objects.all::<GatewaySpec>(Kind::Gateway, notes);
     // If listeners or ports run out, the older Gateways keep theirs.
     gateways.sort_by(|a, b| a.metadata.creation_timestamp.cmp(&b.metadata.creation_timestamp));
     let own = gateways
@@ -89,14 +77,14 @@ pub(crate) fn read<'o>(
 }
 
 /// What of a Gateway nothing can be made of.
-pub(super) fn problem(spec: &GatewaySpec) -> Option<Problem> {
+fn problem(spec: &GatewaySpec) -> Option<Problem> {
     if spec.infrastructure.parameters_ref.is_some() {
         let message = "Gateway parameters are not supported; remove `infrastructure.parametersRef`";
         return Some(Problem::new("InvalidParameters", message));
     }
-    let is_address = |r#type: &str| r#type == "IPAddress";
+
     let mut types = spec.addresses.iter().filter_map(|one| one.r#type.as_deref());
-    let unknown = types.find(|r#type| !is_address(r#type));
+    let unknown = types.find(|r#type| *r#type != "IPAddress");
     unknown.map(|r#type| {
         let message = format!("address type {type} is not supported; use IPAddress");
         Problem::new("UnsupportedAddress", message)
@@ -112,18 +100,12 @@ impl<'o> Gateway<'o> {
     ) -> Self {
         let listener = |name: &str, port, protocol, certificates| Listener {
             name: name.to_owned(),
-            set: None,
             port,
             protocol: Some(protocol),
-            hostname: Hostname::Any,
             kinds: vec![Kind::Ingress],
             certificates,
-            client_ca: None,
-            refused: None,
-            unresolved: None,
-            conflict: None,
-            overlaps: false,
             namespaces: Namespaces::All,
+            ..Listener::default()
         };
         let mut listeners = vec![listener("http", 80, Protocol::Http, Vec::new())];
         if !certificates.is_empty() {

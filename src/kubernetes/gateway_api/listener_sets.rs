@@ -5,17 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use super::gateways;
-use super::gateways::Gateway;
-use super::listeners::{Listener, Namespaces};
-use crate::resources::certificates::Keychain;
-use crate::resources::kind::{GATEWAY_API, Kind};
-use crate::resources::objects::{Name, Objects};
-use crate::resources::parse;
-use crate::resources::parse::Object;
-use crate::resources::problem::Problem;
-use crate::resources::spec::gateway::{GatewaySpec, ListenerSetSpec};
 use weir_settings::config::maxima;
+
+use super::gateways::Gateway;
+use super::listeners::{Listener, Namespaces, listeners};
+use crate::resources::spec::gateway::{GatewaySpec, ListenerSetSpec};
+use crate::resources::{GATEWAY_API, Keychain, Kind, Name, Object, Objects, Part, Problem};
 
 /// The most listeners of a Gateway, including those of its sets. Comparing their hostnames takes quadratic time.
 const LISTENERS_MAX: usize = 1_000;
@@ -32,7 +27,7 @@ pub(crate) struct ListenerSet<'o> {
 pub(crate) type ByParent<'o> = BTreeMap<Name, Vec<Object<'o, ListenerSetSpec>>>;
 
 pub(crate) fn by_parent<'o>(objects: &'o Objects, notes: &mut Vec<String>) -> ByParent<'o> {
-    let mut sets = parse::all::<ListenerSetSpec>(objects, Kind::ListenerSet, notes);
+    let mut sets = objects.all::<ListenerSetSpec>(Kind::ListenerSet, notes);
     sets.sort_by_cached_key(|set| (set.metadata.creation_timestamp.clone(), set.name.to_string()));
     let mut by_parent = ByParent::new();
     for set in sets {
@@ -66,9 +61,7 @@ pub(crate) fn attach<'o>(
         let refused = refusal(gateway, &object, keychain.objects);
         if refused.is_none() {
             let owner = (Kind::ListenerSet, object.name);
-            for mut listener in
-                super::listeners::listeners(&object.spec.listeners, owner, &gateway.object, keychain, notes)
-            {
+            for mut listener in listeners(&object.spec.listeners, owner, &gateway.object, keychain, notes) {
                 listener.set = Some(gateway.sets.len());
                 listener.conflict = conflict(&listener, &object.spec, &gateway.listeners);
                 if exceeds_certificates(&listener, &gateway.listeners) {
@@ -107,7 +100,7 @@ fn refusal(gateway: &Gateway<'_>, set: &Object<'_, ListenerSetSpec>, objects: &O
 /// The conflict of `listener`, a part of `set`, with the `earlier` listeners. The message does not name other tenants' objects.
 fn conflict(listener: &Listener, set: &ListenerSetSpec, earlier: &[Listener]) -> Option<Problem> {
     let port = listener.port;
-    let mut specs = set.listeners.iter().filter_map(parse::Part::known);
+    let mut specs = set.listeners.iter().filter_map(Part::known);
     if specs.any(|spec| spec.name == listener.name && spec.protocol == "UDP") {
         return None;
     }

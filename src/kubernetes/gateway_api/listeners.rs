@@ -1,27 +1,21 @@
-//! TODO: the job of this module.
+//! Validates the listeners of a Gateway: protocols, certificates, allowed routes and conflicts.
 
-use super::gateways::problem;
-use crate::gateway_api::gateways::read;
-use crate::resources::certificates::{Certificate, Keychain};
-use crate::resources::hostname::Hostname;
-use crate::resources::kind::{GATEWAY_API, Kind};
-use crate::resources::objects::{Name, Objects, origin};
-use crate::resources::parse;
-use crate::resources::parse::{Object, Part};
-use crate::resources::problem::Problem;
-use crate::resources::spec::gateway;
-use crate::resources::spec::gateway::{ClientValidation, GatewaySpec, LabelSelector};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr};
+
+use crate::resources::spec::gateway::{self, ClientValidation, GatewaySpec, LabelSelector};
+use crate::resources::{
+    Certificate, GATEWAY_API, Hostname, Keychain, Kind, Name, Object, Objects, Part, Problem, origin,
+    unsupported,
+};
 
 /// The kinds of routes that can be attached.
-pub(crate) const ROUTES: [Kind; 2] = [Kind::HttpRoute, Kind::GrpcRoute];
+const ROUTES: [Kind; 2] = [Kind::HttpRoute, Kind::GrpcRoute];
 
 /// The label that holds the name of a namespace.
 const NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
 /// One of its listeners.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Listener {
     pub(crate) name: String,
     /// The index of its `ListenerSet` in the Gateway; `None` for the Gateway's own.
@@ -43,7 +37,7 @@ pub(crate) struct Listener {
     pub(crate) conflict: Option<Problem>,
     /// Whether a connection made for it may be used for a host of another.
     pub(crate) overlaps: bool,
-    namespaces: Namespaces,
+    pub(crate) namespaces: Namespaces,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,12 +47,13 @@ pub(crate) enum Protocol {
 }
 
 /// The namespaces from which routes or `ListenerSet`s may attach to an object.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) enum Namespaces {
     All,
     /// The object's own.
     Same,
     Selected(LabelSelector),
+    #[default]
     None,
 }
 
@@ -77,17 +72,15 @@ pub(crate) fn listeners(
                 listeners.push(listener(spec, (owner.0, &owner.1.namespace), gateway, keychain));
             }
             Part::Unknown(why) => {
-                notes.push(format!(
-                    "ignoring an invalid listener of {}: {why}",
-                    origin(owner.0, owner.1)
-                ));
+                let owner = origin(owner.0, owner.1);
+                notes.push(format!("ignoring an invalid listener of {owner}: {why}"));
             }
         }
     }
     listeners
 }
 
-pub(super) fn listener(
+fn listener(
     spec: &gateway::Listener,
     owner: (Kind, &str),
     of: &Object<'_, GatewaySpec>,
@@ -108,31 +101,25 @@ pub(super) fn listener(
         refused = Some(Problem::new("UnsupportedProtocol", message));
     } else if hostname.is_none() {
         let message = format!("invalid hostname `{}`", spec.hostname);
-        refused = Some(Problem::new("UnsupportedValue", message));
+        refused = Some(unsupported(message));
     }
     let (kinds, mut unresolved) = kinds(&spec.allowed_routes.kinds, protocol);
     let mut listener = Listener {
         name: spec.name.clone(),
-        set: None,
         port: spec.port,
         protocol,
-        hostname: hostname.unwrap_or(Hostname::Any),
+        hostname: hostname.unwrap_or_default(),
         kinds,
-        certificates: Vec::new(),
-        client_ca: None,
         refused,
-        unresolved: None,
-        conflict: None,
-        overlaps: false,
         namespaces: Namespaces::read(&spec.allowed_routes.namespaces, "Same"),
+        ..Listener::default()
     };
     if protocol == Some(Protocol::Https) {
         let namespace = &of.name.namespace;
-        let found = certificates(&spec.tls, owner, keychain, &mut unresolved);
-        listener.certificates = found;
+        listener.certificates = certificates(&spec.tls, owner, keychain, &mut unresolved);
         if spec.tls.mode.as_deref().is_some_and(|mode| mode != "Terminate") {
             let message = "HTTPS listeners require TLS termination; set `tls.mode: Terminate`";
-            listener.refused = Some(Problem::new("UnsupportedValue", message));
+            listener.refused = Some(unsupported(message));
         }
         if let Some(validation) = validation(&of.spec, spec.port) {
             match client_ca(validation, namespace, keychain, &mut unresolved) {
@@ -146,10 +133,7 @@ pub(super) fn listener(
 }
 
 /// The kinds of routes that a listener takes, and what is wrong with those that it names.
-pub(super) fn kinds(
-    named: &[gateway::GroupKind],
-    protocol: Option<Protocol>,
-) -> (Vec<Kind>, Option<Problem>) {
+fn kinds(named: &[gateway::GroupKind], protocol: Option<Protocol>) -> (Vec<Kind>, Option<Problem>) {
     if protocol.is_none() {
         return (Vec::new(), None);
     }
@@ -175,7 +159,7 @@ pub(super) fn kinds(
     (kinds, problem)
 }
 
-pub(super) fn certificates(
+fn certificates(
     tls: &gateway::ListenerTls,
     owner: (Kind, &str),
     keychain: Keychain<'_>,
@@ -199,44 +183,30 @@ pub(super) fn certificates(
 fn validation(spec: &GatewaySpec, port: u16) -> Option<&ClientValidation> {
     let frontend = &spec.tls.frontend;
     let of_port = frontend.per_port.iter().find(|one| one.port == port);
-    of_port
-        .map_or(&frontend.default, |one| &one.tls)
-        .validation
-        .as_ref()
+    let tls = of_port.map_or(&frontend.default, |one| &one.tls);
+    tls.validation.as_ref()
 }
 
 /// The authorities that `validation` names.
 ///
 /// # Errors
 /// What keeps the listener from being accepted: without them it would take everybody, or nobody.
-pub(super) fn client_ca(
+fn client_ca(
     validation: &ClientValidation,
     namespace: &str,
     keychain: Keychain<'_>,
     unresolved: &mut Option<Problem>,
 ) -> Result<String, Problem> {
-    const REASONS: [&str; 2] = ["InvalidCACertificateRef", "InvalidCACertificateKind"];
     let mode = validation.mode.as_deref().unwrap_or("AllowValidOnly");
     if mode != "AllowValidOnly" {
         let message =
             format!("client certificate validation mode {mode} is not supported; use AllowValidOnly");
-        return Err(Problem::new("UnsupportedValue", message));
+        return Err(unsupported(message));
     }
-    let mut bundle = String::new();
-    for reference in &validation.ca_certificate_refs {
-        match keychain.authorities(reference, namespace, REASONS) {
-            Ok(pem) => {
-                bundle.push_str(pem.trim_end());
-                bundle.push('\n');
-            }
-            Err(problem) => drop(unresolved.get_or_insert(problem)),
-        }
-    }
-    if bundle.is_empty() {
-        let message = "no valid CA certificate is available to verify client certificates";
-        return Err(Problem::new("NoValidCACertificate", message));
-    }
-    Ok(bundle)
+    let references = &validation.ca_certificate_refs;
+    let bundle = keychain.ca_bundle(references, namespace, "InvalidCACertificateKind", unresolved);
+    let message = "no valid CA certificate is available to verify client certificates";
+    bundle.ok_or_else(|| Problem::new("NoValidCACertificate", message))
 }
 
 /// Finds listeners of one port that no request could be told to be for.
@@ -289,17 +259,11 @@ impl Listener {
         let has_certificate = self.protocol != Some(Protocol::Https) || !self.certificates.is_empty();
         self.is_accepted() && has_certificate && !self.kinds.is_empty()
     }
-
-    /// Whether routes of `namespace` may be attached to it, a listener of `owner`.
-    pub(crate) fn admits(&self, namespace: &str, owner: &Name, objects: &Objects) -> bool {
-        self.namespaces.include(namespace, owner, objects)
-    }
 }
 
 /// The labels of a namespace. Its name is one of them, whoever may read the others.
 fn labels(namespace: &str, objects: &Objects) -> BTreeMap<String, String> {
-    let object = objects.get(Kind::Namespace, &Name::new("", namespace));
-    let metadata = object.and_then(parse::metadata);
+    let metadata = objects.metadata(Kind::Namespace, &Name::new("", namespace));
     let mut labels = metadata.unwrap_or_default().labels;
     labels.insert(NAME_LABEL.to_owned(), namespace.to_owned());
     labels

@@ -1,14 +1,35 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Translates the resources of the Gateway API, and computes their statuses.
+//!
+//! - `gateways`: selects Weir's classes and Gateways.
+//! - `listeners`: validates listeners.
+//! - `listener_sets`: adds the listeners of `ListenerSet`s.
+//! - `services`: derives the Service of each Gateway.
+//! - `routes`: reads `HTTPRoute`s and `GRPCRoute`s.
+//! - `actions`: translates the backends and filters of a rule.
+//! - `filters`: translates each type of filter.
+//! - `attachment`: attaches routes to listeners.
+//! - `tenancy`: decides which namespaces may use a host.
+//! - `gateway_status`: the statuses of classes, Gateways and `ListenerSet`s.
+//! - `route_status`: the statuses of routes.
+//! - `tls_policy_status`: the statuses of `BackendTLSPolicy` objects.
 
 mod actions;
 pub(crate) mod attachment;
-pub(crate) mod filters;
+mod filters;
+mod gateway_status;
 pub(crate) mod gateways;
 pub(crate) mod listener_sets;
-pub(crate) mod listeners;
-pub(crate) mod route_status;
+mod listeners;
+mod route_status;
 pub(crate) mod routes;
 pub(crate) mod services;
-pub(crate) mod status;
 pub(crate) mod tenancy;
-pub(crate) mod tls_policy_status;
+mod tls_policy_status;
+
+pub(crate) use attachment::{Attachment, listeners_at};
+pub(crate) use gateway_status::{class_status, gateway_statuses};
+pub(crate) use gateways::{Gateway, INGRESSES};
+pub(crate) use listeners::Listener;
+pub(crate) use route_status::route_status;
+pub(crate) use services::{Entrance, NGINX_SETTINGS};
+pub(crate) use tenancy::{Owners, Tenancy};

@@ -1,19 +1,16 @@
-//! TODO: the job of this module.
+//! The statuses of `HTTPRoute`s and `GRPCRoute`s.
+
+use serde_json::{Value, json};
 
 use super::attachment::Attachment;
 use super::gateways::Gateway;
 use crate::options::Options;
-use crate::report::conditions::Condition;
-use crate::report::status::{Entry, Status, entries_of, status, with};
-use crate::resources::problem::Problem;
-use crate::route_model::route::Route;
-use serde_json::{Value, json};
-use std::collections::BTreeMap;
-
-const PARENTS_MAX: usize = 32;
+use crate::report::{Condition, Entry, Status, shared_status};
+use crate::resources::unsupported;
+use crate::route_model::Route;
 
 /// That of a route; `None` where no parent is Weir's, and none was.
-pub(crate) fn route(
+pub(crate) fn route_status(
     route: &Route<'_>,
     attachments: &[Attachment],
     gateways: &[Gateway<'_>],
@@ -33,12 +30,8 @@ pub(crate) fn route(
         reference: json!(attachment.parent),
         conditions: conditions(attachment),
     });
-    let generation = route.metadata.generation;
     let known = route.status.to_value();
-    let parents = entries_of(&known["parents"], "parentRef", entries, generation, options)?;
-    let parents: Vec<_> = parents.into_iter().take(PARENTS_MAX).collect();
-    let whole = with(known, Value::from_iter([("parents", parents)]));
-    Some(status(route.kind, (route.name, &route.metadata), whole))
+    shared_status(route.kind, (route.name, &route.metadata), known, entries, options)
 }
 
 /// That some rules of an accepted route are not followed.
@@ -51,5 +44,5 @@ fn partially_invalid(route: &Route<'_>) -> Option<Condition> {
         .map(|(label, problem)| format!("Dropped Rule {label}: {}", problem.message))
         .collect();
     let message = told.join("; ");
-    (!told.is_empty()).then(|| Condition::so("PartiallyInvalid", Problem::new("UnsupportedValue", message)))
+    (!told.is_empty()).then(|| Condition::so("PartiallyInvalid", unsupported(message)))
 }

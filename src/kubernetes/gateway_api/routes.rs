@@ -1,20 +1,15 @@
-//! `HTTPRoute`s and `GRPCRoute`s, in one order of precedence: the older first, then by namespace and name.
+//! Translates `HTTPRoute`s and `GRPCRoute`s. They share one order of precedence: by age, then by namespace and name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::actions::Context;
-use crate::backend::resolver::Backends;
+use crate::backend::Backends;
 use crate::kong;
-use crate::resources::hostname::Hostname;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Objects, origin};
-use crate::resources::parse;
-use crate::resources::parse::{Object, Part};
-use crate::resources::problem::{Problem, unsupported};
 use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, RouteSpec, Timeouts};
-use crate::route_model::matches::Match;
-use crate::route_model::route::{Route, judge_rules};
-use crate::route_model::rule::{Action, Rule};
+use crate::resources::{
+    Hostname, Kind, Object, Objects, Part, Problem, is_alphanumeric_or, origin, unsupported,
+};
+use crate::route_model::{Action, Match, Route, Rule, judge_rules};
 
 /// What both kinds of rules have.
 struct RuleParts<'r> {
@@ -32,7 +27,7 @@ pub(crate) fn read<'o>(
     notes: &mut Vec<String>,
 ) -> Vec<Route<'o>> {
     let mut routes = Vec::new();
-    for object in parse::each::<RouteSpec<HttpRule>>(objects, Kind::HttpRoute, notes) {
+    for object in objects.each::<RouteSpec<HttpRule>>(Kind::HttpRoute, notes) {
         routes.push(route(Kind::HttpRoute, object, backends, |rule| RuleParts {
             name: rule.name.as_deref(),
             matches: rule.matches.iter().map(Match::http).collect(),
@@ -41,7 +36,7 @@ pub(crate) fn read<'o>(
             timeouts: rule.timeouts.clone(),
         }));
     }
-    for object in parse::each::<RouteSpec<GrpcRule>>(objects, Kind::GrpcRoute, notes) {
+    for object in objects.each::<RouteSpec<GrpcRule>>(Kind::GrpcRoute, notes) {
         routes.push(route(Kind::GrpcRoute, object, backends, |rule| RuleParts {
             name: rule.name.as_deref(),
             matches: rule.matches.iter().map(Match::grpc).collect(),
@@ -59,7 +54,7 @@ pub(crate) fn read<'o>(
     routes
 }
 
-pub(crate) fn route<'o, R: Default + Clone>(
+fn route<'o, R: Default + Clone>(
     kind: Kind,
     object: Object<'o, RouteSpec<R>>,
     backends: Backends<'_>,
@@ -83,21 +78,16 @@ pub(crate) fn route<'o, R: Default + Clone>(
         let mut rule = match part {
             Part::Known(rule) => {
                 let parts = parts(rule);
-                let referred = parts
-                    .backends
-                    .iter()
-                    .map(|one| one.backend.target(&object.name.namespace));
-                services.extend(referred);
+                let referred = parts.backends.iter();
+                services.extend(referred.map(|one| one.backend.target(&object.name.namespace)));
                 read_rule(&parts, context, &mut unresolved)
             }
             // Whom it would have been for nobody knows.
             Part::Unknown(why) => broken(Vec::new(), context, unsupported(why.as_str())),
         };
         // A number is no name, or two rules could be called the same.
-        let is_name = |name: &str| {
-            let allowed = |b: u8| b.is_ascii_alphanumeric() || b"-.".contains(&b);
-            name.contains(|c: char| c.is_ascii_alphabetic()) && name.bytes().all(allowed)
-        };
+        let is_name =
+            |name: &str| name.contains(|c: char| c.is_ascii_alphabetic()) && is_alphanumeric_or(name, "-.");
         let name = Some(std::mem::take(&mut rule.label));
         let name = name.filter(|name| is_name(name) && rules.iter().all(|other| other.label != *name));
         rule.label = name.unwrap_or_else(|| index.to_string());
@@ -146,13 +136,9 @@ fn read_rule(parts: &RuleParts<'_>, context: Context<'_>, unresolved: &mut Vec<P
     }
 }
 
-pub(crate) fn broken(matches: Vec<Match>, context: Context<'_>, problem: Problem) -> Rule {
+fn broken(matches: Vec<Match>, context: Context<'_>, problem: Problem) -> Rule {
     Rule {
-        label: String::new(),
-        counted_as: None,
-        matches,
-        action: Action::failing(context.failure()),
-        class: 0,
         broken: Some(problem),
+        ..Rule::new(String::new(), matches, Action::failing(context.failure()))
     }
 }

@@ -5,15 +5,12 @@ use std::ops::RangeInclusive;
 
 use serde::Deserialize as _;
 use serde_json::{Value, json};
-use sha2::Digest as _;
 
 use super::gateways::{Gateway, INGRESSES};
 use crate::options::Options;
-use crate::report::unenforced::Gaps;
-use crate::resources::kind::Kind;
-use crate::resources::names::{bounded, hashed};
-use crate::resources::objects::{Name, ObjectKey, Objects};
+use crate::report::Gaps;
 use crate::resources::spec::core::{Ingress, Service};
+use crate::resources::{Kind, Name, ObjectKey, Objects, bounded, hashed, matches_wildcard};
 
 /// The ports of the pods that Gateways can have: above those of Weir itself, and below those that Linux gives to outgoing
 /// connections.
@@ -41,10 +38,10 @@ pub(crate) struct Entrance {
 /// Returns the entrance of each of `gateways`, in order. Existing port mappings are kept, so that no client reaches the wrong
 /// listener.
 pub(crate) fn entrances(gateways: &[Gateway<'_>], objects: &Objects, options: &Options) -> Vec<Entrance> {
+    let own_labels = options.service_labels();
     let is_own = |service: &Service| {
         let labels = &service.metadata.labels;
-        options
-            .service_labels()
+        own_labels
             .iter()
             .all(|(key, value)| labels.get(key) == Some(value))
     };
@@ -55,11 +52,9 @@ pub(crate) fn entrances(gateways: &[Gateway<'_>], objects: &Objects, options: &O
         known.filter_map(|(name, object)| Some((&*name.name, Service::deserialize(object.to_value()).ok()?)));
     let known: BTreeMap<&str, Service> = known.filter(|(_, service)| is_own(service)).collect();
     let recorded = |service: &Service| {
-        let pairs = service
-            .spec
-            .ports
-            .iter()
-            .filter_map(|one| Some((one.port, pod_port(&one.target_port)?)));
+        let ports = service.spec.ports.iter();
+        let pairs = ports.filter_map(|one| Some((one.port, one.target_number()?)));
+        let pairs = pairs.filter(|(_, pod_port)| POD_PORTS.contains(pod_port));
         pairs.collect::<BTreeMap<_, _>>()
     };
     // Includes obsolete Services, which send traffic to their ports until they are deleted.
@@ -76,10 +71,8 @@ pub(crate) fn entrances(gateways: &[Gateway<'_>], objects: &Objects, options: &O
             let mut ports = service.map(recorded).unwrap_or_default();
             let wanted = ports_of(gateway);
             ports.retain(|port, _| wanted.contains(port));
-            let blocked = ports
-                .values()
-                .filter(|port| options.reserved_ports.contains(port));
-            let blocked = blocked.copied().collect();
+            let is_reserved = |port: &&u16| options.reserved_ports.contains(port);
+            let blocked = ports.values().filter(is_reserved).copied().collect();
             ports.retain(|_, pod_port| kept.insert(*pod_port));
             Entrance {
                 blocked,
@@ -117,18 +110,10 @@ fn addresses(service: &Service) -> Vec<Ingress> {
     service.spec.cluster_ips.iter().map(address).collect()
 }
 
-fn pod_port(target: &Value) -> Option<u16> {
-    let port = target.as_u64().and_then(|port| u16::try_from(port).ok());
-    port.filter(|port| POD_PORTS.contains(port))
-}
-
 /// The ports that clients may connect to, also where a listener cannot be served now: a Service without its ports would be
 /// removed, and its address with it.
 fn ports_of(gateway: &Gateway<'_>) -> BTreeSet<u16> {
-    let spoken = gateway
-        .listeners
-        .iter()
-        .filter(|listener| listener.protocol.is_some());
+    let spoken = gateway.listeners.iter().filter(|one| one.protocol.is_some());
     spoken.map(|listener| listener.port).collect()
 }
 
@@ -165,10 +150,7 @@ pub(crate) fn service(
     let mut labels = infrastructure.labels.clone();
     labels.retain(|key, _| may_set(key, options));
     let of = name.name.trim_end_matches('_');
-    labels.insert(
-        "gateway.networking.k8s.io/gateway-name".to_owned(),
-        bounded(of, of),
-    );
+    labels.insert("gateway.networking.k8s.io/gateway-name".to_owned(), bounded(of));
     labels.extend(options.service_labels());
     let mut annotations = options.service_annotations.clone();
     if !options.is_trial {
@@ -205,11 +187,7 @@ fn may_set(key: &str, options: &Options) -> bool {
         return !options.service_annotations.contains_key(key);
     }
     let mut patterns = options.gateway_keys.iter();
-    patterns.any(|pattern| {
-        pattern
-            .strip_suffix('*')
-            .map_or(pattern == key, |start| key.starts_with(start))
-    })
+    patterns.any(|pattern| matches_wildcard(pattern, key))
 }
 
 /// A message about the annotations and labels of `gateway` that its Service does not get.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::attachment::Attachment;
 use super::gateways::Gateway;
 use crate::options::Options;
-use crate::resources::hostname::Hostname;
-use crate::route_model::route::Route;
+use crate::resources::Hostname;
+use crate::route_model::Route;
 
 /// The operator's rules for hosts with objects of several namespaces.
 pub(crate) struct Tenancy {

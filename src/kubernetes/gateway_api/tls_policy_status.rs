@@ -1,21 +1,21 @@
-//! TODO: the job of this module.
+//! The statuses of `BackendTLSPolicy` objects, with an entry for each Gateway that uses their Services.
 
-use super::gateways::{Gateway, INGRESSES};
-use super::services::of_ingresses;
-use crate::backend::tls_policy::{Policies, Policy, is_service};
-use crate::gateway_api::attachment::Attachment;
-use crate::gateway_api::status::gateway;
-use crate::options::Options;
-use crate::report::conditions::Condition;
-use crate::report::status::{ANCESTORS_MAX, Entry, Status, entries_of, status, with};
-use crate::resources::kind::{GATEWAY_API, Kind};
-use crate::resources::objects::Name;
-use crate::route_model::route::Route;
-use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde_json::{Value, json};
+
+use super::attachment::Attachment;
+use super::gateways::{Gateway, INGRESSES};
+use super::services::of_ingresses;
+use crate::backend::{Policies, Policy, is_service};
+use crate::options::Options;
+use crate::report::{ANCESTORS_MAX, Condition, Entry, Status, shared_status};
+use crate::resources::{GATEWAY_API, Kind, Name};
+use crate::route_model::Route;
+
 /// That of a policy for `gateways`; `None` where there are none, and were none.
-pub(crate) fn policy<'g>(
+
+fn policy_status<'g>(
     policy: &Policy<'_>,
     gateways: impl Iterator<Item = &'g Gateway<'g>>,
     options: &Options,
@@ -38,20 +38,12 @@ pub(crate) fn policy<'g>(
             conditions,
         }
     });
-    let object = &policy.object;
-    let generation = object.metadata.generation;
-    let known = object.status.to_value();
-    let ancestors = entries_of(&known["ancestors"], "ancestorRef", entries, generation, options)?;
-    let ancestors: Vec<_> = ancestors.into_iter().take(ANCESTORS_MAX).collect();
-    let whole = with(known, json!({ "ancestors": ancestors }));
-    Some(status(
-        Kind::BackendTlsPolicy,
-        (object.name, &object.metadata),
-        whole,
-    ))
+    let object = (policy.object.name, &policy.object.metadata);
+    let known = policy.object.status.to_value();
+    shared_status(Kind::BackendTlsPolicy, object, known, entries, options)
 }
 
-impl<'o> Policies<'o> {
+impl Policies<'_> {
     /// The statuses of the policies, which speak of each Gateway whose routes lead to their Services.
     pub(crate) fn statuses(
         &self,
@@ -62,21 +54,15 @@ impl<'o> Policies<'o> {
     ) -> Vec<Status<Value>> {
         let mut ancestors = BTreeMap::<&Name, BTreeSet<usize>>::new();
         for (route, attachments) in routes.iter().zip(attachments) {
-            let places = attachments
-                .iter()
-                .filter(|attachment| attachment.listeners.is_ok());
+            let places = attachments.iter().filter(|one| one.listeners.is_ok());
             let places: Vec<usize> = places.map(|attachment| attachment.gateway).collect();
             for service in &route.services {
                 ancestors.entry(service).or_default().extend(&places);
             }
         }
         let status = |policy: &Policy<'_>| {
-            let targets = policy
-                .object
-                .spec
-                .target_refs
-                .iter()
-                .filter(|target| is_service(target));
+            let targets = policy.object.spec.target_refs.iter();
+            let targets = targets.filter(|target| is_service(target));
             let services = targets.map(|target| Name::new(&*policy.object.name.namespace, &*target.name));
             let places: BTreeSet<usize> = services
                 .filter_map(|service| ancestors.get(&service))
@@ -84,7 +70,7 @@ impl<'o> Policies<'o> {
                 .copied()
                 .collect();
             let of_places = places.into_iter().map(|place| &gateways[place]);
-            crate::gateway_api::tls_policy_status::policy(policy, of_places, options)
+            policy_status(policy, of_places, options)
         };
         self.policies.iter().filter_map(status).collect()
     }

@@ -1,11 +1,10 @@
-//! TODO: the job of this module.
+//! Selects the `IngressClass`es that Weir adopts, each with the controller whose behavior applies.
+
+use std::collections::BTreeMap;
 
 use crate::options::Options;
-use crate::resources::kind::Kind;
-use crate::resources::objects::Objects;
-use crate::resources::parse;
 use crate::resources::spec::ingress::IngressClassSpec;
-use std::collections::BTreeMap;
+use crate::resources::{Kind, Objects};
 
 /// The default class and the controller name of each replaceable controller. The class name applies even without an IngressClass.
 pub(crate) const OTHERS: [(&str, &str); 2] = [
@@ -24,7 +23,7 @@ pub(super) struct Classes {
 }
 
 impl Classes {
-    fn read(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> Self {
+    pub(super) fn read(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> Self {
         let others = OTHERS
             .into_iter()
             .filter(|(name, _)| options.take_over.contains(*name));
@@ -38,7 +37,7 @@ impl Classes {
             .chain([("weir", &*options.controller)])
             .collect();
         let mut default = None;
-        for class in parse::all::<IngressClassSpec>(objects, Kind::IngressClass, notes) {
+        for class in objects.all::<IngressClassSpec>(Kind::IngressClass, notes) {
             let own = known
                 .iter()
                 .find(|(_, controller)| *controller == class.spec.controller);
@@ -56,7 +55,7 @@ impl Classes {
     }
 
     /// Returns the controller whose behavior applies to `class`, or `None` if Weir does not adopt it.
-    fn controller(&self, class: Option<&str>) -> Option<&'static str> {
+    pub(super) fn controller(&self, class: Option<&str>) -> Option<&'static str> {
         class.map_or(self.default, |class| self.by_name.get(class).copied())
     }
 }

@@ -1,10 +1,9 @@
 //! The differences from ingress-nginx that no Event reports. `weir check --manifests` and docs/from-ingress-nginx.md both come from
 //! this table.
 
-use super::nginx::annotations::PREFIX as NGINX_PREFIX;
+use super::NGINX_PREFIX;
 use super::resource::Ingress;
-use super::routes::encoding::has_too_many_spellings;
-use super::routes::paths::PathOf;
+use super::routes::{PathOf, has_too_many_spellings};
 use crate::options::Options;
 use Scope::{All, Paths};
 

@@ -4,13 +4,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use weir_settings::document::Item;
+
 use super::passthrough::Passthrough;
 use super::resource::{Ingress, is_root};
-use crate::gateway_api::tenancy::Tenancy;
-use crate::resources::hostname::Hostname;
-use crate::resources::objects::Name;
+use crate::gateway_api::Tenancy;
 use crate::resources::spec::ingress::IngressPath;
-use weir_settings::document::Item;
+use crate::resources::{Hostname, Name};
 
 /// The Ingresses of one host that are merged: those of one namespace, or on a shared host all those of ingress-nginx.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

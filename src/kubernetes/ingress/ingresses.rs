@@ -1,42 +1,36 @@
-//! TODO: the job of this module.
+//! Reads all Ingresses of Weir's classes, and returns their routes, rate limit rules and statuses.
 
-use super::resource::Ingress;
-use crate::backend::ingress_ports::backends;
-use crate::backend::resolver::Backends;
-use crate::gateway_api::services::Entrance;
-use crate::gateway_api::tenancy::Tenancy;
-use crate::ingress::classes::Classes;
-use crate::ingress::conflicts::draft::Draft;
-use crate::ingress::conflicts::precedence::Claim;
-use crate::ingress::hosts::Hosts;
-use crate::ingress::routes::paths::{PathOf, Role};
-use crate::ingress::settings::annotations::Ways;
-use crate::ingress::{conflicts, kong, nginx};
-use crate::kong::Restrictions;
-use crate::limit_policy::policies::Limits;
-use crate::options::{CLASS, Options};
-use crate::report::diagnostics::Told;
-use crate::report::status::Status;
-use crate::report::unenforced::Gaps;
-use crate::resources::hostname::Hostname;
-use crate::resources::kind::{GATEWAY_API, Kind};
-use crate::resources::objects::{Name, ObjectKey, Objects, origin};
-use crate::resources::parse;
-use crate::resources::spec::ingress::{IngressClassSpec, IngressPath, IngressSpec};
-use crate::resources::spec::route::ParentRef;
-use crate::route_model::route::{Route, judge_rules};
-use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
 use weir_settings::document::Item;
+
+use super::classes::Classes;
+use super::conflicts::{self, Claim, Draft};
+use super::hosts::Hosts;
+use super::resource::Ingress;
+use super::routes::Role;
+use super::settings::Ways;
+use super::{kong, nginx};
+use crate::backend::Backends;
+use crate::gateway_api::{Entrance, Tenancy};
+use crate::kong::Restrictions;
+use crate::limit_policy::Limits;
+use crate::options::{CLASS, Options};
+use crate::report::{Diagnostics, Status, Told};
+use crate::resources::spec::ingress::IngressSpec;
+use crate::resources::spec::route::ParentRef;
+use crate::resources::{GATEWAY_API, Hostname, Kind, Name, ObjectKey, Objects, origin};
+use crate::route_model::{Route, judge_rules};
 
 const ESCAPED_SLASHES: &str = "with `routing.escaped_slashes: pass`, a request with `%2F` can match another path of the host and \
                                bypass the access control of this Ingress; use `check` or `refuse`";
 
 /// All Ingresses of Weir's classes, oldest first.
 pub(crate) struct Ingresses<'o> {
-    all: Vec<Ingress<'o>>,
-    tenancy: Tenancy,
+    pub(super) all: Vec<Ingress<'o>>,
+    pub(super) tenancy: Tenancy,
     restrictions: Restrictions,
 }
 
@@ -44,14 +38,14 @@ impl<'o> Ingresses<'o> {
     pub(crate) fn read(
         objects: &'o Objects,
         options: &Options,
-        (told, gaps): (&mut Told, &mut Gaps),
+        diagnostics: &mut Diagnostics,
         notes: &mut Vec<String>,
     ) -> Self {
         let classes = Classes::read(objects, options, notes);
         let restrictions = Restrictions::read(objects, options);
         let mut defaults = None;
         let mut all = Vec::new();
-        for object in parse::all::<IngressSpec>(objects, Kind::Ingress, notes) {
+        for object in objects.all::<IngressSpec>(Kind::Ingress, notes) {
             let annotations = &object.metadata.annotations;
             let class = object.spec.ingress_class_name.as_ref().or(annotations.get(CLASS));
             let Some(controller) = classes.controller(class.map(String::as_str)) else {
@@ -65,11 +59,11 @@ impl<'o> Ingresses<'o> {
                 is_nginx: controller == "nginx",
                 ..Ways::default()
             };
-            let read_defaults = || nginx::Defaults::read(objects, options, (told, gaps));
+            let read_defaults = || nginx::Defaults::read(objects, options, diagnostics);
             let defaults = ways
                 .is_nginx
                 .then(|| &*defaults.get_or_insert_with(read_defaults));
-            super::nginx::translate::read(
+            nginx::read(
                 annotations,
                 defaults,
                 (&origin, &object.name.namespace),
@@ -82,10 +76,11 @@ impl<'o> Ingresses<'o> {
             }
             let key = (Kind::Ingress, object.name.clone());
             ways.has_restricting_plugins = restrictions.apply_to(&key, annotations);
-            told.extend(ways.told.drain(..).map(|text| (key.clone(), text)));
+            diagnostics
+                .warnings
+                .extend(ways.told.drain(..).map(|text| (key.clone(), text)));
             for text in ways.unenforced.drain(..) {
-                told.push((key.clone(), text.clone()));
-                gaps.add(key.clone(), text);
+                diagnostics.warn_unenforced(key.clone(), text);
             }
             all.push(Ingress {
                 object,
@@ -123,21 +118,16 @@ impl<'o> Ingresses<'o> {
 
     /// Remarks that are no difference from the previous controller.
     pub(crate) fn advice(&self) -> impl Iterator<Item = (ObjectKey, String)> {
-        self.all.iter().flat_map(|Ingress { object, ways, .. }| {
-            ways.advice
-                .iter()
-                .map(|text| ((Kind::Ingress, object.name.clone()), text.clone()))
-        })
+        self.all
+            .iter()
+            .flat_map(|one| one.ways.advice.iter().map(|text| (one.key(), text.clone())))
     }
 
     /// Returns the referenced Secrets.
     pub(crate) fn secrets(&self) -> impl Iterator<Item = Name> {
         self.all.iter().flat_map(|Ingress { object, ways, .. }| {
-            object
-                .spec
-                .tls
-                .iter()
-                .map(|tls| Name::new(&*object.name.namespace, &*tls.secret_name))
+            let tls = object.spec.tls.iter();
+            tls.map(|tls| Name::new(&*object.name.namespace, &*tls.secret_name))
                 .chain(ways.htpasswd_secret.clone())
                 .chain(ways.proxy_tls.secret.clone())
         })
@@ -149,7 +139,7 @@ impl<'o> Ingresses<'o> {
         &self,
         backends: Backends<'_>,
         (gateway, limits): (&Name, &Limits<'_>),
-        (told, gaps): (&mut Told, &mut Gaps),
+        diagnostics: &mut Diagnostics,
     ) -> (Vec<Route<'o>>, Told) {
         let parent = ParentRef {
             group: GATEWAY_API.to_owned(),
@@ -162,13 +152,11 @@ impl<'o> Ingresses<'o> {
         let hosts = Hosts::new(&self.all, &self.tenancy);
         let (mut drafts, mut canaries_used) = (Vec::new(), BTreeSet::new());
         for ingress in self.all.iter().filter(|ingress| ingress.ways.canary.is_none()) {
-            let key = (Kind::Ingress, ingress.object.name.clone());
             let (paths, shadowed) = ingress.paths(&hosts);
             for message in ingress.unenforced(&paths, &shadowed) {
-                told.push((key.clone(), message.clone()));
-                gaps.add(key.clone(), message);
+                diagnostics.warn_unenforced(ingress.key(), message);
             }
-            let mut add = |role, rank, (claim, route)| {
+            let mut add = |role, rank, claim, route| {
                 drafts.push(Draft {
                     ingress,
                     role,
@@ -178,16 +166,21 @@ impl<'o> Ingresses<'o> {
                 });
             };
             for path in &paths {
-                ingress.report_passthrough(path, told, gaps);
+                ingress.report_passthrough(path, diagnostics);
                 let canary = path.path.and_then(|one| path.host.canary(one));
                 canaries_used.extend(canary.map(|(canary, _)| canary.object.name));
                 match ingress.route(path, backends, &parent) {
-                    Ok(claimed) => add(path.role(), ingress.rank(path), claimed),
-                    Err(problem) => told.push((key.clone(), problem.message)),
+                    Ok((matched, route)) => add(
+                        path.role(),
+                        ingress.rank(path),
+                        Claim::new(ingress, path, &matched),
+                        route,
+                    ),
+                    Err(problem) => diagnostics.warn(ingress.key(), problem.message),
                 }
             }
             for route in ingress.snippet_routes(&paths, backends, &parent) {
-                add(Role::Snippet, (usize::MAX, String::new()), (None, route));
+                add(Role::Snippet, (usize::MAX, String::new()), None, route);
             }
             for (number, rule) in ingress.object.spec.rules.iter().enumerate() {
                 if let Some((host, rule)) = ingress.www_redirect(&rule.host, format!("{number}-www"))
@@ -196,14 +189,14 @@ impl<'o> Ingresses<'o> {
                 {
                     let mut route = ingress.empty_route(vec![hostname], &parent);
                     route.rules.push(rule);
-                    add(Role::Path, (0, String::new()), (None, route));
+                    add(Role::Path, (0, String::new()), None, route);
                 }
             }
         }
-        for Ingress { object, ways, .. } in &self.all {
-            if ways.canary.is_some() && !canaries_used.contains(object.name) {
+        for ingress in &self.all {
+            if ingress.ways.canary.is_some() && !canaries_used.contains(ingress.object.name) {
                 let message = "the canary gets no requests: no main Ingress in its namespace has its host, path and path type, or an older canary has them too";
-                told.push(((Kind::Ingress, object.name.clone()), message.to_owned()));
+                diagnostics.warn(ingress.key(), message);
             }
         }
         // The sort is stable: of equal paths the older Ingress is first.
@@ -211,8 +204,9 @@ impl<'o> Ingresses<'o> {
         conflicts::precedence::assign_tiers(&mut drafts, &self.tenancy);
         let advice = conflicts::shared_hosts::confine(
             &mut drafts,
-            (self, limits, backends.keychain.objects),
-            (told, gaps),
+            (&self.tenancy, &self.restrictions),
+            (limits, backends.keychain.objects),
+            diagnostics,
         );
         let routes = drafts.into_iter().map(|draft| draft.route);
         let mut routes: Vec<_> = routes.filter(|route| !route.hostnames.is_empty()).collect();

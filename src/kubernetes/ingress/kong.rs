@@ -1,8 +1,8 @@
-//! Kong's annotations that affect the paths of an Ingress. All others are in `crate::kong::route_annotations`.
+//! Reads Kong's annotations that affect the paths of an Ingress. All others are in `crate::kong::route_annotations`.
 
 use std::collections::BTreeMap;
 
-use super::settings::annotations::Ways;
+use super::settings::Ways;
 
 pub(crate) fn read(annotations: &BTreeMap<String, String>, ways: &mut Ways) {
     let get = |key: &str| annotations.get(key).filter(|value| !value.is_empty());

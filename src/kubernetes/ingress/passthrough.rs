@@ -1,7 +1,7 @@
 //! Decides for each host whether `ssl-passthrough` applies. It never does if it would bypass an access control.
 
 use super::resource::{ACME_PREFIX, Ingress, is_root};
-use crate::resources::objects::Name;
+use crate::resources::Name;
 use crate::resources::spec::ingress::IngressPath;
 
 /// What the Ingresses of one host say about TLS passthrough.

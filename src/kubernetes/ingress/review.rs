@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use super::differences;
 use super::hosts::Hosts;
 use super::ingresses::Ingresses;
-use super::{Told, differences};
 use crate::options::Options;
-use crate::report::unenforced::Gaps;
-use crate::resources::objects::{Name, Objects};
+use crate::report::Diagnostics;
+use crate::resources::{Name, Objects};
 
 /// An Ingress of one of Weir's classes.
 pub(crate) struct Review {
@@ -22,15 +22,10 @@ pub(crate) struct Review {
 
 /// Reviews the Ingresses of Weir's classes.
 pub(crate) fn review<'o>(objects: &'o Objects, options: &Options) -> BTreeMap<&'o Name, Review> {
-    let reports = (&mut Told::new(), &mut Gaps::default());
-    let Ingresses {
-        all: ingresses,
-        tenancy,
-        ..
-    } = Ingresses::read(objects, options, reports, &mut Vec::new());
-    let hosts = Hosts::new(&ingresses, &tenancy);
+    let ingresses = Ingresses::read(objects, options, &mut Diagnostics::default(), &mut Vec::new());
+    let hosts = Hosts::new(&ingresses.all, &ingresses.tenancy);
     let mut reviews = BTreeMap::new();
-    for ingress in &ingresses {
+    for ingress in &ingresses.all {
         let (spec, is_main) = (&ingress.object.spec, ingress.ways.canary.is_none());
         let has_paths = spec.rules.iter().any(|rule| !rule.http.paths.is_empty());
         let mut review = Review {

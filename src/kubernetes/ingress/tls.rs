@@ -1,17 +1,15 @@
-//! The certificates of the listener that all Ingresses share.
+//! Selects the certificates of the listener that all Ingresses share.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Told;
+use weir_settings::config::maxima;
+
 use super::hosts::Hosts;
 use super::ingresses::Ingresses;
 use super::resource::Ingress;
-use crate::gateway_api::tenancy::{Owners, Tenancy};
-use crate::resources::certificates::{Certificate, Keychain};
-use crate::resources::hostname::Hostname;
-use crate::resources::kind::Kind;
-use crate::resources::objects::Name;
-use weir_settings::config::maxima;
+use crate::gateway_api::{Owners, Tenancy};
+use crate::report::Diagnostics;
+use crate::resources::{Certificate, Hostname, Keychain, Kind, Name};
 
 impl Ingresses<'_> {
     /// The default certificate, which must come first, and those that they name. Reports TLS hosts that have neither.
@@ -19,9 +17,9 @@ impl Ingresses<'_> {
         &self,
         keychain: Keychain<'_>,
         default: Option<&Name>,
-        told: &mut Told,
+        diagnostics: &mut Diagnostics,
     ) -> Vec<Certificate> {
-        let mut certificates = self.own_certificates(keychain, default.is_some(), told);
+        let mut certificates = self.own_certificates(keychain, default.is_some(), diagnostics);
         let default = default.map(|name| keychain.named_certificate(name));
         let remedy = match default {
             Some(Ok(default)) => {
@@ -46,12 +44,12 @@ impl Ingresses<'_> {
                 let message = format!(
                     "HTTP is redirected to HTTPS, but a host has no certificate; {remedy}, or `proxy.trusted_proxies` if a load balancer terminates TLS"
                 );
-                told.push(((Kind::Ingress, object.name.clone()), message));
+                diagnostics.warn((Kind::Ingress, object.name.clone()), message);
             }
             for tls in object.spec.tls.iter().filter(|tls| tls.secret_name.is_empty()) {
                 if tls.hosts.is_empty() || !tls.hosts.iter().all(is_served) {
                     let message = format!("a `tls` entry has no certificate; {remedy}");
-                    told.push(((Kind::Ingress, object.name.clone()), message));
+                    diagnostics.warn((Kind::Ingress, object.name.clone()), message);
                 }
             }
         }
@@ -63,7 +61,7 @@ impl Ingresses<'_> {
         &self,
         keychain: Keychain<'_>,
         has_default: bool,
-        told: &mut Told,
+        diagnostics: &mut Diagnostics,
     ) -> Vec<Certificate> {
         let mut claims = Claims::new(self, has_default);
         let mut secrets = BTreeMap::new();
@@ -71,13 +69,8 @@ impl Ingresses<'_> {
         for ingress in &self.all {
             let name = ingress.object.name;
             claims.add_rules(ingress);
-            for tls in ingress
-                .object
-                .spec
-                .tls
-                .iter()
-                .filter(|tls| !tls.secret_name.is_empty())
-            {
+            let sections = ingress.object.spec.tls.iter();
+            for tls in sections.filter(|tls| !tls.secret_name.is_empty()) {
                 let hosts: BTreeSet<_> = tls
                     .hosts
                     .iter()
@@ -93,7 +86,7 @@ impl Ingresses<'_> {
                 let certificate = match certificate {
                     Ok(certificate) => &*certificate,
                     Err(problem) => {
-                        told.push(((Kind::Ingress, name.clone()), problem.message.clone()));
+                        diagnostics.warn(ingress.key(), &problem.message);
                         continue;
                     }
                 };
@@ -107,7 +100,7 @@ impl Ingresses<'_> {
                 if !certificates.add(secret, certificate, hosts) {
                     let message =
                         "its certificate is not served: the maximum number of certificates has been reached";
-                    told.push(((Kind::Ingress, name.clone()), message.to_owned()));
+                    diagnostics.warn(ingress.key(), message);
                 }
             }
         }
@@ -224,11 +217,8 @@ impl<'i> Claims<'i> {
 
 impl Ingress<'_> {
     fn rule_hosts(&self) -> impl Iterator<Item = Hostname> {
-        self.object
-            .spec
-            .rules
-            .iter()
-            .filter_map(|rule| Hostname::read(&rule.host))
+        let rules = self.object.spec.rules.iter();
+        rules.filter_map(|rule| Hostname::read(&rule.host))
     }
 
     /// The hosts that its `server-alias` and `from-to-www-redirect` add.

@@ -1,20 +1,17 @@
-//! `KongConsumer` and `KongConsumerGroup`, with the credentials that Secrets hold.
+//! Reads `KongConsumer`s and `KongConsumerGroup`s, with their credential Secrets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::de::DeserializeOwned;
-
-use super::plugins::Plugins;
-use crate::options::Options;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, ObjectKey, Objects, origin};
-use crate::resources::parse;
-use crate::resources::problem::Problem;
-use crate::resources::reference_grants::Grants;
-use crate::resources::spec::core::Texts;
-use crate::resources::spec::kong::{Consumer, ConsumerGroup};
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
+
+use super::plugins::Plugins;
+use crate::document::{put_unless_empty, section_of};
+use crate::options::Options;
+use crate::resources::spec::core::Texts;
+use crate::resources::spec::kong::{Consumer, ConsumerGroup};
+use crate::resources::{Grants, Kind, Name, Object, ObjectKey, Objects, Problem, origin};
 
 /// Says of a Secret which kind of credential it is; a field says so where the label does not.
 const LABEL: &str = "konghq.com/credential";
@@ -121,16 +118,12 @@ impl Callers {
                 "consumer_group",
                 name,
             );
-            let mut item = Item::section(&origin(key.0, &key.1));
-            item.set("name", name);
+            let item = section_of(&origin(key.0, &key.1), &[("name", name)]);
             callers.groups.push((key, item));
         }
         for object in oldest_first::<Consumer>(objects, Kind::KongConsumer, options, notes) {
             let key = (Kind::KongConsumer, object.name.clone());
-            let Consumer {
-                username, custom_id, ..
-            } = &object.spec;
-            let name = if username.is_empty() { custom_id } else { username };
+            let name = object.spec.name();
             register(&mut callers, &key, &object.metadata.annotations, "consumer", name);
             let item = consumer(&object, objects, plugins, &mut callers);
             callers.consumers.push((key, item));
@@ -219,10 +212,8 @@ impl Callers {
     pub(crate) fn put_into(&self, file: &mut Item, broken: &BTreeMap<ObjectKey, Problem>) {
         for (key, all) in [("consumers", &self.consumers), ("consumer_groups", &self.groups)] {
             let sound = all.iter().filter(|(key, _)| !broken.contains_key(key));
-            let sound: Vec<_> = sound.map(|(_, item)| item.clone()).collect();
-            if !sound.is_empty() {
-                file.put(key, Item::list(&Origin::Nowhere, sound));
-            }
+            let sound = sound.map(|(_, item)| item.clone());
+            put_unless_empty(file, key, Item::list(&Origin::Nowhere, sound));
         }
     }
 }
@@ -233,8 +224,8 @@ fn oldest_first<'o, S: DeserializeOwned>(
     kind: Kind,
     options: &Options,
     notes: &mut Vec<String>,
-) -> Vec<parse::Object<'o, S>> {
-    let mut all = parse::all_flat::<S>(objects, kind, notes);
+) -> Vec<Object<'o, S>> {
+    let mut all = objects.all_flat::<S>(kind, notes);
     all.retain(|object| options.is_own(&object.metadata.annotations));
     all.sort_by(|a, b| a.metadata.creation_timestamp.cmp(&b.metadata.creation_timestamp));
     all
@@ -242,7 +233,7 @@ fn oldest_first<'o, S: DeserializeOwned>(
 
 /// As an element of `consumers`.
 fn consumer(
-    object: &parse::Object<'_, Consumer>,
+    object: &Object<'_, Consumer>,
     objects: &Objects,
     plugins: &Plugins,
     callers: &mut Callers,
@@ -264,16 +255,13 @@ fn consumer(
             item.set(key, text);
         }
     }
-    if !groups.is_empty() {
-        item.put("groups", Item::texts(origin, groups));
-    }
+    put_unless_empty(&mut item, "groups", Item::texts(origin, groups));
     let mut by_kind = BTreeMap::<_, Vec<_>>::new();
     let key = (Kind::KongConsumer, object.name.clone());
-    let name = if username.is_empty() { custom_id } else { username };
-    let lacks = |word, name: &String| callers.lacking.contains(&(word, name.clone()));
+    let lacks = |word, name: &str| callers.lacking.contains(&(word, name.to_owned()));
     // The reasons why it must not authenticate.
     let mut barriers = Vec::new();
-    if lacks("consumer", name) || groups.iter().any(|group| lacks("consumer_group", group)) {
+    if lacks("consumer", object.spec.name()) || groups.iter().any(|group| lacks("consumer_group", group)) {
         barriers.push("a plugin of the consumer or of one of its groups is missing, so the consumer cannot authenticate".to_owned());
     }
     for secret in credentials {

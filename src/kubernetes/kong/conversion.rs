@@ -1,25 +1,25 @@
-//! TODO: the job of this module.
+//! Converts the generated Kong file to route settings and rate limit rules, and attributes each error to its object.
 
-use crate::kong::declarative_config::{Levels, Reading};
-use crate::kong::plugin_set::Level;
-use crate::kong::plugins::{Reference, UNREADABLE};
-use crate::resources::names::hashed;
-use crate::resources::objects::{ObjectKey, key_of};
-use crate::resources::problem::Problem;
-use crate::validation::dry_run::told;
 use std::collections::{BTreeMap, BTreeSet};
+
 use weir_kong::{Converted, Policies, convert_tree};
-use weir_settings::config::{ConfigError, ConfigErrors, Origin};
+use weir_settings::config::{ConfigError, Origin};
 use weir_settings::document::Item;
+
+use super::declarative_config::{Levels, Reading};
+use super::plugin_set::Level;
+use crate::document::{elements_at, section_of, text_at, texts_at};
+use crate::resources::{ObjectKey, Problem, hashed, key_of};
+use crate::validation::told;
 
 /// The result of translating Kong's objects.
 #[derive(Debug, Default)]
 pub(crate) struct Terms {
     /// The route settings of each class.
-    classes: Vec<Item>,
+    pub(super) classes: Vec<Item>,
     /// The configuration sections for all routes, consumers and groups.
     pub(crate) common: Vec<(&'static str, Item)>,
-    rules: Vec<Rule>,
+    pub(super) rules: Vec<Rule>,
     /// Each object in use, with its problem if it has one.
     pub(crate) told: BTreeMap<ObjectKey, Option<Problem>>,
     /// Messages about unsupported settings.
@@ -32,14 +32,14 @@ pub(crate) struct Terms {
 
 /// A limit, and the classes that it is for.
 #[derive(Debug)]
-struct Rule {
-    item: Item,
+pub(super) struct Rule {
+    pub(crate) item: Item,
     classes: BTreeSet<usize>,
 }
 
 impl Terms {
     /// Repeats the conversion until every error is attributed to an object.
-    fn filled(mut self, reading: &mut Reading<'_>) -> Self {
+    pub(super) fn filled(mut self, reading: &mut Reading<'_>) -> Self {
         let mut broken = reading.plugins.broken().clone();
         broken.extend(reading.callers.rejected.clone());
         let (converted, levels) = loop {
@@ -89,7 +89,7 @@ impl Terms {
             .filter_map(|(key, problem)| Some((key.clone(), problem.as_ref()?.message.clone())));
         let is_valid = |key: &ObjectKey| self.told.get(key).is_some_and(Option::is_none);
         // A plugin that Weir does not have closes its routes, with a response that has the plugin as its origin.
-        let routes = converted.document.get("routes").map_or(&[][..], Item::elements);
+        let routes = elements_at(&converted.document, "routes");
         let closing: BTreeSet<_> = routes
             .iter()
             .filter_map(|route| key_of(route.get("respond")?.origin()))
@@ -102,12 +102,8 @@ impl Terms {
                 (plugins.protects(&key) || closing.contains(&key)) && !(plugins.is_limit(&key) && is_note);
             is_gap.then(|| (key, told(finding)))
         });
-        let partial = plugins
-            .reduced
-            .iter()
-            .chain(&reading.callers.unenforced)
-            .cloned()
-            .chain(findings);
+        let partial = plugins.reduced.iter().chain(&reading.callers.unenforced);
+        let partial = partial.cloned().chain(findings);
         self.unenforced
             .extend(invalid.chain(partial.filter(|(key, _)| is_valid(key))));
     }
@@ -115,9 +111,7 @@ impl Terms {
     /// Closes every route that has a plugin, as the last resort for an error that no object is responsible for.
     fn close(&mut self, reading: &Reading<'_>, levels: &Levels, why: &str) {
         let mut closed = Item::section(&Origin::Nowhere);
-        let mut answer = Item::section(&Origin::Nowhere);
-        answer.set("status", 503);
-        closed.put("respond", answer);
+        closed.put("respond", section_of(&Origin::Nowhere, &[("status", &503)]));
         self.classes = vec![closed; reading.classes.len()];
         if let (Some(plain), None) = (self.classes.first_mut(), reading.plugins.everywhere().next()) {
             *plain = Item::section(&Origin::Nowhere);
@@ -125,22 +119,18 @@ impl Terms {
         let message = format!(
             "routes with Kong plugins return 503 because the plugins are invalid in combination: {why}"
         );
-        self.unenforced.extend(
-            reading
-                .objects(levels)
-                .into_iter()
-                .map(|key| (key, message.clone())),
-        );
+        let affected = reading.objects(levels).into_iter();
+        self.unenforced.extend(affected.map(|key| (key, message.clone())));
         self.trouble = Some(message);
     }
 
     fn take(&mut self, Converted { document, findings }: Converted, levels: &Levels, classes: usize) {
         self.classes = vec![Item::section(&Origin::Nowhere); classes];
-        let elements = |key| document.get(key).map_or(&[][..], Item::elements);
-        let text = |item: &Item, key| item.get(key).and_then(Item::as_text).map(str::to_owned);
-        for route in elements("routes") {
-            let name = text(route, "name");
-            if let Some(class) = name.as_deref().and_then(number).filter(|class| *class < classes) {
+
+        let text = |item: &Item, key| text_at(item, key).map(str::to_owned);
+        for route in elements_at(&document, "routes") {
+            let name = text_at(route, "name");
+            if let Some(class) = name.and_then(number).filter(|class| *class < classes) {
                 let mut terms = route.clone();
                 for key in ["name", "hosts", "upstream", "matches"] {
                     terms.take(key);
@@ -154,22 +144,18 @@ impl Terms {
             }
         }
         let mut by_name = BTreeMap::new();
-        for rule in elements("rules") {
+        for rule in elements_at(&document, "rules") {
             let Some(key) = key_of(rule.origin()) else {
                 continue;
             };
-            let named = rule.get("route").map(|named| {
-                let names = named.elements().iter().filter_map(Item::as_text);
-                names.filter_map(number).collect::<BTreeSet<_>>()
-            });
-            let named = named.unwrap_or_else(|| (0..classes).collect());
+            let named: BTreeSet<_> = match rule.get("route") {
+                Some(_) => texts_at(rule, "route").filter_map(number).collect(),
+                None => (0..classes).collect(),
+            };
             let mut by_level = BTreeMap::<_, BTreeSet<_>>::new();
             for class in named {
-                let level = levels.get(&(class, key.clone())).copied();
-                by_level
-                    .entry(level.unwrap_or(Level::Everything))
-                    .or_default()
-                    .insert(class);
+                let level = levels.get(&(class, key.clone())).unwrap_or(&Level::Everything);
+                by_level.entry(*level).or_default().insert(class);
             }
             for (level, classes) in by_level {
                 let mut item = rule.clone();
@@ -220,7 +206,7 @@ impl Terms {
 }
 
 /// Parses the class from a route name such as `r7`.
-pub(super) fn number(name: &str) -> Option<usize> {
+fn number(name: &str) -> Option<usize> {
     name.strip_prefix('r')?.parse().ok()
 }
 

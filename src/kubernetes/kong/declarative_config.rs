@@ -1,24 +1,25 @@
-//! TODO: the job of this module.
+//! Builds a Kong declarative configuration file with one route for each class.
 
-use crate::kong::consumers::Callers;
-use crate::kong::number;
-use crate::kong::plugin_set::{Class, Level};
-use crate::kong::plugins::{Plugins, Reference, UNREADABLE};
-use crate::resources::objects::ObjectKey;
-use crate::resources::problem::Problem;
-use crate::validation::dry_run::told;
 use std::collections::{BTreeMap, BTreeSet};
+
 use weir_kong::{Policies, convert_tree};
 use weir_settings::config::{ConfigErrors, Origin};
 use weir_settings::document::Item;
 
+use super::consumers::Callers;
+use super::plugin_set::{Class, Level};
+use super::plugins::{Plugins, UNREADABLE};
+use crate::document::section_of;
+use crate::resources::{ObjectKey, Problem};
+use crate::validation::told;
+
 /// The input of one conversion.
 pub(super) struct Reading<'r> {
-    plugins: &'r mut Plugins,
-    callers: &'r Callers,
-    classes: &'r [Class],
+    pub(super) plugins: &'r mut Plugins,
+    pub(super) callers: &'r Callers,
+    pub(super) classes: &'r [Class],
     /// Each plugin of a route or Service, with the namespace of that route.
-    referrers: &'r BTreeSet<(ObjectKey, String)>,
+    pub(super) referrers: &'r BTreeSet<(ObjectKey, String)>,
 }
 
 /// The level at which each plugin applies to each class.
@@ -26,21 +27,17 @@ pub(super) type Levels = BTreeMap<(usize, ObjectKey), Level>;
 
 impl Reading<'_> {
     /// Builds the Kong file, without the `broken` objects.
-    fn to_file(&self, broken: &BTreeMap<ObjectKey, Problem>) -> (Item, Levels) {
+    pub(super) fn to_file(&self, broken: &BTreeMap<ObjectKey, Problem>) -> (Item, Levels) {
         let here = Origin::Nowhere;
-        let mut file = Item::section(&here);
-        file.set("_format_version", "3.0");
+        let mut file = section_of(&here, &[("_format_version", &"3.0")]);
         let numbers = 0..self.classes.len();
         let services = numbers.clone().map(|number| {
-            let mut service = Item::section(&here);
-            service.set("name", format!("s{number}"));
-            service.set("host", format!("s{number}.invalid"));
-            service
+            let name = format!("s{number}");
+            section_of(&here, &[("name", &name), ("host", &format!("{name}.invalid"))])
         });
         file.put("services", Item::list(&here, services));
         let routes = numbers.map(|number| {
-            let mut route = Item::section(&here);
-            route.set("name", format!("r{number}"));
+            let mut route = section_of(&here, &[("name", &format!("r{number}"))]);
             route.put("hosts", Item::texts(&here, [format!("r{number}.invalid")]));
             route.set("service", format!("s{number}"));
             route.set("strip_path", false);
@@ -85,17 +82,15 @@ impl Reading<'_> {
             }
         }
         for (number, _) in self.classes.iter().enumerate().filter(|(_, class)| class.lacks) {
-            let mut item = Item::section(&Origin::Nowhere);
-            item.set("name", UNREADABLE);
-            item.set("route", format!("r{number}"));
-            instances.push(item);
+            let route = format!("r{number}");
+            instances.push(section_of(
+                &Origin::Nowhere,
+                &[("name", &UNREADABLE), ("route", &route)],
+            ));
         }
         instances.extend(self.of_callers(broken));
-        instances.extend(
-            self.plugins
-                .everywhere()
-                .map(|key| self.plugins.to_item(key, broken)),
-        );
+        let global = self.plugins.everywhere();
+        instances.extend(global.map(|key| self.plugins.to_item(key, broken)));
         (instances, levels)
     }
 
@@ -124,7 +119,7 @@ impl Reading<'_> {
     }
 
     /// Finds the object whose removal resolves the errors that have no origin.
-    fn culprit(
+    pub(super) fn culprit(
         &self,
         levels: &Levels,
         broken: &BTreeMap<ObjectKey, Problem>,
@@ -145,7 +140,7 @@ impl Reading<'_> {
     }
 
     /// Returns the objects in use.
-    fn objects(&self, levels: &Levels) -> BTreeSet<ObjectKey> {
+    pub(super) fn objects(&self, levels: &Levels) -> BTreeSet<ObjectKey> {
         let attached = levels.keys().map(|(_, key)| key);
         let others = self.plugins.everywhere().chain(self.callers.plugins());
         attached

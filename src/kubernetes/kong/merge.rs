@@ -1,6 +1,8 @@
-//! What plugins say of a route, laid over what the route says itself.
+//! Merges the settings that plugins produce into a proxy route.
 
 use weir_settings::document::Item;
+
+use crate::document::{put_all, put_unless_empty};
 
 /// Keys that hold changes of fields, by what is done to them.
 const CHANGES: [&str; 3] = ["request_headers", "request_query", "response_headers"];
@@ -39,16 +41,15 @@ pub(crate) fn add_terms(route: &mut Item, terms: &Item) {
             Some(known) if said.as_text().is_none() && CHANGES.contains(&key) => changes(known, said),
             Some(mut known) if said.as_text().is_none() && key == "rewrite" => {
                 // Only one of them may change the path.
-                if ["prefix", "path", "regex"]
-                    .iter()
-                    .any(|part| said.get(part).is_some())
+                if said
+                    .keys()
+                    .any(|part| matches!(part, "prefix" | "path" | "regex"))
                 {
-                    ["prefix", "path", "regex", "replacement"]
-                        .iter()
-                        .for_each(|part| drop(known.take(part)));
+                    for part in ["prefix", "path", "regex", "replacement"] {
+                        known.take(part);
+                    }
                 }
-                said.entries()
-                    .for_each(|(part, item)| known.put(part, item.clone()));
+                put_all(&mut known, said.entries());
                 known
             }
             _ => said.clone(),
@@ -72,8 +73,7 @@ fn changes(mut known: Item, said: &Item) -> Item {
         let origin = former.origin().clone();
         let mut left = if former.elements().is_empty() {
             let mut left = Item::section(&origin);
-            let kept = former.entries().filter(|(name, _)| !is_changed(name));
-            kept.for_each(|(name, item)| left.put(name, item.clone()));
+            put_all(&mut left, former.entries().filter(|(name, _)| !is_changed(name)));
             left
         } else {
             let names = former.elements().iter().filter_map(Item::as_text);
@@ -81,15 +81,12 @@ fn changes(mut known: Item, said: &Item) -> Item {
         };
         if let Some(new) = said.get(&kind) {
             if new.elements().is_empty() {
-                new.entries()
-                    .for_each(|(name, item)| left.put(name, item.clone()));
+                put_all(&mut left, new.entries());
             } else {
                 left = Item::list(&origin, left.elements().iter().chain(new.elements()).cloned());
             }
         }
-        if !left.is_empty() {
-            known.put(kind, left);
-        }
+        put_unless_empty(&mut known, &kind, left);
     }
     for (kind, new) in said.entries() {
         if known.get(kind).is_none() {

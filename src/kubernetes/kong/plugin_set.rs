@@ -1,10 +1,10 @@
-//! TODO: the job of this module.
+//! The set of plugins that applies to a route rule. Rules with the same set form a class.
 
-use crate::kong::consumers::Callers;
-use crate::kong::plugins::{Plugins, Reference};
-use crate::resources::objects::ObjectKey;
-use crate::route_model::route::Route;
 use std::collections::{BTreeMap, BTreeSet};
+
+use super::consumers::Callers;
+use super::plugins::{Plugins, Reference};
+use crate::resources::ObjectKey;
 
 /// The kind of attachment of a plugin. Kong keeps separate counters for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,18 +17,18 @@ pub(super) enum Level {
 /// The plugins of a rule of a route.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Class {
-    route: BTreeSet<ObjectKey>,
-    service: BTreeSet<ObjectKey>,
+    pub(super) route: BTreeSet<ObjectKey>,
+    pub(super) service: BTreeSet<ObjectKey>,
     /// A referenced plugin is missing or not permitted, and may restrict access.
-    lacks: bool,
+    pub(super) lacks: bool,
     /// The namespace of its routes, if consumers or groups there scope one of its plugins.
-    namespace: Option<String>,
+    pub(super) namespace: Option<String>,
 }
 
 impl Class {
     /// Finds protective plugins of one type at one level, of which only one can run, and returns messages about them. A conflict
     /// between access rules closes the class.
-    fn check_conflicts(&mut self, plugins: &Plugins, callers: &Callers) -> Vec<String> {
+    pub(super) fn check_conflicts(&mut self, plugins: &Plugins, callers: &Callers) -> Vec<String> {
         let mut messages = Vec::new();
         let none = BTreeMap::new();
         for level in [&self.route, &self.service] {
@@ -58,7 +58,7 @@ impl Class {
         messages
     }
 
-    fn add(&mut self, references: &[Reference], level: Level) {
+    pub(super) fn add(&mut self, references: &[Reference], level: Level) {
         for reference in references {
             match (reference, level) {
                 (Ok(plugin), Level::Route) => drop(self.route.insert(plugin.clone())),

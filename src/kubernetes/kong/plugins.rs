@@ -1,23 +1,18 @@
-//! `KongPlugin` and `KongClusterPlugin`, and the objects that name them.
+//! Reads `KongPlugin`s and `KongClusterPlugin`s, and resolves the references to them.
 
 use std::collections::BTreeMap;
 
-use super::UNREADABLE;
-use crate::options::Options;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, ObjectKey, Objects, origin};
-use crate::resources::parse;
-use crate::resources::problem::Problem;
-use crate::resources::reference_grants::Grants;
-use crate::resources::spec::core::Texts;
-use crate::resources::spec::kong::{ConfigSource, Plugin};
-use crate::validation::dry_run::told;
-use crate::validation::enforcement::has_all_addresses;
 use serde_json::Value;
 use weir_kong::{LIMITING, WATCHING};
 use weir_settings::config::ConfigError;
 use weir_settings::document::Item;
 use weir_settings::yaml;
+
+use crate::options::Options;
+use crate::resources::spec::core::Texts;
+use crate::resources::spec::kong::{ConfigSource, Plugin};
+use crate::resources::{Grants, Kind, Name, ObjectKey, Objects, Problem, array_items, listed, origin};
+use crate::validation::{has_all_addresses, told};
 
 /// By it an object names plugins.
 const NAMED: &str = "konghq.com/plugins";
@@ -97,14 +92,11 @@ impl Plugins {
     pub(crate) fn read(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> Self {
         let mut plugins = Self::default();
         for kind in [Kind::KongPlugin, Kind::KongClusterPlugin] {
-            for object in parse::all_flat::<Plugin>(objects, kind, notes) {
+            for object in objects.all_flat::<Plugin>(kind, notes) {
                 let key = (kind, object.name.clone());
                 let config = config(&object.spec, &object.name.namespace, objects);
-                let is_global = object
-                    .metadata
-                    .labels
-                    .get("global")
-                    .is_some_and(|value| value == "true");
+                let global = object.metadata.labels.get("global");
+                let is_global = global.is_some_and(|value| value == "true");
                 if kind == Kind::KongClusterPlugin
                     && is_global
                     && options.is_own(&object.metadata.annotations)
@@ -163,26 +155,18 @@ impl Plugins {
 
     /// Whether a route may rely on it for protection. That includes transformers, which can remove a trusted header.
     fn may_restrict(&self, key: &ObjectKey) -> bool {
-        let Some(Known {
-            kind,
-            config,
-            is_disabled,
-        }) = self.known.get(key)
-        else {
+        let Some(plugin) = self.known.get(key) else {
             return true;
         };
+        let config = &plugin.config;
         let is_empty =
             |key: &&str| config[*key].is_null() || config[*key].as_array().is_some_and(Vec::is_empty);
-        let allowed = config["allow"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str);
-        let is_harmless = match &**kind {
+        let allowed = array_items(&config["allow"]).filter_map(Value::as_str);
+        let is_harmless = match &*plugin.kind {
             "ip-restriction" => ["deny", "blacklist"].iter().all(is_empty) && has_all_addresses(allowed),
             kind => WATCHING.contains(&kind) || PASSIVE.contains(&kind),
         };
-        !(*is_disabled || is_harmless)
+        !(plugin.is_disabled || is_harmless)
     }
 
     /// Whether it cannot be scoped to a consumer.
@@ -242,16 +226,9 @@ impl Plugins {
         let Some(plugin) = self.known.get(key) else {
             return item;
         };
-        let is_limit = LIMITING.contains(&&*plugin.kind);
         let is_broken = broken.contains_key(key);
-        item.set(
-            "name",
-            if is_broken && !is_limit {
-                UNREADABLE
-            } else {
-                &plugin.kind
-            },
-        );
+        let closes_routes = is_broken && !self.is_limit(key);
+        item.set("name", if closes_routes { UNREADABLE } else { &plugin.kind });
         item.set("enabled", self.is_active(key, broken));
         if !is_broken && plugin.config.is_object() {
             item.put("config", Item::of_json(&origin(key.0, &key.1), &plugin.config));
@@ -279,12 +256,9 @@ impl Plugins {
         grants: &Grants,
         differences: &mut Vec<(ObjectKey, String)>,
     ) -> Vec<Reference> {
-        let metadata = objects.get(Kind::Service, name).and_then(parse::metadata);
-        let named = metadata
-            .as_ref()
-            .and_then(|metadata| Some(&**metadata.annotations.get(NAMED)?));
+        let metadata = objects.metadata(Kind::Service, name).unwrap_or_default();
         let referrer = (Kind::Service, name.clone());
-        self.named(&referrer, named.unwrap_or_default(), grants, differences)
+        self.named_by(&referrer, &metadata.annotations, grants, differences)
     }
 
     /// Reads `NAME, NAMESPACE:NAME`. What has no namespace is beside the object, or in none.
@@ -318,7 +292,7 @@ impl Plugins {
             differences.push((referrer.clone(), message));
             Err(Missing)
         };
-        parse::listed(text).map(reference).collect()
+        listed(text).map(reference).collect()
     }
 }
 
@@ -340,20 +314,14 @@ impl Restrictions {
 
     /// Whether the `annotations` of `referrer` name such a plugin, or a missing one.
     pub(crate) fn apply_to(&self, referrer: &ObjectKey, annotations: &BTreeMap<String, String>) -> bool {
-        self.has_any(
-            &self
-                .plugins
-                .named_by(referrer, annotations, &self.grants, &mut Vec::new()),
-        )
+        let Self { plugins, grants } = self;
+        self.has_any(&plugins.named_by(referrer, annotations, grants, &mut Vec::new()))
     }
 
     /// The same for the Service `name`.
     pub(crate) fn apply_to_service(&self, name: &Name, objects: &Objects) -> bool {
-        self.has_any(
-            &self
-                .plugins
-                .of_service(name, objects, &self.grants, &mut Vec::new()),
-        )
+        let Self { plugins, grants } = self;
+        self.has_any(&plugins.of_service(name, objects, grants, &mut Vec::new()))
     }
 
     fn has_any(&self, references: &[Reference]) -> bool {

@@ -5,17 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::backend::kong_annotations;
-use crate::resources::hostname::Hostname;
-use crate::resources::kind::Kind;
-use crate::resources::parse::listed;
-use crate::resources::problem::unsupported;
-use crate::route_model::matches::{Compared, Match, Path};
-use crate::route_model::route::Route;
-use crate::route_model::rule::{Action, Rule};
-use crate::validation::dry_run;
 use weir_settings::config::{Origin, Pattern};
 use weir_settings::document::Item;
+
+use super::service_annotations;
+use crate::document::section_of;
+use crate::resources::{Hostname, Kind, listed, unsupported, with_prefix};
+use crate::route_model::{Action, Compared, Match, Path, Route, Rule};
+use crate::validation::dry_run;
 
 const PREFIX: &str = "konghq.com/";
 const FORCE_SSL_REDIRECT: &str = "ingress.kubernetes.io/force-ssl-redirect";
@@ -32,10 +29,7 @@ type Annotations<'a> = BTreeMap<&'a str, &'a str>;
 /// Applies the annotations of `route` and of its Services to its hostnames and rules.
 pub(crate) fn apply(route: &mut Route<'_>) {
     let (origin, all) = (route.origin(), &route.metadata.annotations);
-    let own = all
-        .iter()
-        .filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?, value.trim())));
-    let own: Annotations<'_> = own.filter(|(_, value)| !value.is_empty()).collect();
+    let own = with_prefix(all, PREFIX);
     let is_ingress = route.kind == Kind::Ingress;
     route
         .notes
@@ -59,7 +53,7 @@ pub(crate) fn apply(route: &mut Route<'_>) {
             route.notes.extend(strip_path(rule, &origin));
         }
         let preserves_host = !is("preserve-host", "false");
-        super::service_annotations::apply(rule, preserves_host, &origin);
+        service_annotations::apply(rule, preserves_host, &origin);
     }
     let is_forced = all.get(FORCE_SSL_REDIRECT).is_some_and(|value| value == "true");
     if let Some(status) = plain_http_status(&own, is_forced) {
@@ -284,19 +278,11 @@ fn require_https(rules: &mut Vec<Rule>, (status, suffix): (u16, &str), origin: &
     rules.retain(|rule| !rule.is_for_plain_http());
     let mut action = Action::failing(status);
     if status != UPGRADE_REQUIRED {
-        let mut redirect = Item::section(origin);
-        redirect.set("scheme", "https");
-        redirect.set("status", status);
-        action = Action::redirecting(redirect);
+        action = Action::redirecting(section_of(origin, &[("scheme", &"https"), ("status", &status)]));
     }
     for rule in std::mem::take(rules) {
         let plain = rule.matches.iter().filter(|one| !one.path.is_acme_challenge());
-        let plain: Vec<_> = plain
-            .map(|one| Match {
-                is_plain: true,
-                ..one.clone()
-            })
-            .collect();
+        let plain: Vec<_> = plain.map(Match::for_plain_http).collect();
         if !plain.is_empty() && rule.broken.is_none() {
             rules.push(Rule::new(
                 format!("{}{suffix}", rule.label),

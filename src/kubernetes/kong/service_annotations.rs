@@ -1,21 +1,20 @@
-//! TODO: the job of this module.
+//! Applies Kong's `path` and `host-header` annotations of a Service to the rules that forward to it.
 
-use crate::backend::kong_annotations::PREFIX;
-use crate::resources::problem::unsupported;
-use crate::route_model::matches::Path;
-use crate::route_model::rule::Rule;
 use std::collections::BTreeSet;
+
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
+
+use crate::backend::kong_annotations::PREFIX;
+use crate::document::text_at;
+use crate::resources::unsupported;
+use crate::route_model::{Path, Rule};
 
 /// Applies `path` and `host-header` of the rule's Services. As in Kong, they must agree, and `host-header` applies only if the
 /// route does not preserve the client's Host header.
 pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
-    let upstreams = rule
-        .action
-        .backends
-        .iter()
-        .filter_map(|backend| backend.upstream.as_ref());
+    let backends = rule.action.backends.iter();
+    let upstreams = backends.filter_map(|backend| backend.upstream.as_ref());
     let wanted = upstreams.map(|upstream| match &upstream.kong {
         Some(settings) => (
             settings.path.clone(),
@@ -55,7 +54,7 @@ fn prepend_path(rule: &mut Rule, base: &str, origin: &Origin) {
     let strips = filters.upstream.iter().any(|(key, _)| *key == "strip_prefix");
     filters.upstream.retain(|(key, _)| *key != "strip_prefix");
     let rewrite = filters.rewrite(origin);
-    let text = |rewrite: &Item, key| rewrite.get(key).and_then(Item::as_text).map(str::to_owned);
+    let text = |rewrite: &Item, key| text_at(rewrite, key).map(str::to_owned);
     let literal = base.replace('$', "$$");
     let paths: BTreeSet<&Path> = rule.matches.iter().map(|one| &one.path).collect();
     if strips {

@@ -1,18 +1,15 @@
-//! TODO: the job of this module.
+//! The statuses of Kong's plugins and consumers.
 
-use crate::options::Options;
-use crate::report::conditions::{Condition, merged};
-use crate::report::status::{Status, status, with};
-use crate::report::unenforced::Gaps;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, Objects};
-use crate::resources::parse;
-use crate::resources::problem::Problem;
-use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
+use serde_json::{Value, json};
+
+use crate::options::Options;
+use crate::report::{Condition, Gaps, Status, merged, updated_status};
+use crate::resources::{Kind, Name, Objects, Problem};
+
 /// Those of Kong's objects that have a say, by what is wrong with each.
-pub(crate) fn kong<'a>(
+pub(crate) fn statuses<'a>(
     told: &'a BTreeMap<(Kind, Name), Option<Problem>>,
     gaps: &'a Gaps,
     objects: &'a Objects,
@@ -20,14 +17,14 @@ pub(crate) fn kong<'a>(
 ) -> impl Iterator<Item = Status<Value>> + 'a {
     told.iter().filter_map(|((kind, name), problem)| {
         let object = objects.get(*kind, name)?;
-        let metadata = parse::metadata(object)?;
+        let metadata = object.metadata()?;
         let known = object.status().to_value();
         let mut conditions = vec![Condition::of("Programmed", problem.as_ref())];
         let gap = gaps.of(&(*kind, name.clone())).filter(|_| problem.is_none());
         conditions
             .extend(gap.map(|message| Condition::so("PartiallyInvalid", Problem::new("Invalid", message))));
         let merged = merged(&known["conditions"], conditions, metadata.generation, options);
-        let whole = with(known, json!({ "conditions": merged }));
-        Some(status(*kind, (name, &metadata), whole))
+        let new = json!({ "conditions": merged });
+        Some(updated_status(*kind, (name, &metadata), known, new))
     })
 }

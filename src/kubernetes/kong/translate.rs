@@ -1,21 +1,15 @@
-//! TODO: the job of this module.
+//! Reads Kong's objects, assigns each route rule the class of its plugins, and starts the conversion.
 
-use crate::kong::consumers::Callers;
-use crate::kong::conversion::{Terms, number};
-use crate::kong::declarative_config::{Levels, Reading};
-use crate::kong::plugin_set::{Class, Level};
-use crate::kong::plugins::{Plugins, Reference, UNREADABLE};
-use crate::options::Options;
-use crate::resources::names::hashed;
-use crate::resources::objects::{Name, ObjectKey, Objects, key_of};
-use crate::resources::problem::Problem;
-use crate::resources::reference_grants::Grants;
-use crate::route_model::route::Route;
-use crate::validation::dry_run::told;
 use std::collections::{BTreeMap, BTreeSet};
-use weir_kong::{Converted, Policies, convert_tree};
-use weir_settings::config::{ConfigError, ConfigErrors, Origin};
-use weir_settings::document::Item;
+
+use super::consumers::Callers;
+use super::conversion::Terms;
+use super::declarative_config::Reading;
+use super::plugin_set::{Class, Level};
+use super::plugins::Plugins;
+use crate::options::Options;
+use crate::resources::{Grants, Name, Objects};
+use crate::route_model::Route;
 
 /// The most sets of plugins. Each is one route of a Kong file, which can have 5,000.
 const CLASSES_MAX: usize = 4_999;
@@ -37,7 +31,7 @@ pub(crate) fn read<'r, 'o: 'r>(
     let mut routes: Vec<_> = routes.collect();
     routes.sort_by(|a, b| a.metadata.creation_timestamp.cmp(&b.metadata.creation_timestamp));
     for route in routes {
-        let referrer = (route.kind, route.name.clone());
+        let referrer = route.key();
         let annotations = &route.metadata.annotations;
         let of_route = plugins.named_by(&referrer, annotations, grants, &mut differences);
         // Kong sends clients to https before it runs a plugin.

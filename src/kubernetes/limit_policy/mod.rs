@@ -1,6 +1,17 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Translates `LimitPolicy` objects into rate limit rules.
+//!
+//! Every policy on a request's path applies, so a route cannot lift a limit of its Gateway. Only a rule with `default: true` is
+//! replaced by a more specific policy.
+//!
+//! - `schema`: the CRD schema.
+//! - `policies`: reads the policies and indexes them by target.
+//! - `scope`: applies their rules to routes and upstreams.
+//! - `status`: their statuses.
 
-pub(crate) mod policies;
+mod policies;
 pub(crate) mod schema;
-pub(crate) mod scope;
+mod scope;
 mod status;
+
+pub(crate) use policies::Limits;
+pub(crate) use scope::Reached;

@@ -1,22 +1,18 @@
-//! Translates `LimitPolicy` objects into rate limit rules.
-//!
-//! Every policy on a request's path applies, so a route cannot lift a limit of its Gateway. Only a rule with `default: true` is
-//! replaced by a more specific policy.
+//! Reads `LimitPolicy` objects, and indexes them by target.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
-use crate::gateway_api::listeners::Listener;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, Objects, origin};
-use crate::resources::parse;
-use crate::resources::parse::Object;
-use crate::resources::spec::gateway::PolicyTarget;
-use crate::resources::spec::limit_policy::LimitPolicySpec;
-use crate::route_model::route::Route;
-use crate::route_table::table::Attached;
-use crate::validation::enforcement::is_enforcing;
 use weir_settings::config::rule_of_object;
 use weir_settings::document::Item;
+
+use crate::document::text_at;
+use crate::gateway_api::Listener;
+use crate::resources::spec::gateway::PolicyTarget;
+use crate::resources::spec::limit_policy::LimitPolicySpec;
+use crate::resources::{Kind, Name, Object, Objects, is_alphanumeric_or, origin};
+use crate::route_model::Route;
+use crate::route_table::Attached;
+use crate::validation::is_enforcing;
 
 /// The kinds of objects that limits are attached to.
 const TARGETS: [Kind; 5] = [
@@ -32,36 +28,36 @@ const LABEL_BYTES_MAX: usize = 190;
 
 /// All policies.
 pub(crate) struct Limits<'o> {
-    policies: Vec<Policy<'o>>,
+    pub(super) policies: Vec<Policy<'o>>,
     /// The policies of each object, or of its named section.
     attached: HashMap<(Kind, Name, Option<String>), BTreeSet<Attached>>,
 }
 
 /// One LimitPolicy.
 pub(super) struct Policy<'o> {
-    object: Object<'o, LimitPolicySpec>,
-    rules: Vec<Rule>,
+    pub(super) object: Object<'o, LimitPolicySpec>,
+    pub(super) rules: Vec<Rule>,
     /// The invalid parts and their effects.
-    problems: Vec<String>,
+    pub(super) problems: Vec<String>,
 }
 
 /// One rule, without its scope.
-struct Rule {
+pub(super) struct Rule {
     /// Its name in the policy, or its index.
-    label: String,
+    pub(super) label: String,
     /// `None` if no part of it is valid.
-    item: Option<Item>,
+    pub(super) item: Option<Item>,
     /// Whether it has a `deny` list that cannot be enforced.
-    closes_routes: bool,
+    pub(super) closes_routes: bool,
     /// Whether a more specific policy replaces it.
-    is_default: bool,
+    pub(super) is_default: bool,
 }
 
 impl<'o> Limits<'o> {
     pub(crate) fn read(objects: &'o Objects, notes: &mut Vec<String>) -> Self {
         let mut attached = HashMap::<_, BTreeSet<_>>::new();
         let mut policies = Vec::new();
-        for object in parse::all::<LimitPolicySpec>(objects, Kind::LimitPolicy, notes) {
+        for object in objects.all::<LimitPolicySpec>(Kind::LimitPolicy, notes) {
             for (index, target) in object.spec.target_refs.iter().enumerate() {
                 if let Some(kind) = kind_of(target) {
                     let name = Name::new(&*object.name.namespace, &*target.name);
@@ -95,7 +91,12 @@ impl<'o> Limits<'o> {
         rules.any(|rule| rule.item.as_ref().is_some_and(is_enforcing))
     }
 
-    fn at(&self, kind: Kind, name: &Name, section: Option<&str>) -> impl Iterator<Item = Attached> + '_ {
+    pub(super) fn at(
+        &self,
+        kind: Kind,
+        name: &Name,
+        section: Option<&str>,
+    ) -> impl Iterator<Item = Attached> + '_ {
         // Avoids allocations for thousands of routes if there are no policies.
         let place = (!self.attached.is_empty()).then(|| (kind, name.clone(), section.map(str::to_owned)));
         let attached = place.and_then(|place| self.attached.get(&place));
@@ -111,11 +112,9 @@ impl<'o> Policy<'o> {
         let mut problems = Vec::new();
         let rules = object.spec.rules.iter().enumerate().map(|(index, value)| {
             let mut item = rule_of_object(&origin, value);
-            let label = item.get("name").and_then(Item::as_text).map(str::to_owned);
-            let mut label = label.unwrap_or_else(|| index.to_string());
-            let is_plain = label
-                .bytes()
-                .all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b));
+            let label = text_at(&item, "name");
+            let mut label = label.map_or_else(|| index.to_string(), str::to_owned);
+            let is_plain = is_alphanumeric_or(&label, "-_.");
             if !is_plain || label.len() > LABEL_BYTES_MAX || !taken.insert(label.clone()) {
                 label = format!("{index}_");
                 problems.push(format!(
@@ -124,7 +123,7 @@ impl<'o> Policy<'o> {
             }
             // Kubernetes names have no underscores, so the result is unambiguous.
             item.set("name", format!("{namespace}_{name}_{label}"));
-            if let Some(set) = item.get("one_of").and_then(Item::as_text).map(str::to_owned) {
+            if let Some(set) = text_at(&item, "one_of").map(str::to_owned) {
                 item.set("one_of", format!("{namespace}_{name}_{set}"));
             }
             let is_default = item.take("default");
@@ -151,7 +150,7 @@ impl<'o> Policy<'o> {
     }
 
     /// Whether any of its rules is enforceable.
-    fn has_rules(&self) -> bool {
+    pub(super) fn has_rules(&self) -> bool {
         self.rules.iter().any(|rule| rule.item.is_some())
     }
 }

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use serde_json::{Value, json};
-
 use weir_settings::config::{Pattern, rule_object_schema};
+
+use crate::resources::{GATEWAY_API, array_items};
 
 const WRONG_GROUP: &str = "group must be gateway.networking.k8s.io for Gateways and routes, networking.k8s.io for Ingresses, and empty for Services";
 const SERVICE_SECTION: &str = "sectionName is not supported for Services";
@@ -71,7 +72,7 @@ fn conforms(value: &Value, schema: &Value, place: &str) -> Result<(), (String, S
     if schema["type"].is_null() {
         return Ok(());
     }
-    for (index, item) in elements(value).enumerate() {
+    for (index, item) in array_items(value).enumerate() {
         conforms(item, &schema["items"], &format!("{place}[{index}]"))?;
     }
     for (key, field) in value.as_object().into_iter().flatten() {
@@ -108,11 +109,11 @@ fn problem(value: &Value, schema: &Value) -> Option<String> {
         return Some(format!("it must be one of {}", schema["enum"]));
     }
     let missing = |schema: &Value| {
-        elements(&schema["required"])
+        array_items(&schema["required"])
             .find(|key| value[key.as_str().unwrap_or_default()].is_null())
             .cloned()
     };
-    let alternatives: Option<Vec<_>> = elements(&schema["anyOf"]).map(missing).collect();
+    let alternatives: Option<Vec<_>> = array_items(&schema["anyOf"]).map(missing).collect();
     let missing: Vec<_> = missing(schema)
         .map(|key| vec![key])
         .or(alternatives)
@@ -147,11 +148,11 @@ fn problem(value: &Value, schema: &Value) -> Option<String> {
 
 /// The equivalent of the CEL expressions in [`spec_schema`].
 fn meets_expressions(spec: &Value) -> Result<(), (String, String)> {
-    for (index, target) in elements(&spec["targetRefs"]).enumerate() {
+    for (index, target) in array_items(&spec["targetRefs"]).enumerate() {
         let group = match target["kind"].as_str() {
             Some("Service") => "",
             Some("Ingress") => "networking.k8s.io",
-            _ => crate::resources::kind::GATEWAY_API,
+            _ => GATEWAY_API,
         };
         let problem = if target["group"].as_str().unwrap_or_default() != group {
             WRONG_GROUP
@@ -163,15 +164,11 @@ fn meets_expressions(spec: &Value) -> Result<(), (String, String)> {
         return Err((format!("spec.targetRefs[{index}]"), problem.to_owned()));
     }
     let mut names = BTreeSet::new();
-    match elements(&spec["rules"])
+    match array_items(&spec["rules"])
         .filter_map(|rule| rule["name"].as_str())
         .all(|name| names.insert(name))
     {
         true => Ok(()),
         false => Err(("spec.rules".to_owned(), DUPLICATE_NAME.to_owned())),
     }
-}
-
-fn elements(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }

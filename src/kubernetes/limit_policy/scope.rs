@@ -1,15 +1,15 @@
-//! TODO: the job of this module.
+//! Finds the proxy routes and upstreams that each rule of a `LimitPolicy` applies to, and validates the rule for them.
 
-use crate::gateway_api::gateways::Gateway;
-use crate::gateway_api::listeners::Listener;
-use crate::limit_policy::policies::Limits;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, origin};
-use crate::route_model::route::Route;
-use crate::route_table::table::{Attached, ProxyRoute, Table};
-use crate::validation::dry_run;
 use std::collections::{BTreeMap, BTreeSet};
+
 use weir_settings::document::Item;
+
+use super::policies::Limits;
+use crate::document::text_at;
+use crate::resources::{Kind, Name};
+use crate::route_model::Route;
+use crate::route_table::{Attached, ProxyRoute, Table};
+use crate::validation::dry_run;
 
 /// The level of a target, from least to most specific.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,7 +32,7 @@ struct Reach {
     is_guarded: bool,
 }
 
-impl<'o> Limits<'o> {
+impl Limits<'_> {
     /// Returns the rules for the routes in `table`, and the targets in use. `common` has the other configuration sections, and
     /// `is_guarded` returns whether a route authenticates.
     pub(crate) fn rules(
@@ -49,11 +49,9 @@ impl<'o> Limits<'o> {
         for ((policy, rule), reach) in &reaches {
             let policy = &self.policies[*policy];
             let (rule, has_one_target) = (&policy.rules[*rule], policy.object.spec.target_refs.len() == 1);
-            rules.extend(
-                rule.item
-                    .iter()
-                    .flat_map(|item| reach.apply(item, has_one_target)),
-            );
+            if let Some(item) = &rule.item {
+                rules.extend(reach.apply(item, has_one_target));
+            }
             if rule.closes_routes {
                 reached.closed_routes.extend(reach.routes.iter().cloned());
                 reached
@@ -142,21 +140,14 @@ impl<'o> Limits<'o> {
             known.0 = known.0.max(depth);
             known.1.push(target);
         }
-        let mut services = one
-            .action
-            .upstreams()
-            .map(|upstream| &upstream.service)
-            .peekable();
+        let services = one.action.upstreams().map(|upstream| &upstream.service);
         let has_limits = |service: &Name| {
             let mut attached = self.at(Kind::Service, service, None);
             attached.find(|(policy, _)| self.policies[*policy].has_rules())
         };
-        if services.peek().is_some()
-            && let Some(first) = services.map(has_limits).collect::<Option<Vec<_>>>()
-        {
-            for (policy, _) in first {
-                attached.entry(policy).or_insert((Depth::Service, Vec::new()));
-            }
+        let first: Option<Vec<_>> = services.map(has_limits).collect();
+        for (policy, _) in first.unwrap_or_default() {
+            attached.entry(policy).or_insert((Depth::Service, Vec::new()));
         }
         attached
     }
@@ -196,7 +187,7 @@ impl<'o> Limits<'o> {
 #[derive(Default)]
 pub(crate) struct Reached {
     /// The targets that some route uses.
-    targets: BTreeSet<Attached>,
+    pub(super) targets: BTreeSet<Attached>,
     /// Routes and upstreams with a `deny` list that cannot be enforced.
     closed_routes: BTreeSet<String>,
     closed_upstreams: BTreeSet<String>,
@@ -223,7 +214,7 @@ impl Reach {
             rule.put("route", Item::texts(origin, &self.routes));
             rules.push(rule);
         }
-        let name = rule.get("name").and_then(Item::as_text).unwrap_or_default();
+        let name = text_at(rule, "name").unwrap_or_default();
         for (service, upstreams) in &self.upstreams {
             // The rule applies to all upstreams of the Service, but is validated against the one that it names.
             let Some((upstream, _)) = upstreams.iter().min_by_key(|(_, is_guarded)| !**is_guarded) else {

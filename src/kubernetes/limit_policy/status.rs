@@ -1,36 +1,32 @@
-//! TODO: the job of this module.
+//! The statuses of `LimitPolicy` objects, and the reports about their invalid rules and targets.
 
-use super::policies::{Policy, kind_of};
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::policies::{Limits, Policy, kind_of};
 use super::scope::Reached;
-use crate::gateway_api::gateways::Gateway;
-use crate::gateway_api::tls_policy_status::policy;
-use crate::limit_policy::policies::Limits;
+use crate::gateway_api::Gateway;
 use crate::options::Options;
-use crate::report::conditions::Condition;
-use crate::report::status::{ANCESTORS_MAX, Entry, Status, entries_of, status, with};
-use crate::report::unenforced::Gaps;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, Objects};
-use crate::resources::parse::Object;
-use crate::resources::problem::Problem;
+use crate::report::{ANCESTORS_MAX, Condition, Entry, Gaps, Status, shared_status};
 use crate::resources::spec::gateway::PolicyTarget;
 use crate::resources::spec::limit_policy::LimitPolicySpec;
-use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use crate::resources::{Kind, Name, Object, Objects, Problem, array_items};
 
 /// That of a `LimitPolicy`, from each target's reference, conditions and whether a route uses it; `None` where there are none, and were none.
-pub(crate) fn limits(
+
+fn policy_status(
     policy: &Object<'_, LimitPolicySpec>,
     entries: impl Iterator<Item = (Value, Vec<Condition>, bool)>,
     options: &Options,
 ) -> Option<Status<Value>> {
     let known = policy.status.to_value();
-    let generation = policy.metadata.generation;
+
     // With several Weir releases in a cluster, the one that enforces the policy for a target reports on it alone.
     let is_enforced_by_another = |reference: &Value| {
-        let mut ancestors = known["ancestors"].as_array().into_iter().flatten();
+        let mut ancestors = array_items(&known["ancestors"]);
         ancestors.any(|entry| {
-            let mut conditions = entry["conditions"].as_array().into_iter().flatten();
+            let mut conditions = array_items(&entry["conditions"]);
             entry["ancestorRef"] == *reference
                 && entry["controllerName"] != *options.controller
                 && conditions.any(|one| {
@@ -48,24 +44,19 @@ pub(crate) fn limits(
             reference,
             conditions,
         });
-    let ancestors = entries_of(&known["ancestors"], "ancestorRef", entries, generation, options)?;
-    let ancestors: Vec<_> = ancestors.into_iter().take(ANCESTORS_MAX).collect();
-    let whole = with(known, json!({ "ancestors": ancestors }));
-    Some(status(Kind::LimitPolicy, (policy.name, &policy.metadata), whole))
+    let (object, entries): (_, Vec<_>) = ((policy.name, &policy.metadata), entries.collect());
+    shared_status(Kind::LimitPolicy, object, known, entries.into_iter(), options)
 }
 
-impl<'o> Limits<'o> {
+impl Limits<'_> {
     /// Reports the invalid parts of the policies that apply to a route.
     pub(crate) fn report(&self, reached: &Reached, gaps: &mut Gaps) {
         let places: BTreeSet<usize> = reached.targets.iter().map(|(policy, _)| *policy).collect();
         for policy in places.into_iter().map(|place| &self.policies[place]) {
             let key = (Kind::LimitPolicy, policy.object.name.clone());
-            gaps.extend(
-                policy
-                    .problems
-                    .iter()
-                    .map(|problem| (key.clone(), problem.clone())),
-            );
+            for problem in &policy.problems {
+                gaps.add(key.clone(), problem.clone());
+            }
         }
     }
 
@@ -107,7 +98,7 @@ impl<'o> Limits<'o> {
                     is_reached,
                 )
             });
-            super::status::limits(&policy.object, entries, options)
+            policy_status(&policy.object, entries, options)
         };
         self.policies.iter().enumerate().filter_map(status).collect()
     }
@@ -132,17 +123,18 @@ fn conditions(refused: Option<&Problem>, is_reached: bool, gap: Option<&str>) ->
 
 /// The problem of a `target` that does not exist or is not supported.
 fn missing(target: &PolicyTarget, namespace: &str, objects: &Objects) -> Option<Problem> {
-    let PolicyTarget {
-        group, kind, name, ..
-    } = target;
-    let not_found = |message| Some(Problem::new("TargetNotFound", message));
+    let (group, kind, name) = (&target.group, &target.kind, &target.name);
+
     let Some(found) = kind_of(target) else {
         let message = format!("target kind {kind} in group `{group}` is not supported");
         return Some(Problem::new("Invalid", message));
     };
     let full = Name::new(namespace, &**name);
     if objects.get(found, &full).is_none() {
-        return not_found(format!("{kind} `{full}` not found"));
+        return Some(Problem::new(
+            "TargetNotFound",
+            format!("{kind} `{full}` not found"),
+        ));
     }
     if found == Kind::Service && target.section_name.is_some() {
         return Some(Problem::new(

@@ -1,9 +1,9 @@
-//! Conditions of a status: what is so, why, and since when.
+//! Status conditions, and how they are merged with those that an object already has.
 
 use serde_json::{Value, json};
 
 use crate::options::Options;
-use crate::resources::problem::Problem;
+use crate::resources::Problem;
 
 /// The types of conditions that are written here. What has another type is somebody else's.
 const OWN: [&str; 7] = [
@@ -62,16 +62,10 @@ pub(crate) fn merged(known: &Value, new: Vec<Condition>, generation: i64, option
     let is_wanted =
         |r#type: &str| !OWN.contains(&r#type) || new.iter().any(|condition| condition.r#type == r#type);
     conditions.retain(|condition| is_wanted(&type_of(condition)));
-    for Condition {
-        r#type,
-        is_true,
-        problem,
-    } in new
-    {
-        let status = if is_true { "True" } else { "False" };
-        let place = conditions
-            .iter()
-            .position(|condition| type_of(condition) == r#type);
+    for wanted in new {
+        let (r#type, problem) = (wanted.r#type, wanted.problem);
+        let status = if wanted.is_true { "True" } else { "False" };
+        let place = conditions.iter().position(|one| type_of(one) == r#type);
         let former = place.map(|place| &conditions[place]);
         let since = former.filter(|former| former["status"] == status);
         let since = since.and_then(|former| former["lastTransitionTime"].as_str());

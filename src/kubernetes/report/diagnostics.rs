@@ -1,6 +1,29 @@
-//! TODO: the job of this module.
+//! Collects warnings about objects during the translation.
 
-use crate::resources::objects::ObjectKey;
+use super::unenforced::Gaps;
+use crate::resources::ObjectKey;
 
 /// Event messages, each with its object.
 pub(crate) type Told = Vec<(ObjectKey, String)>;
+
+/// The messages about objects that a translation collects.
+#[derive(Default)]
+pub(crate) struct Diagnostics {
+    /// Each becomes a warning Event.
+    pub(crate) warnings: Told,
+    /// The limits and access rules that are not enforced as written.
+    pub(crate) unenforced: Gaps,
+}
+
+impl Diagnostics {
+    /// Adds a warning Event to the object `key`.
+    pub(crate) fn warn(&mut self, key: ObjectKey, message: impl Into<String>) {
+        self.warnings.push((key, message.into()));
+    }
+
+    /// Adds a warning Event to the object `key`, and reports it as not enforced as written.
+    pub(crate) fn warn_unenforced(&mut self, key: ObjectKey, message: String) {
+        self.unenforced.add(key.clone(), message.clone());
+        self.warn(key, message);
+    }
+}

@@ -1,4 +1,4 @@
-//! Collects the Events that `kubectl describe` shows.
+//! Selects the statuses that changed, and derives the Events that `kubectl describe` shows.
 
 use std::collections::BTreeSet;
 
@@ -6,10 +6,7 @@ use serde_json::Value;
 
 use super::status::Status;
 use crate::options::Options;
-use crate::resources::kind::Kind;
-use crate::resources::manifest::{Json, Manifest};
-use crate::resources::objects::{Name, ObjectKey, Objects};
-use crate::resources::parse;
+use crate::resources::{Json, Kind, Manifest, Name, ObjectKey, Objects, array_items};
 
 /// The most Events per translation, because the API server keeps each for an hour. Advisories are dropped first.
 const EVENTS_MAX: usize = 1_000;
@@ -59,22 +56,17 @@ impl<'o> News<'o> {
 
     /// Adds the desired `statuses`, and an Event for each problem in their conditions.
     pub(crate) fn extend(&mut self, statuses: impl IntoIterator<Item = Status<Value>>) {
-        for Status {
-            kind,
-            name,
-            resource_version,
-            status,
-        } in statuses
-        {
-            for (reason, message) in problems(&status, self.options) {
+        for desired in statuses {
+            let (kind, name) = (desired.kind, desired.name);
+            for (reason, message) in problems(&desired.status, self.options) {
                 self.tell((kind, name.clone()), reason, message.to_owned());
             }
-            let status = Json::from(status);
+            let status = Json::from(desired.status);
             if self.objects.get(kind, &name).map(Manifest::status) != Some(&status) {
                 self.statuses.push(Status {
                     kind,
                     name,
-                    resource_version,
+                    resource_version: desired.resource_version,
                     status,
                 });
             }
@@ -91,15 +83,10 @@ impl<'o> News<'o> {
             self.tell(key, "NoEquivalent", message);
         }
         // `weir check` sends them nowhere, and needs all.
-        let most = if self.objects.is_partial() {
-            usize::MAX
-        } else {
-            EVENTS_MAX
-        };
         let mut events = Vec::from_iter(self.events);
-        if events.len() > most {
+        if events.len() > EVENTS_MAX && !self.objects.is_partial() {
             events.sort_by_key(|event| event.reason == ADVISORY);
-            events.truncate(most);
+            events.truncate(EVENTS_MAX);
         }
         (self.statuses, events)
     }
@@ -109,7 +96,7 @@ impl<'o> News<'o> {
             self.events.insert(Event {
                 kind,
                 name,
-                uid: parse::metadata(object).unwrap_or_default().uid,
+                uid: object.metadata().unwrap_or_default().uid,
                 reason: reason.to_owned(),
                 message,
             });
@@ -119,13 +106,12 @@ impl<'o> News<'o> {
 
 /// Returns the reason and message of each of Weir's conditions that indicates a problem.
 fn problems<'s>(status: &'s Value, options: &Options) -> impl Iterator<Item = (&'s str, &'s str)> {
-    let list = |value: &'s Value| value.as_array().into_iter().flatten();
     let is_own = |entry: &&Value| options.controllers().any(|own| entry["controllerName"] == *own);
-    let shared = list(&status["parents"]).chain(list(&status["ancestors"]));
-    let own = list(&status["listeners"])
+    let shared = array_items(&status["parents"]).chain(array_items(&status["ancestors"]));
+    let own = array_items(&status["listeners"])
         .chain(shared.filter(is_own))
         .chain([status]);
-    own.flat_map(move |part| list(&part["conditions"]))
+    own.flat_map(move |part| array_items(&part["conditions"]))
         .filter_map(|condition| {
             let text = |key: &str| condition[key].as_str().unwrap_or_default();
             let telling: &[&str] = if text("status") == "True" { &TRUE } else { &FALSE };

@@ -1,7 +1,22 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Reports the result of the translation to the objects, as statuses and Events.
+//!
+//! - `diagnostics`: collects warnings during the translation.
+//! - `unenforced`: limits and access rules that are not enforced as written.
+//! - `conditions`: status conditions.
+//! - `status`: merges a desired status with the current one.
+//! - `events`: selects the changed statuses, and derives Events.
 
-pub(crate) mod conditions;
-pub(crate) mod diagnostics;
-pub(crate) mod events;
-pub(crate) mod status;
-pub(crate) mod unenforced;
+mod conditions;
+mod diagnostics;
+mod events;
+mod status;
+mod unenforced;
+
+pub(crate) use conditions::{Condition, merged};
+pub(crate) use diagnostics::{Diagnostics, Told};
+pub use events::Event;
+pub(crate) use events::{ADVISORY, News};
+pub use status::Status;
+pub(crate) use status::{ANCESTORS_MAX, Entry, shared_status, updated_status};
+pub(crate) use unenforced::Gaps;
+pub use unenforced::Unenforced;

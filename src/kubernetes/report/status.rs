@@ -1,14 +1,10 @@
-//! TODO: the job of this module.
+//! Merges the desired status of an object with its current one, keeping the parts that other controllers wrote.
 
-use crate::gateway_api::status;
+use serde_json::{Map, Value, json};
+
+use super::conditions::{Condition, merged};
 use crate::options::Options;
-use crate::report::conditions::{Condition, merged};
-use crate::resources::kind::Kind;
-use crate::resources::manifest::Json;
-use crate::resources::objects::Name;
-use crate::resources::parse::Metadata;
-use serde_json::{Map, Value};
-use std::net::{IpAddr, Ipv4Addr};
+use crate::resources::{Json, Kind, Metadata, Name};
 
 /// The desired `status` of an object.
 #[derive(Clone, Debug, PartialEq)]
@@ -23,60 +19,59 @@ pub struct Status<S = Json> {
     pub status: S,
 }
 
+/// The most ancestors in the status of a policy.
 pub(crate) const ANCESTORS_MAX: usize = 16;
+/// The most parents in the status of a route.
+const PARENTS_MAX: usize = 32;
 
-pub(crate) fn status(kind: Kind, object: (&Name, &Metadata), status: Value) -> Status<Value> {
+/// Returns the `known` status of an object, with the fields of `new` replaced.
+pub(crate) fn updated_status(
+    kind: Kind,
+    object: (&Name, &Metadata),
+    known: Value,
+    new: Value,
+) -> Status<Value> {
+    let fields = |value| match value {
+        Value::Object(fields) => fields,
+        _ => Map::new(),
+    };
     Status {
         kind,
         name: object.0.clone(),
         resource_version: object.1.resource_version.clone(),
-        status,
+        status: fields(known).into_iter().chain(fields(new)).collect(),
     }
-}
-
-/// `known` with other values of the keys of `new`.
-pub(crate) fn with(known: Value, new: Value) -> Value {
-    let mut whole = match known {
-        Value::Object(known) => known,
-        _ => Map::new(),
-    };
-    if let Value::Object(new) = new {
-        whole.extend(new);
-    }
-    Value::Object(whole)
 }
 
 /// What one of several controllers says of an object, for what that refers to.
 pub(crate) struct Entry {
-    controller: String,
-    reference: Value,
-    conditions: Vec<Condition>,
+    pub(crate) controller: String,
+    pub(crate) reference: Value,
+    pub(crate) conditions: Vec<Condition>,
 }
 
-/// The entries of a status that several controllers write, each for what stands under `key`. Those of others stay as and where
-/// they are; `None` where there is none of Weir's, and was none.
-pub(crate) fn entries_of(
-    known: &Value,
-    key: &str,
+/// Returns the status of a route or policy, in which each controller has its own entries. Those of others stay as and where they
+/// are. `None` if Weir has no entry, and had none.
+pub(crate) fn shared_status(
+    kind: Kind,
+    object: (&Name, &Metadata),
+    status: Value,
     new: impl Iterator<Item = Entry>,
-    generation: i64,
     options: &Options,
-) -> Option<Vec<Value>> {
-    let known = known.as_array().map_or(&[][..], Vec::as_slice);
+) -> Option<Status<Value>> {
+    let (list, key, max) = match kind {
+        Kind::HttpRoute | Kind::GrpcRoute => ("parents", "parentRef", PARENTS_MAX),
+        _ => ("ancestors", "ancestorRef", ANCESTORS_MAX),
+    };
+    let known = status[list].as_array().map_or(&[][..], Vec::as_slice);
     let is_own = |entry: &Value| options.controllers().any(|own| entry["controllerName"] == *own);
     let mut new: Vec<Entry> = new.collect();
     if new.is_empty() && !known.iter().any(is_own) {
         return None;
     }
     let entry = |entry: Entry, former: &Value| {
-        Value::from_iter([
-            (key, entry.reference),
-            ("controllerName", entry.controller.into()),
-            (
-                "conditions",
-                merged(former, entry.conditions, generation, options),
-            ),
-        ])
+        let conditions = merged(former, entry.conditions, object.1.generation, options);
+        json!({key: entry.reference, "controllerName": entry.controller, "conditions": conditions})
     };
     let mut entries = Vec::new();
     for former in known {
@@ -87,5 +82,6 @@ pub(crate) fn entries_of(
         }
     }
     entries.extend(new.into_iter().map(|one| entry(one, &Value::Null)));
-    Some(entries)
+    entries.truncate(max);
+    Some(updated_status(kind, object, status, json!({list: entries})))
 }

@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, ObjectKey};
+use crate::resources::{Kind, Name, ObjectKey};
 
 /// The most messages per object: a status condition has a limited size.
 const MESSAGES_MAX: usize = 8;

@@ -1,5 +1,13 @@
-//! Certificates, keys and authorities in Secrets and `ConfigMap`s, tried before a listener or a backend gets them: the proxy
-//! takes all of its certificates or none.
+//! Loads certificates, keys and CA bundles from Secrets and `ConfigMap`s. Each is validated here, because the proxy accepts either
+//! all of its certificates or none.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use rustls::RootCertStore;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use weir_tls::Certificate as X509;
+use x509_cert::der::Decode as _;
 
 use super::hostname::Hostname;
 use super::kind::Kind;
@@ -8,13 +16,6 @@ use super::parse::Reference;
 use super::problem::Problem;
 use super::reference_grants::Grants;
 use super::spec::core::Texts;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use rustls::RootCertStore;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use weir_tls::Certificate as X509;
-use x509_cert::der::Decode as _;
 
 /// Most certificates of a chain, and most bytes of PEM, that the proxy takes.
 const CHAIN_MAX: usize = 16;
@@ -44,12 +45,8 @@ pub(crate) struct Keychain<'o> {
 }
 
 impl Keychain<'_> {
-    /// The certificate that a Gateway in `namespace` refers to.
-    pub(crate) fn certificate(self, reference: &Reference, namespace: &str) -> Result<Certificate, Problem> {
-        self.certificate_for(reference, (Kind::Gateway, namespace), "InvalidCertificateRef")
-    }
-
-    /// The same for an object of any kind. `invalid` is the reason for all problems except a missing `ReferenceGrant`.
+    /// The certificate that an object of the kind `from` in `namespace` refers to. `invalid` is the reason for all problems except
+    /// a missing `ReferenceGrant`.
     pub(crate) fn certificate_for(
         self,
         reference: &Reference,
@@ -67,12 +64,7 @@ impl Keychain<'_> {
                 hosts: Vec::new(),
             });
         }
-        let texts = self.texts(
-            reference,
-            ("Secret", Kind::Secret),
-            (from, namespace),
-            [invalid; 2],
-        )?;
+        let texts = self.texts(reference, Kind::Secret, (from, namespace), [invalid; 2])?;
         let text = |key: &str| {
             let encoded = texts
                 .data
@@ -103,12 +95,7 @@ impl Keychain<'_> {
         namespace: &str,
         reasons: [&'static str; 2],
     ) -> Result<String, Problem> {
-        let texts = self.texts(
-            reference,
-            ("ConfigMap", Kind::ConfigMap),
-            (Kind::Gateway, namespace),
-            reasons,
-        )?;
+        let texts = self.texts(reference, Kind::ConfigMap, (Kind::Gateway, namespace), reasons)?;
         let found = texts.data.get("ca.crt");
         let found = found.and_then(|text| pem(text.clone().into_bytes()));
         let found = found.filter(|pem| are_authorities(pem));
@@ -117,6 +104,24 @@ impl Keychain<'_> {
             let message = format!("ConfigMap `{name}` has no valid CA certificates in `ca.crt`");
             Problem::new(reasons[0], message)
         })
+    }
+
+    /// Concatenates the valid [`Self::authorities`] of `references`. The first invalid one is stored in `unresolved`.
+    pub(crate) fn ca_bundle(
+        self,
+        references: &[Reference],
+        namespace: &str,
+        wrong_kind: &'static str,
+        unresolved: &mut Option<Problem>,
+    ) -> Option<String> {
+        let mut bundle = String::new();
+        for reference in references {
+            match self.authorities(reference, namespace, ["InvalidCACertificateRef", wrong_kind]) {
+                Ok(pem) => bundle.extend([pem.trim_end(), "\n"]),
+                Err(problem) => drop(unresolved.get_or_insert(problem)),
+            }
+        }
+        (!bundle.is_empty()).then_some(bundle)
     }
 
     /// The CA certificates in a Secret of Kong's format, which has them under `cert`.
@@ -150,20 +155,21 @@ impl Keychain<'_> {
 
     /// The certificate in the Secret `name`, which the caller may use.
     pub(crate) fn named_certificate(self, name: &Name) -> Result<Certificate, Problem> {
-        let reference = Reference {
-            name: name.name.clone(),
-            ..Reference::default()
-        };
-        self.certificate(&reference, &name.namespace)
+        self.certificate_for(
+            &Reference::named(&name.name),
+            (Kind::Gateway, &name.namespace),
+            "InvalidCertificateRef",
+        )
     }
 
     fn texts(
         self,
         reference: &Reference,
-        (word, kind): (&'static str, Kind),
+        kind: Kind,
         (from, namespace): (Kind, &str),
         [missing, unknown]: [&'static str; 2],
     ) -> Result<Texts, Problem> {
+        let word = kind.resource().kind;
         let asked = reference.kind.as_deref().unwrap_or(word);
         if !reference.group.is_empty() || asked != word {
             let message = format!(

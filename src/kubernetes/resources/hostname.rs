@@ -1,15 +1,18 @@
-//! Hostnames of listeners and routes, and which of two says more.
+//! Hostnames of listeners and routes: wildcard matching, intersection and precedence.
 
 use std::fmt;
+
+use super::names::is_alphanumeric_or;
 
 /// Longest name that a host can have, and longest label of it (RFC 1035 §2.3.4).
 const NAME_BYTES_MAX: usize = 253;
 const LABEL_BYTES_MAX: usize = 63;
 
 /// Which hosts a listener or a route is for.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Hostname {
     /// All of them.
+    #[default]
     Any,
     /// Those below this one, by one label or more.
     Below(String),
@@ -25,9 +28,9 @@ impl Hostname {
     pub(crate) fn read(text: &str) -> Option<Self> {
         let lower = text.to_ascii_lowercase();
         let name = lower.strip_prefix("*.").unwrap_or(&lower);
-        let allowed = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
+
         let is_label =
-            |label: &str| (1..=LABEL_BYTES_MAX).contains(&label.len()) && label.bytes().all(allowed);
+            |label: &str| (1..=LABEL_BYTES_MAX).contains(&label.len()) && is_alphanumeric_or(label, "-");
         let is_number = name.bytes().all(|b| b.is_ascii_digit() || b == b'.');
         if name.len() > NAME_BYTES_MAX || is_number || !name.split('.').all(is_label) {
             return None;

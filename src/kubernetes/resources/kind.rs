@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The supported resource kinds, with their API groups, versions and names.
 
 /// A kind of object that is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -106,13 +106,13 @@ impl Kind {
 }
 
 /// The group of Weir's own objects.
-pub const WEIR: &str = "weir-gateway.github.io";
+pub(crate) const WEIR: &str = "weir-gateway.github.io";
 
 /// The group of Kong's objects.
 const KONG: &str = "configuration.konghq.com";
 
 /// The group of the Gateway API.
-pub const GATEWAY_API: &str = "gateway.networking.k8s.io";
+pub(crate) const GATEWAY_API: &str = "gateway.networking.k8s.io";
 
 /// How the API server calls a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! An object as it is kept: as text. A tree of JSON takes ten times the memory, since each of its maps has room for eleven keys.
+//! One object, stored as JSON text. A JSON tree takes ten times the memory, because each of its maps has room for eleven keys.
 
 use std::fmt;
 use std::sync::Arc;

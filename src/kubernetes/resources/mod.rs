@@ -1,12 +1,35 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The Kubernetes objects that the translation reads, and the types that all of its steps share.
+//!
+//! - `kind`: the supported resource kinds.
+//! - `manifest`: one object, stored as JSON text.
+//! - `objects`: all objects, by kind and name.
+//! - `parse`: parses objects into typed specs.
+//! - `spec`: the fields that are read.
+//! - `problem`: the reason and message of an invalid part.
+//! - `hostname`: hostname matching and precedence.
+//! - `names`: checks and shortens names.
+//! - `reference_grants`: permits references across namespaces.
+//! - `certificates`: loads certificates from Secrets and `ConfigMap`s.
 
-pub(crate) mod certificates;
-pub(crate) mod hostname;
-pub(crate) mod kind;
-pub(crate) mod manifest;
-pub(crate) mod names;
-pub mod objects;
-pub(crate) mod parse;
-pub(crate) mod problem;
-pub(crate) mod reference_grants;
+mod certificates;
+mod hostname;
+mod kind;
+mod manifest;
+mod names;
+mod objects;
+mod parse;
+mod problem;
+mod reference_grants;
 pub(crate) mod spec;
+
+pub(crate) use certificates::{Certificate, Keychain};
+pub(crate) use hostname::Hostname;
+pub(crate) use kind::{GATEWAY_API, WEIR};
+pub use kind::{Kind, Resource};
+pub use manifest::{Json, Manifest};
+pub(crate) use names::{bounded, has_name_characters, hashed, is_alphanumeric_or, matches_wildcard};
+pub use objects::{Name, Objects};
+pub(crate) use objects::{ObjectKey, key_of, origin};
+pub(crate) use parse::{Metadata, Object, Part, Reference, array_items, invalid, listed, with_prefix};
+pub(crate) use problem::{Problem, unsupported};
+pub(crate) use reference_grants::Grants;

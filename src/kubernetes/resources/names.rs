@@ -1,17 +1,27 @@
-//! TODO: the job of this module.
+//! Checks the characters of names, and shortens generated names to the length of a label.
 
-use serde::Deserialize as _;
 use sha2::{Digest as _, Sha256};
 
 /// Longest name of a Service, and longest value of a label.
 const LABEL_BYTES_MAX: usize = 63;
 
-/// `text` if it fits into a label, else its beginning with a hash of `whole`.
-pub(crate) fn bounded(text: &str, whole: &str) -> String {
+/// Returns `text` if it fits into a label, or else its beginning with a hash.
+pub(crate) fn bounded(text: &str) -> String {
     if text.len() <= LABEL_BYTES_MAX {
         return text.to_owned();
     }
-    hashed(text, whole)
+    hashed(text, text)
+}
+
+/// Whether `text` has only ASCII letters, digits and the characters in `others`.
+pub(crate) fn is_alphanumeric_or(text: &str, others: &str) -> bool {
+    text.chars()
+        .all(|c| c.is_ascii_alphanumeric() || others.contains(c))
+}
+
+/// Whether `text` has only the characters that the API server allows in object names.
+pub(crate) fn has_name_characters(text: &str) -> bool {
+    is_alphanumeric_or(text, "-.") && !text.contains(|c: char| c.is_ascii_uppercase())
 }
 
 /// The beginning of `readable` with a hash of `whole`, as long as a label can be.
@@ -21,4 +31,10 @@ pub(crate) fn hashed(readable: &str, whole: &str) -> String {
     let room = LABEL_BYTES_MAX - 1 - hash.len();
     let beginning: String = readable.chars().take(room).collect();
     format!("{}-{hash}", beginning.trim_end_matches(['-', '.']))
+}
+
+/// Whether `text` matches `pattern`, in which a final `*` stands for any ending.
+pub(crate) fn matches_wildcard(pattern: &str, text: &str) -> bool {
+    let start = pattern.strip_suffix('*');
+    start.map_or(pattern == text, |start| text.starts_with(start))
 }

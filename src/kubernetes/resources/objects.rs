@@ -1,13 +1,13 @@
-//! The objects as the API server has them, by kind and name.
+//! The set of all known objects, indexed by kind and name.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::de::DeserializeOwned;
+use weir_settings::config::Origin;
 
 use super::kind::Kind;
 use super::manifest::Manifest;
-use weir_settings::config::Origin;
 
 /// The namespace of an object, empty where it is in none, and its name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,4 +1,4 @@
-//! What is read of the objects. What a newer version adds is passed over; a part that is not as expected breaks itself alone.
+//! Parses stored objects into typed specs. Unknown fields are ignored, and an invalid listener or rule affects only itself.
 
 use std::collections::BTreeMap;
 
@@ -53,11 +53,52 @@ struct Parts<S> {
     spec: S,
 }
 
-/// That of `object`, if it can be read.
-pub(crate) fn metadata(object: &Manifest) -> Option<Metadata> {
-    parts::<Option<IgnoredAny>>(object)
-        .ok()
-        .map(|parts| parts.metadata)
+impl Manifest {
+    /// Returns its metadata, if that can be parsed.
+    pub(crate) fn metadata(&self) -> Option<Metadata> {
+        Some(parts::<Option<IgnoredAny>>(self).ok()?.metadata)
+    }
+}
+
+impl Objects {
+    /// Returns the metadata of one object, if it exists and can be parsed.
+    pub(crate) fn metadata(&self, kind: Kind, name: &Name) -> Option<Metadata> {
+        self.get(kind, name)?.metadata()
+    }
+
+    /// Parses the objects of `kind` one by one. Invalid ones are skipped, and reported in `notes`.
+    pub(crate) fn each<S: DeserializeOwned>(
+        &self,
+        kind: Kind,
+        notes: &mut Vec<String>,
+    ) -> impl Iterator<Item = Object<'_, S>> {
+        read(self, kind, notes, parts)
+    }
+
+    /// Collects the result of [`Self::each`].
+    pub(crate) fn all<S: DeserializeOwned>(&self, kind: Kind, notes: &mut Vec<String>) -> Vec<Object<'_, S>> {
+        self.each(kind, notes).collect()
+    }
+
+    /// Like [`Self::all`], for a kind whose fields are at the top level instead of in `spec`.
+    pub(crate) fn all_flat<S: DeserializeOwned>(
+        &self,
+        kind: Kind,
+        notes: &mut Vec<String>,
+    ) -> Vec<Object<'_, S>> {
+        let flat = |object: &Manifest| {
+            Ok(Parts {
+                metadata: parts::<Option<IgnoredAny>>(object)?.metadata,
+                spec: object.read()?,
+            })
+        };
+        read(self, kind, notes, flat).collect()
+    }
+}
+
+/// Returns the elements of a JSON array, or nothing for any other value.
+pub(crate) fn array_items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
 }
 
 fn parts<S: DeserializeOwned>(object: &Manifest) -> Result<Parts<S>, String> {
@@ -66,54 +107,29 @@ fn parts<S: DeserializeOwned>(object: &Manifest) -> Result<Parts<S>, String> {
     Ok(parts)
 }
 
+/// Returns the non-empty `annotations` whose keys start with `prefix`, without it and with trimmed values.
+pub(crate) fn with_prefix<'a>(
+    annotations: &'a BTreeMap<String, String>,
+    prefix: &str,
+) -> BTreeMap<&'a str, &'a str> {
+    let entry = |(key, value): (&'a String, &'a String)| Some((key.strip_prefix(prefix)?, value.trim()));
+    let entries = annotations.iter().filter_map(entry);
+    entries.filter(|(_, value)| !value.is_empty()).collect()
+}
+
 /// The parts of an annotation that lists some.
 pub(crate) fn listed(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|part| !part.is_empty())
 }
 
-/// All objects of `kind`. What cannot be read is left out, and told to `notes`.
-pub(crate) fn all<'o, S: DeserializeOwned>(
-    objects: &'o Objects,
-    kind: Kind,
-    notes: &mut Vec<String>,
-) -> Vec<Object<'o, S>> {
-    each(objects, kind, notes).collect()
-}
-
-/// The same one by one, where there may be thousands.
-pub(crate) fn each<'o, S: DeserializeOwned>(
-    objects: &'o Objects,
-    kind: Kind,
-    notes: &mut Vec<String>,
-) -> impl Iterator<Item = Object<'o, S>> {
-    read(objects, kind, notes, parts)
-}
-
-/// The same of a kind whose objects say all beside their metadata.
-pub(crate) fn all_flat<'o, S: DeserializeOwned>(
-    objects: &'o Objects,
-    kind: Kind,
-    notes: &mut Vec<String>,
-) -> Vec<Object<'o, S>> {
-    let flat = |object: &Manifest| {
-        Ok(Parts {
-            metadata: parts::<Option<IgnoredAny>>(object)?.metadata,
-            spec: object.read()?,
-        })
-    };
-    read(objects, kind, notes, flat).collect()
-}
-
-fn read<'o, S: DeserializeOwned>(
+fn read<'o, S>(
     objects: &'o Objects,
     kind: Kind,
     notes: &mut Vec<String>,
     parts: impl Fn(&Manifest) -> Result<Parts<S>, String>,
 ) -> impl Iterator<Item = Object<'o, S>> {
     objects.of(kind).filter_map(move |(name, object)| {
-        let note = |error| {
-            notes.push(format!("{}{error}", invalid(kind, name)));
-        };
+        let note = |error| notes.push(format!("{}{error}", invalid(kind, name)));
         let Parts { metadata, spec } = parts(object).map_err(note).ok()?;
         Some(Object {
             name,
@@ -165,6 +181,14 @@ pub(crate) struct Reference {
 }
 
 impl Reference {
+    /// Refers to the object `name` of the default kind, in the referrer's namespace.
+    pub(crate) fn named(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            ..Self::default()
+        }
+    }
+
     /// What it refers to, from an object in `namespace`.
     pub(crate) fn target(&self, namespace: &str) -> Name {
         Name::new(self.namespace.as_deref().unwrap_or(namespace), &*self.name)

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The reason and message that describe an invalid part of an object.
 
 /// Why something is not as its object asks for: a reason that Gateway API has a word for, and what to do in a sentence.
 #[derive(Clone, Debug, PartialEq, Eq)]

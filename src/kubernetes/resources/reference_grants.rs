@@ -1,10 +1,9 @@
-//! What may be referred to from other namespaces. A grant counts where it is: in the namespace of what is referred to.
+//! Evaluates `ReferenceGrant`s, which permit references across namespaces. A grant applies to targets in its own namespace.
 
 use std::collections::BTreeMap;
 
 use super::kind::Kind;
 use super::objects::{Name, Objects};
-use super::parse;
 use super::spec::gateway::ReferenceGrantSpec;
 
 /// All `ReferenceGrant`s, by their namespace.
@@ -13,7 +12,7 @@ pub(crate) struct Grants(BTreeMap<String, Vec<ReferenceGrantSpec>>);
 impl Grants {
     pub(crate) fn read(objects: &Objects, notes: &mut Vec<String>) -> Self {
         let mut grants = BTreeMap::<_, Vec<_>>::new();
-        for grant in parse::all(objects, Kind::ReferenceGrant, notes) {
+        for grant in objects.all(Kind::ReferenceGrant, notes) {
             let namespace = grant.name.namespace.clone();
             grants.entry(namespace).or_default().push(grant.spec);
         }

@@ -1,9 +1,9 @@
-//! TODO: the job of this module.
+//! The request and response changes of a rule, as settings of a proxy route.
 
-use crate::gateway_api::filters::{redirect, rewrite};
-use std::time::Duration;
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
+
+use crate::document::section_of;
 
 /// The keys of a route that filters come to.
 #[derive(Clone, Debug, Default)]
@@ -50,7 +50,5 @@ pub(crate) fn origin_match(text: &str, origin: &Origin) -> Item {
             c => pattern.extend(['\\', c]),
         }
     }
-    let mut item = Item::section(origin);
-    item.set("regex", pattern);
-    item
+    section_of(origin, &[("regex", &pattern)])
 }

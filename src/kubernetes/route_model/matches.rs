@@ -1,12 +1,14 @@
-//! The conditions of a rule in one form each, so that two that are met by the same requests are equal.
+//! The request matches of a rule, normalized so that equivalent matches are equal.
 
 use std::collections::BTreeMap;
 
-use crate::resources::problem::Problem;
-use crate::resources::spec::route::{GrpcMatch, HttpMatch, NamedValue};
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
 use weir_settings::path::{EscapedSlashes, normalize};
+
+use crate::document::{put_unless_empty, section_of};
+use crate::resources::spec::route::{GrpcMatch, HttpMatch, NamedValue};
+use crate::resources::{Problem, is_alphanumeric_or, unsupported};
 
 /// Conditions that a request has to meet all of.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -33,12 +35,7 @@ pub(crate) enum Path {
 impl Path {
     /// Whether it is one HTTP-01 challenge, which must be served over plain HTTP (RFC 8555 §8.3).
     pub(crate) fn is_acme_challenge(&self) -> bool {
-        let is_token = |token: &str| {
-            !token.is_empty()
-                && token
-                    .bytes()
-                    .all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b))
-        };
+        let is_token = |token: &str| !token.is_empty() && is_alphanumeric_or(token, "-_");
         matches!(self, Self::Exact(path) if path.strip_prefix("/.well-known/acme-challenge/").is_some_and(is_token))
     }
 }
@@ -137,6 +134,14 @@ impl Match {
         })
     }
 
+    /// Returns a copy that matches only plain HTTP requests.
+    pub(crate) fn for_plain_http(&self) -> Self {
+        Self {
+            is_plain: true,
+            ..self.clone()
+        }
+    }
+
     /// Whether it has a condition on the method, a header or a query parameter.
     pub(crate) fn has_conditions(&self) -> bool {
         self.method.is_some() || !self.headers.is_empty() || !self.query.is_empty()
@@ -155,14 +160,11 @@ impl Match {
             item.set("methods", method);
         }
         for (key, conditions) in [("headers", &self.headers), ("query", &self.query)] {
-            if conditions.is_empty() {
-                continue;
-            }
             let mut section = Item::section(origin);
             for (name, compared) in conditions {
                 section.put(name, compared.to_item(origin));
             }
-            item.put(key, section);
+            put_unless_empty(&mut item, key, section);
         }
         if self.is_plain {
             item.set("scheme", "http");
@@ -178,11 +180,7 @@ impl Compared {
     fn to_item(&self, origin: &Origin) -> Item {
         match self {
             Self::Exact(text) => Item::text(origin, text),
-            Self::Regex(pattern) => {
-                let mut section = Item::section(origin);
-                section.set("regex", pattern);
-                section
-            }
+            Self::Regex(pattern) => section_of(origin, &[("regex", pattern)]),
         }
     }
 }
@@ -209,7 +207,7 @@ pub(crate) fn normal(path: &str) -> Result<String, Problem> {
     let normal = normalize(path, EscapedSlashes::Refuse);
     normal.map(String::from).map_err(|error| {
         let why = error.message();
-        Problem::new("UnsupportedValue", format!("invalid path `{path}`: {why}"))
+        unsupported(format!("invalid path `{path}`: {why}"))
     })
 }
 
@@ -222,8 +220,5 @@ pub(crate) fn shortened(prefix: &str) -> &str {
 }
 
 fn unknown(what: &str, how: &str) -> Problem {
-    Problem::new(
-        "UnsupportedValue",
-        format!("{what} match type `{how}` is not supported"),
-    )
+    unsupported(format!("{what} match type `{how}` is not supported"))
 }

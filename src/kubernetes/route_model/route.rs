@@ -1,17 +1,13 @@
-//! TODO: the job of this module.
+//! A route with its hostnames and rules, and the validation of those rules.
 
-use crate::gateway_api::routes::{broken, route};
-use crate::resources::hostname::Hostname;
-use crate::resources::kind::Kind;
-use crate::resources::manifest::Json;
-use crate::resources::objects::{Name, ObjectKey, origin};
-use crate::resources::parse::Metadata;
-use crate::resources::problem::{Problem, unsupported};
-use crate::resources::spec::route::ParentRef;
-use crate::route_model::rule::Rule;
-use crate::validation::dry_run;
 use std::collections::{BTreeMap, BTreeSet};
+
 use weir_settings::config::Origin;
+
+use super::rule::Rule;
+use crate::resources::spec::route::ParentRef;
+use crate::resources::{Hostname, Json, Kind, Metadata, Name, ObjectKey, Problem, origin, unsupported};
+use crate::validation::dry_run;
 
 /// A route of either kind.
 #[derive(Debug)]
@@ -34,6 +30,11 @@ pub(crate) struct Route<'o> {
 }
 
 impl Route<'_> {
+    /// Its kind and name.
+    pub(crate) fn key(&self) -> ObjectKey {
+        (self.kind, self.name.clone())
+    }
+
     /// What errors name in the configuration.
     pub(crate) fn origin(&self) -> Origin {
         origin(self.kind, self.name)
@@ -49,10 +50,7 @@ impl Route<'_> {
 
     /// The notes about its own annotations and those of its Services, each with its object.
     pub(crate) fn annotation_notes(&self) -> impl Iterator<Item = (ObjectKey, String)> {
-        let own = self
-            .notes
-            .iter()
-            .map(|note| ((self.kind, self.name.clone()), note.clone()));
+        let own = self.notes.iter().map(|note| (self.key(), note.clone()));
         let upstreams = self.rules.iter().flat_map(|rule| rule.action.upstreams());
         own.chain(upstreams.flat_map(|upstream| {
             let notes = upstream.kong.iter().flat_map(|settings| &settings.notes);

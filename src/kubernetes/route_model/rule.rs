@@ -1,13 +1,14 @@
-//! What becomes of the requests that one rule of a route takes.
+//! One rule of a route, and its action: forward, redirect or respond with an error.
+
+use weir_settings::config::Origin;
+use weir_settings::document::Item;
 
 use super::filters::{Filters, RedirectTo};
 use super::matches::Match;
-use crate::backend::upstream::Upstream;
-use crate::gateway_api::filters;
-use crate::resources::problem::{Problem, unsupported};
+use crate::backend::Upstream;
+use crate::document::{section_of, text_at};
+use crate::resources::{Problem, unsupported};
 use crate::validation::dry_run;
-use weir_settings::config::Origin;
-use weir_settings::document::Item;
 
 pub(crate) const WEIGHT_MAX: u32 = 1_000_000;
 
@@ -21,13 +22,13 @@ pub(crate) struct Rule {
     /// Empty where it is left out.
     pub(crate) matches: Vec<Match>,
     pub(crate) action: Action,
-    /// Which of Kong's plugins hold for it: see [`crate::kong::conversion::Terms`].
+    /// Which of Kong's plugins hold for it: see [`crate::kong::Terms`].
     pub(crate) class: usize,
     /// What of it cannot be done. Its requests are answered with an error then, or by other rules if it is left out.
     pub(crate) broken: Option<Problem>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Action {
     pub(crate) filters: Filters,
     /// Who shares the requests that go upstream.
@@ -86,12 +87,8 @@ impl Action {
     /// An answer of `status` to everybody.
     pub(crate) fn failing(status: u16) -> Self {
         Self {
-            filters: Filters::default(),
-            backends: Vec::new(),
-            mirrors: Vec::new(),
-            external_auth: None,
-            plugins: Vec::new(),
             failure: status,
+            ..Self::default()
         }
     }
 
@@ -137,10 +134,7 @@ impl Action {
     pub(crate) fn path_pattern(&self) -> Option<&str> {
         let rewrite = self.filters.upstream.iter().find(|(key, _)| *key == "rewrite");
         let redirect = self.filters.redirect.as_ref().map(|redirect| &redirect.item);
-        redirect
-            .or(rewrite.map(|(_, item)| item))?
-            .get("regex")?
-            .as_text()
+        text_at(redirect.or(rewrite.map(|(_, item)| item))?, "regex")
     }
 
     /// Whether it answers all requests with a server error.
@@ -173,22 +167,15 @@ impl Action {
             return;
         }
         if !self.goes_upstream() {
-            let mut answer = Item::section(&origin);
-            answer.set("status", self.failure);
-            route.put("respond", answer);
+            route.put("respond", section_of(&origin, &[("status", &self.failure)]));
             return;
         }
         self.put_external_auth(route, Upstream::name);
         for (key, item) in &self.filters.upstream {
             route.put(*key, item.clone());
         }
-        if let [
-            Backend {
-                upstream: Some(upstream),
-                headers: None,
-                ..
-            },
-        ] = &self.backends[..]
+        if let [only] = &self.backends[..]
+            && let (Some(upstream), None) = (&only.upstream, &only.headers)
         {
             route.set("upstream", upstream.name());
         } else {
@@ -197,16 +184,13 @@ impl Action {
         }
         if !self.mirrors.is_empty() {
             let mirrors = self.mirrors.iter().map(|(upstream, share)| {
-                let mut item = Item::section(&origin);
-                item.set("upstream", upstream.name());
-                item.set("share", share);
-                item
+                section_of(&origin, &[("upstream", &upstream.name()), ("share", share)])
             });
             route.put("mirror", Item::list(&origin, mirrors));
         }
     }
 
-    /// Routes with all in it that came from texts of the object, for [`judge::problems`]. What was worked out is right.
+    /// Routes with all in it that came from texts of the object, for [`dry_run::problems`]. What was worked out is right.
     pub(crate) fn judged(&self, matches: &[Match], origin: &Origin) -> Vec<Item> {
         let mut route = Item::section(origin);
         let matches = matches.iter().map(|one| one.to_item(origin, 0));
@@ -229,25 +213,29 @@ impl Action {
                 }
             }
         }
-        let headers = self
-            .backends
-            .iter()
-            .filter_map(|backend| backend.headers.as_ref());
+        let headers = self.backends.iter().filter_map(|one| one.headers.as_ref());
         let headers = headers.map(|headers| {
-            let mut route = Item::section(origin);
-            route.set("upstream", dry_run::UPSTREAM);
+            let mut route = section_of(origin, &[("upstream", &dry_run::UPSTREAM)]);
             route.put("request_headers", headers.clone());
             route
         });
-        let headers: Vec<_> = headers.collect();
+
         [route].into_iter().chain(headers).collect()
     }
 }
 
 impl Backend {
+    /// A backend with the default weight and without header changes.
+    pub(crate) fn new(upstream: Option<Upstream>) -> Self {
+        Self {
+            upstream,
+            weight: 1,
+            headers: None,
+        }
+    }
+
     fn to_item(&self, failure: u16, origin: &Origin) -> Item {
-        let mut item = Item::section(origin);
-        item.set("weight", self.weight);
+        let mut item = section_of(origin, &[("weight", &self.weight)]);
         match &self.upstream {
             Some(upstream) => {
                 item.set("name", upstream.name());

@@ -1,24 +1,13 @@
-//! Builds the proxy's route table from the rules that are attached to each listener.
-//!
-//! The Gateway listeners of one port become one proxy listener, and route hosts distinguish them. Only the most specific listener for
-//! a host serves it: unmatched requests get 404. If two rules have the same match, the second is omitted, because the proxy would
-//! reject it.
+//! Builds the route table: splits each rule into its variants by listener, and admits them oldest first.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use crate::gateway_api::{Attachment, Entrance, Gateway, INGRESSES, Listener};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::host_precedence::Claims;
 use super::table::{Attached, ProxyRoute, Socket, Table};
-use crate::backend::upstream::Upstream;
-use crate::gateway_api::attachment::Attachment;
-use crate::gateway_api::gateways::{Gateway, INGRESSES};
-use crate::gateway_api::services::Entrance;
-use crate::limit_policy::policies::Limits;
-use crate::resources::hostname::Hostname;
-use crate::resources::kind::Kind;
-use crate::resources::names::hashed;
-use crate::resources::objects::{Name, origin};
-use crate::route_model::route::Route;
-use crate::route_model::rule::Rule;
+use crate::backend::Upstream;
+use crate::resources::{Hostname, Kind, Name, hashed};
+use crate::route_model::{Route, Rule};
 
 /// The maximum number of listeners.
 const LISTENERS_MAX: usize = 1_000;
@@ -40,22 +29,22 @@ struct Variant {
     follows_tls: bool,
 }
 
-/// Builds the table of `routes`, which are in the order of precedence.
+/// Builds the table of `routes`, which are in the order of precedence. `policies_of` returns the limit policies of a Gateway's listener.
 pub(crate) fn build<'r>(
     gateways: &[Gateway<'_>],
     entrances: &[Entrance],
     routes: &'r [Route<'_>],
     attachments: &[Vec<Attachment>],
-    limits: &Limits<'_>,
+    policies_of: impl Fn(&Name, &Listener) -> BTreeSet<Attached>,
 ) -> Table<'r> {
     let of_host = |socket: &Socket, host: &Hostname| {
         let gateway = &gateways[socket.gateway];
         // Only the most specific listener serves a host.
-        let listeners = socket.listeners.iter().map(|index| &gateway.listeners[*index]);
+        let listeners = socket.listeners_in(gateways);
         let covering = listeners.filter(|listener| listener.hostname.covers(host));
         let listener = covering.max_by_key(|listener| listener.hostname.precedence());
         listener.map_or_else(BTreeSet::new, |listener| {
-            limits.of_listener(gateway.object.name, listener)
+            policies_of(gateway.object.name, listener)
         })
     };
     let mut table = Table::default();
@@ -118,11 +107,7 @@ pub(crate) fn build<'r>(
 }
 
 /// Returns the ports to listen on, and adds the Gateways that exceed the maximum to `unserved`.
-pub(super) fn sockets(
-    gateways: &[Gateway<'_>],
-    entrances: &[Entrance],
-    unserved: &mut BTreeSet<usize>,
-) -> Vec<Socket> {
+fn sockets(gateways: &[Gateway<'_>], entrances: &[Entrance], unserved: &mut BTreeSet<usize>) -> Vec<Socket> {
     let mut sockets = Vec::new();
     for (position, (gateway, entrance)) in gateways.iter().zip(entrances).enumerate() {
         for (port, pod_port) in &entrance.ports {
@@ -172,10 +157,7 @@ fn variants(
     let redirect = rule.action.filters.redirect.as_ref();
     let needs_port = redirect.is_some_and(|redirect| redirect.has_listeners_port);
     let needs_client = rule.action.upstreams().any(Upstream::lacks_client_certificate);
-    let may_follow_tls = rule
-        .action
-        .upstreams()
-        .any(|upstream| upstream.listener_tls.is_some());
+    let may_follow_tls = rule.action.upstreams().any(|one| one.listener_tls.is_some());
     let mut variants = BTreeMap::<Variant, Vec<String>>::new();
     for (socket, claims) in sockets.iter().zip(claims) {
         for ((priority, _, matches), hosts) in claims.claim(route, rule) {
@@ -235,10 +217,7 @@ fn proxy_route<'r>(
     if number > 0 {
         name.push_str(&format!("_{number}"));
     }
-    let matches = variant
-        .matches
-        .iter()
-        .filter_map(|index| rule.matches.get(*index));
+    let matches = variant.matches.iter().filter_map(|at| rule.matches.get(*at));
     ProxyRoute {
         counter_key: (key != name).then_some(key),
         name,

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::table::ProxyRoute;
-use crate::backend::upstream::Upstream;
-use crate::route_model::matches::Match;
 use weir_settings::config::{Pattern, maxima};
+
+use super::table::ProxyRoute;
+use crate::backend::Upstream;
+use crate::route_model::Match;
 
 /// The remaining capacity of the route table.
 #[derive(Debug)]

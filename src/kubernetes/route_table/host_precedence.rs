@@ -1,16 +1,13 @@
-//! TODO: the job of this module.
+//! Assigns the hosts of one port to routes, with priorities that follow the precedence rules of the Gateway API.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use weir_settings::config::Origin;
 
 use super::table::{ProxyRoute, Socket};
-use crate::gateway_api::attachment::Attachment;
-use crate::gateway_api::gateways::Gateway;
-use crate::resources::hostname::Hostname;
-use crate::resources::objects::origin;
-use crate::route_model::matches::Match;
-use crate::route_model::route::Route;
-use crate::route_model::rule::{Action, Rule};
-use crate::validation::repair::closed;
-use std::collections::{BTreeMap, BTreeSet, HashSet};
-use weir_settings::config::Origin;
+use crate::gateway_api::{Attachment, Gateway, listeners_at};
+use crate::resources::Hostname;
+use crate::route_model::{Action, Match, Route, Rule};
 
 /// The highest priority of a match.
 const PRIORITY_MAX: usize = 10_000;
@@ -30,30 +27,18 @@ pub(super) struct Claims {
 }
 
 impl Claims {
-    fn of(
+    pub(super) fn of(
         socket: &Socket,
         gateways: &[Gateway<'_>],
         routes: &[Route<'_>],
         attachments: &[Vec<Attachment>],
     ) -> Self {
         let listeners = &gateways[socket.gateway].listeners;
-        let here: Vec<&Hostname> = socket
-            .listeners
-            .iter()
-            .map(|index| &listeners[*index].hostname)
-            .collect();
+        let here: Vec<_> = socket.listeners_in(gateways).map(|one| &one.hostname).collect();
         let mut levels = BTreeMap::<usize, BTreeMap<Hostname, Level>>::new();
         for (position, (route, attachments)) in routes.iter().zip(attachments).enumerate() {
-            let attached = attachments
-                .iter()
-                .filter(|attachment| attachment.gateway == socket.gateway);
-            let attached: BTreeSet<_> = attached
-                .flat_map(|attachment| attachment.listeners.iter().flatten())
-                .collect();
-            for listener in attached
-                .into_iter()
-                .filter(|index| socket.listeners.contains(index))
-            {
+            let attached = listeners_at(attachments, socket.gateway);
+            for listener in attached.iter().filter(|index| socket.listeners.contains(index)) {
                 let hostname = &listeners[*listener].hostname;
                 for written in &route.hostnames {
                     let Some(host) = written.shared(hostname) else {
@@ -71,11 +56,8 @@ impl Claims {
                         written.precedence(),
                         (matches!(written, Hostname::Child(_)), tier),
                     );
-                    let known = levels
-                        .entry(position)
-                        .or_default()
-                        .entry(host.clone())
-                        .or_insert(level);
+                    let of_route = levels.entry(position).or_default();
+                    let known = of_route.entry(host.clone()).or_insert(level);
                     *known = level.max(*known);
                 }
             }
@@ -88,25 +70,24 @@ impl Claims {
             closed.map(|hostname| ((*hostname).clone(), (hostname.precedence(), (0, 0), (false, 0))));
         let closed: BTreeMap<_, Level> = closed.collect();
         let priorities = priorities(&levels, &closed);
-        let priority = |level: &Level| priorities.get(level).copied().unwrap_or_default();
+        let priority = |(host, level)| (host, priorities.get(&level).copied().unwrap_or_default());
+        let ranked = |hosts: BTreeMap<Hostname, Level>| hosts.into_iter().map(priority).collect();
         Self {
             hosts: levels
-                .iter()
-                .map(|(position, hosts)| {
-                    let hosts = hosts.iter().map(|(host, level)| (host.clone(), priority(level)));
-                    (*position, hosts.collect())
-                })
+                .into_iter()
+                .map(|(route, hosts)| (route, ranked(hosts)))
                 .collect(),
-            closed: closed
-                .iter()
-                .map(|(host, level)| (host.clone(), priority(level)))
-                .collect(),
+            closed: ranked(closed),
             taken: HashSet::new(),
         }
     }
 
     /// Claims the free matches of `rule`, and returns the hosts grouped by priority and match indexes.
-    fn claim(&mut self, route: usize, rule: &Rule) -> BTreeMap<(u16, bool, Vec<usize>), Vec<Hostname>> {
+    pub(super) fn claim(
+        &mut self,
+        route: usize,
+        rule: &Rule,
+    ) -> BTreeMap<(u16, bool, Vec<usize>), Vec<Hostname>> {
         let mut free = BTreeMap::<_, Vec<_>>::new();
         for (host, priority) in self.hosts.get(&route).into_iter().flatten() {
             let matches = rule.matches.iter().enumerate();
@@ -124,7 +105,7 @@ impl Claims {
     }
 
     /// Returns the 404 routes for the unmatched requests of the closed hosts.
-    fn closing_routes(&self, socket: &Socket) -> Vec<ProxyRoute<'static>> {
+    pub(super) fn closing_routes(&self, socket: &Socket) -> Vec<ProxyRoute<'static>> {
         let everything = Match::default();
         let mut hosts = BTreeMap::<u16, Vec<_>>::new();
         for (host, priority) in &self.closed {

@@ -1,49 +1,44 @@
-//! TODO: the job of this module.
+//! The listeners and routes of the proxy, and their conversion to a configuration document.
 
-use super::builder::sockets;
-use super::capacity::Room;
-use crate::backend::upstream::{Upstream, service_of};
-use crate::gateway_api::gateways::Gateway;
-use crate::gateway_api::listeners::Listener;
-use crate::kong::add_terms;
-use crate::kong::conversion::Terms;
-use crate::limit_policy::scope::Reached;
-use crate::options::Options;
-use crate::resources::hostname::Hostname;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, origin};
-use crate::route_model::matches::Match;
-use crate::route_model::route::Route;
-use crate::route_model::rule::Action;
-use crate::validation::repair::{closed, placeholder_route};
 use std::collections::{BTreeMap, BTreeSet};
+
 use weir_settings::config::{CounterNames, Origin, maxima};
 use weir_settings::document::Item;
+
+use super::capacity::Room;
+use crate::backend::{Upstream, service_of};
+use crate::document::{put_unless_empty, section_of};
+use crate::gateway_api::{Gateway, Listener};
+use crate::kong::{Terms, add_terms};
+use crate::options::Options;
+use crate::resources::{Hostname, Kind, Name, origin};
+use crate::route_model::{Action, Match, Route};
+use crate::validation::{closed, placeholder_route};
 
 /// The listeners and routes of the proxy.
 #[derive(Debug, Default)]
 pub(crate) struct Table<'r> {
-    sockets: Vec<Socket>,
+    pub(super) sockets: Vec<Socket>,
     pub(crate) routes: Vec<ProxyRoute<'r>>,
     /// The rules that exceed the capacity, by route index and rule index.
     pub(crate) left_out: BTreeSet<(usize, usize)>,
     /// The indexes of the Gateways with a port that exceeds the capacity.
     pub(crate) unserved: BTreeSet<usize>,
-    room: Room,
+    pub(super) room: Room,
 }
 
 /// A port of a Gateway that Weir serves.
 #[derive(Debug)]
 pub(super) struct Socket {
-    name: String,
-    gateway: usize,
-    port: u16,
-    pod_port: u16,
+    pub(super) name: String,
+    pub(super) gateway: usize,
+    pub(super) port: u16,
+    pub(super) pod_port: u16,
     /// The indexes of its listeners in the Gateway.
-    listeners: Vec<usize>,
+    pub(super) listeners: Vec<usize>,
     /// Whether the Gateway presents a certificate to TLS backends.
-    has_client_certificate: bool,
-    has_tls: bool,
+    pub(super) has_client_certificate: bool,
+    pub(super) has_tls: bool,
 }
 
 /// A proxy route: one rule, for the hosts where it takes precedence.
@@ -51,7 +46,7 @@ pub(super) struct Socket {
 pub(crate) struct ProxyRoute<'r> {
     pub(crate) name: String,
     /// Its key for `by: route`, if that is not its name.
-    counter_key: Option<String>,
+    pub(super) counter_key: Option<String>,
     pub(crate) origin: Origin,
     /// [`Hostname::Any`] occurs only alone.
     pub(crate) hosts: Vec<Hostname>,
@@ -60,7 +55,7 @@ pub(crate) struct ProxyRoute<'r> {
     pub(crate) matches: Vec<Match>,
     pub(crate) priority: u16,
     /// The client-facing port, if a redirect includes it.
-    port: Option<u16>,
+    pub(super) port: Option<u16>,
     /// The limits that are attached to its Gateway or listener.
     pub(crate) limits: BTreeSet<Attached>,
     /// The index of its set of Kong plugins.
@@ -155,7 +150,8 @@ impl Table<'_> {
     pub(crate) fn to_document(
         &self,
         gateways: &[Gateway<'_>],
-        (terms, reached): (&Terms, &Reached),
+        terms: &Terms,
+        is_closed: impl Fn(&ProxyRoute<'_>) -> bool,
         options: &Options,
     ) -> Item {
         let here = Origin::Nowhere;
@@ -171,11 +167,7 @@ impl Table<'_> {
         document.put("upstreams", Item::list(&here, upstreams));
         let routes = self.routes.iter().map(|route| {
             let item = route.to_item(terms);
-            if reached.closes(route) {
-                closed(&item)
-            } else {
-                item
-            }
+            if is_closed(route) { closed(&item) } else { item }
         });
         let mut routes: Vec<Item> = routes.collect();
         if routes.is_empty() {
@@ -189,8 +181,7 @@ impl Table<'_> {
 impl ProxyRoute<'_> {
     /// Converts it to an element of `routes`.
     pub(crate) fn to_item(&self, terms: &Terms) -> Item {
-        let mut item = Item::section(&self.origin);
-        item.set("name", &self.name);
+        let mut item = section_of(&self.origin, &[("name", &self.name)]);
         item.put("listeners", Item::texts(&self.origin, &self.listeners));
         if self.hosts != [Hostname::Any] {
             item.put("hosts", Item::texts(&self.origin, &self.hosts));
@@ -215,19 +206,19 @@ impl ProxyRoute<'_> {
 }
 
 impl Socket {
+    /// Returns its listeners.
+    pub(super) fn listeners_in<'g>(&self, gateways: &'g [Gateway<'_>]) -> impl Iterator<Item = &'g Listener> {
+        let all = &gateways[self.gateway].listeners;
+        self.listeners.iter().map(|index| &all[*index])
+    }
+
     /// Converts it to an element of `listen`.
     fn to_item(&self, gateways: &[Gateway<'_>], options: &Options) -> Item {
         let gateway = &gateways[self.gateway];
         let origin = origin(Kind::Gateway, gateway.object.name);
-        let mut item = Item::section(&origin);
-        item.set("name", &self.name);
         let address = std::net::SocketAddr::new(options.address, self.pod_port);
-        item.set("address", address);
-        let mut listeners: Vec<&Listener> = self
-            .listeners
-            .iter()
-            .map(|index| &gateway.listeners[*index])
-            .collect();
+        let mut item = section_of(&origin, &[("name", &self.name), ("address", &address)]);
+        let mut listeners: Vec<_> = self.listeners_in(gateways).collect();
         // Clients that ask for an unknown name get the first certificate: that of the least specific listener.
         listeners.sort_by_key(|listener| listener.hostname.precedence());
         let certificates = listeners.iter().flat_map(|listener| {
@@ -238,17 +229,13 @@ impl Socket {
                 of_listener
             };
             listener.certificates.iter().map(move |one| {
-                let mut item = Item::section(&Origin::Nowhere);
-                item.set("cert", &one.cert);
-                item.set("key", &one.key);
+                let mut item = section_of(&Origin::Nowhere, &[("cert", &one.cert), ("key", &one.key)]);
                 let hosts = if one.hosts.is_empty() {
                     of_listener
                 } else {
                     &one.hosts
                 };
-                if !hosts.is_empty() {
-                    item.put("hosts", Item::texts(&Origin::Nowhere, hosts));
-                }
+                put_unless_empty(&mut item, "hosts", Item::texts(&Origin::Nowhere, hosts));
                 item
             })
         });

@@ -1,4 +1,4 @@
-//! Whatever the objects are, the configuration that they come to is one that a node takes up.
+//! Any set of objects yields a configuration that a node accepts.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -1,8 +1,8 @@
-//! Manifests without a cluster.
+//! `weir check --manifests`.
 
 use serde_json::{Value, json};
 
-use crate::check::manifests::Manifests;
+use crate::check::Manifests;
 use crate::options::Options;
 use crate::{ManifestReport, Verdict};
 

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use super::Cluster;
-use crate::backend::endpoints::endpoints;
+use crate::endpoints_with;
 
 fn found(cluster: &Cluster) -> BTreeMap<String, Vec<String>> {
-    let found = endpoints(&cluster.objects).into_iter();
+    let found = endpoints_with(&cluster.objects, &Default::default()).into_iter();
     let shown = |addresses: Vec<SocketAddr>| addresses.iter().map(ToString::to_string).collect();
     found
         .map(|(target, addresses)| (target, shown(addresses)))

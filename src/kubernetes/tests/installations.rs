@@ -3,10 +3,10 @@
 use serde_json::json;
 
 use super::{Cluster, elements};
-use crate::backend::endpoints::endpoints;
+use crate::backend::endpoints_with;
 use crate::gateway_api::services::service_name;
-use crate::resources::kind::Kind;
-use crate::resources::objects::Name;
+use crate::resources::Kind;
+use crate::resources::Name;
 use crate::translate::pipeline::answer;
 
 const INGRESSES: &str = "weir_ingress__80";
@@ -106,7 +106,10 @@ fn only_the_tcp_port_of_a_number_is_the_backend() {
             json!(ports)
         ));
         assert_eq!(cluster.ask(INGRESSES, "a.test/"), "infra_one_8080");
-        assert_eq!(endpoints(&cluster.objects)["service:infra/one:8080"][0].port(), 1);
+        assert_eq!(
+            endpoints_with(&cluster.objects, &Default::default())["service:infra/one:8080"][0].port(),
+            1
+        );
     }
 }
 

@@ -1,5 +1,5 @@
-//! A cluster in memory: objects are written in short, what is answered is carried out, and requests are routed by the
-//! configuration as `docs/routing.md` says, with code of its own.
+//! An in-memory cluster for the tests. It stores objects from short YAML, applies the desired statuses and Services, and routes
+//! requests as `docs/routing.md` specifies, independently of the proxy.
 
 mod check;
 mod endpoints;
@@ -20,12 +20,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
+use weir_settings::config::Pattern;
 
 use crate::options::Options;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, Objects};
+use crate::resources::Kind;
+use crate::resources::{Name, Objects};
 use crate::translate::pipeline::worked_out;
-use weir_settings::config::Pattern;
 
 /// What all tests share, in the shape of what the conformance suite of Gateway API begins with.
 const BASE: &str = r#"
@@ -87,7 +87,7 @@ impl Cluster {
             let known = self
                 .objects
                 .get(kind, &name)
-                .map(crate::resources::manifest::Manifest::to_value)
+                .map(crate::Manifest::to_value)
                 .unwrap_or_default();
             let generation = known["metadata"]["generation"].as_i64().unwrap_or(0) + 1;
             object["metadata"] = json!({

@@ -1,4 +1,11 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Runs all steps of the translation.
+//!
+//! - `pipeline`: the steps in order.
+//! - `outcomes`: the result for each route, for `weir check`.
 
-pub(crate) mod outcomes;
-pub mod pipeline;
+mod outcomes;
+pub(crate) mod pipeline;
+
+pub(crate) use outcomes::Outcomes;
+pub(crate) use pipeline::answer_with_outcomes;
+pub use pipeline::{Answer, answer};

@@ -1,14 +1,19 @@
-//! Finds out why the requests of a route are rejected, or why it gets none.
+//! Determines for `weir check` why the requests of a route are rejected, or why it gets none.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::gateway_api::attachment::Attachment;
-use crate::limit_policy::scope::Reached;
-use crate::resources::kind::Kind;
-use crate::resources::objects::ObjectKey;
-use crate::route_model::route::Route;
-use crate::route_table::table::Table;
 use weir_settings::config::{Config, RouteAction};
+
+use crate::gateway_api::Attachment;
+use crate::limit_policy::Reached;
+use crate::resources::{Kind, ObjectKey};
+use crate::route_model::Route;
+use crate::route_table::Table;
+
+const CLOSED_BY_POLICY: &str =
+    "a LimitPolicy of this route has a `deny` list that cannot be enforced; see that policy";
+const CLOSED_BY_PLUGIN: &str =
+    "a Kong plugin of this route or of its Service rejects its requests; see that plugin";
 
 /// The proxy routes of each object.
 #[derive(Default)]
@@ -37,7 +42,7 @@ impl Outcomes {
         for (index, (route, parents)) in routes.iter().zip(attachments).enumerate() {
             let is_attached = parents.iter().any(|parent| parent.listeners.is_ok());
             let has_room = table.left_out.range((index, 0)..(index + 1, 0)).next().is_none();
-            let outcome = outcomes.entry((route.kind, route.name.clone())).or_default();
+            let outcome = outcomes.entry(route.key()).or_default();
             outcome.is_accepted |= is_attached && has_room && route.refused().is_none();
         }
         let fails = |action: &RouteAction| matches!(action, RouteAction::Respond(response) if response.status.is_server_error());
@@ -52,7 +57,7 @@ impl Outcomes {
             };
             let rejection = rejected.get(&(route, rule));
             let (route, rule) = (&routes[route], &routes[route].rules[rule]);
-            let outcome = outcomes.entry((route.kind, route.name.clone())).or_default();
+            let outcome = outcomes.entry(route.key()).or_default();
             outcome.has_routes = true;
             if !fails {
                 continue;
@@ -63,15 +68,9 @@ impl Outcomes {
             } else if rejection.is_some() {
                 rejection.cloned()
             } else if reached.closes(one) {
-                Some(
-                    "a LimitPolicy of this route has a `deny` list that cannot be enforced; see that policy"
-                        .to_owned(),
-                )
+                Some(CLOSED_BY_POLICY.to_owned())
             } else if !rule.action.is_server_error() {
-                Some(
-                    "a Kong plugin of this route or of its Service rejects its requests; see that plugin"
-                        .to_owned(),
-                )
+                Some(CLOSED_BY_PLUGIN.to_owned())
             } else if let Some(problem) = &route.unresolved {
                 Some(problem.message.clone())
             } else {

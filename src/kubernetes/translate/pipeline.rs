@@ -1,36 +1,27 @@
 //! Runs the translation from objects to configuration, Services, statuses and Events.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr};
 
 use serde_json::Value;
-
-use super::outcomes::Outcomes;
-use crate::backend::resolver::Backends;
-use crate::backend::tls_policy::Policies;
-use crate::gateway_api::gateways::{Gateway, INGRESSES};
-use crate::gateway_api::{attachment, gateways, routes, services, status, tenancy};
-use crate::ingress::ingresses::Ingresses;
-use crate::limit_policy::policies;
-use crate::limit_policy::policies::Limits;
-use crate::options::Options;
-use crate::report::diagnostics::Told;
-use crate::report::events::{Event, News};
-use crate::report::status::Status;
-use crate::report::unenforced::{Gaps, Unenforced};
-use crate::resources::certificates::Keychain;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, Objects, key_of};
-use crate::resources::problem::unsupported;
-use crate::resources::reference_grants::Grants;
-use crate::route_model::route::Route;
-use crate::route_table::builder;
-use crate::route_table::table::ProxyRoute;
-use crate::validation::repair::Rejection;
-use crate::validation::{dry_run, repair};
-use crate::{ingress, kong};
 use weir_settings::config::{Config, Origin};
 use weir_settings::document::Item;
+
+use super::outcomes::Outcomes;
+use crate::backend::{Backends, Policies};
+use crate::document::put_all;
+use crate::gateway_api::{
+    Gateway, INGRESSES, Listener, attachment, class_status, gateway_statuses, gateways, route_status, routes,
+    services, tenancy,
+};
+use crate::ingress::{self, Ingresses};
+use crate::kong;
+use crate::limit_policy::Limits;
+use crate::options::Options;
+use crate::report::{Diagnostics, Event, Gaps, News, Status, Unenforced};
+use crate::resources::{Grants, Keychain, Kind, Name, Objects, key_of, unsupported};
+use crate::route_model::Route;
+use crate::route_table::{self, ProxyRoute};
+use crate::validation::{Rejection, dry_run, repair, rule_names};
 
 /// The result of the translation.
 #[derive(Clone, Debug, Default)]
@@ -79,25 +70,23 @@ fn translate(
     source: Option<&mut Item>,
     outcomes: Option<&mut Outcomes>,
 ) -> Answer {
-    let mut gaps = Gaps::default();
+    let mut diagnostics = Diagnostics::default();
     let mut notes = Vec::new();
     let grants = Grants::read(objects, &mut notes);
     let keychain = Keychain {
         objects,
         grants: &grants,
     };
-    let mut told = Told::new();
-    let ingresses = Ingresses::read(objects, options, (&mut told, &mut gaps), &mut notes);
+
+    let ingresses = Ingresses::read(objects, options, &mut diagnostics, &mut notes);
     let shared = Name::new(&*options.namespace, INGRESSES);
     let classes = gateways::classes(objects, options, &mut notes);
     let mut gateways = gateways::read(keychain, &classes, &mut notes);
     // DNS points to the address of their Service, which therefore outlives the last Ingress.
-    if !ingresses.is_empty()
-        || objects
-            .get(Kind::Service, &services::of_ingresses(options))
-            .is_some()
-    {
-        let certificates = ingresses.certificates(keychain, options.default_certificate.as_ref(), &mut told);
+    let service = objects.get(Kind::Service, &services::of_ingresses(options));
+    if !ingresses.is_empty() || service.is_some() {
+        let certificates =
+            ingresses.certificates(keychain, options.default_certificate.as_ref(), &mut diagnostics);
         gateways.push(Gateway::of_ingresses(
             &shared,
             certificates,
@@ -105,7 +94,7 @@ fn translate(
         ));
     }
     let entrances = services::entrances(&gateways, objects, options);
-    services::report_blocked(&gateways, &entrances, options, &mut gaps);
+    services::report_blocked(&gateways, &entrances, options, &mut diagnostics.unenforced);
     let policies = Policies::read(keychain, &mut notes);
 
     let backends = Backends {
@@ -117,7 +106,7 @@ fn translate(
     };
     let mut routes = routes::read(objects, backends, &mut notes);
     let mut limits = Limits::read(objects, &mut notes);
-    let (ingress_routes, advice) = ingresses.routes(backends, (&shared, &limits), (&mut told, &mut gaps));
+    let (ingress_routes, advice) = ingresses.routes(backends, (&shared, &limits), &mut diagnostics);
     routes.extend(ingress_routes);
     let mut attachments = attachment::all(&routes, &gateways, objects);
     if options.has_exclusive_hosts {
@@ -129,19 +118,22 @@ fn translate(
         .iter()
         .zip(&attachments)
         .filter(|(_, parents)| !parents.is_empty());
-    told.extend(own.flat_map(|(route, _)| route.annotation_notes()));
+    diagnostics
+        .warnings
+        .extend(own.flat_map(|(route, _)| route.annotation_notes()));
     let served = routes.iter_mut().zip(&attachments);
     let served = served.filter(|(_, parents)| parents.iter().any(|parent| parent.listeners.is_ok()));
     let served = served.map(|(route, _)| route);
-    let mut terms = crate::kong::translate::read(objects, &grants, served, options, &mut notes);
+    let mut terms = kong::read(objects, &grants, served, options, &mut notes);
     notes.extend(terms.trouble.clone());
-    told.append(&mut terms.differences);
-    gaps.extend(terms.unenforced.drain(..));
-    let mut table = builder::build(&gateways, &entrances, &routes, &attachments, &limits);
+    diagnostics.warnings.append(&mut terms.differences);
+    diagnostics.unenforced.extend(terms.unenforced.drain(..));
+    let policies_of = |gateway: &Name, listener: &Listener| limits.of_listener(gateway, listener);
+    let mut table = route_table::build(&gateways, &entrances, &routes, &attachments, policies_of);
     for gateway in table.unserved.iter().map(|index| gateways[*index].object.name) {
         let message =
             "some of its ports are not served: the maximum number of listeners or routes has been reached";
-        told.push(((Kind::Gateway, gateway.clone()), message.to_owned()));
+        diagnostics.warn((Kind::Gateway, gateway.clone()), message);
     }
     let restricted = ingresses.restricted();
     let exposed = table.close_exposed(&routes, &restricted);
@@ -151,19 +143,18 @@ fn translate(
     }
     let is_guarded = |route: &ProxyRoute<'_>| terms.is_guarded(route.class);
     let (mut rules, reached) = limits.rules(&table, &routes, &common, &is_guarded);
-    limits.report(&reached, &mut gaps);
+    limits.report(&reached, &mut diagnostics.unenforced);
     let mut others = terms.to_rules(&table.names_by_class());
     others.extend(ingresses.limits(&table.names_by_ingress(&routes), options));
     rules.extend(dry_run::sound(others, &common, |origin, problem| {
-        report_rule(origin, problem, &mut told, &mut gaps);
+        report_rule(origin, problem, &mut diagnostics);
     }));
-    let rules = crate::validation::rule_names::settled(rules, objects, options, &mut gaps);
+    let rules = rule_names::settled(rules, objects, options, &mut diagnostics.unenforced);
     let assemble = || {
-        let mut document = table.to_document(&gateways, (&terms, &reached), options);
+        let mut document = table.to_document(&gateways, &terms, |route| reached.closes(route), options);
         let all_routes = terms.common.iter().filter(|(key, _)| *key == "all_routes");
-        for (key, item) in common.entries().chain(all_routes.map(|(key, item)| (*key, item))) {
-            document.put(key, item.clone());
-        }
+        put_all(&mut document, common.entries());
+        put_all(&mut document, all_routes.map(|(key, item)| (*key, item)));
         document.put("rules", Item::list(&Origin::Nowhere, rules.iter().cloned()));
         document
     };
@@ -174,7 +165,7 @@ fn translate(
     if let Some(source) = source {
         *source = validated.repaired.unwrap_or_else(assemble);
     }
-    let mut rejected = report_rejections(validated.rejections, &table.routes, &mut told, &mut gaps);
+    let mut rejected = report_rejections(validated.rejections, &table.routes, &mut diagnostics);
     rejected.extend(exposed);
     if let (Some(outcomes), Ok(config)) = (outcomes, &validated.config) {
         *outcomes = Outcomes::new((&routes, &attachments), &table, (&reached, &rejected), config);
@@ -185,40 +176,41 @@ fn translate(
     for ((route, rule), message) in rejected {
         routes[route].rules[rule].refuse(unsupported(message));
     }
-    report_broken_guards(&routes, &restricted, &mut gaps);
+    report_broken_guards(&routes, &restricted, &mut diagnostics.unenforced);
     let configuration = validated.config.map_err(|errors| {
         notes.push(format!(
             "invalid configuration from Kubernetes resources; keeping the previous one: {errors}"
         ));
     });
     let mut news = News::new(objects, options);
-    news.extend(classes.iter().map(|class| status::class(class, options)));
+    news.extend(classes.iter().map(|class| class_status(class, options)));
     for (index, (gateway, entrance)) in gateways.iter().zip(&entrances).enumerate() {
         if *gateway.object.name == shared {
             news.extend(ingresses.statuses(entrance));
             continue;
         }
         let attached = attachment::counts(index, gateway, &routes, &attachments);
-        news.extend(status::gateway(gateway, entrance, &attached, options));
+        news.extend(gateway_statuses(gateway, entrance, &attached, options));
     }
     for (route, parents) in routes.iter().zip(&attachments) {
         if route.kind == Kind::Ingress {
-            told.extend(
-                route
-                    .troubles()
-                    .map(|text| ((route.kind, route.name.clone()), text)),
-            );
+            route
+                .troubles()
+                .for_each(|text| diagnostics.warn(route.key(), text));
             continue;
         }
-        news.extend(crate::gateway_api::route_status::route(
-            route, parents, &gateways, options,
-        ));
+        news.extend(route_status(route, parents, &gateways, options));
     }
     news.extend(policies.statuses(&routes, &attachments, &gateways, options));
-    news.extend(limits.statuses((&reached, &gaps), &gateways, objects, options));
-    news.extend(crate::kong::status::kong(&terms.told, &gaps, objects, options));
+    news.extend(limits.statuses((&reached, &diagnostics.unenforced), &gateways, objects, options));
+    news.extend(kong::statuses(
+        &terms.told,
+        &diagnostics.unenforced,
+        objects,
+        options,
+    ));
     // After the statuses: a missing target does not affect the conditions of the other targets.
-    limits.report_targets(objects, &mut gaps);
+    limits.report_targets(objects, &mut diagnostics.unenforced);
     news.advise(ingresses.advice().chain(advice));
     let nginx_settings = ingress::nginx_settings(objects, options);
     let mut services = Vec::new();
@@ -227,12 +219,14 @@ fn translate(
             .as_deref()
             .filter(|_| *gateway.object.name == shared);
         services.extend(services::service(gateway, entrance, settings, options));
-        told.extend(services::ignored_keys(gateway, options));
+        diagnostics
+            .warnings
+            .extend(services::ignored_keys(gateway, options));
     }
-    let (statuses, events) = news.finish(told);
+    let (statuses, events) = news.finish(diagnostics.warnings);
     Answer {
         configuration: configuration.ok(),
-        unenforced: gaps.into_list(),
+        unenforced: diagnostics.unenforced.into_list(),
         statuses: if options.is_trial { Vec::new() } else { statuses },
         services,
         nginx_settings,
@@ -242,33 +236,31 @@ fn translate(
 }
 
 /// Reports a problem of a rate limit rule to the object that it came from.
-fn report_rule(origin: &Origin, problem: String, told: &mut Told, gaps: &mut Gaps) {
+fn report_rule(origin: &Origin, problem: String, diagnostics: &mut Diagnostics) {
     let Some(key) = key_of(origin) else { return };
     // The other kinds get an Event from their status conditions.
     if key.0 == Kind::Ingress {
-        told.push((key.clone(), problem.clone()));
+        diagnostics.warn(key.clone(), &problem);
     }
-    gaps.add(key, problem);
+    diagnostics.unenforced.add(key, problem);
 }
 
 /// Reports `rejections` to their objects. Those of routes are returned instead, by the indexes of the route and its rule.
 fn report_rejections(
     rejections: Vec<Rejection>,
     routes: &[ProxyRoute<'_>],
-    told: &mut Told,
-    gaps: &mut Gaps,
+    diagnostics: &mut Diagnostics,
 ) -> BTreeMap<(usize, usize), String> {
     let mut by_route = BTreeMap::new();
     for rejection in rejections {
         match rejection.list {
             "routes" => drop(by_route.entry(rejection.name).or_insert(rejection.message)),
-            "rules" => report_rule(&rejection.origin, rejection.message, told, gaps),
-            "upstreams" => {
-                let problem = key_of(&rejection.origin).map(|key| (key, rejection.message));
-                gaps.extend(problem.clone());
-                told.extend(problem);
-            }
-            _ => told.extend(key_of(&rejection.origin).map(|key| (key, rejection.message))),
+            "rules" => report_rule(&rejection.origin, rejection.message, diagnostics),
+            list => match key_of(&rejection.origin) {
+                Some(key) if list == "upstreams" => diagnostics.warn_unenforced(key, rejection.message),
+                Some(key) => diagnostics.warn(key, rejection.message),
+                None => {}
+            },
         }
     }
     let rejected = routes
@@ -282,6 +274,6 @@ fn report_broken_guards(routes: &[Route<'_>], restricted: &BTreeSet<&Name>, gaps
     let is_restricted = |route: &&Route<'_>| route.kind == Kind::Ingress && restricted.contains(route.name);
     for route in routes.iter().filter(is_restricted) {
         let problems = route.rules.iter().filter_map(|rule| rule.broken.as_ref());
-        gaps.extend(problems.map(|problem| ((route.kind, route.name.clone()), problem.message.clone())));
+        gaps.extend(problems.map(|problem| (route.key(), problem.message.clone())));
     }
 }

@@ -1,11 +1,13 @@
-//! What the configuration's own readers say of routes and rules, before all are read together: there, one that is wrong would
-//! keep all others from being taken up.
+//! Validates routes and rate limit rules in a minimal configuration, before they are combined. In the complete configuration, one
+//! invalid element would invalidate all others.
 
 use std::collections::BTreeMap;
 
-use super::salvage::{root_causes, salvage};
 use weir_settings::config::{Config, ConfigError, ConfigErrors, Origin, Step, Surroundings};
 use weir_settings::document::Item;
+
+use super::salvage::{root_causes, salvage};
+use crate::document::section_of;
 
 /// The most repair passes over the rules of one object. Rules that are still invalid afterwards are dropped.
 const PASSES_MAX: usize = 12;
@@ -113,12 +115,10 @@ pub(crate) fn sound(rules: Vec<Item>, common: &Item, mut report: impl FnMut(&Ori
 
 /// Describes the effect of a rule's problems.
 pub(crate) fn effect(checked: &Checked) -> &'static str {
-    match checked {
-        Checked {
-            closes_routes: true, ..
-        } => "`deny` cannot be enforced, so requests are rejected with 503",
-        Checked { rule: None, .. } => "the rule is not enforced",
-        Checked { .. } => "the rest of the rule is enforced",
+    match (checked.closes_routes, &checked.rule) {
+        (true, _) => "`deny` cannot be enforced, so requests are rejected with 503",
+        (false, None) => "the rule is not enforced",
+        (false, Some(_)) => "the rest of the rule is enforced",
     }
 }
 
@@ -149,24 +149,15 @@ fn read_rules(groups: &[Vec<Item>], common: &Item) -> Result<Config, ConfigError
     let here = Origin::Nowhere;
     let mut document = common.clone();
     let routes = ROUTES.map(|name| {
-        let mut route = Item::section(&here);
-        route.set("name", name);
+        let mut route = section_of(&here, &[("name", &name)]);
         route.put("hosts", Item::texts(&here, [format!("{name}.judged")]));
         route.set("upstream", UPSTREAM);
         route.set("auth", if name == "guarded" { "on" } else { "off" });
         route
     });
-    document.put("upstreams", Item::list(&here, [upstream()]));
-    document.put("routes", Item::list(&here, routes));
+    put_routes(&mut document, routes);
     document.put("rules", Item::list(&here, groups.iter().flatten().cloned()));
     resolved(document)
-}
-
-fn upstream() -> Item {
-    let mut upstream = Item::section(&Origin::Nowhere);
-    upstream.set("name", UPSTREAM);
-    upstream.put("targets", Item::texts(&Origin::Nowhere, ["http://127.0.0.1:1"]));
-    upstream
 }
 
 fn read_routes(routes: &[Item]) -> Result<Config, ConfigErrors> {
@@ -179,9 +170,16 @@ fn read_routes(routes: &[Item]) -> Result<Config, ConfigErrors> {
         route
     });
     let mut document = Item::section(&here);
-    document.put("upstreams", Item::list(&here, [upstream()]));
-    document.put("routes", Item::list(&here, named));
+    put_routes(&mut document, named);
     resolved(document)
+}
+
+/// Adds `routes`, and the [`UPSTREAM`] that they lead to.
+fn put_routes(document: &mut Item, routes: impl IntoIterator<Item = Item>) {
+    let mut upstream = section_of(&Origin::Nowhere, &[("name", &UPSTREAM)]);
+    upstream.put("targets", Item::texts(&Origin::Nowhere, ["http://127.0.0.1:1"]));
+    document.put("upstreams", Item::list(&Origin::Nowhere, [upstream]));
+    document.put("routes", Item::list(&Origin::Nowhere, routes));
 }
 
 fn resolved(document: Item) -> Result<Config, ConfigErrors> {

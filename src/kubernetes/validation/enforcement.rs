@@ -1,16 +1,14 @@
 //! Recognizes address lists and rate limit rules that reject no request. Those must not affect routing.
 
 use ipnet::IpNet;
-
 use weir_settings::document::Item;
+
+use crate::document::{text_at, texts_at};
 
 /// Whether `ranges` are valid, and contain every IPv4 and IPv6 address.
 pub(crate) fn has_all_addresses<'t>(ranges: impl IntoIterator<Item = &'t str>) -> bool {
-    let parse = |text: &str| {
-        text.parse()
-            .or_else(|_| text.parse::<std::net::IpAddr>().map(IpNet::from))
-            .ok()
-    };
+    let address = |text: &str| text.parse::<std::net::IpAddr>().ok().map(IpNet::from);
+    let parse = |text: &str| text.parse().ok().or_else(|| address(text));
     let networks: Option<Vec<IpNet>> = ranges.into_iter().map(parse).collect();
     let merged = IpNet::aggregate(&networks.unwrap_or_default());
     merged.iter().filter(|network| network.prefix_len() == 0).count() == 2
@@ -18,20 +16,15 @@ pub(crate) fn has_all_addresses<'t>(ranges: impl IntoIterator<Item = &'t str>) -
 
 /// Whether an `ip_restriction` section can reject a client.
 pub(crate) fn restricts_addresses(section: &Item) -> bool {
-    section.get("deny").is_some() || !lists_all_addresses(section, "allow")
+    section.get("deny").is_some() || !has_all_addresses(texts_at(section, "allow"))
 }
 
 /// Whether a rate limit rule can reject a request.
 pub(crate) fn is_enforcing(rule: &Item) -> bool {
-    !is_shadow(rule) && (rule.get("deny").is_some() || !lists_all_addresses(rule, "exempt"))
+    !is_shadow(rule) && (rule.get("deny").is_some() || !has_all_addresses(texts_at(rule, "exempt")))
 }
 
 /// Whether a rate limit rule is a dry run, which does not even enforce its `deny` list.
 pub(crate) fn is_shadow(rule: &Item) -> bool {
-    rule.get("shadow").and_then(Item::as_text) == Some("true")
-}
-
-fn lists_all_addresses(section: &Item, key: &str) -> bool {
-    let elements = section.get(key).map_or(&[][..], Item::elements);
-    has_all_addresses(elements.iter().filter_map(Item::as_text))
+    text_at(rule, "shadow") == Some("true")
 }

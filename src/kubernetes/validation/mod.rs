@@ -1,7 +1,17 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Validates the generated configuration, so that an invalid object affects only itself.
+//!
+//! - `dry_run`: validates routes and rules before they are combined.
+//! - `salvage`: keeps the valid parts of a rate limit rule.
+//! - `enforcement`: recognizes settings that reject no request.
+//! - `rule_names`: makes the names of rate limit rules unique.
+//! - `repair`: confines each remaining error to one element.
 
 pub(crate) mod dry_run;
-pub(crate) mod enforcement;
+mod enforcement;
 pub(crate) mod repair;
 pub(crate) mod rule_names;
 mod salvage;
+
+pub(crate) use dry_run::told;
+pub(crate) use enforcement::{has_all_addresses, is_enforcing, restricts_addresses};
+pub(crate) use repair::{Rejection, closed, placeholder_route};

@@ -7,12 +7,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::dry_run::told;
-use super::salvage::{root_causes, salvage, without};
-use crate::backend::upstream::service_of;
-use crate::options::ReservedNames;
 use weir_settings::config::{Config, ConfigErrors, Origin, Step, Surroundings, maxima};
 use weir_settings::document::Item;
+
+use super::dry_run::told;
+use super::salvage::{root_causes, salvage, without};
+use crate::backend::service_of;
+use crate::document::{elements_at, section_of, texts_at};
+use crate::options::ReservedNames;
 
 /// The lists of a configuration. An error in one can cause errors in later ones, so they are repaired in this order.
 const LISTS: [&str; 6] = [
@@ -25,7 +27,7 @@ const LISTS: [&str; 6] = [
 ];
 
 /// The status of a closed route.
-pub(crate) const CLOSED: u16 = 503;
+const CLOSED: u16 = 503;
 
 /// An element that is not served as written.
 #[derive(Debug)]
@@ -99,19 +101,14 @@ pub(crate) fn closed(route: &Item) -> Item {
             closed.put(key, value.clone());
         }
     }
-    let mut response = Item::section(route.origin());
-    response.set("status", CLOSED);
-    closed.put("respond", response);
+    closed.put("respond", section_of(route.origin(), &[("status", &CLOSED)]));
     closed
 }
 
 /// The route of a configuration that has no other: a configuration needs at least one.
 pub(crate) fn placeholder_route() -> Item {
-    let mut response = Item::section(&Origin::Nowhere);
-    response.set("status", 404);
-    let mut route = Item::section(&Origin::Nowhere);
-    route.set("name", "none_");
-    route.put("respond", response);
+    let mut route = section_of(&Origin::Nowhere, &[("name", &"none_")]);
+    route.put("respond", section_of(&Origin::Nowhere, &[("status", &404)]));
     route
 }
 
@@ -129,7 +126,7 @@ impl Draft {
     }
 
     fn list(&self, list: &str) -> &[Item] {
-        self.document.get(list).map_or(&[], Item::elements)
+        elements_at(&self.document, list)
     }
 
     fn names(&self, list: &str) -> BTreeSet<String> {
@@ -218,8 +215,8 @@ impl Draft {
                 "rules" => {
                     let salvaged = salvage(element, paths);
                     if salvaged.closes_routes {
-                        routes.extend(texts(element, "route").map(str::to_owned));
-                        services.extend(texts(element, "upstream").map(|one| service_of(one).to_owned()));
+                        routes.extend(texts_at(element, "route").map(str::to_owned));
+                        services.extend(texts_at(element, "upstream").map(|one| service_of(one).to_owned()));
                     }
                     salvaged.rule
                 }
@@ -248,7 +245,7 @@ impl Draft {
         self.edit("rules", |_, rule| {
             let mut rule = restricted(rule, "route", &routes)?;
             // A rule of a Service remains as long as any of its upstreams does.
-            let removed = texts(&rule, "upstream").find(|one| !upstreams.contains(*one));
+            let removed = texts_at(&rule, "upstream").find(|one| !upstreams.contains(*one));
             if let Some(other) = removed.map(|one| by_service.get(service_of(one)).copied()) {
                 rule.set("upstream", other?);
             }
@@ -305,10 +302,10 @@ fn repaired_route(route: &Item, paths: &[&[Step]]) -> Option<Item> {
 /// `element` with only the `known` names under `key`; `None` if it had some and none is left.
 fn restricted(element: &Item, key: &str, known: &BTreeSet<String>) -> Option<Item> {
     let mut restricted = element.clone();
-    if texts(element, key).any(|one| !known.contains(one)) {
+    if texts_at(element, key).any(|one| !known.contains(one)) {
         let kept = Item::texts(
             element.origin(),
-            texts(element, key).filter(|one| known.contains(*one)),
+            texts_at(element, key).filter(|one| known.contains(*one)),
         );
         if kept.is_empty() {
             return None;
@@ -326,37 +323,26 @@ fn needs_system_roots(upstream: &Item) -> bool {
     };
     match upstream.get("tls") {
         Some(tls) => !has_own_trust(tls),
-        None => texts(upstream, "targets").any(|target| target.starts_with("https:")),
+        None => texts_at(upstream, "targets").any(|target| target.starts_with("https:")),
     }
 }
 
 fn upstreams_of(route: &Item) -> impl Iterator<Item = &str> {
     let nested = move |list, key| {
-        let elements = route.get(list).map_or(&[][..], Item::elements);
-        elements.iter().flat_map(move |element| texts(element, key))
+        elements_at(route, list)
+            .iter()
+            .flat_map(move |one| texts_at(one, key))
     };
-    texts(route, "upstream")
+    let auth = route.get("external_auth").into_iter();
+    texts_at(route, "upstream")
         .chain(nested("upstreams", "name"))
         .chain(nested("mirror", "upstream"))
-        .chain(
-            route
-                .get("external_auth")
-                .into_iter()
-                .flat_map(|auth| texts(auth, "upstream")),
-        )
-}
-
-fn texts<'i>(element: &'i Item, key: &str) -> impl Iterator<Item = &'i str> + use<'i> {
-    let elements = element.get(key).map_or(&[][..], Item::elements);
-    elements.iter().filter_map(Item::as_text)
+        .chain(auth.flat_map(|auth| texts_at(auth, "upstream")))
 }
 
 fn name(element: &Item) -> &str {
-    element
-        .get("name")
-        .unwrap_or(element)
-        .as_text()
-        .unwrap_or_default()
+    let name = element.get("name").unwrap_or(element);
+    name.as_text().unwrap_or_default()
 }
 
 #[cfg(test)]

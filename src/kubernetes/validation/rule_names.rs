@@ -1,12 +1,13 @@
-//! TODO: the job of this module.
+//! Makes the names of rate limit rules unique across objects and the configuration file.
 
-use crate::options::Options;
-use crate::report::unenforced::Gaps;
-use crate::resources::names::hashed;
-use crate::resources::objects::{Objects, key_of};
-use crate::resources::parse;
 use std::collections::BTreeMap;
+
 use weir_settings::document::Item;
+
+use crate::document::text_at;
+use crate::options::Options;
+use crate::report::Gaps;
+use crate::resources::{Objects, hashed, key_of};
 
 /// Makes the names of `rules` unique, and removes `one_of` from a rule that is alone in its set. Counters are keyed by rule name,
 /// so the configuration file, and then the older object, keeps a contested name. The other rule gets a suffix, and so does one whose
@@ -17,27 +18,22 @@ pub(crate) fn settled(
     options: &Options,
     gaps: &mut Gaps,
 ) -> Vec<Item> {
-    let text = |rule: &Item, key| rule.get(key).and_then(Item::as_text).map(str::to_owned);
     settled.sort_by_cached_key(|rule| {
         let (kind, name) = key_of(rule.origin())?;
-        Some(parse::metadata(objects.get(kind, &name)?)?.creation_timestamp)
+        Some(objects.metadata(kind, &name)?.creation_timestamp)
     });
     let mut by_name = BTreeMap::<String, Vec<usize>>::new();
     let mut sets = BTreeMap::<String, usize>::new();
     for (index, rule) in settled.iter().enumerate() {
-        by_name
-            .entry(text(rule, "name").unwrap_or_default())
-            .or_default()
-            .push(index);
-        if let Some(set) = text(rule, "one_of") {
-            *sets.entry(set).or_default() += 1;
+        let name = text_at(rule, "name").unwrap_or_default();
+        by_name.entry(name.to_owned()).or_default().push(index);
+        if let Some(set) = text_at(rule, "one_of") {
+            *sets.entry(set.to_owned()).or_default() += 1;
         }
     }
     for (name, indexes) in by_name {
-        let is_reserved = options
-            .reserved_names
-            .get("rules")
-            .is_some_and(|names| names.contains(&name));
+        let reserved = options.reserved_names.get("rules");
+        let is_reserved = reserved.is_some_and(|names| names.contains(&name));
         let has_conflict = !is_reserved && options.conflicting_overrides.contains(&name);
         if has_conflict {
             let message = format!(
@@ -45,16 +41,14 @@ pub(crate) fn settled(
             );
             gaps.extend(key_of(settled[indexes[0]].origin()).map(|key| (key, message)));
         }
-        for index in indexes
-            .into_iter()
-            .skip(usize::from(!is_reserved && !has_conflict))
-        {
+        let first_keeps_name = !is_reserved && !has_conflict;
+        for index in indexes.into_iter().skip(first_keeps_name.into()) {
             let rule = &mut settled[index];
             rule.set("name", hashed(&name, &format!("{} {name}", rule.origin())));
         }
     }
     for rule in &mut settled {
-        if text(rule, "one_of").is_some_and(|set| sets.get(&set) == Some(&1)) {
+        if text_at(rule, "one_of").is_some_and(|set| sets.get(set) == Some(&1)) {
             rule.take("one_of");
         }
     }

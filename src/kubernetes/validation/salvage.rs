@@ -3,10 +3,12 @@
 //! An invalid window, option or list entry is removed, and the rest of the rule is enforced. `deny` is an access rule and fails
 //! closed: if a client that it names could otherwise get through, the rule's routes are closed.
 
-use super::enforcement::is_shadow;
 use weir_rules::Who;
 use weir_settings::config::{ConfigError, ConfigErrors, Step};
 use weir_settings::document::Item;
+
+use super::enforcement::is_shadow;
+use crate::document::{elements_at, text_at};
 
 /// Replaces the windows of a rule that has no valid one left but must still enforce its `deny` list.
 const UNREACHABLE_WINDOW: &str = "1000000000/second";
@@ -31,7 +33,7 @@ pub(crate) fn salvage(rule: &Item, paths: &[&[Step]]) -> Salvaged {
         };
     };
     if !has_quota(&rest) && rest.get("deny").is_some() {
-        let was_replaced = rule.get("windows").and_then(Item::as_text) == Some(UNREACHABLE_WINDOW);
+        let was_replaced = text_at(rule, "windows") == Some(UNREACHABLE_WINDOW);
         closes_routes |= has_deny && was_replaced;
         if !was_replaced {
             rest.set("windows", UNREACHABLE_WINDOW);
@@ -56,7 +58,7 @@ fn has_quota(rule: &Item) -> bool {
 /// Whether removing the value at `path` could admit a client that the rule denies.
 fn weakens_deny(rule: &Item, path: &[Step]) -> bool {
     let entries = |key| -> Vec<Option<Who>> {
-        let elements = rule.get(key).map_or(&[][..], Item::elements);
+        let elements = elements_at(rule, key);
         elements.iter().map(|one| one.as_text()?.parse().ok()).collect()
     };
     let is_first = |key: &&str| path.first().is_some_and(|step| step.is_key(key));

@@ -1,17 +1,16 @@
-//! TODO: the job of this module.
+//! The route of one Ingress path, before the routes of its host are ordered.
 
-use crate::ingress::conflicts::precedence::Claim;
+use super::precedence::Claim;
 use crate::ingress::resource::Ingress;
-use crate::ingress::routes::paths::{PathOf, Role};
-use crate::resources::spec::ingress::{IngressClassSpec, IngressPath};
-use crate::route_model::route::Route;
+use crate::ingress::routes::Role;
+use crate::route_model::Route;
 
 /// The route of one path, before the routes of its host are ordered.
 pub(crate) struct Draft<'i, 'o> {
-    ingress: &'i Ingress<'o>,
-    role: Role,
+    pub(crate) ingress: &'i Ingress<'o>,
+    pub(crate) role: Role,
     /// Routes with a higher rank come first.
-    rank: (usize, String),
-    claim: Option<Claim<'i>>,
-    route: Route<'o>,
+    pub(crate) rank: (usize, String),
+    pub(crate) claim: Option<Claim<'i>>,
+    pub(crate) route: Route<'o>,
 }

@@ -1,6 +1,14 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Resolves overlapping paths of different Ingresses on one host, so that none bypasses the access control of another.
+//!
+//! - `draft`: a route before it is ordered.
+//! - `path_set`: compares the paths of two matches.
+//! - `precedence`: orders the paths of different classes.
+//! - `shared_hosts`: orders the paths of different namespaces.
 
-pub(super) mod draft;
+mod draft;
 mod path_set;
 pub(super) mod precedence;
 pub(super) mod shared_hosts;
+
+pub(super) use draft::Draft;
+pub(super) use precedence::Claim;

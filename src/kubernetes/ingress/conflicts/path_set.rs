@@ -1,7 +1,8 @@
 //! Compares the sets of request paths that two matches take. Where that is uncertain, they count as overlapping.
 
-use crate::route_model::matches::Path;
 use weir_settings::config::{Pattern, literal_prefix};
+
+use crate::route_model::Path;
 
 /// What follows the literal prefix in the usual regular expressions for all paths that start with it.
 const ANY_ENDING: [&str; 7] = ["", ".*", "(.*)", "(.*)?", "/?", "/?.*", "/?(.*)"];

@@ -6,13 +6,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::gateway_api::tenancy::Tenancy;
-use crate::ingress::resource::Ingress;
-use crate::ingress::routes::paths::PathOf;
-use crate::ingress::{Draft, Role};
-use crate::resources::hostname::Hostname;
-use crate::route_model::matches::Path;
 use weir_settings::config::plain_beginning;
+
+use super::draft::Draft;
+use crate::gateway_api::Tenancy;
+use crate::ingress::resource::Ingress;
+use crate::ingress::routes::{PathOf, Role};
+use crate::resources::Hostname;
+use crate::route_model::Path;
 
 /// Ingresses whose order among each other is defined.
 #[derive(Clone, Copy, PartialEq, Eq)]

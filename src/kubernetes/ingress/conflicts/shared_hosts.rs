@@ -11,21 +11,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use serde_json::json;
-
-use super::path_set::Area;
-use crate::ingress::ingresses::Ingresses;
-use crate::ingress::resource::Ingress;
-use crate::ingress::{Draft, Role, Told};
-use crate::kong::Restrictions;
-use crate::limit_policy::policies::Limits;
-use crate::report::unenforced::Gaps;
-use crate::resources::hostname::Hostname;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, Objects};
-use crate::route_model::filters::Filters;
-use crate::route_model::matches::Match;
-use crate::route_model::route::Route;
 use weir_settings::document::Item;
+
+use super::draft::Draft;
+use super::path_set::Area;
+use crate::gateway_api::Tenancy;
+use crate::ingress::resource::Ingress;
+use crate::ingress::routes::Role;
+use crate::kong::Restrictions;
+use crate::limit_policy::Limits;
+use crate::report::{Diagnostics, Told};
+use crate::resources::{Hostname, Kind, Name, Objects};
+use crate::route_model::{Filters, Match, Route};
 
 const REMEDY: &str = "if the namespaces trust each other, add the host to `kubernetes.shared_hosts`";
 
@@ -78,26 +75,19 @@ enum Change {
 /// advisories about the requests that guests still take.
 pub(crate) fn confine(
     drafts: &mut [Draft<'_, '_>],
-    (ingresses, limits, objects): (&Ingresses<'_>, &Limits<'_>, &Objects),
-    (told, gaps): (&mut Told, &mut Gaps),
+    (tenancy, restrictions): (&Tenancy, &Restrictions),
+    (limits, objects): (&Limits<'_>, &Objects),
+    diagnostics: &mut Diagnostics,
 ) -> Told {
-    let tenancy = &ingresses.tenancy;
     let mut hosts = BTreeMap::<&Hostname, BTreeMap<&str, Vec<usize>>>::new();
     let mut auth_paths = BTreeMap::<Hostname, Vec<_>>::new();
     for (index, Draft { ingress, route, .. }) in drafts.iter().enumerate() {
         for host in &route.hostnames {
             let tenant = tenancy.tenant(host, &route.name.namespace);
-            hosts
-                .entry(host)
-                .or_default()
-                .entry(tenant)
-                .or_default()
-                .push(index);
-            if let Some((name, path)) = ingress
-                .ways
-                .auth
-                .as_ref()
-                .map(|auth| auth.endpoint(&host.to_string()))
+            let tenants = hosts.entry(host).or_default();
+            tenants.entry(tenant).or_default().push(index);
+            if let Some(auth) = &ingress.ways.auth
+                && let (name, path) = auth.endpoint(&host.to_string())
                 && let Some(name) = Hostname::read(&name)
             {
                 auth_paths
@@ -124,25 +114,23 @@ pub(crate) fn confine(
         let host = SharedHost {
             name,
             objects,
-            restrictions: &ingresses.restrictions,
+            restrictions,
             auth_paths: auth_paths.get(name).map_or(&[], Vec::as_slice),
             seniors: BTreeMap::new(),
             layers: (0, 0),
         };
         let of_host = host.arrange(tenants.into_values().collect(), drafts, limits);
-        changes.extend(
-            of_host
-                .into_iter()
-                .map(|(index, change)| (index, name.clone(), change)),
-        );
+        for (index, change) in of_host {
+            changes.push((index, name.clone(), change));
+        }
     }
     for (index, host, change) in changes {
         let Draft { ingress, route, .. } = &mut drafts[index];
-        let key = (Kind::Ingress, route.name.clone());
+
         let message = match change {
             Change::Takes { path, senior } => {
                 advise(
-                    &key.1,
+                    ingress.object.name,
                     drafts[senior].route.name,
                     format!("path `{path}` of host `{host}`"),
                 );
@@ -168,12 +156,7 @@ pub(crate) fn confine(
             }
             Change::Note(message) => message,
         };
-        gaps.extend(
-            ingress
-                .may_restrict_access()
-                .then(|| (key.clone(), message.clone())),
-        );
-        told.push((key, message));
+        ingress.warn_of_lost_requests(message, diagnostics);
     }
     advice
 }
@@ -219,21 +202,13 @@ impl<'d> SharedHost<'d> {
         tenants.sort_by_cached_key(|indexes| indexes.iter().map(|index| drafts[*index].ingress.age).min());
         let (mut changes, mut ranks) = (Vec::new(), Vec::new());
         let own_tier = |index: usize| drafts[index].route.tiers.get(self.name).copied();
-        let unmatched = tenants
-            .iter()
-            .flatten()
-            .copied()
-            .filter(|index| drafts[*index].role == Role::NotFound);
-        let mut unmatched: Vec<_> = unmatched.collect();
+        let is_not_found = |index: &usize| drafts[*index].role == Role::NotFound;
+        let mut unmatched: Vec<_> = tenants.iter().flatten().copied().filter(is_not_found).collect();
         let has_any_tier = tenants.iter().flatten().any(|index| own_tier(*index).is_some());
         let mut solvers = Vec::new();
         for indexes in tenants {
             let (mut entries, mut challenges) = (Vec::new(), Vec::new());
-            for index in indexes
-                .iter()
-                .copied()
-                .filter(|index| drafts[*index].role != Role::NotFound)
-            {
+            for index in indexes.iter().copied().filter(|index| !is_not_found(index)) {
                 let of_route = self.entries(index, &drafts[index], limits);
                 match self.drop_reason(&of_route) {
                     Some(message) => changes.push((index, Change::Drop(message))),
@@ -429,13 +404,8 @@ impl<'d> SharedHost<'d> {
     /// Whether `senior` relies on `guest` for its logins: the guest's namespace has the Service of `auth-url`, or its path has that
     /// URL or the sign-in page. The documented setups of authentik and oauth2-proxy need this.
     fn delegates(&self, senior: &Entry<'d>, guest: &Entry<'d>) -> bool {
-        let Some(auth) = senior
-            .ingress
-            .ways
-            .auth
-            .as_ref()
-            .filter(|_| guest.area.prefix != "/")
-        else {
+        let auth = senior.ingress.ways.auth.as_ref();
+        let Some(auth) = auth.filter(|_| guest.area.prefix != "/") else {
             return false;
         };
         if let Some((service, _)) = auth.service(self.objects) {

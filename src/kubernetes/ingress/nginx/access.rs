@@ -1,12 +1,12 @@
 //! Source address lists and `auth-url`.
 
+use weir_settings::document::Item;
+
 use super::annotations::{Annotations, PREFIX};
 use super::directives::is_redundant_snippet;
-use crate::ingress::settings::annotations::Ways;
-use crate::ingress::settings::external_auth::AuthService;
-use crate::resources::parse::listed;
-use crate::validation::enforcement::has_all_addresses;
-use weir_settings::document::Item;
+use crate::ingress::settings::{AuthService, Ways};
+use crate::resources::listed;
+use crate::validation::has_all_addresses;
 
 /// nginx variables in `auth-signin` and their placeholders, longest first.
 const VARIABLES: [(&str, &str); 8] = [
@@ -22,7 +22,7 @@ const VARIABLES: [(&str, &str); 8] = [
 
 /// Whether the Ingress adds an access rule, or lifts one of the ConfigMap.
 pub(crate) fn has_own_rules(annotations: &Annotations<'_>) -> bool {
-    let global = |key| annotations.defaults?.get(key);
+    let global = |key| annotations.global(key);
     let restricts = |list: &str| !has_all_addresses(listed(list));
     let allowed = annotations
         .own("allowlist-source-range")
@@ -39,9 +39,7 @@ pub(crate) fn addresses(annotations: &Annotations<'_>, ways: &mut Ways) {
     let allowed = annotations
         .own("allowlist-source-range")
         .or(annotations.get("whitelist-source-range"));
-    let blocked = annotations
-        .defaults
-        .and_then(|defaults| defaults.get("block-cidrs"));
+    let blocked = annotations.global("block-cidrs");
     let denied = annotations
         .get("denylist-source-range")
         .filter(|list| Some(*list) != blocked);
@@ -60,7 +58,7 @@ pub(crate) fn addresses(annotations: &Annotations<'_>, ways: &mut Ways) {
 pub(crate) fn external_auth(annotations: &Annotations<'_>, ways: &mut Ways) {
     let is_global = annotations.own("auth-url").is_none();
     let get = |name: &str| match is_global {
-        true => annotations.defaults?.get(&format!("global-{name}")),
+        true => annotations.global(&format!("global-{name}")),
         false => annotations.own(name),
     };
     if is_global && annotations.flag("enable-global-auth") == Some(false) {
@@ -104,7 +102,7 @@ pub(crate) fn external_auth(annotations: &Annotations<'_>, ways: &mut Ways) {
 }
 
 /// Adds the original URL as `parameter`, unless `url` already has that.
-pub(crate) fn sign_in(url: &str, parameter: &str) -> String {
+fn sign_in(url: &str, parameter: &str) -> String {
     let url = VARIABLES
         .iter()
         .fold(url.to_owned(), |url, (variable, placeholder)| {

@@ -1,9 +1,10 @@
 //! Session affinity, by cookie or by a hash of the request.
 
-use super::annotations::{Annotations, PREFIX};
-use crate::ingress::settings::annotations::Ways;
-use crate::ingress::settings::session_cookie::Cookie;
 use weir_settings::config::HashBy;
+
+use super::annotations::{Annotations, PREFIX};
+use crate::ingress::settings::{Cookie, Ways};
+use crate::resources::is_alphanumeric_or;
 
 pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
     if annotations.get("affinity") == Some("cookie") {
@@ -23,11 +24,7 @@ fn cookie(annotations: &Annotations<'_>, ways: &mut Ways) {
     let name = annotations.get("session-cookie-name").unwrap_or("INGRESSCOOKIE");
     let key = format!("cookie:{name}");
     // The key also becomes part of the upstream's name.
-    if key.parse::<HashBy>().is_err()
-        || !name
-            .bytes()
-            .all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
-    {
+    if key.parse::<HashBy>().is_err() || !is_alphanumeric_or(name, "-_.") {
         return ways.lack(
             &format!("{PREFIX}session-cookie-name: {name}"),
             "requests are balanced round robin",
@@ -41,11 +38,8 @@ fn cookie(annotations: &Annotations<'_>, ways: &mut Ways) {
         ("session-cookie-domain", "Domain"),
         ("session-cookie-samesite", "SameSite"),
     ] {
-        attributes.extend(
-            annotations
-                .get(annotation)
-                .map(|value| format!("{attribute}={value}")),
-        );
+        let value = annotations.get(annotation);
+        attributes.extend(value.map(|value| format!("{attribute}={value}")));
     }
     if annotations.flag("session-cookie-secure") == Some(true) {
         attributes.push("Secure".to_owned());
@@ -60,7 +54,7 @@ fn cookie(annotations: &Annotations<'_>, ways: &mut Ways) {
 
 fn hash_key(variable: &str) -> Option<String> {
     let name = variable.strip_prefix('$')?;
-    if name.len() > 64 || !name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') {
+    if name.len() > 64 || !is_alphanumeric_or(name, "_") {
         return None;
     }
     Some(match (name, name.split_once('_')) {

@@ -1,32 +1,30 @@
-//! TODO: the job of this module.
+//! Looks up the annotations of one Ingress, with the defaults from the controller's `ConfigMap`.
 
-use crate::ingress::nginx::config_map::{Defaults, boolean};
-use crate::ingress::nginx::table::{Handling, Row, TABLE};
-use crate::ingress::settings::annotations::Ways;
-use crate::ingress::settings::headers;
-use crate::resources::objects::{Name, Objects};
 use std::collections::BTreeMap;
+
 use weir_settings::config::Origin;
+
+use super::config_map::{Defaults, boolean};
+use crate::ingress::settings::Ways;
+use crate::resources::{Name, Objects};
 
 pub(crate) const PREFIX: &str = "nginx.ingress.kubernetes.io/";
 
 /// The annotations of one Ingress, without their prefix and without empty ones.
 pub(crate) struct Annotations<'a> {
-    own: BTreeMap<&'a str, &'a str>,
+    pub(super) own: BTreeMap<&'a str, &'a str>,
     /// Only for Ingresses that are taken over from ingress-nginx.
-    defaults: Option<&'a Defaults>,
-    origin: &'a Origin,
-    namespace: &'a str,
-    objects: &'a Objects,
+    pub(super) defaults: Option<&'a Defaults>,
+    pub(super) origin: &'a Origin,
+    pub(super) namespace: &'a str,
+    pub(super) objects: &'a Objects,
 }
 
 impl<'a> Annotations<'a> {
     /// The Secret that the annotation value `written` names, as `NAME` or `NAMESPACE/NAME`.
-    fn secret(&self, written: &str) -> Result<Name, String> {
+    pub(super) fn secret(&self, written: &str) -> Result<Name, String> {
         let (namespace, name) = written.split_once('/').unwrap_or((self.namespace, written));
-        let may_cross = self
-            .defaults
-            .and_then(|defaults| defaults.get("allow-cross-namespace-resources"));
+        let may_cross = self.global("allow-cross-namespace-resources");
         if namespace != self.namespace && may_cross.and_then(boolean) != Some(true) {
             return Err(format!(
                 "Secret `{written}` is in another namespace, which requires `allow-cross-namespace-resources` in the ConfigMap"
@@ -35,24 +33,29 @@ impl<'a> Annotations<'a> {
         Ok(Name::new(namespace, name))
     }
 
+    /// The value of `key` in the controller's ConfigMap.
+    pub(super) fn global(&self, key: &str) -> Option<&'a str> {
+        self.defaults?.get(key)
+    }
+
     /// The Ingress's value, or else the controller's.
-    fn get(&self, name: &str) -> Option<&'a str> {
+    pub(super) fn get(&self, name: &str) -> Option<&'a str> {
         self.own(name).or_else(|| self.defaults?.annotation(name))
     }
 
-    fn own(&self, name: &str) -> Option<&'a str> {
+    pub(super) fn own(&self, name: &str) -> Option<&'a str> {
         self.own.get(name).copied()
     }
 
     /// As in ingress-nginx, an invalid boolean counts as absent.
-    fn flag(&self, name: &str) -> Option<bool> {
+    pub(super) fn flag(&self, name: &str) -> Option<bool> {
         self.own(name)
             .and_then(boolean)
             .or_else(|| boolean(self.defaults?.annotation(name)?))
     }
 
     /// Reports an invalid number, which then counts as absent.
-    fn number(&self, name: &str, ways: &mut Ways) -> Option<u32> {
+    pub(super) fn number(&self, name: &str, ways: &mut Ways) -> Option<u32> {
         let number = self.get(name)?.parse().ok();
         if number.is_none() {
             ways.told

@@ -1,10 +1,9 @@
-//! Canary Ingresses, which take a share of the requests of another Ingress's path and have no routes of their own.
+//! Reads the annotations of canary Ingresses, which take a share of the requests of another Ingress's path and have no routes of
+//! their own.
 
 use super::annotations::{Annotations, PREFIX};
-use crate::ingress::settings::annotations::Ways;
-use crate::ingress::settings::canary::{Canary, Condition};
-use crate::route_model::matches::Compared;
-use crate::route_model::rule::WEIGHT_MAX;
+use crate::ingress::settings::{Canary, Condition, Ways};
+use crate::route_model::{Compared, WEIGHT_MAX};
 
 pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
     if annotations.flag("canary") != Some(true) {

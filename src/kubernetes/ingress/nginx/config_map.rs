@@ -2,20 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::annotations::Scope;
-use super::{access, boolean, snippet};
-use crate::gateway_api::services;
-use crate::gateway_api::services::NGINX_SETTINGS;
-use crate::ingress::Told;
-use crate::ingress::nginx::table::{Handling, Row, TABLE};
-use crate::ingress::settings::annotations::Ways;
-use crate::ingress::settings::headers::Headers;
+use super::directives;
+use crate::gateway_api::{NGINX_SETTINGS, services};
+use crate::ingress::settings::{Headers, Ways};
 use crate::options::{NginxConfigMap, Options};
-use crate::report::unenforced::Gaps;
-use crate::resources::kind::Kind;
-use crate::resources::objects::Objects;
-use crate::resources::parse;
+use crate::report::Diagnostics;
 use crate::resources::spec::core::Texts;
+use crate::resources::{Kind, Objects};
 
 /// Keys that are the default of the annotation with the same name.
 const INHERITED: &[&str] = &[
@@ -91,8 +84,8 @@ pub(crate) fn nginx_settings(objects: &Objects, options: &Options) -> Option<Str
     }
     let Some(Texts { mut data, .. }) = objects.read(Kind::ConfigMap, &options.nginx_config_map.name()) else {
         return options.last_nginx_settings.clone().or_else(|| {
-            let service = objects.get(Kind::Service, &services::of_ingresses(options))?;
-            parse::metadata(service)?.annotations.remove(NGINX_SETTINGS)
+            let mut service = objects.metadata(Kind::Service, &services::of_ingresses(options))?;
+            service.annotations.remove(NGINX_SETTINGS)
         });
     };
     let has_effect = |key: &str| {
@@ -112,7 +105,7 @@ pub(crate) fn nginx_settings(objects: &Objects, options: &Options) -> Option<Str
 fn load(
     objects: &Objects,
     options: &Options,
-    (told, gaps): (&mut Told, &mut Gaps),
+    diagnostics: &mut Diagnostics,
 ) -> Option<BTreeMap<String, String>> {
     let name = options.nginx_config_map.name();
     if let Some(found) = objects.read::<Texts>(Kind::ConfigMap, &name) {
@@ -130,41 +123,36 @@ fn load(
             "ConfigMap `{name}` was deleted; its last settings stay in force, from the annotation `{NGINX_SETTINGS}` of Service \
              `{service}`; create it again, or name another one in `kubernetes.nginx_config_map`"
         );
-        told.push(((Kind::Service, service), message.clone()));
-        gaps.add((Kind::ConfigMap, name), message);
+        diagnostics.warn((Kind::Service, service), &message);
+        diagnostics.unenforced.add((Kind::ConfigMap, name), message);
     }
     Some(data)
 }
 
 impl Defaults {
     /// Reads the ConfigMap, and reports its unsupported keys as Events on it.
-    pub(crate) fn read(objects: &Objects, options: &Options, (told, gaps): (&mut Told, &mut Gaps)) -> Self {
+    pub(crate) fn read(objects: &Objects, options: &Options, diagnostics: &mut Diagnostics) -> Self {
         let name = options.nginx_config_map.name();
-        let found = load(objects, options, (told, gaps));
+        let found = load(objects, options, diagnostics);
         let mut closed = found
             .is_none()
             .then(|| format!("ConfigMap `{name}` was not found and may restrict access"));
         let mut data = found.unwrap_or_default();
-        let has_empty_allowlist = data
-            .get("whitelist-source-range")
-            .is_some_and(|list| list.trim().is_empty());
+        let is_blank = |key: &str| data.get(key).is_some_and(|value| value.trim().is_empty());
+        let has_empty_allowlist = is_blank("whitelist-source-range");
         // The empty string is the documented default of this key, so the Ingresses stay open.
-        if data
-            .get("global-auth-url")
-            .is_some_and(|url| url.trim().is_empty())
-        {
+        if is_blank("global-auth-url") {
             let message =
                 "`global-auth-url` is empty, so no global authentication applies; set it or remove it";
-            told.push(((Kind::ConfigMap, name.clone()), message.to_owned()));
-            gaps.add((Kind::ConfigMap, name.clone()), message.to_owned());
+            diagnostics.warn_unenforced((Kind::ConfigMap, name.clone()), message.to_owned());
         }
         data.retain(|_, value| !value.trim().is_empty());
         let mut ignored = Vec::new();
         for (key, value) in &data {
             let (key, is_on) = (key.as_str(), boolean(value.trim()) != Some(false));
             if (GUARDS.contains(&key) && is_on)
-                || (SNIPPETS.contains(&key) && !super::directives::is_harmless(value))
-                || (key == "global-auth-snippet" && !super::directives::is_redundant_snippet(value))
+                || (SNIPPETS.contains(&key) && !directives::is_harmless(value))
+                || (key == "global-auth-snippet" && !directives::is_redundant_snippet(value))
             {
                 closed = Some(format!(
                     "`{key}` in ConfigMap `{name}` is not supported and may restrict access"
@@ -173,7 +161,7 @@ impl Defaults {
                 let message = format!(
                     "`{key}` is ignored; configure `proxy.trusted_proxies`, or allowlists and limits see the load balancer's address"
                 );
-                told.push(((Kind::ConfigMap, name.clone()), message));
+                diagnostics.warn((Kind::ConfigMap, name.clone()), message);
             } else if ![INHERITED, SUPPORTED, GUARDS, CLIENT_ADDRESS]
                 .iter()
                 .any(|known| known.contains(&key))
@@ -182,10 +170,8 @@ impl Defaults {
             }
         }
         if !ignored.is_empty() {
-            told.push((
-                (Kind::ConfigMap, name),
-                format!("Weir ignores {}", ignored.join(", ")),
-            ));
+            let message = format!("Weir ignores {}", ignored.join(", "));
+            diagnostics.warn((Kind::ConfigMap, name), message);
         }
         Self {
             data,
@@ -221,7 +207,7 @@ impl Defaults {
         ways.hsts = self.hsts();
         ways.request_headers = Headers::forwarded();
         if let Some(snippet) = self.get("location-snippet") {
-            super::directives::protect_headers(snippet, ways);
+            directives::protect_headers(snippet, ways);
         }
     }
 

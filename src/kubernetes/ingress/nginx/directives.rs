@@ -1,7 +1,8 @@
-//! TODO: the job of this module.
+//! Parses nginx snippets, and decides whether one can be ignored without opening anything. Unknown directives count as access
+//! controls.
 
-use super::snippet;
-use crate::ingress::settings::annotations::Ways;
+use crate::ingress::settings::Ways;
+use crate::resources::matches_wildcard;
 
 /// Directives that cannot deny a request or keep it from its backend. A final `*` matches any ending.
 const HARMLESS: &[&str] = &[
@@ -51,7 +52,7 @@ const DEPTH_MAX: usize = 16;
 /// One directive of a snippet.
 #[derive(Default)]
 pub(crate) struct Directive {
-    words: Vec<String>,
+    pub(super) words: Vec<String>,
     /// The directives between its braces.
     pub(crate) block: Vec<Directive>,
 }
@@ -93,11 +94,7 @@ fn is_harmless_directive(words: &[String]) -> bool {
     let Some((name, arguments)) = words.split_first() else {
         return true;
     };
-    let is_named = |known: &&str| {
-        known
-            .strip_suffix('*')
-            .map_or(known == name, |start| name.starts_with(start))
-    };
+
     match (&**name, arguments) {
         // These keep clients from forging a header that the backend trusts.
         ("proxy_set_header", [header, value]) if !header.eq_ignore_ascii_case("connection") => {
@@ -105,7 +102,7 @@ fn is_harmless_directive(words: &[String]) -> bool {
         }
         // This one selects the backend.
         ("set", [variable, ..]) => variable != "$proxy_upstream_name",
-        _ => HARMLESS.iter().any(is_named),
+        _ => HARMLESS.iter().any(|known| matches_wildcard(known, name)),
     }
 }
 
@@ -189,4 +186,33 @@ pub(crate) fn is_redundant_snippet(text: &str) -> bool {
         [] => false,
     };
     parse(text).is_some_and(|directives| directives.iter().all(is_redundant))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_known_directives_are_harmless() {
+        for snippet in [
+            "more_set_headers \"Content-Security-Policy: default-src 'self'; deny all\";",
+            "# deny all;\ngzip_types text/css;",
+            "if ($request_uri ~* css) { expires 1d; }",
+            "proxy_set_header Connection \"\"; proxy_set_header X-Return $request_uri;",
+        ] {
+            assert!(is_harmless(snippet), "{snippet}");
+        }
+        for snippet in [
+            "gzip on;deny all;",
+            "if ($http_x = a){return 403;}",
+            "location /metrics { }",
+            "internal;",
+            "rewrite ^/admin / redirect;",
+            "add_header X a#b; limit_except GET { }",
+            "proxy_set_header X-User \"\";",
+            "add_header X \"unclosed; deny all;",
+        ] {
+            assert!(!is_harmless(snippet), "{snippet}");
+        }
+    }
 }

@@ -1,8 +1,7 @@
-//! TODO: the job of this module.
+//! Reads header changes from annotations and from simple snippets.
 
 use super::annotations::{Annotations, PREFIX};
-use crate::ingress::settings::annotations::Ways;
-use crate::ingress::settings::headers::{BUILT_IN, Change, is_constant};
+use crate::ingress::settings::{BUILT_IN, Change, Ways, is_constant};
 
 pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
     for name in ["upstream-vhost", "x-forwarded-prefix"] {

@@ -1,11 +1,12 @@
 //! `auth-type: basic`: the users in an htpasswd Secret.
 
-use super::annotations::{Annotations, PREFIX};
-use crate::ingress::settings::annotations::Ways;
-use crate::resources::kind::Kind;
-use crate::resources::spec::core::Texts;
 use weir_settings::consumers::HtpasswdUser;
 use weir_settings::document::Item;
+
+use super::annotations::{Annotations, PREFIX};
+use crate::ingress::settings::Ways;
+use crate::resources::Kind;
+use crate::resources::spec::core::Texts;
 
 /// Stands in for the users of a Secret that `weir check` was not given.
 const ASSUMED_USER: &str = "assumed:{PLAIN}";

@@ -1,9 +1,11 @@
 //! Request rate, concurrency and body size limits.
 
-use super::annotations::{Annotations, PREFIX};
-use crate::ingress::settings::annotations::Ways;
-use crate::resources::parse::listed;
 use weir_settings::document::Item;
+
+use super::annotations::{Annotations, PREFIX};
+use crate::document::section_of;
+use crate::ingress::settings::Ways;
+use crate::resources::listed;
 
 /// The default `limit-burst-multiplier`.
 const BURST: u64 = 5;
@@ -26,8 +28,7 @@ pub(crate) fn rates(annotations: &Annotations<'_>, ways: &mut Ways) {
                 continue;
             }
         };
-        let mut rule = Item::section(annotations.origin);
-        rule.set("by", "ip");
+        let mut rule = section_of(annotations.origin, &[("by", &"ip")]);
         match period {
             Some(period) => {
                 rule.set("rate", format!("{limit}/{period}"));

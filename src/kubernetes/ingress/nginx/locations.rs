@@ -1,14 +1,17 @@
 //! Reads the `rewrite` and `location` directives of snippets, as far as routes can express them.
 
+use crate::route_model::normal;
 use regex_syntax::ast::Ast;
 use regex_syntax::ast::parse::Parser;
-
-use super::annotations::Scope;
-use super::directives::Directive;
-use crate::ingress::settings::snippet_routes::{Location, Reply, Rewrite, SnippetRoutes};
 use weir_kong::redirect_to;
 use weir_settings::config::{Origin, Pattern};
 use weir_settings::document::Item;
+
+use super::annotations::Scope;
+use super::directives::Directive;
+use crate::document::{section_of, text_at};
+use crate::ingress::settings::{Location, Reply, Rewrite, SnippetRoutes};
+use crate::resources::is_alphanumeric_or;
 
 /// The most directives of one Ingress. Each rewrite is compared with all others.
 const DIRECTIVES_MAX: usize = 64;
@@ -81,10 +84,7 @@ fn has_top_level_alternatives(pattern: &str) -> bool {
 
 /// The parameters of a query that has no variables and needs no decoding.
 fn parameters(query: &str) -> Option<Vec<(String, String)>> {
-    let is_plain = |text: &str| {
-        text.bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte))
-    };
+    let is_plain = |text: &str| is_alphanumeric_or(text, "-._~");
     let parameter = |pair: &str| {
         let (name, value) = pair
             .split_once('=')
@@ -96,9 +96,7 @@ fn parameters(query: &str) -> Option<Vec<(String, String)>> {
 
 fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location> {
     match modifier {
-        "" | "=" | "^~" if path.starts_with('/') => {
-            crate::route_model::matches::normal(path).map(drop).ok()?
-        }
+        "" | "=" | "^~" if path.starts_with('/') => normal(path).map(drop).ok()?,
         "~" | "~*" => Pattern::try_new(path).map(drop).ok()?,
         _ => return None,
     }
@@ -106,21 +104,14 @@ fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location>
     for directive in block {
         match directive.words()[..] {
             ["return", status] => {
-                returned = returned.or(Some(Reply::Status(
-                    status
-                        .parse()
-                        .ok()
-                        .filter(|status| matches!(status, 200 | 204 | 400..=443 | 445..=599))?,
-                )));
+                let is_supported = |status: &u16| matches!(status, 200 | 204 | 400..=443 | 445..=599);
+                returned = returned.or(Some(Reply::Status(status.parse().ok().filter(is_supported)?)));
             }
             ["return", status @ ("301" | "302" | "303" | "307" | "308"), url]
                 if !url.contains(['?', '#']) =>
             {
-                let item = redirect(url, status.parse().ok()?).filter(|item| {
-                    item.get("path")
-                        .and_then(Item::as_text)
-                        .is_some_and(|path| !path.contains('$'))
-                })?;
+                let item = redirect(url, status.parse().ok()?)
+                    .filter(|item| text_at(item, "path").is_some_and(|path| !path.contains('$')))?;
                 returned = returned.or(Some(Reply::Redirect(item)));
             }
             ["deny", "all"] => access = access.or(Some(403)),
@@ -138,7 +129,7 @@ fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location>
 }
 
 /// The `redirect` section for `url`, whose path may have variables.
-pub(crate) fn redirect(url: &str, status: u16) -> Option<Item> {
+fn redirect(url: &str, status: u16) -> Option<Item> {
     let path = OWN_ORIGINS
         .iter()
         .find_map(|origin| url.strip_prefix(origin))
@@ -147,8 +138,8 @@ pub(crate) fn redirect(url: &str, status: u16) -> Option<Item> {
         let item = redirect_to(url, status, false, &Origin::Nowhere).filter(|_| url.starts_with("http"))?;
         return (!item.get("host")?.as_text()?.contains('$')).then_some(item);
     }
-    let mut item = Item::section(&Origin::Nowhere);
-    item.set("status", status);
-    item.set("path", path);
-    Some(item)
+    Some(section_of(
+        &Origin::Nowhere,
+        &[("status", &status), ("path", &path)],
+    ))
 }

@@ -1,35 +1,38 @@
-//! Translates the annotations of ingress-nginx, as [`table`] specifies.
+//! Translates the annotations and the `ConfigMap` of ingress-nginx, as [`table`] specifies.
+//!
+//! - `table`: every annotation, and how it is handled.
+//! - `translate`: applies that table to an Ingress.
+//! - `annotations`: looks up annotation values.
+//! - `config_map`: the controller's defaults.
+//! - `access`: source address lists and `auth-url`.
+//! - `htpasswd`: basic authentication.
+//! - `limits`: rate, concurrency and body size limits.
+//! - `routing`: redirects, rewrites, aliases and CORS.
+//! - `canary`: canary Ingresses.
+//! - `affinity`: session affinity.
+//! - `upstream`: backend protocol and timeouts.
+//! - `headers`: header changes.
+//! - `directives`: parses and classifies nginx directives.
+//! - `snippet`: applies the supported parts of a snippet.
+//! - `locations`: its `rewrite` and `location` directives.
 
-pub(super) mod access;
+mod access;
 mod affinity;
-pub(crate) mod annotations;
+mod annotations;
 mod canary;
 mod config_map;
 mod directives;
 mod headers;
 mod htpasswd;
 mod limits;
-pub(super) mod locations;
+mod locations;
 mod routing;
 mod snippet;
 mod table;
-pub(super) mod translate;
+mod translate;
 mod upstream;
 
-use std::collections::BTreeMap;
-
-use super::settings::annotations::Ways;
-use crate::resources::objects::{Name, Objects};
-use annotations::Scope;
-use config_map::boolean;
-use table::{Handling, Row, TABLE};
-use weir_settings::config::Origin;
-
-pub(crate) use super::settings::canary::Canary;
-pub(crate) use super::settings::external_auth::AuthService;
-pub(crate) use super::settings::headers::{Headers, Variables, expand};
-pub(crate) use super::settings::proxy_tls::ProxyTls;
-pub(crate) use super::settings::session_cookie::Cookie;
-pub(crate) use super::settings::snippet_routes::{Location, Reply, Rewrite, SnippetRoutes};
-pub use crate::options::NginxConfigMap;
-pub(crate) use config_map::{Defaults, nginx_settings};
+pub(crate) use annotations::PREFIX;
+pub(super) use config_map::Defaults;
+pub(crate) use config_map::nginx_settings;
+pub(super) use translate::read;

@@ -1,12 +1,13 @@
 //! Redirects, rewrites, aliases and CORS.
 
-use super::annotations::{Annotations, PREFIX};
-use crate::ingress::settings::annotations::Ways;
-use crate::resources::hostname::Hostname;
-use crate::resources::parse::listed;
-use crate::route_model::filters::origin_match;
 use weir_kong::redirect_to;
 use weir_settings::document::Item;
+
+use super::annotations::{Annotations, PREFIX};
+use crate::document::{put_unless_empty, section_of};
+use crate::ingress::settings::Ways;
+use crate::resources::{Hostname, is_alphanumeric_or, listed};
+use crate::route_model::origin_match;
 
 const DEFAULT_CORS_METHODS: &str = "GET,PUT,POST,DELETE,PATCH,OPTIONS";
 const DEFAULT_CORS_HEADERS: &str = "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization";
@@ -74,10 +75,11 @@ pub(crate) fn rewrite(annotations: &Annotations<'_>, ways: &mut Ways) {
 }
 
 pub(crate) fn app_root(annotations: &Annotations<'_>, ways: &mut Ways) {
-    let mut root = Item::section(annotations.origin);
-    root.set("status", 302);
-    root.set("path", annotations.get("app-root").unwrap_or_default());
-    ways.root = Some(root);
+    let path = annotations.get("app-root").unwrap_or_default();
+    ways.root = Some(section_of(
+        annotations.origin,
+        &[("status", &302), ("path", &path)],
+    ));
 }
 
 pub(crate) fn www_redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
@@ -122,45 +124,21 @@ pub(crate) fn cors(annotations: &Annotations<'_>, ways: &mut Ways) {
             annotations.flag("cors-allow-credentials") != Some(false),
         );
     }
-    for (key, list) in [
-        (
-            "methods",
-            annotations
-                .get("cors-allow-methods")
-                .or(annotations.defaults.and(Some(DEFAULT_CORS_METHODS))),
-        ),
-        (
-            "headers",
-            annotations
-                .get("cors-allow-headers")
-                .or(annotations.defaults.and(Some(DEFAULT_CORS_HEADERS))),
-        ),
-        ("exposed_headers", annotations.get("cors-expose-headers")),
+    for (key, name, default) in [
+        ("methods", "cors-allow-methods", Some(DEFAULT_CORS_METHODS)),
+        ("headers", "cors-allow-headers", Some(DEFAULT_CORS_HEADERS)),
+        ("exposed_headers", "cors-expose-headers", None),
     ] {
-        let texts = Item::texts(
-            origin,
-            list.into_iter().flat_map(listed).filter(|text| *text != "*"),
-        );
-        if !texts.is_empty() {
-            item.put(key, texts);
-        }
+        let list = annotations.get(name).or(annotations.defaults.and(default));
+        let texts = list.into_iter().flat_map(listed).filter(|text| *text != "*");
+        put_unless_empty(&mut item, key, Item::texts(origin, texts));
     }
-    item.set(
-        "max_age",
-        format!(
-            "{}s",
-            annotations.number("cors-max-age", ways).unwrap_or(1_728_000)
-        ),
-    );
+    let max_age = annotations.number("cors-max-age", ways).unwrap_or(1_728_000);
+    item.set("max_age", format!("{max_age}s"));
     ways.always.push(("cors", item));
 }
 
 fn is_origin(text: &str) -> bool {
-    let is_authority = |rest: &str| {
-        !rest.is_empty()
-            && rest
-                .bytes()
-                .all(|b| b.is_ascii_alphanumeric() || b"-.:*".contains(&b))
-    };
+    let is_authority = |rest: &str| !rest.is_empty() && is_alphanumeric_or(rest, "-.:*");
     text.split_once("://").is_some_and(|(_, rest)| is_authority(rest))
 }

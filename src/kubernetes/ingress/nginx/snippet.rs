@@ -1,9 +1,9 @@
-//! Decides whether an nginx snippet can be applied, or ignored without opening anything. Unknown directives count as access controls.
+//! Applies a snippet that only changes headers, rewrites paths or answers requests.
 
 use super::annotations::Scope;
-use super::directives::{Directive, is_harmless, parse, protect_headers};
+use super::directives::{Directive, parse, protect_headers};
 use super::headers::apply_snippet;
-use crate::ingress::settings::annotations::Ways;
+use crate::ingress::settings::Ways;
 
 /// Directives that only concern nginx's own version header and error log.
 const NO_EFFECT: [&str; 2] = ["log_not_found", "server_tokens"];
@@ -47,33 +47,4 @@ pub(crate) fn apply(snippet: &str, scope: Scope, annotation: &str, ways: &mut Wa
     }
     ways.snippet_routes = routes;
     true
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_known_directives_are_harmless() {
-        for snippet in [
-            "more_set_headers \"Content-Security-Policy: default-src 'self'; deny all\";",
-            "# deny all;\ngzip_types text/css;",
-            "if ($request_uri ~* css) { expires 1d; }",
-            "proxy_set_header Connection \"\"; proxy_set_header X-Return $request_uri;",
-        ] {
-            assert!(is_harmless(snippet), "{snippet}");
-        }
-        for snippet in [
-            "gzip on;deny all;",
-            "if ($http_x = a){return 403;}",
-            "location /metrics { }",
-            "internal;",
-            "rewrite ^/admin / redirect;",
-            "add_header X a#b; limit_except GET { }",
-            "proxy_set_header X-User \"\";",
-            "add_header X \"unclosed; deny all;",
-        ] {
-            assert!(!is_harmless(snippet), "{snippet}");
-        }
-    }
 }

@@ -2,9 +2,8 @@
 //! from this table.
 
 use super::annotations::{Annotations, Scope};
-use super::{access, affinity, canary, htpasswd, limits, routing, upstream};
-use crate::ingress::settings::annotations::Ways;
-use crate::ingress::settings::headers;
+use super::{access, affinity, canary, headers, htpasswd, limits, routing, upstream};
+use crate::ingress::settings::Ways;
 use Handling::{Closes, Ignored, NoEffect, Snippet, Supported, Unenforced};
 
 /// Annotations that are handled together.
@@ -78,7 +77,7 @@ pub(crate) const TABLE: &[Row] = &[
         "see [backends](#backends); `FCGI` closes the Ingress"),
     row(&["proxy-connect-timeout", "proxy-read-timeout", "proxy-send-timeout"], Supported(upstream::timeouts),
         "the read timeout also applies to sending; WebSockets use `proxy.tunnel_timeout`"),
-    row(&["upstream-vhost", "x-forwarded-prefix"], Supported(super::headers::read),
+    row(&["upstream-vhost", "x-forwarded-prefix"], Supported(headers::read),
         "the only variables are `$namespace`, `$ingress_name`, `$service_name` and `$service_port`"),
     row(&["affinity", "session-cookie-domain", "session-cookie-expires", "session-cookie-max-age", "session-cookie-name", "session-cookie-path",
           "session-cookie-samesite", "session-cookie-secure", "upstream-hash-by"], Supported(affinity::read),

@@ -1,13 +1,15 @@
-//! TODO: the job of this module.
+//! Applies the annotation table to one Ingress, and reports unknown and empty annotations.
+
+use std::collections::BTreeMap;
+
+use weir_settings::config::Origin;
 
 use super::annotations::{Annotations, PREFIX, Scope};
-use crate::ingress::nginx::config_map::Defaults;
-use crate::ingress::nginx::table::{Handling, Row, TABLE};
-use crate::ingress::nginx::{access, canary, directives, snippet};
-use crate::ingress::settings::annotations::Ways;
-use crate::resources::objects::Objects;
-use std::collections::BTreeMap;
-use weir_settings::config::Origin;
+use super::config_map::Defaults;
+use super::table::{Handling, Row, TABLE};
+use super::{access, canary, directives, snippet};
+use crate::ingress::settings::Ways;
+use crate::resources::{Objects, with_prefix};
 
 /// Prefixes that look like that of ingress-nginx: its former one, and those of F5's controller.
 const SIMILAR_PREFIXES: [&str; 3] = ["ingress.kubernetes.io/", "nginx.com/", "nginx.org/"];
@@ -45,11 +47,9 @@ pub(crate) fn read(
             .get(&format!("{PREFIX}{name}"))
             .is_some_and(|value| value.trim().is_empty())
     };
-    let own = annotations
-        .iter()
-        .filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?, value.trim())));
+
     let annotations = Annotations {
-        own: own.filter(|(_, value)| !value.is_empty()).collect(),
+        own: with_prefix(annotations, PREFIX),
         defaults,
         origin,
         namespace,
@@ -84,7 +84,7 @@ pub(crate) fn read(
     }
 }
 
-impl<'a> Annotations<'a> {
+impl Annotations<'_> {
     fn apply(&self, row: &Row, ways: &mut Ways) {
         let is_active = |value: &&str| {
             !row.neutral
@@ -148,10 +148,8 @@ impl<'a> Annotations<'a> {
                 "`{whitelist}` in the ConfigMap has no address; to admit all clients, remove it"
             ));
         }
-        let has_global_auth = self.flag("enable-global-auth") != Some(false)
-            && self
-                .defaults
-                .is_some_and(|defaults| defaults.get("global-auth-url").is_some());
+        let has_global_auth =
+            self.flag("enable-global-auth") != Some(false) && self.global("global-auth-url").is_some();
         // ingress-nginx denies all clients for an empty denylist. It ignores the other three, but does not document that.
         for (name, is_harmless) in [
             ("denylist-source-range", false),

@@ -1,11 +1,10 @@
-//! How the backend is called: protocol, TLS passthrough and timeouts.
+//! The backend's protocol, TLS passthrough and timeouts.
 
 use std::time::Duration;
 
 use super::annotations::{Annotations, PREFIX};
-use crate::backend::timeouts::timeout;
-use crate::ingress::settings::annotations::Ways;
-use crate::ingress::settings::proxy_tls::ProxyTls;
+use crate::backend::timeout;
+use crate::ingress::settings::{ProxyTls, Ways};
 
 /// The default read timeout in seconds, of ingress-nginx and of Weir.
 const READ_TIMEOUT: u32 = 60;

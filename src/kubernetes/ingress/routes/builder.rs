@@ -1,33 +1,30 @@
-//! Translates one path of an Ingress to a route.
+//! Builds the route of one Ingress path, with its backend, filters and canary.
 
-use super::encoding::{literal_percent_matches, matches, refuse_spellings};
-use super::paths::PathOf;
-use crate::backend::ingress_ports::{nginx_port_of, port_of};
-use crate::backend::resolver::Backends;
-use crate::backend::upstream::Upstream;
-use crate::ingress::conflicts::precedence::Claim;
-use crate::ingress::hosts::Host;
-use crate::ingress::resource::{ACME_PREFIX, Ingress, is_root};
-use crate::ingress::settings::headers::{Variables, expand};
-use crate::resources::hostname::Hostname;
-use crate::resources::kind::Kind;
-use crate::resources::parse::Reference;
-use crate::resources::problem::{Problem, unsupported};
-use crate::resources::spec::ingress::{IngressBackend, IngressClassSpec};
-use crate::resources::spec::route::{BackendRef, ParentRef};
-use crate::route_model::matches::Path;
-use crate::route_model::route::Route;
-use crate::route_model::rule::{Action, Backend, Rule};
 use weir_settings::config::plain_beginning;
 use weir_settings::document::Item;
 
+use super::encoding::{literal_percent_matches, matches, refuse_spellings};
+use super::paths::PathOf;
+use super::rewrites::redirect_of;
+use crate::backend::{Backends, Upstream, nginx_port_of, port_of};
+use crate::document::section_of;
+use crate::ingress::hosts::Host;
+use crate::ingress::resource::{ACME_PREFIX, Ingress, is_root};
+use crate::ingress::settings::{Variables, expand};
+use crate::kong;
+use crate::resources::spec::ingress::IngressBackend;
+use crate::resources::spec::route::{BackendRef, ParentRef};
+use crate::resources::{Hostname, Kind, Problem, unsupported};
+use crate::route_model::{Action, Backend, Path, Route, Rule};
+
 impl<'o> Ingress<'o> {
-    pub(crate) fn route<'p>(
-        &'p self,
-        path: &PathOf<'p>,
+    /// Returns the request paths that `path` matches, and its route.
+    pub(crate) fn route(
+        &self,
+        path: &PathOf<'_>,
         backends: Backends<'_>,
         parent: &ParentRef,
-    ) -> Result<(Option<Claim<'p>>, Route<'o>), Problem> {
+    ) -> Result<(Path, Route<'o>), Problem> {
         let mut route = self.empty_route(self.hostnames(path.host_name, path.host)?, parent);
         let (matched, unsupported_pattern) = self.matched(path, &mut route.notes)?;
         let is_closed = self.ways.closed.is_some() || path.closed_by_host().is_some();
@@ -61,7 +58,7 @@ impl<'o> Ingress<'o> {
             route.rules.extend(refuse_spellings(&path.label, &matched));
         }
         finish(&mut route);
-        Ok((Claim::new(self, path, &matched), route))
+        Ok((matched, route))
     }
 
     /// The hostnames of its paths for the host `name`, with the aliases.
@@ -122,7 +119,7 @@ impl<'o> Ingress<'o> {
         let redirect = ways
             .redirect
             .clone()
-            .or_else(|| super::rewrites::redirect_of(target?, matched, origin));
+            .or_else(|| redirect_of(target?, matched, origin));
         let variables = self.variables(of.backend);
         let variables = variables.each_ref().map(String::as_str);
         let mut action = match (redirect, of.backend) {
@@ -135,20 +132,13 @@ impl<'o> Ingress<'o> {
             }
             (None, Some(backend)) => {
                 let mut action = Action::failing(NO_BACKEND);
-                action.backends.push(Backend {
-                    upstream: self
-                        .upstream(of, backend, backends)
-                        .map_err(|problem| *unresolved = Some(problem))
-                        .ok(),
-                    weight: 1,
-                    headers: None,
-                });
+                let upstream = self.upstream(of, backend, backends);
+                let upstream = upstream.map_err(|problem| *unresolved = Some(problem)).ok();
+                action.backends.push(Backend::new(upstream));
                 action.filters.always.clone_from(&ways.always);
                 action.filters.upstream = self.forwarding(of, matched, variables);
-                if let Some(auth) = ways
-                    .auth
-                    .as_ref()
-                    .filter(|_| !self.is_acme_challenge(of, matched))
+                if let Some(auth) = &ways.auth
+                    && !self.is_acme_challenge(of, matched)
                 {
                     let service = auth.upstream(of.host_name, &self.object.name.namespace, backends)?;
                     action.external_auth = Some(Box::new((service, auth.settings.clone())));
@@ -189,28 +179,22 @@ impl<'o> Ingress<'o> {
         let target = of.path.and_then(|path| ways.target_for(path));
         let mut keys = ways.upstream.clone();
         if let Some(host) = &ways.upstream_host {
-            let mut rewrite = Item::section(origin);
-            rewrite.set("host", expand(host, variables));
-            keys.push(("rewrite", rewrite));
+            keys.push((
+                "rewrite",
+                section_of(origin, &[("host", &expand(host, variables))]),
+            ));
         }
         ways.rewrite(target, matched, origin, &mut keys);
         let mut headers = ways.request_headers.clone();
-        if let Some(prefix) = ways
-            .forwarded_prefix
-            .as_ref()
-            .filter(|_| target.is_some() || !ways.is_nginx)
+        if let Some(prefix) = &ways.forwarded_prefix
+            && (target.is_some() || !ways.is_nginx)
         {
             headers.set_unless_changed("X-Forwarded-Prefix", prefix);
         }
-        keys.extend(
-            headers
-                .to_item(variables, origin)
-                .map(|item| ("request_headers", item)),
-        );
-        if let Some(users) = ways
-            .basic_auth
-            .as_ref()
-            .filter(|_| !self.is_acme_challenge(of, matched))
+        let headers = headers.to_item(variables, origin);
+        keys.extend(headers.map(|item| ("request_headers", item)));
+        if let Some(users) = &ways.basic_auth
+            && !self.is_acme_challenge(of, matched)
         {
             keys.push(("basic_auth", users.clone()));
         }
@@ -238,18 +222,11 @@ impl<'o> Ingress<'o> {
             return Err(Problem::new("InvalidKind", message));
         };
         let namespace = &self.object.name.namespace;
-        let reference = BackendRef {
-            backend: Reference {
-                name: service.name.clone(),
-                ..Reference::default()
-            },
-            port: match self.ways.is_nginx {
-                true => nginx_port_of(service, namespace, backends.keychain.objects),
-                false => port_of(service, namespace, backends.keychain.objects),
-            },
-            weight: None,
-            filters: Vec::new(),
+        let port = match self.ways.is_nginx {
+            true => nginx_port_of(service, namespace, backends.keychain.objects),
+            false => port_of(service, namespace, backends.keychain.objects),
         };
+        let reference = BackendRef::service(&service.name, port);
         let backends = Backends {
             expects_tls: self.ways.uses_tls(),
             ignores_protocol_hints: self.ways.is_nginx,
@@ -304,11 +281,7 @@ impl<'o> Ingress<'o> {
         else {
             return Vec::new();
         };
-        let backend = Backend {
-            upstream: Some(upstream),
-            weight: 1,
-            headers: None,
-        };
+        let backend = Backend::new(Some(upstream));
         let mut rules = Vec::new();
         // Among regular expressions, a header condition would outrank longer paths, including protected ones.
         if !of.host.has_patterns {
@@ -327,7 +300,7 @@ impl<'o> Ingress<'o> {
 pub(crate) fn finish(route: &mut Route<'_>) {
     let upstreams = route.rules.iter().flat_map(|rule| rule.action.upstreams());
     route.services = upstreams.map(|one| one.service.clone()).collect();
-    crate::kong::apply_annotations(route);
+    kong::apply_annotations(route);
 }
 
 /// The status of requests whose backend cannot be resolved.

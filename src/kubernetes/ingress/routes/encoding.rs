@@ -9,10 +9,9 @@ use std::ops::Range;
 
 use regex_syntax::ParserBuilder;
 use regex_syntax::ast::{self, AssertionKind, Ast, RepetitionKind, Span};
-use regex_syntax::hir::{Class, HirKind};
+use regex_syntax::hir::{Class, Hir, HirKind};
 
-use crate::route_model::matches::{Match, Path, normal};
-use crate::route_model::rule::{Action, Rule};
+use crate::route_model::{Action, Match, Path, Rule, normal};
 
 /// The most characters with two spellings in a literal path. Each doubles its matches, of which a route can have 64.
 const AMBIGUOUS_MAX: usize = 3;
@@ -247,12 +246,17 @@ fn spell_literal(written: &str, byte: u8) -> Option<String> {
     }
 }
 
+/// Parses a regular expression that matches bytes, like those of nginx.
+pub(super) fn parse_bytes(pattern: &str) -> Option<Hir> {
+    let mut parser = ParserBuilder::new().unicode(false).utf8(false).build();
+    parser.parse(pattern).ok()
+}
+
 /// Whether the class `written` contains each byte.
 fn members_of(written: &str) -> Option<[bool; 256]> {
-    let mut parser = ParserBuilder::new().unicode(false).utf8(false).build();
     let mut members = [false; 256];
     let mut add = |byte: u8| members[usize::from(byte)] = true;
-    match parser.parse(written).ok()?.kind() {
+    match parse_bytes(written)?.kind() {
         HirKind::Class(Class::Bytes(class)) => {
             class
                 .iter()

@@ -1,19 +1,19 @@
-//! TODO: the job of this module.
+//! Translates an Ingress path to an exact, prefix or regular expression match.
 
-use super::encoding::{PatternSource, encoded, for_normalized_paths, supported_prefix};
-use super::paths::PathOf;
-use crate::ingress::resource::Ingress;
-use crate::resources::problem::{Problem, unsupported};
-use crate::resources::spec::ingress::IngressClassSpec;
-use crate::route_model::matches::{Path, normal, shortened};
 use regex_syntax::ast::Ast;
 use regex_syntax::ast::parse::Parser;
 use weir_kong::beginning;
 use weir_settings::config::{Pattern, plain_beginning};
 
-impl<'o> Ingress<'o> {
+use super::encoding::{PatternSource, encoded, for_normalized_paths, supported_prefix};
+use super::paths::PathOf;
+use crate::ingress::resource::Ingress;
+use crate::resources::{Problem, unsupported};
+use crate::route_model::{Path, normal, shortened};
+
+impl Ingress<'_> {
     /// Whether its paths match every spelling of a request: as in nginx, or because a backend takes `/%40me` for a protected `/@me`.
-    fn matches_decoded(&self) -> bool {
+    pub(super) fn matches_decoded(&self) -> bool {
         self.ways.is_nginx || self.may_restrict_access()
     }
 
@@ -24,7 +24,11 @@ impl<'o> Ingress<'o> {
     }
 
     /// What the path matches, and why its requests must be rejected.
-    fn matched(&self, of: &PathOf<'_>, notes: &mut Vec<String>) -> Result<(Path, Option<Problem>), Problem> {
+    pub(super) fn matched(
+        &self,
+        of: &PathOf<'_>,
+        notes: &mut Vec<String>,
+    ) -> Result<(Path, Option<Problem>), Problem> {
         let (Some(one), Some(written)) = (of.path, of.written()) else {
             return Ok((Path::Prefix("/".to_owned()), None));
         };

@@ -1,9 +1,20 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Translates the paths of one Ingress to routes.
+//!
+//! - `paths`: lists the paths that are served.
+//! - `builder`: builds the route of one path.
+//! - `matching`: translates a path to a request match.
+//! - `encoding`: adds percent-encoded spellings.
+//! - `rewrites`: path rewrites.
+//! - `redirects`: the redirects that precede a path.
+//! - `snippets`: routes for the rewrites and locations of snippets.
 
-pub(super) mod builder;
-pub(super) mod encoding;
+mod builder;
+mod encoding;
 mod matching;
-pub(super) mod paths;
+mod paths;
 mod redirects;
 mod rewrites;
 mod snippets;
+
+pub(super) use encoding::has_too_many_spellings;
+pub(super) use paths::{PathOf, Role};

@@ -1,13 +1,10 @@
-//! TODO: the job of this module.
+//! Lists the paths and default backends of an Ingress that are served, and reports those that another Ingress takes.
 
-use crate::ingress::Role;
 use crate::ingress::hosts::{Host, Hosts};
 use crate::ingress::resource::Ingress;
-use crate::report::diagnostics::Told;
-use crate::report::unenforced::Gaps;
-use crate::resources::kind::Kind;
-use crate::resources::spec::ingress::{IngressBackend, IngressClassSpec, IngressPath};
-use crate::route_model::matches::Path;
+use crate::report::Diagnostics;
+use crate::resources::spec::ingress::{IngressBackend, IngressPath};
+use crate::route_model::Path;
 
 /// One path of an Ingress, or its default backend for one host.
 pub(crate) struct PathOf<'p> {
@@ -31,7 +28,7 @@ impl PathOf<'_> {
     }
 
     /// Whether it is the path of a single HTTP-01 challenge, with a path type that cert-manager uses.
-    fn is_solver(&self) -> bool {
+    pub(super) fn is_solver(&self) -> bool {
         self.path
             .is_some_and(|one| one.path_type != "Prefix" && Path::Exact(one.path.clone()).is_acme_challenge())
     }
@@ -43,11 +40,8 @@ impl PathOf<'_> {
 
     /// The text of the path; `None` for a default backend.
     pub(crate) fn written(&self) -> Option<String> {
-        Some(format!(
-            "{}{}",
-            self.path?.path,
-            if self.has_slash { "/" } else { "" }
-        ))
+        let slash = if self.has_slash { "/" } else { "" };
+        Some(format!("{}{slash}", self.path?.path))
     }
 }
 
@@ -64,13 +58,13 @@ pub(crate) enum Role {
 
 impl Ingress<'_> {
     /// Paths with a higher rank come first. Among equally long ones, ingress-nginx starts at the end of the alphabet.
-    fn rank(&self, of: &PathOf<'_>) -> (usize, String) {
+    pub(crate) fn rank(&self, of: &PathOf<'_>) -> (usize, String) {
         let path = of.written().unwrap_or_default();
         (path.len(), if self.ways.is_nginx { path } else { String::new() })
     }
 
     /// Its paths, followed by its default backend or a 404 for each host; and a sentence for each one that another Ingress takes.
-    fn paths<'p>(&'p self, hosts: &'p Hosts<'p>) -> (Vec<PathOf<'p>>, Vec<String>) {
+    pub(crate) fn paths<'p>(&'p self, hosts: &'p Hosts<'p>) -> (Vec<PathOf<'p>>, Vec<String>) {
         let spec = &self.object.spec;
         let (mut paths, mut shadowed) = (Vec::new(), Vec::new());
         let mut add = |label: String, host_name, path: Option<&'p IngressPath>, backend: Option<_>| {
@@ -109,25 +103,17 @@ impl Ingress<'_> {
                 );
             }
         }
-        if let Some(backend) = &spec.default_backend {
-            for (label, host_name) in self.default_hosts() {
-                add(label, host_name, None, Some(backend));
-            }
-        } else {
-            for (label, host_name) in self.default_hosts() {
-                if hosts
-                    .get(self, host_name)
-                    .is_some_and(|host| host.leaves_rest_to(self, host_name))
-                {
-                    add(label, host_name, None, None);
-                }
+        for (label, host_name) in self.default_hosts() {
+            let answers_rest = |host: &Host<'_>| host.leaves_rest_to(self, host_name);
+            if spec.default_backend.is_some() || hosts.get(self, host_name).is_some_and(answers_rest) {
+                add(label, host_name, None, spec.default_backend.as_ref());
             }
         }
         (paths, shadowed)
     }
 
     /// Messages about its access controls that do not apply as written. `paths` and `shadowed` come from [`Self::paths`].
-    fn unenforced(&self, paths: &[PathOf<'_>], shadowed: &[String]) -> Vec<String> {
+    pub(crate) fn unenforced(&self, paths: &[PathOf<'_>], shadowed: &[String]) -> Vec<String> {
         let shadowed = shadowed.iter().filter(|_| self.ways.is_protected());
         let shadowed = shadowed
             .map(|message| format!("{message}, so the access control of this Ingress does not apply to it"));
@@ -144,34 +130,30 @@ impl Ingress<'_> {
 
 impl Ingress<'_> {
     /// Reports where passthrough for the host of a path differs from ingress-nginx, or defeats a limit.
-    pub(crate) fn report_passthrough(&self, of: &PathOf<'_>, told: &mut Told, gaps: &mut Gaps) {
-        let (key, host) = ((Kind::Ingress, self.object.name.clone()), of.host_name);
+    pub(crate) fn report_passthrough(&self, of: &PathOf<'_>, diagnostics: &mut Diagnostics) {
+        let host = of.host_name;
         if let Some(relay) = of.host.relayed_by {
             let message = format!(
                 "it gets no HTTPS requests for `{host}`: TLS is passed through to the older Ingress `{relay}`"
             );
-            told.push((key.clone(), message.clone()));
-            gaps.extend(self.may_restrict_access().then(|| (key.clone(), message)));
+            self.warn_of_lost_requests(message, diagnostics);
         }
         match of.host.passthrough.owner(host) {
             Err(reason) if self.ways.is_passthrough => {
-                told.push((
-                    key,
-                    format!(
-                        "TLS for `{host}` is not passed through, and so needs a certificate, because {reason}"
-                    ),
-                ));
+                let message = format!(
+                    "TLS for `{host}` is not passed through, and so needs a certificate, because {reason}"
+                );
+                diagnostics.warn(self.key(), message);
             }
             Ok(Some(owner)) => {
                 if owner == self.object.name && self.ways.restricts_addresses() {
                     let message = "unlike in ingress-nginx, the source ranges also apply to TLS passthrough connections";
-                    told.push((key.clone(), message.to_owned()));
+                    diagnostics.warn(self.key(), message);
                 }
                 if !self.ways.limits.is_empty() {
                     let message =
                         format!("limits do not apply to the TLS passthrough connections of `{host}`");
-                    told.push((key.clone(), message.clone()));
-                    gaps.add(key, message);
+                    diagnostics.warn_unenforced(self.key(), message);
                 }
             }
             Ok(None) | Err(_) => {}

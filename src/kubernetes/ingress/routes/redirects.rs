@@ -2,10 +2,9 @@
 
 use super::encoding::matches;
 use super::paths::PathOf;
+use crate::document::section_of;
 use crate::ingress::resource::{Ingress, is_root};
-use crate::route_model::matches::{Match, Path, normal};
-use crate::route_model::rule::{Action, Rule};
-use weir_settings::document::Item;
+use crate::route_model::{Action, Match, Path, Rule, normal};
 
 impl Ingress<'_> {
     /// Puts the redirects of a path before its `rules`.
@@ -39,14 +38,16 @@ impl Ingress<'_> {
         let Some(status) = ways.https_status.filter(|_| ways.is_https_forced || has_tls) else {
             return false;
         };
-        let mut item = Item::section(&self.origin);
-        item.set("scheme", "https");
-        item.set("status", status);
+        let item = section_of(&self.origin, &[("scheme", &"https"), ("status", &status)]);
         let mut action = Action::redirecting(item);
         // nginx rejects a large body first, so that it is not uploaded twice.
         let limit = ways.always.iter().filter(|(key, _)| *key == "body_bytes_max");
         action.filters.always.extend(limit.cloned());
-        let matches = rules.iter().flat_map(|rule| &rule.matches).map(plain).collect();
+        let matches = rules
+            .iter()
+            .flat_map(|rule| &rule.matches)
+            .map(Match::for_plain_http)
+            .collect();
         rules.insert(0, Rule::new(format!("{label}-https"), matches, action));
         true
     }
@@ -59,9 +60,10 @@ impl Ingress<'_> {
             .path;
         let bare = written.strip_suffix('/');
         let bare = bare.filter(|bare| !bare.is_empty() && !of.host.has_path(bare))?;
-        let mut item = Item::section(&self.origin);
-        item.set("status", 301);
-        item.set("path", normal(written).ok()?);
+        let item = section_of(
+            &self.origin,
+            &[("status", &301), ("path", &normal(written).ok()?)],
+        );
         let matches = matches(&Path::Exact(normal(bare).ok()?));
         Some(Rule::new(
             format!("{}-slash", of.label),
@@ -84,27 +86,16 @@ impl Ingress<'_> {
     /// That host, and the rule that redirects it to `host`.
     pub(crate) fn www_redirect(&self, host: &str, label: String) -> Option<(String, Rule)> {
         let other = self.www_counterpart(host)?;
-        let mut item = Item::section(&self.origin);
-        item.set("status", self.ways.https_status.unwrap_or(308));
-        item.set("host", host);
-        Some((
-            other,
-            Rule::new(label, vec![Match::default()], Action::redirecting(item)),
-        ))
+        let status = self.ways.https_status.unwrap_or(308);
+        let action = Action::redirecting(section_of(&self.origin, &[("status", &status), ("host", &host)]));
+        Some((other, Rule::new(label, vec![Match::default()], action)))
     }
 }
 
 /// Among regular expressions, the scheme condition of another path's redirect would outrank `rules`, unless they have it too.
 pub(crate) fn add_plain_matches(rules: &mut [Rule]) {
     for rule in rules {
-        let matches: Vec<_> = rule.matches.iter().map(plain).collect();
+        let matches: Vec<_> = rule.matches.iter().map(Match::for_plain_http).collect();
         rule.matches.extend(matches);
-    }
-}
-
-fn plain(one: &Match) -> Match {
-    Match {
-        is_plain: true,
-        ..one.clone()
     }
 }

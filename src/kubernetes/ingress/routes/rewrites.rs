@@ -1,11 +1,13 @@
-//! TODO: the job of this module.
+//! Translates rewrite targets and path stripping to the `rewrite` setting of a route.
 
-use crate::ingress::settings::annotations::Ways;
-use crate::route_model::matches::Path;
-use regex_syntax::ParserBuilder;
 use weir_kong::redirect_to;
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
+
+use super::encoding::parse_bytes;
+use crate::document::{put_all, text_at};
+use crate::ingress::settings::Ways;
+use crate::route_model::Path;
 
 impl Ways {
     /// Adds the rewrite of the matched `path` to `keys`. `nginx_target` comes from [`Self::target_for`].
@@ -41,9 +43,7 @@ impl Ways {
             return;
         }
         match keys.iter_mut().find(|(key, _)| *key == "rewrite") {
-            Some((_, known)) => rewrite
-                .entries()
-                .for_each(|(key, item)| known.put(key, item.clone())),
+            Some((_, known)) => put_all(known, rewrite.entries()),
             None => keys.push(("rewrite", rewrite)),
         }
     }
@@ -53,10 +53,7 @@ impl Ways {
 pub(crate) fn redirect_of(target: &str, path: &Path, origin: &Origin) -> Option<Item> {
     let mut item = redirect_to(target, 302, false, origin).filter(|_| target.starts_with("http"))?;
     if let Path::Regex(pattern) = path
-        && let Some(written) = item
-            .get("path")
-            .and_then(Item::as_text)
-            .filter(|path| path.contains('$'))
+        && let Some(written) = text_at(&item, "path").filter(|path| path.contains('$'))
     {
         let replacement = replacement(written, pattern);
         item.take("path");
@@ -69,12 +66,7 @@ pub(crate) fn redirect_of(target: &str, path: &Path, origin: &Origin) -> Option<
 /// `target` in the syntax of a replacement. As in nginx, groups that `pattern` lacks are empty.
 pub(crate) fn replacement(target: &str, pattern: &str) -> String {
     let mut text = braced(target);
-    if let Ok(parsed) = ParserBuilder::new()
-        .unicode(false)
-        .utf8(false)
-        .build()
-        .parse(pattern)
-    {
+    if let Some(parsed) = parse_bytes(pattern) {
         for number in parsed.properties().explicit_captures_len() + 1..=9 {
             text = text.replace(&format!("${{{number}}}"), "");
         }
@@ -87,11 +79,7 @@ pub(crate) fn replacement(target: &str, pattern: &str) -> String {
 }
 
 fn rooted(path: &str) -> String {
-    if path.starts_with('/') {
-        path.to_owned()
-    } else {
-        format!("/{path}")
-    }
+    format!("/{}", path.strip_prefix('/').unwrap_or(path))
 }
 
 /// Puts braces around group numbers, so that `$1x` means group 1 followed by `x`.

@@ -5,28 +5,26 @@
 
 use std::collections::BTreeSet;
 
-use regex_syntax::ParserBuilder;
 use regex_syntax::hir::literal::{Extractor, Literal};
 use regex_syntax::hir::{Hir, Look};
+use weir_kong::beginning;
+use weir_settings::config::plain_beginning;
+use weir_settings::document::Item;
 
 use super::builder::{NO_BACKEND, finish};
-use super::encoding::{PatternSource, for_normalized_paths, matches};
+use super::encoding::{PatternSource, for_normalized_paths, matches, parse_bytes};
 use super::matching::keep_pcre_literals;
 use super::paths::PathOf;
 use super::redirects::add_plain_matches;
 use super::rewrites::replacement;
-use crate::backend::resolver::Backends;
-use crate::ingress::nginx::{Location, Reply, Rewrite};
+use crate::backend::Backends;
+use crate::document::put_all;
 use crate::ingress::resource::Ingress;
-use crate::resources::problem::{Problem, unsupported};
+use crate::ingress::settings::{Location, Reply, Rewrite};
 use crate::resources::spec::ingress::IngressPath;
 use crate::resources::spec::route::ParentRef;
-use crate::route_model::matches::{Path, normal};
-use crate::route_model::route::Route;
-use crate::route_model::rule::{Action, Rule};
-use weir_kong::beginning;
-use weir_settings::config::plain_beginning;
-use weir_settings::document::Item;
+use crate::resources::{Problem, unsupported};
+use crate::route_model::{Action, Path, Route, Rule, normal};
 
 impl<'o> Ingress<'o> {
     /// A route for each rewrite and location, on each host of its `paths`.
@@ -98,9 +96,7 @@ impl<'o> Ingress<'o> {
             .check_source(rewrite, own[0])
             .and_then(|()| match &rewrite.redirect {
                 Some(redirect) => {
-                    redirect
-                        .entries()
-                        .for_each(|(key, item)| path.put(key, item.clone()));
+                    put_all(&mut path, redirect.entries());
                     Ok(Action::redirecting(path))
                 }
                 None => {
@@ -290,17 +286,9 @@ fn prefixes(pattern: &str) -> Vec<String> {
 
 /// The parsed `pattern`, if it matches only at the start of a path.
 fn anchored(pattern: &str) -> Option<Hir> {
-    let parsed = ParserBuilder::new()
-        .unicode(false)
-        .utf8(false)
-        .build()
-        .parse(pattern)
-        .ok()?;
-    parsed
-        .properties()
-        .look_set_prefix()
-        .contains(Look::Start)
-        .then_some(parsed)
+    let parsed = parse_bytes(pattern)?;
+    let is_anchored = parsed.properties().look_set_prefix().contains(Look::Start);
+    is_anchored.then_some(parsed)
 }
 
 /// The pattern for whole normalized paths in which nginx would find `pattern`.
@@ -333,9 +321,8 @@ fn location_rule(label: String, location: &Location, of: &PathOf<'_>) -> Rule {
         Reply::Status(status) => Action::failing(*status),
         Reply::Redirect(item) => Action::redirecting(item.clone()),
     };
-    let mut rules = [Rule::new(label, matches(&path), action)];
-    add_plain_matches(&mut rules);
-    let [rule] = rules;
+    let mut rule = Rule::new(label, matches(&path), action);
+    add_plain_matches(std::slice::from_mut(&mut rule));
     rule
 }
 
@@ -349,10 +336,9 @@ fn forward_to(action: &mut Action, mut path: Item, rewrite: &Rewrite) {
     }
     if !rewrite.query.is_empty() {
         let mut parameters = Item::section(path.origin());
-        rewrite
-            .query
-            .iter()
-            .for_each(|(name, value)| parameters.set(name, value));
+        for (name, value) in &rewrite.query {
+            parameters.set(name, value);
+        }
         let mut changes = Item::section(path.origin());
         changes.put("add", parameters);
         keys.push(("request_query", changes));

@@ -1,20 +1,19 @@
-//! TODO: the job of this module.
+//! Selects the requests of a canary Ingress, by header, cookie or weight.
 
-use crate::route_model::matches::{Compared, Match};
-use crate::route_model::rule::{Action, Backend, Rule};
+use crate::route_model::{Action, Backend, Compared, Match, Rule};
 
 /// Which requests a canary gets.
 pub(crate) struct Canary {
     /// In order of precedence.
-    conditions: Vec<Condition>,
-    weight: u32,
-    weight_total: u32,
+    pub(crate) conditions: Vec<Condition>,
+    pub(crate) weight: u32,
+    pub(crate) weight_total: u32,
 }
 
 pub(crate) struct Condition {
-    header: String,
-    value: Compared,
-    selects_canary: bool,
+    pub(crate) header: String,
+    pub(crate) value: Compared,
+    pub(crate) selects_canary: bool,
 }
 
 impl Canary {

@@ -1,17 +1,12 @@
-//! TODO: the job of this module.
+//! The external authentication service of `auth-url`, and its upstream.
 
-use crate::backend::resolver::Backends;
-use crate::backend::tls_policy::BackendTls;
-use crate::backend::upstream::{Tuning, Upstream};
-use crate::ingress::nginx::access::sign_in;
-use crate::resources::hostname::Hostname;
-use crate::resources::kind::Kind;
-use crate::resources::objects::{Name, Objects};
-use crate::resources::parse::Reference;
-use crate::resources::problem::{Problem, unsupported};
-use crate::resources::spec::route::BackendRef;
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
+
+use crate::backend::{BackendTls, Backends, Tuning, Upstream};
+use crate::document::text_at;
+use crate::resources::spec::route::BackendRef;
+use crate::resources::{Hostname, Kind, Name, Objects, Problem, unsupported};
 
 /// The target of `auth-url`, and the settings of its subrequest.
 pub(crate) struct AuthService {
@@ -24,7 +19,7 @@ pub(crate) struct AuthService {
 }
 
 impl AuthService {
-    fn parse(url: &str, origin: &Origin) -> Option<Self> {
+    pub(crate) fn parse(url: &str, origin: &Origin) -> Option<Self> {
         let (is_secure, rest) = match url.split_once("://")? {
             ("http", rest) => (false, rest),
             ("https", rest) => (true, rest),
@@ -59,11 +54,7 @@ impl AuthService {
 
     /// The host and path of the URL, for a request to `host`.
     pub(crate) fn endpoint(&self, host: &str) -> (String, &str) {
-        let path = self
-            .settings
-            .get("path")
-            .and_then(Item::as_text)
-            .unwrap_or_default();
+        let path = text_at(&self.settings, "path").unwrap_or_default();
         (
             self.host.replace("$host", host),
             path.split('?').next().unwrap_or(path),
@@ -88,15 +79,7 @@ impl AuthService {
         backends: Backends<'_>,
     ) -> Result<Upstream, Problem> {
         if let Some((service, port)) = self.service(backends.keychain.objects) {
-            let reference = BackendRef {
-                backend: Reference {
-                    name: service.name.clone(),
-                    ..Reference::default()
-                },
-                port: Some(port),
-                weight: None,
-                filters: Vec::new(),
-            };
+            let reference = BackendRef::service(&service.name, Some(port));
             let backends = Backends {
                 expects_tls: self.is_secure,
                 ignores_protocol_hints: true,
@@ -124,21 +107,15 @@ impl AuthService {
         Ok(Upstream {
             service: Name::new(namespace, &*host),
             port: self.port,
-            is_http2: false,
-            tls: self.is_secure.then(|| BackendTls {
-                server_name: host.clone(),
-                authorities: None,
-                believes_anybody: false,
-                client: None,
-            }),
+            tls: self.is_secure.then(|| BackendTls::verified(host.clone(), None)),
             external_name: Some(host),
-            kong: None,
+
             tuning: Tuning {
                 transport: (self.is_secure != (self.port == 443))
                     .then(|| if self.is_secure { "tls" } else { "plain" }.to_owned()),
                 ..Tuning::default()
             },
-            listener_tls: None,
+            ..Upstream::default()
         })
     }
 }

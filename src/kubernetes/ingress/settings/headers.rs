@@ -1,7 +1,9 @@
-//! Header changes from annotations, from simple snippets and from the defaults of ingress-nginx.
+//! Changes to request and response headers, with the nginx variables that they may use.
 
 use weir_settings::config::{Origin, refused_header};
 use weir_settings::document::Item;
+
+use crate::document::put_unless_empty;
 
 /// The nginx variables that are constant for one path, in the order of [`Variables`].
 const CONSTANTS: [&str; 4] = ["$namespace", "$ingress_name", "$service_name", "$service_port"];
@@ -75,7 +77,7 @@ impl Headers {
     }
 
     /// Applies the `change` of a snippet. `None` if no route can do that.
-    fn change(&mut self, name: &str, change: Change) -> Option<()> {
+    pub(crate) fn change(&mut self, name: &str, change: Change) -> Option<()> {
         let value = match &change {
             Change::Set(value) | Change::Default(value) => value,
             Change::Add(values) => values.first()?,
@@ -122,9 +124,7 @@ impl Headers {
             section.put(name, value);
             item.put(key, section);
         }
-        if !removed.is_empty() {
-            item.put("remove", Item::texts(origin, removed));
-        }
+        put_unless_empty(&mut item, "remove", Item::texts(origin, removed));
         Some(item).filter(|item| !item.is_empty())
     }
 }

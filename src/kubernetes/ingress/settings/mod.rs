@@ -1,9 +1,25 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The settings that the annotations of an Ingress produce, for any controller.
+//!
+//! - `ingress_options`: all settings of one Ingress.
+//! - `canary`: canary selection.
+//! - `external_auth`: the external authentication service.
+//! - `headers`: request and response header changes.
+//! - `proxy_tls`: TLS to the backend.
+//! - `session_cookie`: the affinity cookie.
+//! - `snippet_routes`: rewrites and locations from snippets.
 
-pub(super) mod annotations;
-pub(super) mod canary;
-pub(super) mod external_auth;
-pub(super) mod headers;
-pub(super) mod proxy_tls;
-pub(super) mod session_cookie;
-pub(super) mod snippet_routes;
+mod canary;
+mod external_auth;
+mod headers;
+mod ingress_options;
+mod proxy_tls;
+mod session_cookie;
+mod snippet_routes;
+
+pub(super) use canary::{Canary, Condition};
+pub(super) use external_auth::AuthService;
+pub(super) use headers::{BUILT_IN, Change, Headers, Variables, expand, is_constant};
+pub(super) use ingress_options::Ways;
+pub(super) use proxy_tls::ProxyTls;
+pub(super) use session_cookie::Cookie;
+pub(super) use snippet_routes::{Location, Reply, Rewrite, SnippetRoutes};

@@ -1,20 +1,16 @@
-//! TODO: the job of this module.
+//! The `proxy-ssl-*` settings for TLS connections to the backend.
 
-use crate::backend::tls_policy::BackendTls;
-use crate::backend::upstream::Upstream;
-use crate::ingress::settings::headers::{Variables, expand};
-use crate::resources::certificates::Keychain;
-use crate::resources::hostname::Hostname;
-use crate::resources::objects::Name;
-use crate::resources::problem::{Problem, unsupported};
+use super::headers::{Variables, expand};
+use crate::backend::{BackendTls, Upstream};
+use crate::resources::{Hostname, Keychain, Name, Problem, unsupported};
 
 /// The `proxy-ssl-*` annotations.
 #[derive(Default)]
 pub(crate) struct ProxyTls {
-    server_name: Option<String>,
+    pub(crate) server_name: Option<String>,
     /// Has the CA certificates, and may have a client certificate.
     pub(crate) secret: Option<Name>,
-    verifies: bool,
+    pub(crate) verifies: bool,
 }
 
 impl ProxyTls {

@@ -1,6 +1,5 @@
-//! TODO: the job of this module.
+//! The `rewrite` and `location` directives that the snippets of an Ingress contain.
 
-use crate::ingress::nginx::locations::redirect;
 use weir_settings::document::Item;
 
 /// The rewrites and locations of an Ingress, in the order of its snippets.

@@ -1,4 +1,4 @@
-//! Services, their endpoints, and what holds certificates.
+//! Services, `EndpointSlice`s, Secrets and `ConfigMap`s.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +6,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 
+use crate::resources::parse::Metadata;
+
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Service {
-    pub(crate) metadata: crate::resources::parse::Metadata,
+    pub(crate) metadata: Metadata,
     pub(crate) spec: ServiceSpec,
     pub(crate) status: ServiceStatus,
 }
@@ -37,6 +39,11 @@ pub(crate) struct ServicePort {
 }
 
 impl ServicePort {
+    /// Its `targetPort`, if that is a number.
+    pub(crate) fn target_number(&self) -> Option<u16> {
+        self.target_port.as_u64()?.try_into().ok()
+    }
+
     /// A Service can have the same port number for TCP and UDP.
     pub(crate) fn is_tcp(&self) -> bool {
         self.protocol.as_deref().is_none_or(|protocol| protocol == "TCP")
@@ -66,7 +73,7 @@ pub(crate) struct Ingress {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct EndpointSlice {
-    pub(crate) metadata: crate::resources::parse::Metadata,
+    pub(crate) metadata: Metadata,
     pub(crate) address_type: String,
     pub(crate) ports: Vec<EndpointPort>,
     pub(crate) endpoints: Vec<Endpoint>,
@@ -99,7 +106,7 @@ pub(crate) struct EndpointConditions {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Texts {
-    pub(crate) metadata: crate::resources::parse::Metadata,
+    pub(crate) metadata: Metadata,
     pub(crate) data: BTreeMap<String, String>,
 }
 

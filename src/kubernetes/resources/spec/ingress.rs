@@ -1,7 +1,6 @@
 //! `Ingress` and `IngressClass`.
 
 use serde::Deserialize;
-use serde_json::Value;
 
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct IngressClassSpec {
@@ -50,7 +49,6 @@ pub(crate) struct IngressPath {
 #[serde(default)]
 pub(crate) struct IngressBackend {
     pub(crate) service: Option<IngressService>,
-    pub(crate) resource: Option<Value>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]

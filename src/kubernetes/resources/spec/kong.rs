@@ -1,9 +1,9 @@
-//! Kong's objects, which have what they say beside their metadata.
+//! Kong's plugins and consumers. Their fields are at the top level instead of in `spec`.
 
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::resources::objects::Name;
+use crate::resources::Name;
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -64,6 +64,16 @@ pub(crate) struct Consumer {
     pub(crate) credentials: Vec<String>,
     #[serde(rename = "consumerGroups")]
     pub(crate) groups: Vec<String>,
+}
+
+impl Consumer {
+    /// Its `username`, or else its `custom_id`.
+    pub(crate) fn name(&self) -> &str {
+        match &*self.username {
+            "" => &self.custom_id,
+            username => username,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -1,4 +1,11 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The fields that Weir reads from each resource kind, as serde types.
+//!
+//! - `core`: Services, `EndpointSlice`s, Secrets and `ConfigMap`s.
+//! - `gateway`: Gateways, their classes, grants and policies.
+//! - `route`: `HTTPRoute` and `GRPCRoute`.
+//! - `ingress`: `Ingress` and `IngressClass`.
+//! - `kong`: Kong's plugins and consumers.
+//! - `limit_policy`: `LimitPolicy`.
 
 pub(crate) mod core;
 pub(crate) mod gateway;

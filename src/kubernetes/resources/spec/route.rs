@@ -1,10 +1,10 @@
-//! `HTTPRoute` and `GRPCRoute`. Words whose meaning grows with versions stay texts.
+//! `HTTPRoute` and `GRPCRoute`. Enumerations that later API versions may extend are kept as strings.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::resources::kind::GATEWAY_API;
-use crate::resources::parse::Part;
+use crate::resources::GATEWAY_API;
+use crate::resources::parse::{Part, Reference};
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", bound = "R: DeserializeOwned")]
@@ -113,11 +113,23 @@ pub(crate) struct Timeouts {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct BackendRef {
     #[serde(flatten)]
-    pub(crate) backend: crate::resources::parse::Reference,
+    pub(crate) backend: Reference,
     pub(crate) port: Option<u16>,
     pub(crate) weight: Option<u32>,
     #[serde(default)]
     pub(crate) filters: Vec<Filter>,
+}
+
+impl BackendRef {
+    /// Refers to `port` of the Service `name`, in the referrer's namespace.
+    pub(crate) fn service(name: &str, port: Option<u16>) -> Self {
+        Self {
+            backend: Reference::named(name),
+            port,
+            weight: None,
+            filters: Vec::new(),
+        }
+    }
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -130,7 +142,7 @@ pub(crate) struct Filter {
     pub(crate) request_redirect: Option<Redirect>,
     pub(crate) url_rewrite: Option<UrlRewrite>,
     pub(crate) cors: Option<Cors>,
-    pub(crate) extension_ref: Option<crate::resources::parse::Reference>,
+    pub(crate) extension_ref: Option<Reference>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -1,4 +1,4 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Tests of Gateways, their listeners and Services, and routes.
 
 mod client_certificates;
 mod gateway_conformance;

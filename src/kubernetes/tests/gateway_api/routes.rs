@@ -1,4 +1,4 @@
-//! What the core tests of the conformance suite leave open.
+//! Route behavior that the core conformance tests do not cover.
 
 use serde_json::json;
 
@@ -275,9 +275,9 @@ fn what_other_controllers_have_written_stays() {
         .unwrap()
         .insert(0, condition.clone());
     route["status"]["parents"] = json!([theirs, marked]);
-    let name = crate::resources::objects::Name::new("infra", "a");
+    let name = crate::resources::Name::new("infra", "a");
     cluster.objects.insert(
-        crate::resources::kind::Kind::HttpRoute,
+        crate::resources::Kind::HttpRoute,
         name.clone(),
         route.clone().into(),
     );
@@ -287,7 +287,7 @@ fn what_other_controllers_have_written_stays() {
     route["spec"]["parentRefs"] = json!([{"name": "theirs"}]);
     cluster
         .objects
-        .insert(crate::resources::kind::Kind::HttpRoute, name, route.into());
+        .insert(crate::resources::Kind::HttpRoute, name, route.into());
     cluster.settle();
     assert_eq!(
         cluster.object("HTTPRoute a")["status"]["parents"],

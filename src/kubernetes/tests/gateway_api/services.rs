@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use crate::gateway_api::services::service_name;
 use crate::options::Options;
-use crate::resources::kind::Kind;
-use crate::resources::objects::Name;
+use crate::resources::Kind;
+use crate::resources::Name;
 use crate::tests::{Cluster, elements, text};
 
 fn service(cluster: &Cluster, gateway: &str) -> Value {

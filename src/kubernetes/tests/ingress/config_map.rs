@@ -5,7 +5,7 @@ use serde_json::json;
 use super::nginx::{HTTP, cluster, config_map, ingress};
 use crate::NginxConfigMap;
 use crate::gateway_api::services;
-use crate::resources::kind::Kind;
+use crate::resources::Kind;
 use crate::tests::Cluster;
 use crate::translate::pipeline::answer;
 

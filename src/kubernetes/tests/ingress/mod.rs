@@ -1,4 +1,4 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Tests of Ingresses, and of the annotations of ingress-nginx.
 
 mod acme_solvers;
 mod config_map;

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use crate::NginxConfigMap;
-use crate::resources::objects::Name;
+use crate::resources::Name;
 use crate::tests::{Cluster, assert_resolves, elements, text};
 
 pub(crate) const HTTP: &str = "weir_ingress__80";

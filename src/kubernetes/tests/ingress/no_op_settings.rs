@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::nginx::{HTTP, cluster, config_map, ingress};
 use super::tenants::{of, random_ingress};
-use crate::ingress::nginx::annotations::PREFIX as NGINX_PREFIX;
+use crate::ingress::NGINX_PREFIX;
 use crate::tests::{Cluster, outcome};
 
 /// Annotations of ingress-nginx.

@@ -1,10 +1,10 @@
 //! No spelling of a request, and no other Ingress, takes the requests of a protected path.
 
 use serde_json::{Value, json};
+use weir_settings::path::{EscapedSlashes, normalize};
 
 use super::nginx::{HTTP, TLS, events, ingress};
 use crate::tests::{Cluster, elements};
-use weir_settings::path::{EscapedSlashes, normalize};
 
 const GUARD: &str = "allowlist-source-range: 10.0.0.0/8";
 const REGEX: &str = "use-regex: 'true'";

@@ -1,10 +1,10 @@
 //! Snippets that rewrite, redirect or deny, in the forms that the charts of Nextcloud and Artifactory and the manual of authentik use.
 
 use serde_json::json;
+use weir_settings::config::{Pattern, Replacement};
 
 use super::nginx::{HTTP, TLS, cluster, events, ingress};
 use crate::tests::{Cluster, outcome, text};
-use weir_settings::config::{Pattern, Replacement};
 
 const NEXTCLOUD: &str = r"server-snippet: 'server_tokens off; proxy_hide_header X-Powered-By;
     rewrite ^/.well-known/webfinger /index.php/.well-known/webfinger last;

@@ -4,10 +4,10 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
+use weir_settings::config::maxima;
 
 use super::nginx::{HTTP, TLS, cluster, config_map, events, ingress};
 use crate::tests::{Cluster, elements, text};
-use weir_settings::config::maxima;
 
 pub(crate) const GUARD: &str = "allowlist-source-range: 10.0.0.0/8";
 
@@ -426,7 +426,7 @@ fn a_guest_cannot_replace_the_default_certificate_of_an_older_host() {
         ingress("web", "", "a.test/ one", "tls: [{hosts: [a.test]}],"),
         of("web", 2030, &ingress("guest", "", "a.test/api one", TLS)),
     ]);
-    cluster.options.default_certificate = Some(crate::resources::objects::Name::new("infra", "cert"));
+    cluster.options.default_certificate = Some(crate::resources::Name::new("infra", "cert"));
     cluster.settle();
     let listeners = elements(&cluster.document["listen"]);
     assert_eq!(
@@ -481,7 +481,7 @@ fn a_gateway_overrides_the_operators_annotations_only_where_that_is_allowed() {
         cluster.options.gateway_keys = keys.into_iter().map(str::to_owned).collect();
         cluster.settle();
         let name = crate::gateway_api::services::service_name(
-            &crate::resources::objects::Name::new("infra", "a"),
+            &crate::resources::Name::new("infra", "a"),
             &cluster.options,
         );
         let metadata = &cluster.object(&format!("Service weir/{name}"))["metadata"];

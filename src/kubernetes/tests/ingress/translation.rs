@@ -1,10 +1,10 @@
-//! Ingresses, and the annotations that people have on them.
+//! Ingresses with common annotations.
 
 use serde_json::Value;
 
 use crate::options::Options;
-use crate::resources::kind::Kind;
-use crate::resources::objects::Name;
+use crate::resources::Kind;
+use crate::resources::Name;
 use crate::tests::{Cluster, assert_resolves, elements, text};
 
 /// What the Gateway of all Ingresses is called.

@@ -1,4 +1,4 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Tests of Kong's plugins, consumers and annotations.
 
 mod annotations;
 mod consumers;

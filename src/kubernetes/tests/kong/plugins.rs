@@ -1,4 +1,4 @@
-//! What Kong's objects say of routes that Weir serves.
+//! Kong's plugins on routes that Weir serves.
 
 use serde_json::{Value, json};
 

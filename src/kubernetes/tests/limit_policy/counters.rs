@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use weir_rules::{CountBy, RuleScope, Tokens};
+
 use crate::tests::Cluster;
 use crate::tests::ingress::nginx::{cluster, ingress};
-use weir_rules::{CountBy, RuleScope, Tokens};
 
 const LIMITED: &str = "
 - {kind: Service, name: one, annotations: {konghq.com/plugins: service}, spec: {ports: [{port: 8080}, {port: 9090}]}}

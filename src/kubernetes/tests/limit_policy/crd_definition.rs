@@ -1,13 +1,13 @@
-//! What the API server has to know of `LimitPolicy`: the file that is applied, made from the settings of rules.
+//! The `LimitPolicy` CRD in the repository equals the one generated from the rule schema.
 
 use std::path::Path;
 
 use serde_json::{Value, json};
-
-use crate::limit_policy::schema::spec_schema;
-use crate::resources::kind::Kind;
 use weir_settings::config::Origin;
 use weir_settings::document::Item;
+
+use crate::limit_policy::schema::spec_schema;
+use crate::resources::Kind;
 
 const FILE: &str = "deploy/kubernetes/components/gateway-api/limitpolicies.yaml";
 

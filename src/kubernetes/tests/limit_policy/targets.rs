@@ -1,4 +1,4 @@
-//! What is limited by which `LimitPolicy`.
+//! The routes and Services that each `LimitPolicy` applies to.
 
 use std::collections::BTreeMap;
 

@@ -1,15 +1,17 @@
-//! The settings that the annotations of an Ingress produce, for any controller.
+//! All settings that annotations add to one Ingress.
 
-use super::headers::{Headers, Variables};
-use crate::backend::upstream::{Tuning, Upstream};
-use crate::ingress::nginx::{AuthService, Canary, Cookie, ProxyTls, SnippetRoutes};
-use crate::resources::certificates::Keychain;
-use crate::resources::hostname::Hostname;
-use crate::resources::objects::Name;
-use crate::resources::problem::Problem;
-use crate::resources::spec::ingress::IngressPath;
-use crate::validation::enforcement::{is_enforcing, restricts_addresses};
 use weir_settings::document::Item;
+
+use super::canary::Canary;
+use super::external_auth::AuthService;
+use super::headers::{Headers, Variables};
+use super::proxy_tls::ProxyTls;
+use super::session_cookie::Cookie;
+use super::snippet_routes::SnippetRoutes;
+use crate::backend::{Tuning, Upstream};
+use crate::resources::spec::ingress::IngressPath;
+use crate::resources::{Hostname, Keychain, Name, Problem};
+use crate::validation::{is_enforcing, restricts_addresses};
 
 /// The request handling that annotations add to the `spec`.
 #[derive(Default)]
@@ -148,11 +150,8 @@ impl Ways {
         if self.uses_tls() {
             upstream.secure(self.proxy_tls.resolve(&upstream, (host, variables), keychain)?);
         } else if self.follows_listener {
-            upstream.listener_tls = Some(Box::new(self.proxy_tls.resolve(
-                &upstream,
-                (host, variables),
-                keychain,
-            )?));
+            let tls = self.proxy_tls.resolve(&upstream, (host, variables), keychain)?;
+            upstream.listener_tls = Some(Box::new(tls));
         }
         Ok(upstream)
     }

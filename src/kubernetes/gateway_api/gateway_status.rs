@@ -1,6 +1,4 @@
-//! What objects are told of what became of them.
-
-use std::collections::BTreeMap;
+//! The statuses of `GatewayClass`es, Gateways and `ListenerSet`s.
 
 use serde_json::{Value, json};
 
@@ -9,12 +7,9 @@ use super::listener_sets::ListenerSet;
 use super::listeners::{Listener, Protocol};
 use super::services::Entrance;
 use crate::options::Options;
-use crate::report::conditions::{Condition, merged};
-use crate::report::status::{Status, status, with};
-use crate::resources::kind::{GATEWAY_API, Kind};
-use crate::resources::parse::Object;
-use crate::resources::problem::Problem;
+use crate::report::{Condition, Status, merged, updated_status};
 use crate::resources::spec::gateway::GatewayClassSpec;
+use crate::resources::{GATEWAY_API, Kind, Object, Problem, array_items};
 
 /// The features of Gateway API that are built, sorted: the conformance suite tries them all. `GatewayInfrastructure` wants what
 /// is made for a Gateway to be in its namespace, where no Service could select Weir's pods.
@@ -56,13 +51,13 @@ const FEATURES: [&str; 35] = [
     "ReferenceGrant",
 ];
 
-/// Most addresses of a Gateway, parents of a route, and ancestors of a policy, that a status can have.
+/// The most addresses in the status of a Gateway.
 const ADDRESSES_MAX: usize = 16;
 
 const ATTACHED_SETS: &str = "attachedListenerSets";
 
 /// That of a class of Weir's.
-pub(crate) fn class(class: &Object<'_, GatewayClassSpec>, options: &Options) -> Status<Value> {
+pub(crate) fn class_status(class: &Object<'_, GatewayClassSpec>, options: &Options) -> Status<Value> {
     let problem = class.spec.parameters_ref.as_ref().map(|_| {
         let message = "GatewayClass parameters are not supported; remove `parametersRef`";
         Problem::new("InvalidParameters", message)
@@ -75,28 +70,22 @@ pub(crate) fn class(class: &Object<'_, GatewayClassSpec>, options: &Options) -> 
         "conditions": merged(&known["conditions"], conditions, generation, options),
         "supportedFeatures": features.collect::<Value>(),
     });
-    let whole = with(known, new);
-    status(Kind::GatewayClass, (class.name, &class.metadata), whole)
+    updated_status(Kind::GatewayClass, (class.name, &class.metadata), known, new)
 }
 
 /// Those of a Gateway and its `ListenerSet`s. Its listeners have as many routes as `attached` says.
-pub(crate) fn gateway(
+pub(crate) fn gateway_statuses(
     gateway: &Gateway<'_>,
     entrance: &Entrance,
     attached: &[usize],
     options: &Options,
 ) -> Vec<Status<Value>> {
-    let Object {
-        name,
-        metadata,
-        status: known,
-        ..
-    } = &gateway.object;
+    let (name, metadata) = (gateway.object.name, &gateway.object.metadata);
     let generation = metadata.generation;
-    let known = known.to_value();
+    let known = gateway.object.status.to_value();
     let listeners = |set, known: &Value, generation| -> Value {
         let listener = |(index, listener): (usize, &Listener)| {
-            let mut listeners = known["listeners"].as_array().into_iter().flatten();
+            let mut listeners = array_items(&known["listeners"]);
             let former = listeners.find(|former| former["name"] == *listener.name);
             let former = former.map_or(&Value::Null, |former| &former["conditions"]);
             let kind = |kind: &Kind| json!({"group": GATEWAY_API, "kind": kind.resource().kind});
@@ -119,11 +108,8 @@ pub(crate) fn gateway(
             "conditions": merged(&known["conditions"], conditions, generation, options),
             "listeners": listeners(Some(index), &known, generation),
         });
-        statuses.push(status(
-            Kind::ListenerSet,
-            (object.name, &object.metadata),
-            with(known, new),
-        ));
+        let set = (object.name, &object.metadata);
+        statuses.push(updated_status(Kind::ListenerSet, set, known, new));
     }
     let ingress = entrance
         .ingress
@@ -147,7 +133,7 @@ pub(crate) fn gateway(
     if gateway.object.spec.allowed_listeners.is_some() || !known[ATTACHED_SETS].is_null() {
         new[ATTACHED_SETS] = accepted_sets.into();
     }
-    statuses.push(status(Kind::Gateway, (name, metadata), with(known, new)));
+    statuses.push(updated_status(Kind::Gateway, (name, metadata), known, new));
     statuses
 }
 
@@ -182,11 +168,8 @@ fn invalid_listeners(listeners: &[&Listener]) -> Problem {
 
 fn of_gateway(gateway: &Gateway<'_>, entrance: &Entrance, addresses: &[Value]) -> Vec<Condition> {
     let listeners: Vec<_> = gateway.listeners_of(None).map(|(_, listener)| listener).collect();
-    let wrong: Vec<_> = listeners
-        .iter()
-        .copied()
-        .filter(|one| !one.is_accepted())
-        .collect();
+    let mut wrong = listeners.clone();
+    wrong.retain(|one| !one.is_accepted());
     let invalid = || invalid_listeners(&wrong);
     let accepted = match &gateway.problem {
         Some(problem) => Condition::of("Accepted", Some(problem)),
@@ -199,10 +182,8 @@ fn of_gateway(gateway: &Gateway<'_>, entrance: &Entrance, addresses: &[Value]) -
         let message = format!("listener `{}` has an unresolved reference", listener.name);
         Problem::new("ListenersNotResolved", message)
     });
-    let client = gateway
-        .client_certificate
-        .as_ref()
-        .and_then(|found| found.as_ref().err());
+    let client = gateway.client_certificate.as_ref();
+    let client = client.and_then(|found| found.as_ref().err());
     let mut wanted = gateway.object.spec.addresses.iter().map(|one| &one.value);
     let has = |value: &String| value.is_empty() || addresses.iter().any(|one| one["value"] == **value);
     let missing = wanted.find(|value| !has(value));
