@@ -70,6 +70,7 @@ CASES = {
     ),
     "post": Load("4 KiB POST, 64 connections", connections=64, upload_bytes=4096),
     "denied": Load("Denied requests, 64 connections", connections=64, features=lambda: DENYING, status="4xx"),
+    "close": Load("A connection per request, 64 at a time", connections=64, options=headers("Connection: close")),
 }
 
 # For each metric, the cost of each function per request.
