@@ -65,11 +65,6 @@ fn start(
     peer: SocketAddr,
     permit: OwnedSemaphorePermit,
 ) {
-    // A small response must not wait for the acknowledgement of the one before it.
-    if let Err(error) = stream.set_nodelay(true) {
-        weir_io::log::debug!(%error, "connection closed before it was served");
-        return;
-    }
     let registered = worker.register(&listener.entrance, peer.ip(), permit);
     let plan = registered.connection.plan();
     let Some(terms) = plan.terms.get(listener.entrance.place()).cloned() else {

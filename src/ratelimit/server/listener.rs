@@ -124,14 +124,7 @@ impl Listener {
 
     async fn accept(&self) -> io::Result<Box<dyn Stream>> {
         match self {
-            Self::Tcp(listener) => {
-                let (stream, _) = listener.accept().await?;
-                // A small response must not wait for the acknowledgement of the one before it.
-                stream
-                    .set_nodelay(true)
-                    .map_err(|_| io::ErrorKind::ConnectionAborted)?;
-                Ok(Box::new(stream))
-            }
+            Self::Tcp(listener) => Ok(Box::new(listener.accept().await?.0)),
             Self::Unix(listener) => Ok(Box::new(listener.accept().await?.0)),
         }
     }
