@@ -103,14 +103,14 @@ impl Line<'_> {
         line.push_str(&date.get_or_insert_with(new_date).1);
         push_field(line, " \"", Some(&self.method));
         push_field(line, " ", self.path.as_deref());
-        let _ = write!(line, " {}\" {} {}", self.protocol, self.status, self.bytes);
+        let mut digits = itoa::Buffer::new();
+        line.extend([" ", self.protocol, "\" ", digits.format(self.status), " "]);
+        line.push_str(digits.format(self.bytes));
         push_field(line, " \"", self.referer.as_deref());
         push_field(line, "\" \"", self.user_agent.as_deref());
         push_field(line, "\" ", self.request_id);
-        let _ = match self.upstream_ms {
-            Some(millis) => write!(line, " {} {millis}", self.duration_ms),
-            None => write!(line, " {} -", self.duration_ms),
-        };
+        push_millis(line, Some(self.duration_ms));
+        push_millis(line, self.upstream_ms);
         let shadowed = self.shadowed.join(",");
         let shadowed = Some(&*shadowed).filter(|names| !names.is_empty());
         let limits = [self.route, self.limit, self.rule, self.window, self.reason];
@@ -187,11 +187,25 @@ fn timestamp(time: SystemTime) -> Timestamp {
     Timestamp::try_from(time).unwrap_or(Timestamp::UNIX_EPOCH)
 }
 
+/// Appends a space and the result of [`millis`], or a dash. Formatting it as a float takes five times as long.
+fn push_millis(line: &mut String, millis: Option<f64>) {
+    let Some(millis) = millis else {
+        return line.push_str(" -");
+    };
+    let (micros, mut digits) = ((millis * 1e3).round() as u64, itoa::Buffer::new());
+    line.extend([" ", digits.format(micros / 1000)]);
+    // The added 1 keeps the leading zeros.
+    let fraction = digits.format(1000 + micros % 1000)[1..].trim_end_matches('0');
+    if !fraction.is_empty() {
+        line.extend([".", fraction]);
+    }
+}
+
 /// Appends `separator` and `text`, or a dash without text. Characters that could end a field or a line, or control a terminal,
 /// are escaped as in nginx: `\x22`.
 fn push_field(line: &mut String, separator: &str, text: Option<&str>) {
     line.push_str(separator);
-    let text = text.unwrap_or("-");
+    let Some(text) = text else { return line.push('-') };
     let is_safe = |byte| matches!(byte, b' '..=b'~') & (byte != b'"') & (byte != b'\\');
     // Without an early exit, the compiler checks many bytes at a time.
     if text.bytes().fold(true, |all, byte| all & is_safe(byte)) {
@@ -312,6 +326,15 @@ mod tests {
                 false => format!("{char}b"),
             };
             assert_eq!(line[70..], expected);
+        }
+    }
+
+    #[test]
+    fn durations_are_written_like_floats() {
+        for micros in (0..3_000).chain((0..45).map(|shift| (1 << shift) + 7)) {
+            let (millis, mut line) = (millis(Duration::from_micros(micros)), String::new());
+            push_millis(&mut line, Some(millis));
+            assert_eq!(line, format!(" {millis}"));
         }
     }
 
