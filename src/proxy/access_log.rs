@@ -13,7 +13,6 @@ mod line;
 
 use std::cell::RefCell;
 use std::io;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -99,7 +98,7 @@ impl AccessLog {
     pub(super) fn begin<B>(
         self: &Arc<Self>,
         request: &Request<B>,
-        client: IpAddr,
+        client: &HeaderValue,
         started: Instant,
         rng: &mut impl Rng,
     ) -> Option<Box<Entry>> {
@@ -111,7 +110,7 @@ impl AccessLog {
             log: Arc::clone(self),
             time: SystemTime::now(),
             started,
-            client,
+            client: client.clone(),
             method: request.method().clone(),
             host: request
                 .uri()
@@ -195,7 +194,7 @@ pub(super) struct Entry {
     log: Arc<AccessLog>,
     time: SystemTime,
     started: Instant,
-    client: IpAddr,
+    client: HeaderValue,
     method: Method,
     host: Option<HeaderValue>,
     target: Option<PathAndQuery>,
@@ -250,7 +249,7 @@ impl Entry {
         Line {
             time: self.time,
             request_id: outcome.and_then(|outcome| outcome.request_id.to_str().ok()),
-            client: self.client,
+            client: self.client.to_str().unwrap_or_default(),
             method: clipped(self.method.as_str().as_bytes(), METHOD_BYTES_MAX),
             host: field(&self.host),
             path: text(self.target.as_ref().map_or("", PathAndQuery::as_str).as_bytes()),

@@ -2,6 +2,7 @@
 //!
 //! Anybody can write these fields; behind Weir they mean what Weir saw, or what a trusted proxy said.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 
 use bytes::Bytes;
@@ -46,10 +47,18 @@ impl Peer {
         Self {
             address,
             trusted: is_trusted(address, &config.trusted_proxies),
-            value: HeaderValue::try_from(address.to_string()).expect("an address is visible ASCII"),
+            value: address_value(address),
             scheme: UrlScheme::Http,
             certificate: ClientCertificate::default(),
             names_clients: config.client_ip_header,
+        }
+    }
+
+    /// Returns `client` as text, without formatting it again if it is this peer.
+    pub(super) fn text_of(&self, client: IpAddr) -> Cow<'_, HeaderValue> {
+        match client == self.address {
+            true => Cow::Borrowed(&self.value),
+            false => Cow::Owned(address_value(client)),
         }
     }
 
@@ -69,6 +78,10 @@ impl Peer {
             ..self
         }
     }
+}
+
+fn address_value(address: IpAddr) -> HeaderValue {
+    HeaderValue::try_from(address.to_string()).expect("an address is visible ASCII")
 }
 
 /// The scheme that the client at `peer` used: what a trusted proxy says of it, else that of the connection.
@@ -116,8 +129,7 @@ pub(super) fn forward_client<'f>(
         remove_all(headers, |name| name.starts_with("x-forwarded-"));
     }
     let mut fields = Fields::new(headers, lines);
-    let named = (client != peer.address).then(|| HeaderValue::try_from(client.to_string()).ok());
-    fields.set(&X_REAL_IP, named.flatten().as_ref().unwrap_or(&peer.value));
+    fields.set(&X_REAL_IP, &peer.text_of(client));
     // Upstreams know these two words, and take any other for an insecure connection.
     let scheme = match client_scheme(fields.map(), peer) {
         UrlScheme::Http => HTTP,

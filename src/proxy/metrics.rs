@@ -824,7 +824,7 @@ mod tests {
             metrics.watch_log(&log);
             let client = "192.0.2.1".parse().unwrap();
             let mut rng = SmallRng::seed_from_u64(7);
-            drop(log.begin(&http::Request::new(()), client, Instant::now(), &mut rng));
+            drop(log.begin(&http::Request::new(()), &client, Instant::now(), &mut rng));
             log.finish();
             assert_eq!(metrics.snapshot().access_log_dropped, dropped);
         }

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
-use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
 use http::Version;
@@ -20,7 +19,7 @@ pub(super) struct Line<'a> {
     #[serde(serialize_with = "rfc3339")]
     pub(super) time: SystemTime,
     pub(super) request_id: Option<&'a str>,
-    pub(super) client: IpAddr,
+    pub(super) client: &'a str,
     pub(super) method: Cow<'a, str>,
     pub(super) host: Option<Cow<'a, str>>,
     pub(super) path: Option<Cow<'a, str>>,
@@ -96,8 +95,7 @@ impl Line<'_> {
                 time.strftime(" [%d/%b/%Y:%T +0000]").to_string(),
             )
         };
-        // Writing to a string does not fail.
-        let _ = write!(line, "{}", self.client);
+        line.push_str(self.client);
         let consumer = self.consumer.map(|name| name.replace(' ', "%20"));
         push_field(line, " - ", consumer.as_deref());
         line.push_str(&date.get_or_insert_with(new_date).1);
@@ -232,7 +230,7 @@ mod tests {
         Line {
             time: SystemTime::UNIX_EPOCH + Duration::from_micros(1_795_548_000_123_999),
             request_id: Some("id7"),
-            client: "192.0.2.1".parse().unwrap(),
+            client: "192.0.2.1",
             method: "GET".into(),
             host: Some("a.test".into()),
             path: Some("/x?y=1".into()),

@@ -37,7 +37,7 @@ fn an_entry_is_written_once_when_it_ends_and_only_for_the_sample() {
     let client = "192.0.2.1".parse().unwrap();
     let mut rng = SmallRng::seed_from_u64(7);
     let begun = (0..1000).filter(|number| {
-        let entry = log.begin(&request, client, Instant::now(), &mut rng);
+        let entry = log.begin(&request, &client, Instant::now(), &mut rng);
         entry.is_some_and(|mut entry| {
             if number % 2 == 0 {
                 entry.sent(5);

@@ -336,7 +336,7 @@ impl<'c> Bill<'c> {
         let worker = received.connection.worker().index();
         let decision = &*self.decision.insert(decision);
         if self.records_client {
-            self.counted = counted_client(shared, decision, charges, plan, subject);
+            self.counted = counted_client(received, decision, charges, plan, subject);
             if plan.decides_plainly() && decision.outcome == Outcome::Admitted {
                 self.costs.extend(charges.iter().map(Cost::of));
             }
@@ -548,7 +548,7 @@ fn begin_response(meter: &mut Meter, answered: &Answered) {
 /// Computes the value of [`Bill::counted`].
 #[cold]
 fn counted_client(
-    shared: &ProxyShared,
+    received: &Received<'_>,
     decision: &Decision,
     charges: &[Charge],
     plan: &ChargePlan,
@@ -563,12 +563,18 @@ fn counted_client(
             decision.windows.iter().min_by_key(left)
         }
     };
-    let index = tightest?.rule;
+    let (index, shared, peer) = (tightest?.rule, received.shared(), received.connection.peer());
     let bytes_max = shared.config().limits.name_bytes;
     let mut value = None;
     plan.identities(charges, subject, |charge, identity| {
         if charge.rule == index && bytes_max > 0 {
-            value = Some(identity.printable(bytes_max));
+            let is_peer = matches!(identity, Identity::Ip(address) if *address == peer.address);
+            let known = peer
+                .value
+                .to_str()
+                .ok()
+                .filter(|text| is_peer && text.len() <= bytes_max);
+            value = Some(known.map_or_else(|| identity.printable(bytes_max), str::to_owned));
         }
     });
     let rule = rule_name(shared, index);

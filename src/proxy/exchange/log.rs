@@ -222,8 +222,9 @@ fn begin_entry(received: &Received<'_>, request: &Request<Inbound>) -> Option<Bo
     let shared = received.shared();
     let log = shared.access_log()?;
     let client = received.client_ip(request.headers());
+    let client = received.connection.peer().text_of(client);
     let rng = &mut *received.connection.worker().rng();
-    let mut entry = log.begin(request, client, received.started, rng)?;
+    let mut entry = log.begin(request, &client, received.started, rng)?;
     // On every route, since what is refused may have none yet.
     let target = request.uri().path_and_query();
     let hidden = target.and_then(|target| without_credentials(&shared.credentials, target));
