@@ -1,6 +1,7 @@
 //! Heads of requests and responses, as HTTP/1 writes them.
 
 use bytes::BytesMut;
+use http::header::{CONNECTION, Entry};
 use http::{HeaderMap, HeaderName, Request, Response, Version};
 use hyper::ext::ReasonPhrase;
 
@@ -59,7 +60,10 @@ pub(super) fn take(
     let is_bodiless = is_head || has_no_content(status);
     match lines.filter(|_| !status.is_informational()) {
         Some(lines) => sort(&head, is_bodiless, response.headers_mut(), lines)?,
-        None => head.fill(response.headers_mut(), ADDED_FIELDS)?,
+        None => {
+            head.fill(response.headers_mut(), ADDED_FIELDS)?;
+            remove_keep_alive(response.headers_mut());
+        }
     }
     let body = head.response_body(is_head, &RESPONSE_LIMITS);
     scanner.release();
@@ -88,6 +92,17 @@ fn sort(
     lines.clear();
     map.clear();
     head.fill(map, 0)
+}
+
+/// Removes the usual `Connection: keep-alive`, so that later steps find no hop-by-hop header to examine.
+fn remove_keep_alive(headers: &mut HeaderMap) {
+    if let Entry::Occupied(lines) = headers.entry(CONNECTION)
+        && lines
+            .iter()
+            .all(|line| line.as_bytes().eq_ignore_ascii_case(b"keep-alive"))
+    {
+        lines.remove();
+    }
 }
 
 /// Has the client told the `reason` as the server wrote it, where it is not that of the status.
