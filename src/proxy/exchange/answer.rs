@@ -209,6 +209,9 @@ fn pass_back(passed: Passed, received: &Received<'_>, mut in_flight: InFlight) -
     };
     *response.version_mut() = Version::HTTP_11;
     let mut fields = Fields::new(response.headers_mut(), lines.as_mut());
+    if !received.connection.indexes_all_values() {
+        fields.hide_unique();
+    }
     fields.append(&header::VIA, &headers::via(version));
     if let Some(id) = fields
         .get(&X_REQUEST_ID)
@@ -218,7 +221,7 @@ fn pass_back(passed: Passed, received: &Received<'_>, mut in_flight: InFlight) -
         fields.set_unique(&X_WEIR_UPSTREAM_REQUEST_ID, &id);
     }
     fields.set_number(&X_WEIR_PROXY_LATENCY, millis(times.asked - received.started));
-    fields.set_number(&X_WEIR_UPSTREAM_LATENCY, millis(times.answered - times.asked));
+    fields.set_count(&X_WEIR_UPSTREAM_LATENCY, millis(times.answered - times.asked));
     response.body_mut().lines = lines.unwrap_or_default();
     response
 }
