@@ -17,6 +17,11 @@ const GATHERED_BYTES_MAX: usize = 2048;
 pub(super) struct Socket(pub(super) TcpStream);
 
 impl Socket {
+    /// Pending if a read would be, so that the caller need not prepare a buffer. The read reports any error.
+    pub(super) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<()> {
+        self.0.poll_read_ready(cx).map(drop)
+    }
+
     /// Bytes that the kernel has been given and that of the other end has not acknowledged (TIOCOUTQ, tcp(7)), also once the
     /// connection has ended; `None` when it does not say.
     #[expect(unsafe_code, reason = "std and socket2 ask the kernel for no queue")]

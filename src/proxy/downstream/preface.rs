@@ -72,6 +72,14 @@ impl Prefixed {
             .is_some_and(|prefix| prefix.starts_with(PREFACE))
     }
 
+    /// Pending if a read would be. TLS may have buffered data, so it is always ready.
+    pub(super) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<()> {
+        match (&self.prefix, &self.stream) {
+            (None, ClientStream::Plain(socket)) => socket.poll_readable(cx),
+            _ => Poll::Ready(()),
+        }
+    }
+
     /// Bytes written that the client has not acknowledged.
     pub(super) fn untaken(&self) -> u64 {
         self.stream.untaken()

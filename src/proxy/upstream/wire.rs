@@ -14,7 +14,7 @@ use crate::socket::Socket;
 
 /// A connection below HTTP and TLS.
 pub(super) struct Wire {
-    socket: Socket,
+    pub(super) socket: Socket,
     /// The bytes written since the last request began.
     request_bytes: u64,
     /// Whether a write has reported an end without a FIN. Reads then return zero bytes, as they do after a FIN.

@@ -236,8 +236,11 @@ impl Wires {
         if let Some(violation) = ledger.broken() {
             return Poll::Ready(Err(violation.into()));
         }
-        let polled = self.unread.poll_fill(stream, cx);
         let is_in_body = ledger.is_in_body();
+        if !is_in_body && self.unread.bytes.capacity() == 0 {
+            ready!(stream.poll_readable(cx));
+        }
+        let polled = self.unread.poll_fill(stream, cx);
         ledger.set_body(is_in_body, is_in_body && polled.is_pending());
         let read = ready!(polled)?;
         if read == 0 {

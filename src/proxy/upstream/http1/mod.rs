@@ -59,7 +59,7 @@ impl Line {
         wires.is_last
             || !wires.unread.bytes.is_empty()
             || wires
-                .poll_fill(&mut Context::from_waker(Waker::noop()))
+                .poll_response(&mut Context::from_waker(Waker::noop()))
                 .is_ready()
     }
 
@@ -157,7 +157,7 @@ impl Exchange {
             self.upload = None;
         }
         loop {
-            if wires.unread.bytes.is_empty() && ready!(wires.poll_fill(cx))? == 0 {
+            if wires.unread.bytes.is_empty() && ready!(wires.poll_response(cx))? == 0 {
                 return Poll::Ready(Err(Fault::Ended));
             }
             let taken = head::take(

@@ -64,6 +64,14 @@ impl Wires {
         }
     }
 
+    /// Like [`Self::poll_fill`], between responses. It takes no buffer while a plain connection has nothing to read.
+    pub(super) fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        if let Some((UpstreamStream::Plain(wire), _)) = &self.opened {
+            ready!(wire.socket.poll_readable(cx));
+        }
+        self.poll_fill(cx)
+    }
+
     /// Reads more of what the server says. Zero bytes: it has ended.
     pub(super) fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         let Some((stream, _)) = &mut self.opened else {
