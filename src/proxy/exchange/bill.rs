@@ -162,7 +162,7 @@ impl<'c> Bill<'c> {
         let mut stated = Charges::new();
         let shared = received.shared();
         // Includes runtime overrides, because the current limit caps the cost.
-        let rules = shared.limiter().rules();
+        let (rules, now) = (shared.limiter().rules(), wall_clock());
         for charge in charges {
             // A reload may have removed the rule since the request was routed.
             let Some(rule) = rules.get(charge.rule).or_else(|| shared.rules.get(charge.rule)) else {
@@ -172,16 +172,13 @@ impl<'c> Bill<'c> {
                 plan.route_cost(charge.rule),
                 (request.method(), request.headers()),
             );
-            let hits = shared
-                .limiter()
-                .hits_of((rule, charge), route, head, wall_clock());
+            let hits = shared.limiter().hits_of((rule, charge), route, head, now);
             let charge = Charge { hits, ..*charge };
             if plan.tracks_clients() && shared.limiter().clients().is_metered(charge.rule) {
-                let least = plan.route_cost(charge.rule).unwrap_or(rule.hits);
                 let cost = rule
                     .options
                     .hits
-                    .stated(least, request.method(), request.headers());
+                    .stated(route.unwrap_or(rule.hits), head.0, head.1);
                 let hits = cost.unwrap_or(hits).max(hits);
                 stated.push(Charge { hits, ..charge });
             }
@@ -192,17 +189,19 @@ impl<'c> Bill<'c> {
             }
         }
         let unheld = Unheld::take_from(shared, [&mut enforced, &mut shadows]);
-        let mut decision = check(received, &enforced, &mut self.slots, wall_clock()).await;
+        let mut decision = check(received, &enforced, &mut self.slots, now).await;
         if decision.outcome == Outcome::Admitted {
-            self.hold(received, (&enforced, &stated), &decision, true);
+            // The decision may have waited.
+            let now = wall_clock();
+            self.hold(received, (&enforced, &stated), &decision, true, now);
             for charge in &shadows {
-                decision.created |= self.shadow(received, charge, &stated);
+                decision.created |= self.shadow(received, charge, &stated, now);
             }
             if let Some(unheld) = unheld {
                 unheld.add_to(&mut decision);
                 self.costs.extend(unheld.charges.iter().map(|charge| Cost {
                     charged: 0,
-                    ..Cost::of(stated.iter().find(|it| it.rule == charge.rule).unwrap_or(charge))
+                    ..Cost::of(of_same_rule(&stated, charge).unwrap_or(charge))
                 }));
                 self.unheld = Some(unheld);
             }
@@ -218,18 +217,19 @@ impl<'c> Bill<'c> {
         (charges, stated): (&[Charge], &[Charge]),
         decision: &Decision,
         is_enforced: bool,
+        now: UnixMillis,
     ) {
         let shared = received.shared();
         let meter = |charge: &Charge, reservation: Option<&mut Reservation>| {
-            if let Some(charge) = stated.iter().find(|it| it.rule == charge.rule) {
+            if let Some(charge) = of_same_rule(stated, charge) {
                 shared
                     .limiter()
                     .clients()
-                    .meter(charge, decision, reservation, wall_clock());
+                    .meter(charge, decision, reservation, now);
             }
         };
         let reserve = |charges: &[Charge]| {
-            let mut reservation = shared.limiter().reserve_counted(charges, decision, wall_clock());
+            let mut reservation = shared.limiter().reserve_counted(charges, decision, now);
             for charge in charges {
                 meter(charge, Some(&mut reservation));
             }
@@ -267,16 +267,22 @@ impl<'c> Bill<'c> {
     }
 
     /// Counts the charge of a shadow rule. Returns whether it created a row.
-    fn shadow(&mut self, received: &Received<'c>, charge: &Charge, stated: &[Charge]) -> bool {
+    fn shadow(
+        &mut self,
+        received: &Received<'c>,
+        charge: &Charge,
+        stated: &[Charge],
+        now: UnixMillis,
+    ) -> bool {
         let shared = received.shared();
-        let (decision, permit) = shared.limiter().acquire(&[*charge], wall_clock());
+        let (decision, permit) = shared.limiter().acquire(&[*charge], now);
         self.slots.add(permit, shared.on_due());
         let is_admitted = decision.outcome == Outcome::Admitted;
         if !is_admitted {
             self.note_shadowed(shared, charge.rule);
         }
-        if is_admitted || stated.iter().any(|it| it.rule == charge.rule) {
-            self.hold(received, (&[*charge], stated), &decision, false);
+        if is_admitted || of_same_rule(stated, charge).is_some() {
+            self.hold(received, (&[*charge], stated), &decision, false, now);
         }
         // A shadow rule never delays the response.
         drop(shared.decider().announce(decision.due));
@@ -579,6 +585,10 @@ fn counted_client(
     });
     let rule = rule_name(shared, index);
     value.map(|value| Box::new(Counted { rule, value }))
+}
+
+fn of_same_rule<'a>(charges: &'a [Charge], charge: &Charge) -> Option<&'a Charge> {
+    charges.iter().find(|other| other.rule == charge.rule)
 }
 
 fn rule_name(shared: &ProxyShared, index: usize) -> String {
