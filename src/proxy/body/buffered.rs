@@ -54,7 +54,13 @@ impl Buffered {
             return Ok(None);
         }
         while let Some(frame) = body.frame().await {
-            bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
+            let data = frame?.into_data().unwrap_or_default();
+            // Without a declared length, each growth would copy the body.
+            let outgrows = bytes.len() + data.len() > bytes.capacity().max(UNCONDITIONAL_BYTES);
+            if outgrows && bytes.try_reserve_exact(bytes_max as usize - bytes.len()).is_err() {
+                return Ok(None);
+            }
+            bytes.extend_from_slice(&data);
             buffered.count(bytes.len());
             worker.count_step();
             if bytes.len() > UNCONDITIONAL_BYTES && !worker.memory().has_waiting_allowance() {
