@@ -29,8 +29,9 @@ impl ChargePlan {
     /// IP address. Otherwise it could guess without limit, and recognize a correct guess by its 403.
     pub(crate) fn login_charges(&self, subject: &Subject<'_>, hasher: &IdentityHasher) -> Charges {
         let mut charges = Charges::new();
+        let everywhere = Gate::matches(self.everywhere.as_deref(), subject);
         // A denylist takes precedence over exemptions.
-        let is_listed = self.is_listed(subject);
+        let is_listed = self.is_listed(everywhere, subject);
         let counted = |found| match found {
             RuleMatch::Exempt if is_listed => RuleMatch::Applies,
             RuleMatch::Denied => RuleMatch::Applies,
@@ -38,7 +39,7 @@ impl ChargePlan {
         };
         // Nothing is rejected.
         let _ = select(
-            counted(Gate::matches(self.everywhere.as_deref(), subject)),
+            counted(everywhere),
             &self.entries,
             |planned| counted(planned.matches(subject)),
             |planned| match planned.key.hash(subject, hasher) {

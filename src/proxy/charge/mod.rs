@@ -433,11 +433,11 @@ impl ChargePlan {
         Ok(charges)
     }
 
-    /// Returns whether any denylist selects the request, even that of a rule which another one excludes.
-    fn is_listed(&self, subject: &Subject<'_>) -> bool {
+    /// Returns whether any denylist selects the request, even that of a rule which another one excludes. `everywhere` is the
+    /// result of the lists for all rules.
+    fn is_listed(&self, everywhere: RuleMatch, subject: &Subject<'_>) -> bool {
         let denies = |planned: &Planned| !planned.is_shadow && planned.matches(subject) == RuleMatch::Denied;
-        Gate::matches(self.everywhere.as_deref(), subject) == RuleMatch::Denied
-            || self.entries.iter().any(denies)
+        everywhere == RuleMatch::Denied || self.entries.iter().any(denies)
     }
 
     /// Tells `note` who the request is counted as by each of its `charges`, for the table that names keys to operators.

@@ -37,8 +37,9 @@ impl ChargePlan {
     /// Unlike [`Self::charges`], it ignores `missing: deny`: a real request may have keys that the quota request lacks.
     pub(crate) fn quota_charges(&self, subject: &Subject<'_>, hasher: &IdentityHasher) -> Option<Charges> {
         let mut charges = Charges::new();
+        let everywhere = Gate::matches(self.everywhere.as_deref(), subject);
         let selected = select(
-            Gate::matches(self.everywhere.as_deref(), subject),
+            everywhere,
             &self.entries,
             |planned| planned.matches(subject),
             |planned| match planned.key.hash(subject, hasher) {
@@ -50,7 +51,7 @@ impl ChargePlan {
                 charges.extend(key.flatten().map(|key| Charge { rule, key, hits }));
             },
         );
-        (selected.is_ok() && !self.is_listed(subject)).then_some(charges)
+        (selected.is_ok() && !self.is_listed(everywhere, subject)).then_some(charges)
     }
 }
 
