@@ -7,7 +7,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// `mi_option_purge_delay` of mimalloc.h, which its crate has no name for.
 const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
 /// Milliseconds that free memory stays with the process. In mimalloc's whole second, all steps of a large reload add up.
-const PURGE_MILLIS: std::ffi::c_long = 20;
+/// With much less, a busy worker keeps faulting in the pages that its last batch of requests has freed.
+const PURGE_MILLIS: std::ffi::c_long = 200;
 
 /// To be called before there is another thread.
 #[expect(unsafe_code, reason = "the allocator has no other way to be set")]
