@@ -121,7 +121,7 @@ impl Config {
     /// Lists every unknown key, invalid value and contradiction. A setting that this struct has no field for is also an error.
     #[expect(clippy::needless_pass_by_value, reason = "the released signature")]
     pub fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Self, ConfigErrors> {
-        Self::without_loss(&current::Config::resolve(layer.clone(), surroundings)?, &layer)
+        Self::without_loss(&current::Config::resolve(&layer, surroundings)?, &layer)
     }
 
     /// Parses and validates one YAML document. Errors refer to it as `name`.

@@ -11,6 +11,7 @@ use crate::config::{Loaded, UnknownVariables};
 use crate::log::{start_log, startup_error};
 use anyhow::Context as _;
 use weir_gateway::{Ending, Gateway, Hangups, Load, Look, Source};
+use weir_settings::config::Config;
 
 /// What a shell reports of a program that SIGINT ended (128 + 2).
 const INTERRUPTED: u8 = 130;
@@ -44,17 +45,12 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         return Ok(ExitCode::FAILURE);
     }
     let _flush = start_log(&loaded.config.log)?;
-    warn(&loaded);
-    let config = loaded.config;
+    let config = into_config(loaded);
     for name in UnknownVariables::of_process().strange {
         weir_io::log::warn!(name, "ignoring unknown environment variable");
     }
     let args = args.clone();
-    let load: Load = Arc::new(move || {
-        let loaded = args.load_again(&had_settings)?;
-        warn(&loaded);
-        Ok(loaded.config)
-    });
+    let load: Load = Arc::new(move || args.load_again(&had_settings).map(into_config));
     Gateway::run_heeding(config, &Source { load, file }, hangups).map(exit_code)
 }
 
@@ -65,8 +61,8 @@ pub(crate) fn exit_code(ending: Ending) -> ExitCode {
     }
 }
 
-/// Logs ineffective settings and differences from Kong.
-fn warn(loaded: &Loaded) {
+/// Logs ineffective settings and differences from Kong, and frees the syntax tree, which is larger than the configuration.
+fn into_config(loaded: Loaded) -> Config {
     for warning in loaded.config.warnings(&loaded.layer) {
         weir_io::log::warn!(%warning, "configuration may not work as intended");
     }
@@ -82,4 +78,5 @@ fn warn(loaded: &Loaded) {
             "loaded routes from the Kong configuration"
         );
     }
+    loaded.config
 }

@@ -96,7 +96,7 @@ impl RunArgs {
         let own_files = Vec::from_iter(own_files.iter().map(String::as_str));
         upper.expand_secrets(&own_files, crate::environment::SOURCES, is_unused);
         Ok(Loaded {
-            config: Config::resolve(upper.clone(), &surroundings())?,
+            config: Config::resolve(&upper, &surroundings())?,
             layer: upper,
             findings,
             summary,

@@ -29,7 +29,7 @@ pub struct Surroundings {
 }
 
 /// Reads and checks a whole configuration.
-pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Config, ConfigErrors> {
+pub(super) fn resolve(layer: &Layer, surroundings: &Surroundings) -> Result<Config, ConfigErrors> {
     let report = Report::default();
     let mut root = Section::open(&layer.root, super::KeyPath::default(), &report);
     let node_id = node::read(&mut root, surroundings, &report);
@@ -76,7 +76,7 @@ pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Confi
     let log = log::read(&mut root);
     let reload = reload::read(&mut root);
     root.finish();
-    report.add_causes(layer.conflicts, layer.warnings);
+    report.add_causes(layer.conflicts.clone(), layer.warnings.clone());
     if let Some(errors) = report.into_errors() {
         return Err(errors);
     }
@@ -109,7 +109,7 @@ pub(super) fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Confi
         tenancy,
         counter_names: super::CounterNames::default(),
         extensions: traffic.extensions,
-        secret_files: layer.secret_files,
+        secret_files: layer.secret_files.clone(),
         table_size_origin,
     })
 }

@@ -24,6 +24,9 @@ const NODES_MAX: usize = 500_000;
 /// The key under which a section takes over the keys of others (<https://yaml.org/type/merge.html>).
 const MERGE: &str = "<<";
 
+/// Most texts that the values of one file share. Keys and common values appear early, and a larger set would only hold unique ones.
+const SHARED_TEXTS_MAX: usize = 1024;
+
 /// Those of a configuration.
 pub(crate) const BOUNDS: Bounds = Bounds {
     bytes: FILE_BYTES_MAX,
@@ -95,8 +98,20 @@ impl Open {
             });
             entries.extend(others.filter(|entry| known.insert(Arc::clone(&entry.key))));
         }
+        match &mut node.value {
+            Value::List(nodes) => trim(nodes),
+            Value::Map(entries) => trim(entries),
+            Value::Null | Value::Scalar(_) => {}
+        }
         node
     }
+}
+
+/// Frees the spare capacity of `items`. With `shrink_to_fit`, mimalloc keeps a block that is at least half used.
+fn trim<T>(items: &mut Vec<T>) {
+    let mut exact = Vec::with_capacity(items.len());
+    exact.append(items);
+    *items = exact;
 }
 
 /// What a section can merge: another one, or a list of them.
@@ -122,6 +137,7 @@ struct Builder {
     /// Where the document that is read begins.
     begins: Origin,
     anchors: HashMap<usize, Node>,
+    texts: HashSet<Arc<str>>,
 }
 
 impl Builder {
@@ -132,6 +148,7 @@ impl Builder {
             documents: Vec::new(),
             begins: Origin::Nowhere,
             anchors: HashMap::new(),
+            texts: HashSet::new(),
         }
     }
 
@@ -139,7 +156,7 @@ impl Builder {
         match event {
             Event::Scalar(text, style, anchor, tag) => {
                 self.refuse_tag(tag.is_some(), &origin)?;
-                let value = scalar(&text, style);
+                let value = self.scalar(&text, style);
                 self.finish(Node { origin, value }, anchor)
             }
             Event::SequenceStart(_, anchor, tag) => {
@@ -166,6 +183,18 @@ impl Builder {
             }
             _ => Ok(()),
         }
+    }
+
+    /// A plain `~`, `null` or nothing is no value (YAML 1.2 core schema, 10.3.2).
+    fn scalar(&mut self, text: &str, style: ScalarStyle) -> Value {
+        if style == ScalarStyle::Plain && matches!(text, "" | "~" | "null" | "Null" | "NULL") {
+            return Value::Null;
+        }
+        let text = self.texts.get(text).map_or_else(|| text.into(), Arc::clone);
+        if self.texts.len() < SHARED_TEXTS_MAX {
+            self.texts.insert(Arc::clone(&text));
+        }
+        Value::Scalar(text)
     }
 
     fn start(&mut self, origin: Origin, value: Value, anchor: usize) {
@@ -259,13 +288,5 @@ impl Builder {
             line,
             column,
         }
-    }
-}
-
-/// A plain `~`, `null` or nothing is no value (YAML 1.2 core schema, 10.3.2).
-fn scalar(text: &str, style: ScalarStyle) -> Value {
-    match (style, text) {
-        (ScalarStyle::Plain, "" | "~" | "null" | "Null" | "NULL") => Value::Null,
-        _ => Value::Scalar(text.into()),
     }
 }

@@ -49,6 +49,7 @@ mod upstreams;
 mod warnings;
 mod yaml_errors;
 
+use std::borrow::Borrow;
 use std::fmt;
 use std::path::PathBuf;
 
@@ -181,8 +182,8 @@ impl Config {
     /// # Errors
     /// Everything that is wrong, not only the first: unknown keys, values out of range, names that do
     /// not exist, settings that contradict one another.
-    pub fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Self, ConfigErrors> {
-        check::resolve(layer, surroundings)
+    pub fn resolve(layer: impl Borrow<Layer>, surroundings: &Surroundings) -> Result<Self, ConfigErrors> {
+        check::resolve(layer.borrow(), surroundings)
     }
 
     /// Reads and checks one YAML document by itself. `name` is what errors call the file.

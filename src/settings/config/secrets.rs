@@ -252,7 +252,8 @@ impl Expander<'_> {
             }
             Value::Null | Value::Scalar(_) => {}
             Value::List(nodes) => {
-                for (index, mut element) in std::mem::take(nodes).into_iter().enumerate() {
+                let expanded = Vec::with_capacity(nodes.len());
+                for (index, mut element) in std::mem::replace(nodes, expanded).into_iter().enumerate() {
                     let was_scalar = matches!(element.value, Value::Scalar(_));
                     self.path.extend(["[", &index.to_string(), "]"]);
                     self.visit(&mut element, place);

@@ -106,7 +106,7 @@ fn is_listed(lists: &[&[&str]], path: &str) -> bool {
 
 fn warns_at(document: &Value, place: &str) -> bool {
     let layer = Layer::from_yaml("test", &document.to_string()).unwrap();
-    let config = Config::resolve(layer.clone(), &Surroundings::default()).unwrap();
+    let config = Config::resolve(&layer, &Surroundings::default()).unwrap();
     config.warnings(&layer).iter().any(|warning| warning.key == place)
 }
 

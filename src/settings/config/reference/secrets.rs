@@ -67,7 +67,7 @@ impl Place {
             above.set(&path, Origin::Variable("X".into()), text);
         }
         let layer = above.over(Layer::from_yaml("test", &document.to_string())?);
-        let config = Config::resolve(layer.clone(), &Surroundings::default())?;
+        let config = Config::resolve(&layer, &Surroundings::default())?;
         Ok((config, layer))
     }
 
