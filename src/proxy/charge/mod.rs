@@ -188,7 +188,9 @@ impl<'c> RuleBook<'c> {
                 set,
             });
         }
-        sets.into_iter().flatten().collect()
+        let mut planned = Vec::with_capacity(rules.len());
+        planned.extend(sets.into_iter().flatten());
+        planned
     }
 }
 

@@ -164,19 +164,22 @@ impl<'a> Section<'a> {
 
     /// The sections of the list `key`; none when it is absent.
     pub(super) fn sections(&mut self, key: &'a str) -> Vec<Section<'a>> {
-        self.sections_up_to(key, LIST_MAX)
+        self.sections_up_to(key, LIST_MAX).collect()
     }
 
-    /// The same, of a list that programs write, and that may be longer.
-    pub(super) fn sections_up_to(&mut self, key: &'a str, most: usize) -> Vec<Section<'a>> {
-        let Some(node) = self.node(key) else {
-            return Vec::new();
+    /// The same, of a list that programs write, and that may be longer. Opens one section at a time.
+    pub(super) fn sections_up_to(
+        &mut self,
+        key: &'a str,
+        most: usize,
+    ) -> impl ExactSizeIterator<Item = Section<'a>> + use<'a> {
+        static ABSENT: Node = Node {
+            origin: Origin::Nowhere,
+            value: Value::Null,
         };
-        let path = self.path(key);
-        let sections = self.elements_up_to(node, &path, most);
-        sections
-            .map(|(path, element)| Section::open(element, path, self.report))
-            .collect()
+        let (node, report) = (self.node(key).unwrap_or(&ABSENT), self.report);
+        let sections = self.elements_up_to(node, &self.path(key), most);
+        sections.map(move |(path, element)| Section::open(element, path, report))
     }
 
     /// The elements of the list `key`, each a value or a section; one alone counts as a list of one. `None` when absent.
@@ -319,7 +322,7 @@ impl<'a> Section<'a> {
         node: &'a Node,
         path: &KeyPath,
         most: usize,
-    ) -> impl Iterator<Item = (KeyPath, &'a Node)> + use<'a> {
+    ) -> impl ExactSizeIterator<Item = (KeyPath, &'a Node)> + use<'a> {
         let nodes: &'a [Node] = match &node.value {
             Value::List(nodes) => nodes,
             Value::Null => &[],

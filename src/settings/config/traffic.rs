@@ -54,13 +54,14 @@ pub(super) fn read(
     let route_sections = root.sections_up_to("routes", maxima::ROUTES);
     let (upstreams_written, routes_written) = (upstream_sections.len(), route_sections.len());
     let upstreams: Vec<_> = upstream_sections
-        .into_iter()
         .filter_map(|section| upstream(section, &mut names, surroundings, report))
         .collect();
-    let mut routes: Vec<_> = route_sections
-        .into_iter()
-        .filter_map(|section| route(section, &mut names, (routing, &all_routes), report))
-        .collect();
+    let mut routes = Vec::with_capacity(routes_written);
+    for section in route_sections {
+        let route = route(section, &mut names, (routing, &all_routes), report);
+        // The lists of a clone have no spare capacity.
+        routes.extend(route.iter().cloned());
+    }
     let at = root.at_of("routes");
     if routes_written + upstreams_written == 0 && names.is_forward_auth_only {
         routes.push(RouteConfig {
@@ -96,7 +97,6 @@ pub(super) fn read(
     }
     let written: Vec<_> = root
         .sections_up_to("rules", maxima::RULES)
-        .into_iter()
         .flat_map(|section| rules::read(section, &mut names, modes, report))
         .collect();
     names.want_all(everywhere.exempt.iter().chain(&everywhere.deny));
@@ -135,8 +135,8 @@ pub(super) struct Names {
     upstreams: HashMap<String, At>,
     upstream_timeouts: HashMap<String, UpstreamTimeouts>,
     routes: HashMap<String, At>,
-    pub(super) consumers: HashMap<String, At>,
-    pub(super) groups: HashMap<String, At>,
+    pub(super) consumers: consumers::Uses<String>,
+    pub(super) groups: consumers::Uses<String>,
     listeners_wanted: Vec<Found<String>>,
     pub(super) upstreams_wanted: Vec<Found<String>>,
     pub(super) routes_wanted: Vec<Found<String>>,
@@ -161,28 +161,27 @@ impl Names {
     }
 
     fn report_unknown(&self, report: &Report) {
-        let wanted = [
-            ("listener", &self.listeners, &self.listeners_wanted),
-            ("upstream", &self.upstreams, &self.upstreams_wanted),
-            ("route", &self.routes, &self.routes_wanted),
-            ("consumer", &self.consumers, &self.consumers_wanted),
-            ("group", &self.groups, &self.groups_wanted),
-        ];
-        for (kind, existing, wanted) in wanted {
-            let remedy = match kind {
-                "group" => "add it under `consumer_groups`".to_owned(),
-                "listener" => "set it as the `name` of an entry in `listen`".to_owned(),
-                _ => format!("add it under `{kind}s`"),
-            };
-            let unknown = wanted.iter().filter(|found| !existing.contains_key(&found.value));
-            for (index, found) in unknown.enumerate() {
-                let known = existing.keys().filter(|_| index < NEAREST_MAX);
-                let near = did_you_mean(&found.value, known.map(String::as_str));
-                let remedy = if near.is_empty() { &remedy } else { &near };
-                let problem = format!("unknown {kind} `{}`", found.value);
-                report.wrong(&found.at, problem, remedy);
-            }
-        }
+        report_unknown("listener", &self.listeners, &self.listeners_wanted, report);
+        report_unknown("upstream", &self.upstreams, &self.upstreams_wanted, report);
+        report_unknown("route", &self.routes, &self.routes_wanted, report);
+        report_unknown("consumer", &self.consumers, &self.consumers_wanted, report);
+        report_unknown("group", &self.groups, &self.groups_wanted, report);
+    }
+}
+
+fn report_unknown<V>(kind: &str, existing: &HashMap<String, V>, wanted: &[Found<String>], report: &Report) {
+    let remedy = match kind {
+        "group" => "add it under `consumer_groups`".to_owned(),
+        "listener" => "set it as the `name` of an entry in `listen`".to_owned(),
+        _ => format!("add it under `{kind}s`"),
+    };
+    let unknown = wanted.iter().filter(|found| !existing.contains_key(&found.value));
+    for (index, found) in unknown.enumerate() {
+        let known = existing.keys().filter(|_| index < NEAREST_MAX);
+        let near = did_you_mean(&found.value, known.map(String::as_str));
+        let remedy = if near.is_empty() { &remedy } else { &near };
+        let problem = format!("unknown {kind} `{}`", found.value);
+        report.wrong(&found.at, problem, remedy);
     }
 }
 

@@ -1,12 +1,10 @@
 //! The key `tokens` of a consumer: who signs tokens for it.
 
-use std::collections::HashMap;
-
 use serde_json::{Value, json};
 
 use super::claims::{self, claim_value};
-use super::{listed, unique};
-use crate::config::error::{At, Report};
+use super::{Uses, listed, unique};
+use crate::config::error::Report;
 use crate::config::pem::pem;
 use crate::config::read::Section;
 use crate::config::scalars::{Wrong, shown, word, wrong};
@@ -19,18 +17,14 @@ use crate::consumers::{FetchOptions, Issuer, KeysUrl, NoKeysUrl, TENANT_PLACEHOL
 const KEY_BYTES_MAX: usize = 8 * 1024;
 
 /// Reads the issuers of one consumer. None is another's as well, for a token is of one.
-pub(super) fn read(
-    consumer: &mut Section<'_>,
-    taken: &mut HashMap<String, At>,
-    report: &Report,
-) -> Vec<Issuer> {
+pub(super) fn read(consumer: &mut Section<'_>, taken: &mut Uses<String>, report: &Report) -> Vec<Issuer> {
     let sections = consumer.sections("tokens").into_iter();
     sections
         .filter_map(|section| issuer(section, taken, report))
         .collect()
 }
 
-fn issuer(mut section: Section<'_>, taken: &mut HashMap<String, At>, report: &Report) -> Option<Issuer> {
+fn issuer(mut section: Section<'_>, taken: &mut Uses<String>, report: &Report) -> Option<Issuer> {
     section.require("issuer", "set it to the `iss` claim of the tokens");
     let name = section.value("issuer", claim_value);
     let secrets = section.values("secret", secret);

@@ -29,6 +29,13 @@ const CONSUMERS_MAX: usize = super::maxima::CONSUMERS;
 /// Longest name of a consumer, a group or a user in bytes: logs and headers repeat it.
 const NAME_BYTES_MAX: usize = 128;
 
+/// The place at which each name or credential is used, as messages cite it. This text takes less memory than an [`At`].
+pub(super) type Uses<K> = HashMap<K, Box<str>>;
+
+fn cited(at: &At) -> Box<str> {
+    format!("{} at {}", at.key, at.origin).as_str().into()
+}
+
 /// Reads the groups and the consumers, and notes their names.
 pub(super) fn read(
     root: &mut Section<'_>,
@@ -41,10 +48,15 @@ pub(super) fn read(
     for group in &groups {
         unique(&mut names.groups, &group.value, &group.at, "group", report);
     }
+    let sections = root.sections_up_to("consumers", CONSUMERS_MAX);
     let mut taken = Taken::default();
-    let mut consumers = Vec::new();
-    for section in root.sections_up_to("consumers", CONSUMERS_MAX) {
-        consumers.extend(consumer(section, names, is_declared, &mut taken, report));
+    taken.credentials.reserve(sections.len());
+    names.consumers.reserve(sections.len());
+    let mut consumers = Vec::with_capacity(sections.len());
+    for section in sections {
+        let consumer = consumer(section, names, is_declared, &mut taken, report);
+        // The lists of a clone have no spare capacity.
+        consumers.extend(consumer.iter().cloned());
     }
     (groups.into_iter().map(|found| found.value).collect(), consumers)
 }
@@ -52,8 +64,8 @@ pub(super) fn read(
 /// What one consumer has, and so no other.
 #[derive(Default)]
 struct Taken {
-    credentials: HashMap<CredentialHash, At>,
-    issuers: HashMap<String, At>,
+    credentials: Uses<CredentialHash>,
+    issuers: Uses<String>,
 }
 
 fn consumer(
@@ -71,13 +83,13 @@ fn consumer(
         .values("groups", group_name)
         .map_or(Vec::new(), |list| list.value);
     for group in &groups {
+        if names.groups.contains_key(&group.value) {
+            continue;
+        }
         if groups_declared {
             names.groups_wanted.push(group.clone());
         } else {
-            names
-                .groups
-                .entry(group.value.clone())
-                .or_insert_with(|| group.at.clone());
+            names.groups.insert(group.value.clone(), cited(&group.at));
         }
     }
     let keys = keys::read(&mut section, &mut names.extensions.key_expiries);
@@ -97,11 +109,8 @@ fn consumer(
     section.finish();
     let mut held = Vec::new();
     for (kind, hash) in all {
-        if let Some(first) = taken.credentials.insert(hash.value, hash.at.clone()) {
-            let problem = format!(
-                "duplicate credential, first used by {} at {}",
-                first.key, first.origin
-            );
+        if let Some(first) = taken.credentials.insert(hash.value, cited(&hash.at)) {
+            let problem = format!("duplicate credential, first used by {first}");
             report.wrong(
                 &hash.at,
                 problem,
@@ -125,15 +134,12 @@ fn consumer(
     })
 }
 
-pub(super) fn unique(known: &mut HashMap<String, At>, name: &str, at: &At, kind: &str, report: &Report) {
+pub(super) fn unique(known: &mut Uses<String>, name: &str, at: &At, kind: &str, report: &Report) {
     if let Some(first) = known.get(name) {
-        let problem = format!(
-            "duplicate {kind} `{name}`, first used by {} at {}",
-            first.key, first.origin
-        );
+        let problem = format!("duplicate {kind} `{name}`, first used by {first}");
         report.wrong(at, problem, "remove one of them");
     } else {
-        known.insert(name.to_owned(), at.clone());
+        known.insert(name.to_owned(), cited(at));
     }
 }
 

@@ -335,7 +335,7 @@ fn tls(mut section: Section<'_>, report: &Report) -> Option<TlsConfig> {
     );
     let certificates = section.sections_up_to("certificates", crate::config::maxima::CERTIFICATES);
     let written = certificates.len();
-    let certificates: Vec<_> = certificates.into_iter().filter_map(certificate).collect();
+    let certificates: Vec<_> = certificates.filter_map(certificate).collect();
     let min_version = section.value_or("min_version", tls_version, TlsVersion::Tls12);
     let ca = section.value("client_ca", pem);
     let mode = section.value("client_auth", client_auth);
