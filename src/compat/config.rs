@@ -1,6 +1,7 @@
 //! The released `Config`.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use serde_json::Value;
 use weir_core::limit::{HeaderSettings, IpPrefixes, Overflow, Rule, SyncMode, Who, Windows};
@@ -96,6 +97,18 @@ released_struct! {
         pub snapshot: Option<SnapshotConfig>,
         /// The rules, with those of the rate limit service last.
         pub rules: Vec<Rule>,
+    }
+}
+
+impl<T> Convert<Arc<Vec<T>>> for Vec<T> {
+    fn convert(self) -> Arc<Vec<T>> {
+        Arc::new(self)
+    }
+}
+
+impl<T: Clone> Convert<Vec<T>> for Arc<Vec<T>> {
+    fn convert(self) -> Vec<T> {
+        Arc::unwrap_or_clone(self)
     }
 }
 

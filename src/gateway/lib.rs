@@ -135,7 +135,7 @@ pub struct Addresses {
 }
 
 impl Addresses {
-    /// `config`, with these in place of those that it asks for. It is copied only where they differ: it may have thousands of routes.
+    /// `config`, with these in place of those that it asks for. It is copied only where they differ: it may have thousands of upstreams.
     fn shown_in(&self, config: &Arc<Config>) -> Shown {
         let asked = config.listen.iter().map(|listener| &listener.address);
         if asked.eq(&self.listen)

@@ -529,13 +529,18 @@ fn a_reload_takes_less_of_the_thread_of_the_admin_api_than_one_copy_of_all_consu
         credentials: Vec::new(),
         issuers: Vec::new(),
     };
-    config.consumers = (0..100_000).map(consumer).collect();
+    config.consumers = Arc::new((0..100_000).map(consumer).collect());
     let begun = processor_time();
-    drop(config.clone());
+    drop(config.consumers.to_vec());
     let copy = processor_time() - begun;
+    // As with a file, each generation has its own consumers to free.
+    let unshared = move || Config {
+        consumers: config.consumers.to_vec().into(),
+        ..config.clone()
+    };
     block_on(async {
-        let mut gateway = Gateway::start(config.clone()).await.unwrap();
-        let load: Load = Arc::new(move || Ok(config.clone()));
+        let mut gateway = Gateway::start(unshared()).await.unwrap();
+        let load: Load = Arc::new(move || Ok(unshared()));
         let begun = processor_time();
         assert!(gateway.reload(&load).await);
         let spent = processor_time() - begun;

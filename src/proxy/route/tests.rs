@@ -26,7 +26,7 @@ fn routes(routes: &str) -> Vec<RouteConfig> {
     let head =
         "node_id: a\nupstreams: [{name: app, targets: ['http://h:1']}]\nrouting: {escaped_slashes: pass}\n";
     let config = Config::from_yaml("w.yaml", &format!("{head}routes:\n{routes}"));
-    config.unwrap_or_else(|errors| panic!("{errors}")).routes
+    config.unwrap_or_else(|errors| panic!("{errors}")).routes.to_vec()
 }
 
 /// The same, ready to take requests, without limits.

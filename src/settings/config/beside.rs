@@ -1,6 +1,7 @@
 //! Two configurations of one node: that of its file, and what somebody else asks for beside it.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
 use super::error::{At, ConfigErrors, Origin, Report};
 use super::{Config, ListenerConfig};
@@ -26,27 +27,29 @@ impl Config {
         }
         self.listen.append(&mut others.listen);
         self.upstreams.append(&mut others.upstreams);
-        self.routes.append(&mut others.routes);
+        Arc::make_mut(&mut self.routes).extend(Arc::unwrap_or_clone(others.routes));
         self.limits.rules.append(&mut others.limits.rules);
         self.counter_names.extend(others.counter_names);
         let expiries = &others.extensions.key_expiries;
-        self.add_consumers(others.consumers, others.consumer_groups, expiries);
+        self.add_consumers(&others.consumers, others.consumer_groups, expiries);
         self.extensions.extend(others.extensions);
         Ok(self)
     }
 
-    fn add_consumers(&mut self, consumers: Vec<Consumer>, groups: Vec<String>, expiries: &KeyExpiries) {
+    fn add_consumers(&mut self, consumers: &[Consumer], groups: Vec<String>, expiries: &KeyExpiries) {
         let names: HashSet<&str> = self.consumers.iter().map(|one| &*one.name).collect();
         let proofs: HashSet<Proof<'_>> = self.consumers.iter().flat_map(proofs_of).collect();
-        let is_new = |one: &Consumer| {
+        let is_new = |one: &&Consumer| {
             !names.contains(&*one.name) && !proofs_of(one).any(|proof| proofs.contains(&proof))
         };
-        let new: Vec<_> = consumers.into_iter().filter(is_new).collect();
+        let new: Vec<_> = consumers.iter().filter(is_new).cloned().collect();
         // A consumer that is left out must not shorten the life of a key that it repeats.
         let hashes = new.iter().flat_map(|one| &one.credentials).map(|one| one.hash);
         let expiring = hashes.filter_map(|hash| Some((hash, *expiries.get(&hash)?)));
         self.extensions.key_expiries.extend(expiring);
-        self.consumers.extend(new);
+        if !new.is_empty() {
+            Arc::make_mut(&mut self.consumers).extend(new);
+        }
         // Where none are named, consumers alone say which there are.
         if !self.consumer_groups.is_empty() {
             let new = groups
@@ -106,7 +109,8 @@ impl Config {
     /// Names the listeners, and has routes of every listener be for these.
     fn keep_routes_to_own_listeners(&mut self) {
         let listeners: Vec<String> = self.listen.iter_mut().map(named).collect();
-        for route in self.routes.iter_mut().filter(|route| route.listeners.is_empty()) {
+        let routes = Arc::make_mut(&mut self.routes);
+        for route in routes.iter_mut().filter(|route| route.listeners.is_empty()) {
             route.listeners.clone_from(&listeners);
         }
     }

@@ -137,7 +137,7 @@ mod tests {
         let mut config =
             Config::from_yaml("test", &format!("{file}{whom}")).unwrap_or_else(|errors| panic!("{errors}"));
         let alice = config.consumers[0].clone();
-        config.consumers.resize(60_000, alice);
+        config.consumers = vec![alice; 60_000].into();
         let check = |windows: &[&str]| {
             let windows: Vec<_> = windows.iter().map(|text| (*text).to_owned()).collect();
             config.check_windows_of(&config.limits.rules[0], &windows, SyncMode::Gossip)

@@ -52,6 +52,7 @@ mod yaml_errors;
 use std::borrow::Borrow;
 use std::fmt;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use crate::consumers::Consumer;
 use weir_rules::NodeId;
@@ -136,8 +137,8 @@ pub struct Config {
     pub limits: LimitsConfig,
     /// The names of groups, if they are declared.
     pub consumer_groups: Vec<String>,
-    /// Whom requests can prove to be from.
-    pub consumers: Vec<Consumer>,
+    /// Whom requests can prove to be from. Clones of the configuration share them.
+    pub consumers: Arc<Vec<Consumer>>,
     /// The file that more of them were read from.
     pub consumers_file: Option<PathBuf>,
     /// The rate limit service. Its rules are among those of `limits`.
@@ -148,8 +149,8 @@ pub struct Config {
     pub upstreams: Vec<UpstreamConfig>,
     /// How requests are compared with routes.
     pub routing: RoutingConfig,
-    /// Which requests go where; at least one.
-    pub routes: Vec<RouteConfig>,
+    /// Which requests go where; at least one. Clones of the configuration share them.
+    pub routes: Arc<Vec<RouteConfig>>,
     /// Bounds and timeouts of the request path.
     pub proxy: ProxyConfig,
     /// How trusted proxies describe their requests.

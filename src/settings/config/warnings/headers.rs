@@ -87,7 +87,7 @@ struct Origins<'c> {
 impl<'c> Origins<'c> {
     fn new(config: &'c Config) -> Self {
         let mut set_later = HashMap::<_, Vec<_>>::new();
-        for route in &config.routes {
+        for route in config.routes.iter() {
             for forward in route.action.forwards() {
                 for changes in [&forward.headers, &forward.own_headers] {
                     let valued = [&changes.replace, &changes.default, &changes.set, &changes.add];
