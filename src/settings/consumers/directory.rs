@@ -1,13 +1,15 @@
 //! All consumers, found by what they prove themselves by.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::iter;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use smallvec::SmallVec;
 
-use super::credential::{Credential, CredentialKind, KeyExpiries};
+use super::credential::{CredentialKind, KeyExpiries};
 use super::issuers::Issuers;
 use super::published::PublishedKeys;
 use super::source::{Presented, Source};
@@ -53,7 +55,8 @@ pub struct Known {
     pub name: String,
     /// The places of its groups in the directory.
     pub groups: SmallVec<[usize; 4]>,
-    fields: SmallVec<[(HeaderName, HeaderValue); 4]>,
+    /// Its id, custom id and groups for upstreams, one per line. Prepared header values would take several times the memory.
+    lines: Box<str>,
 }
 
 /// A credential of a consumer.
@@ -64,8 +67,23 @@ pub(super) struct Held {
     pub(super) is_basic: bool,
     pub(super) hash: CredentialHash,
     pub(super) expires: Option<UnixMillis>,
-    /// What upstreams know it by.
-    pub(super) identifier: HeaderValue,
+    /// The username or the issuer; `None` for an API key.
+    pub(super) name: Option<Box<str>>,
+}
+
+impl Held {
+    /// Returns its name, or as much of a key's hash as tells it apart.
+    fn identifier(&self) -> HeaderValue {
+        let value = match &self.name {
+            Some(name) => HeaderValue::from_str(name),
+            None => {
+                let beginning = self.hash.beginning();
+                let digit = |at: usize| b"0123456789abcdef"[((beginning >> (60 - 4 * at)) & 0xf) as usize];
+                HeaderValue::from_bytes(&std::array::from_fn::<_, 16, _>(digit))
+            }
+        };
+        value.unwrap_or_else(|_| HeaderValue::from_static(""))
+    }
 }
 
 /// Whom a request is from.
@@ -99,27 +117,30 @@ impl Directory {
     #[doc(hidden)]
     #[must_use]
     pub fn with_expiries(consumers: &[Consumer], expiries: &KeyExpiries) -> Self {
-        let mut groups: Vec<String> = consumers.iter().flat_map(|one| one.groups.clone()).collect();
-        groups.sort_unstable();
-        groups.dedup();
+        // Inserting one at a time needs no list of all memberships, as `collect` does.
+        let mut groups = BTreeSet::new();
+        groups.extend(consumers.iter().flat_map(|one| &one.groups));
+        let groups: Box<[String]> = groups.into_iter().cloned().collect();
         let group = |name: &String| groups.binary_search(name).ok();
         let known = |(place, consumer): (usize, &Consumer)| Known {
             place,
             name: consumer.name.clone(),
             groups: consumer.groups.iter().filter_map(group).collect(),
-            fields: fields(consumer),
+            lines: lines(consumer),
         };
-        let held = |(place, consumer): (usize, &Consumer)| -> Vec<Held> {
-            let held = |credential: &Credential| Held {
+        let mut credentials = Vec::with_capacity(consumers.iter().map(|one| one.credentials.len()).sum());
+        for (place, consumer) in consumers.iter().enumerate() {
+            credentials.extend(consumer.credentials.iter().map(|credential| Held {
                 consumer: place,
                 is_basic: matches!(credential.kind, CredentialKind::Basic(_)),
                 hash: credential.hash,
                 expires: expiries.get(&credential.hash).copied(),
-                identifier: identifier(credential),
-            };
-            consumer.credentials.iter().map(held).collect()
-        };
-        let mut credentials: Vec<Held> = consumers.iter().enumerate().flat_map(held).collect();
+                name: match &credential.kind {
+                    CredentialKind::Basic(username) => Some(username.as_str().into()),
+                    CredentialKind::Key => None,
+                },
+            }));
+        }
         credentials.sort_unstable_by_key(|held| held.hash.beginning());
         let name = |place: &usize| consumers.get(*place).map(|consumer| consumer.name.as_str());
         let mut by_name: Box<[usize]> = (0..consumers.len()).collect();
@@ -129,7 +150,7 @@ impl Directory {
             by_name,
             credentials: credentials.into(),
             issuers: Issuers::new(consumers),
-            groups: groups.into(),
+            groups,
         }
     }
 
@@ -357,44 +378,40 @@ impl Caller<'_> {
 
     /// Tells upstreams whom the request is from.
     pub fn announce(&self, headers: &mut HeaderMap) {
-        for (name, value) in &self.consumer.fields {
-            headers.insert(name.clone(), value.clone());
+        let names = [
+            CONSUMER_USERNAME,
+            CONSUMER_ID,
+            CONSUMER_CUSTOM_ID,
+            CONSUMER_GROUPS,
+        ];
+        let texts = iter::once(&*self.consumer.name).chain(self.consumer.lines.split('\n'));
+        for (name, text) in names.into_iter().zip(texts).filter(|(_, text)| !text.is_empty()) {
+            if let Ok(value) = HeaderValue::from_str(text) {
+                headers.insert(name, value);
+            }
         }
         match self.held {
-            Some(held) => headers.insert(CREDENTIAL_IDENTIFIER, held.identifier.clone()),
+            Some(held) => headers.insert(CREDENTIAL_IDENTIFIER, held.identifier()),
             None => headers.insert(ANONYMOUS_CONSUMER, HeaderValue::from_static("true")),
         };
     }
 }
 
-fn fields(consumer: &Consumer) -> SmallVec<[(HeaderName, HeaderValue); 4]> {
+fn lines(consumer: &Consumer) -> Box<str> {
     let groups = consumer.groups.join(", ");
     let texts = [
-        (CONSUMER_USERNAME, Some(&consumer.name)),
-        (CONSUMER_ID, consumer.id.as_ref()),
-        (CONSUMER_CUSTOM_ID, consumer.custom_id.as_ref()),
-        (CONSUMER_GROUPS, Some(&groups).filter(|groups| !groups.is_empty())),
+        consumer.id.as_deref(),
+        consumer.custom_id.as_deref(),
+        Some(&*groups),
     ];
-    let field = |(name, text): (HeaderName, Option<&String>)| Some((name, value(text?)?));
-    texts.into_iter().filter_map(field).collect()
-}
-
-/// The username, or as much of a key's hash as tells it apart.
-fn identifier(credential: &Credential) -> HeaderValue {
-    let text = match &credential.kind {
-        CredentialKind::Basic(username) => username.clone(),
-        CredentialKind::Key => format!("{:016x}", credential.hash.beginning()),
-    };
-    value(&text).unwrap_or_else(|| HeaderValue::from_static(""))
-}
-
-/// Configured texts have no control characters, and so can be sent.
-pub(super) fn value(text: &str) -> Option<HeaderValue> {
-    HeaderValue::from_bytes(text.as_bytes()).ok()
+    // A configuration has no control characters, but a program can build any consumer.
+    let lines = texts.map(|text| text.filter(|text| !text.contains('\n')).unwrap_or_default());
+    lines.join("\n").into()
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::Credential;
     use super::*;
 
     fn consumer(name: &str, groups: &[&str], credentials: &[(&str, bool)]) -> Consumer {
@@ -487,12 +504,18 @@ mod tests {
         let directory = Directory::new(&[
             consumer("alice", &["paid", "beta"], &[("alice:s3", true)]),
             consumer("guest", &[], &[]),
+            Consumer {
+                id: Some("7".to_owned()),
+                custom_id: Some("a\nb".to_owned()),
+                ..consumer("zoë", &["paid"], &[("abc", false)])
+            },
         ]);
         let told = |caller: Caller<'_>| {
             let mut headers = HeaderMap::new();
             caller.announce(&mut headers);
-            let line =
-                |(name, value): (&HeaderName, &HeaderValue)| format!("{name}: {}", value.to_str().unwrap());
+            let line = |(name, value): (&HeaderName, &HeaderValue)| {
+                format!("{name}: {}", String::from_utf8_lossy(value.as_bytes()))
+            };
             let mut lines: Vec<String> = headers.iter().map(line).collect();
             lines.sort_unstable();
             lines
@@ -513,6 +536,17 @@ mod tests {
                 "x-anonymous-consumer: true",
                 "x-consumer-custom-id: c-guest",
                 "x-consumer-username: guest"
+            ]
+        );
+        let headers = asked(&[("authorization", "Bearer abc")]);
+        assert_eq!(
+            told(directory.identify(&[Source::Bearer], &headers, "").unwrap()),
+            [
+                "x-consumer-groups: paid",
+                "x-consumer-id: 7",
+                "x-consumer-username: zoë",
+                // printf abc | sha256sum
+                "x-credential-identifier: ba7816bf8f01cfea",
             ]
         );
     }

@@ -3,9 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use http::HeaderValue;
-
-use super::directory::{Held, value};
+use super::directory::Held;
 use super::published::PublishedKeys;
 use super::tenant::{PLACEHOLDER, Tenant};
 use super::token::{Token, TokenTerms};
@@ -43,7 +41,7 @@ impl Issuers {
                     is_basic: false,
                     expires: None,
                     hash: CredentialHash::of_key(format!("token issuer {}", issuer.name).as_bytes()),
-                    identifier: value(&issuer.name).unwrap_or_else(|| HeaderValue::from_static("")),
+                    name: Some(issuer.name.as_str().into()),
                 };
                 let trusted = Trusted {
                     issuer: issuer.clone(),
