@@ -50,7 +50,7 @@ use weir_cluster::snapshot::{Keeper, Place};
 use weir_cluster::{ClusterHandle, DynamicSeeds, LeaveOutcome};
 use weir_core::limit::{IdentityHasher, UnixMillis, Window};
 use weir_io::clock::since_epoch;
-use weir_io::heavy::Heavy;
+use weir_io::heavy::{self, Heavy};
 use weir_io::sockets::raise_descriptor_limit;
 use weir_node::{Node, Startup};
 use weir_proxy::{AccessLog, Proxy, ProxyMetrics, ProxyShared, RequestTracer};
@@ -186,6 +186,8 @@ impl Gateway {
         let mut signals = StopSignals::install()?;
         allow_connections(config.proxy.connections_max);
         let mut gateway = Self::start(config).await?;
+        // Loading has left free memory, which counts toward the budget.
+        heavy::release(());
         gateway.announce(source)?;
         gateway.reopen_log_at(reopen);
         let cluster = Arc::clone(&gateway.cluster);

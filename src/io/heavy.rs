@@ -2,6 +2,25 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// Longer than the purge delay in `src/allocator.rs`.
+const PURGE_WAIT: Duration = Duration::from_millis(250);
+
+/// Frees `value` on a new thread, and then lets the allocator return all free memory to the system.
+///
+/// mimalloc has no timer: it purges when a thread releases a page or exits after the delay, which an idle node does not do.
+pub fn release(value: impl Send + 'static) {
+    // Without a thread it is freed here, as the closure is dropped.
+    let _ = std::thread::Builder::new()
+        .name("weir-free".to_owned())
+        .spawn(move || {
+            drop(value);
+            std::thread::sleep(PURGE_WAIT);
+            // The allocator only notices the exit of a thread that has allocated.
+            drop(std::hint::black_box(Box::new(0_u8)));
+        });
+}
 
 /// Shares a value as an [`Arc`] does. It is freed on a thread of its own: whoever lets go of it last may have others to
 /// serve.
@@ -50,11 +69,7 @@ impl<T: Send + Sync> Deref for Heavy<T> {
 
 impl<T: Send + Sync> Drop for Last<T> {
     fn drop(&mut self) {
-        let value = self.0.take();
-        // Without a thread it is freed here, as the closure is dropped.
-        let _ = std::thread::Builder::new()
-            .name("weir-free".to_owned())
-            .spawn(move || drop(value));
+        release(self.0.take());
     }
 }
 
