@@ -10,22 +10,35 @@ const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
 /// With much less, a busy worker keeps faulting in the pages that its last batch of requests has freed.
 const PURGE_MILLIS: std::ffi::c_long = 200;
 
+/// `mi_option_arena_max_object_size` of mimalloc.h.
+const ARENA_MAX_OBJECT_SIZE: libmimalloc_sys::mi_option_t = 45;
+/// Larger blocks are mapped on their own. In an arena, a zeroed block that overlaps any used memory is cleared as a whole, which
+/// made the empty counter table resident.
+const ARENA_OBJECT_KIB_MAX: std::ffi::c_long = 4 << 10;
+
 /// To be called before there is another thread.
 #[expect(unsafe_code, reason = "the allocator has no other way to be set")]
 pub(crate) fn tune() {
-    // SAFETY: it stores a number, and there is no other thread yet. `MIMALLOC_PURGE_DELAY` goes before it.
-    unsafe { libmimalloc_sys::mi_option_set_default(PURGE_DELAY, PURGE_MILLIS) };
+    for (option, value) in [
+        (PURGE_DELAY, PURGE_MILLIS),
+        (ARENA_MAX_OBJECT_SIZE, ARENA_OBJECT_KIB_MAX),
+    ] {
+        // SAFETY: it stores a number, and there is no other thread yet. The option's `MIMALLOC_` variable goes before it.
+        unsafe { libmimalloc_sys::mi_option_set_default(option, value) };
+    }
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
     #[expect(unsafe_code, reason = "the allocator has no other way to be asked")]
-    fn the_option_that_is_set_is_the_one_that_begins_as_a_second() {
-        // SAFETY: it loads a number that nobody stores meanwhile.
-        assert_eq!(
-            unsafe { libmimalloc_sys::mi_option_get(super::PURGE_DELAY) },
-            1_000
-        );
+    fn the_options_that_are_set_begin_as_a_second_and_as_two_gibibytes() {
+        for (option, default) in [
+            (super::PURGE_DELAY, 1_000),
+            (super::ARENA_MAX_OBJECT_SIZE, 2 << 20),
+        ] {
+            // SAFETY: it loads a number that nobody stores meanwhile.
+            assert_eq!(unsafe { libmimalloc_sys::mi_option_get(option) }, default);
+        }
     }
 }
