@@ -9,6 +9,7 @@
 
 mod access;
 mod limits;
+mod memory;
 #[path = "operations/output.rs"]
 mod output;
 

@@ -80,6 +80,7 @@ autoscaling:
 resources:
   requests: {cpu: 250m, memory: 256Mi}
   # No CPU limit: throttling delays both responses and counter replication.
+  # For 100,000 consumers, add 256Mi. See "Sizing" in docs/kubernetes.md.
   limits: {memory: 512Mi}
 
 service:

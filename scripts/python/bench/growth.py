@@ -11,6 +11,7 @@ from statistics import median
 
 from processes import Address, Process, stopped_after, url
 
+from . import footprint
 from .contestants import HOST, PATH, Contestant, scratch, start_upstream, start_weir
 from .load import Case, measure
 from .options import raise_file_limit
@@ -49,7 +50,11 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=3.0, help="of each round")
     parser.add_argument("--only", choices=list(STEPS))
+    parser.add_argument("--memory", action="store_true", help="measure the memory of large configurations instead")
     args = parser.parse_args()
+    if args.memory:
+        footprint.print_table()
+        return
     raise_file_limit()
     upstream, address = start_upstream(max(os.sched_getaffinity(0)))
     print(f"Beside {Load()}, in rounds that alternate with it:\n")

@@ -1,0 +1,80 @@
+//! The resident memory of a node with a large configuration: at rest, during a reload, and after it.
+
+use std::fs;
+use std::path::Path;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::{Node, PATIENCE};
+
+/// Port 0 makes the node hold a second `Config`, with its actual addresses.
+const BASE: &str = "node_id: a\nlisten: 127.0.0.1:0\nadmin: {listen: 127.0.0.1:0}\nlog: {json: true}\n\
+    proxy: {workers: 1}\nupstreams: [{name: app, targets: 'http://127.0.0.1:9'}]\n\
+    rules: [{name: all, by: ip, windows: 100/minute}]\n";
+
+/// Returns the bytes of its anonymous memory, and their peak.
+fn usage(node: &Node) -> (usize, usize) {
+    let status = fs::read_to_string(format!("/proc/{}/status", node.process.id())).unwrap();
+    let bytes = |name: &str| {
+        let value = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
+        value.trim_end_matches("kB").trim().parse::<usize>().unwrap() * 1024
+    };
+    (bytes("RssAnon:"), bytes("VmHWM:") - bytes("RssFile:"))
+}
+
+fn reload(node: &Node) {
+    node.signal("HUP");
+    node.logged("configuration reloaded");
+}
+
+/// Checks the bytes that each of `count` items of the list after `head` adds to a node with one item.
+fn check(head: &str, item: fn(usize) -> String, count: usize, [rest_max, peak_max]: [usize; 2]) {
+    let start = |count| {
+        let items: String = (0..count).map(item).collect();
+        // With a delay, timing decides how much freed memory is reused, and thus stays resident, before it is purged.
+        let variables = [("MIMALLOC_PURGE_DELAY", Path::new("0"))];
+        let node = Node::with(format!("{BASE}{head}{items}"), &variables);
+        node.becomes_ready();
+        node
+    };
+    let small = start(1);
+    reload(&small);
+    let (_, base) = usage(&small);
+    let node = start(count);
+    let each = |bytes: usize| bytes.saturating_sub(base) / count;
+    let settle = |when: &str| {
+        let deadline = Instant::now() + PATIENCE;
+        let rest = || each(usage(&node).0);
+        while rest() > rest_max {
+            assert!(Instant::now() < deadline, "{} bytes each after {when}", rest());
+            thread::sleep(Duration::from_millis(20));
+        }
+    };
+    settle("the start");
+    reload(&node);
+    settle("a reload");
+    let peak = each(usage(&node).1);
+    assert!(peak <= peak_max, "{peak} bytes each at the peak");
+}
+
+#[test]
+fn a_consumer_takes_at_most_1100_bytes_and_2500_during_a_reload() {
+    let consumer = |n| {
+        format!(
+            "- {{name: c{n}, groups: [g{}], keys: ['sha256:{n:064x}']}}\n",
+            n % 5
+        )
+    };
+    check(
+        "all_routes: {auth: on}\nconsumers:\n",
+        consumer,
+        20_000,
+        [1_100, 2_500],
+    );
+}
+
+#[test]
+fn a_route_takes_at_most_5000_bytes_and_10000_during_a_reload() {
+    let route = |n| format!("- {{name: r{n}, hosts: [a.test], path_prefix: /api/{n}, upstream: app}}\n");
+    check("routes:\n", route, 3_000, [5_000, 10_000]);
+}
