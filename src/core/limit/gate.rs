@@ -185,14 +185,14 @@ impl Gate {
         let pools = self.pools.iter().map(|pool| {
             let limit = PoolLimit {
                 shape: pool.shape,
-                is_gossip: pool.mode == SyncMode::Gossip,
+                mode: pool.mode,
                 client_limits: self.client_limits,
             };
             (pool.id, limit)
         });
         let turn = PoolLimit {
             shape: Shape::slots(1),
-            is_gossip: false,
+            mode: SyncMode::Local,
             client_limits: None,
         };
         pools.chain(self.queue.or(self.response_queue).map(|_| (self.turn, turn)))

@@ -51,7 +51,7 @@ pub(crate) struct PoolKey {
 #[derive(Clone, Copy)]
 pub(super) struct PoolLimit {
     pub(super) shape: Shape,
-    pub(super) is_gossip: bool,
+    pub(super) mode: SyncMode,
     /// The rule's family ID, if clients can have limits of their own.
     pub(super) client_limits: Option<RuleId>,
 }
@@ -155,22 +155,17 @@ impl Pools {
                 return entry.pool.admit_all(now);
             };
             let shape = client_shape(limit.shape, limit.client_limits, counters, key.key, now);
-            if (entry.pool.shape(), entry.is_gossip) != (shape, limit.is_gossip) {
-                entry.is_gossip = limit.is_gossip;
+            let is_gossip = limit.mode == SyncMode::Gossip;
+            if (entry.pool.shape(), entry.is_gossip) != (shape, is_gossip) {
+                entry.is_gossip = is_gossip;
                 entry.pool.refill_until(now);
                 entry.pool.resize(shape);
-                entry.pool.handle_membership(self.sharing(limit.is_gossip));
+                entry.pool.handle_membership(self.sharing(is_gossip));
             }
             // The register has been converted to this shape. The next one can come from a client's limit, which converts only pools.
-            let mode = if limit.is_gossip {
-                SyncMode::Gossip
-            } else {
-                SyncMode::Local
-            };
-            if !self.is_shared(limit.is_gossip) {
-                entry
-                    .pool
-                    .load(Registers::of_pool(counters, key, mode), Sharing::default(), now);
+            if !self.is_shared(is_gossip) {
+                let registers = Registers::of_pool(counters, key, limit.mode);
+                entry.pool.load(registers, Sharing::default(), now);
             }
         });
     }

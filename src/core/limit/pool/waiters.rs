@@ -141,11 +141,10 @@ impl Waiters {
 
     /// Denies the requests before `ticket` that are not queued and cost more than `available`. Returns whether there were any.
     pub(super) fn deny(&mut self, ticket: u64, available: u64) -> bool {
-        let before = self.waiting.len();
-        if self.queued < before && self.first().is_some_and(|first| first.ticket < ticket) {
-            self.deny_where(|waiter| waiter.ticket < ticket && !waiter.is_queued && waiter.cost > available);
-        }
-        self.waiting.len() < before
+        self.queued < self.len()
+            && self.first().is_some_and(|first| first.ticket < ticket)
+            && self
+                .deny_where(|waiter| waiter.ticket < ticket && !waiter.is_queued && waiter.cost > available)
     }
 
     /// Denies the requests that cost more than `capacity`, queued or not.
@@ -156,24 +155,21 @@ impl Waiters {
     /// Denies the queued requests that are late, given the cost of those that stay in front of them, if the first or the last one
     /// is. Returns whether there were any.
     pub(super) fn deny_late(&mut self, is_late: impl Fn(&Waiter, u64) -> bool) -> bool {
-        let (before, mut ahead) = (self.waiting.len(), 0);
         let is_late = |waiter: &Waiter, ahead| waiter.is_queued && is_late(waiter, ahead);
-        if self.first().is_some_and(|first| is_late(first, 0))
-            || self
-                .waiting
-                .back()
-                .is_some_and(|last| is_late(last, self.cost - last.cost))
-        {
-            self.deny_where(|waiter| {
+        let (mut ahead, last) = (0, self.waiting.back());
+        let has_late = self.first().is_some_and(|first| is_late(first, 0))
+            || last.is_some_and(|last| is_late(last, self.cost - last.cost));
+        has_late
+            && self.deny_where(|waiter| {
                 let is_denied = is_late(waiter, ahead);
                 ahead += waiter.cost * u64::from(!is_denied);
                 is_denied
-            });
-        }
-        self.waiting.len() < before
+            })
     }
 
-    fn deny_where(&mut self, mut is_denied: impl FnMut(&Waiter) -> bool) {
+    /// Returns whether it has denied any.
+    fn deny_where(&mut self, mut is_denied: impl FnMut(&Waiter) -> bool) -> bool {
+        let before = self.len();
         self.waiting.retain(|waiter| {
             let is_denied = is_denied(waiter);
             if is_denied {
@@ -184,6 +180,7 @@ impl Waiters {
             }
             !is_denied
         });
+        self.len() < before
     }
 
     /// Returns whether a request was denied, and forgets that.

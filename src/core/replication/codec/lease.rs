@@ -176,13 +176,8 @@ struct WireMessage {
     message: LeaseMessage,
 }
 
-/// The [`Refunds`] of the message at `index`. The padding has a list of them after the condition and the layout.
-#[derive(Encode, Decode)]
-struct WireRefunds {
-    index: u64,
-    pending: u64,
-    refunded: u64,
-}
+/// The index of a message, and the fields of its [`Refunds`]. The padding has a list of them after the condition and the layout.
+type WireRefunds = (u64, u64, u64);
 
 /// The most that one entry adds to a frame, including the growth of the lengths of the list and the padding.
 const REFUNDS_BYTES_MAX: usize = 3 + 2 * 9 + 3 + 2;
@@ -298,13 +293,9 @@ fn encode_padding(frame: &LeaseFrame) -> Vec<u8> {
     if let Some(condition) = frame.condition {
         let refunds = (0..).zip(&frame.messages).filter_map(|(index, (_, message))| {
             let Refunds { pending, refunded } = message.refunds()?;
-            Some(WireRefunds {
-                index,
-                pending,
-                refunded,
-            })
+            Some((index, pending, refunded))
         });
-        let refunds = Vec::from_iter(refunds);
+        let refunds: Vec<WireRefunds> = refunds.collect();
         padding.push(condition as u8);
         if frame.layout != Layout::default() || !refunds.is_empty() {
             padding.push(frame.layout.0);
@@ -325,12 +316,7 @@ fn decode_refunds(padding: &[u8], frame: &mut LeaseFrame) -> Result<(), FrameErr
     else {
         return Ok(());
     };
-    for WireRefunds {
-        index,
-        pending,
-        refunded,
-    } in wire::read_prefix::<Vec<_>>(list)?
-    {
+    for (index, pending, refunded) in wire::read_prefix::<Vec<WireRefunds>>(list)? {
         match usize::try_from(index)
             .ok()
             .and_then(|at| frame.messages.get_mut(at))

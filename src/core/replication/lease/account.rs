@@ -27,15 +27,7 @@ pub(super) struct Usage {
 }
 
 impl Usage {
-    /// This usage without its waiting requests.
-    pub(super) fn without_demand(self) -> Self {
-        Self {
-            demand: Demand::default(),
-            ..self
-        }
-    }
-
-    fn covered(&self) -> u64 {
+    pub(super) fn covered(&self) -> u64 {
         (self.count + self.demand.covered).min(COUNT_MAX)
     }
 
@@ -87,10 +79,8 @@ impl Account {
         self.request = None;
     }
 
-    /// Gives back the hits that waiting requests cannot use, except for `keep`. The caller must apply the lower lease
-    /// before it reads the count for its next report.
-    pub(super) fn release(&mut self, usage: &Usage, keep: u64, serials: &mut Serials) {
-        let kept = usage.covered().saturating_add(keep);
+    /// Gives back the hits beyond `kept`. The caller must apply the lower lease before it reads the count for its next report.
+    pub(super) fn release(&mut self, kept: u64, serials: &mut Serials) {
         if kept < self.lease {
             *self = Self::open(kept, serials);
         }

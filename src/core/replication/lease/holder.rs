@@ -227,12 +227,12 @@ impl Leases {
         }
         let had_request = account.has_request();
         match trigger {
-            Trigger::Recall {
-                keep, preempts: true, ..
-            } => account.release(&usage.without_demand(), keep, serials),
-            Trigger::Recall { keep, .. } => account.release(&usage, keep, serials),
+            Trigger::Recall { keep, preempts, .. } => {
+                let needed = if preempts { usage.count } else { usage.covered() };
+                account.release(needed + keep, serials);
+            }
             // The rest is too small for any waiting request, and giving it back now voids no grant.
-            _ if usage.demand.uncovered > 0 && !had_request => account.release(&usage, 0, serials),
+            _ if usage.demand.uncovered > 0 && !had_request => account.release(usage.covered(), serials),
             _ => {}
         }
         if counters

@@ -36,6 +36,12 @@ impl Cluster<'_> {
         self.reachable.binary_search(&node).is_ok() && !self.lagging.contains(&node)
     }
 
+    /// Returns the nodes that requests wait for.
+    pub(super) fn prompt(self) -> impl Iterator<Item = OriginIndex> {
+        let reachable = self.reachable.iter().copied();
+        reachable.filter(move |node| !self.lagging.contains(node))
+    }
+
     /// Returns how long a request waits for a recall: long enough for a silent holder to be suspected first.
     fn patience(self) -> Duration {
         2 * self.timeout

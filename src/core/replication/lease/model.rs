@@ -187,12 +187,12 @@ impl Leasing {
                 if let Verdict::Recall { keep, .. } = grant.verdict {
                     // Time stands still, so no recall is repeated. Here every recall preempts conditional requests.
                     let usage = self.usage(node, to);
-                    let kept = if self.is_conditional {
-                        usage.without_demand()
+                    let needed = if self.is_conditional {
+                        usage.count
                     } else {
-                        usage
+                        usage.covered()
                     };
-                    node.account.release(&kept, keep, &mut node.serials);
+                    node.account.release(needed + keep, &mut node.serials);
                     let is_request = from == node.arbiter && usage.demand.uncovered > 0;
                     if node.reports < REPORTS_MAX {
                         self.report(state, to, from, is_request);
@@ -311,7 +311,7 @@ impl Model for Leasing {
                 self.admit(node, me);
                 let usage = self.usage(node, me);
                 if usage.demand.uncovered > 0 && !node.account.has_request() {
-                    node.account.release(&usage, 0, &mut node.serials);
+                    node.account.release(usage.covered(), &mut node.serials);
                 }
                 let arbiter = node.arbiter;
                 self.report(&mut state, me, arbiter, true);

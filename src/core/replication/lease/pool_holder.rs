@@ -31,28 +31,13 @@ pub(super) enum Trigger {
 impl Leases {
     /// Reports the pools that requests wait for.
     pub(in crate::replication) fn handle_pool_changes(&mut self, counters: &Counters, now: Now) {
-        self.review_each(
-            counters,
-            counters.pools().take_unreported(false),
-            Trigger::Change,
-            now,
-        );
-    }
-
-    pub(super) fn review_each(
-        &mut self,
-        counters: &Counters,
-        keys: Vec<PoolKey>,
-        trigger: Trigger,
-        now: Now,
-    ) {
-        for key in keys {
-            self.review_pool(counters, key, trigger, now);
+        for key in counters.pools().take_unreported(false) {
+            self.review_pool(counters, key, Trigger::Change, now);
         }
     }
 
     /// Sends the reports that are due, and sets the timer of the next.
-    fn review_pool(&mut self, counters: &Counters, key: PoolKey, trigger: Trigger, now: Now) {
+    pub(super) fn review_pool(&mut self, counters: &Counters, key: PoolKey, trigger: Trigger, now: Now) {
         let has_account = counters.pools().with(key, None, |pool, sharing| {
             if sharing.is_shared() {
                 pool.load(registers(counters, key), sharing, now.wall);

@@ -285,7 +285,7 @@ impl PoolLedger {
     }
 
     fn has_unknown(&self, cluster: Cluster<'_>) -> bool {
-        self.is_successor && prompt(cluster).any(|node| self.is_unknown(node))
+        self.is_successor && cluster.prompt().any(|node| self.is_unknown(node))
     }
 
     /// Returns the slots that `node` may be using, or the tokens that it may still spend.
@@ -415,13 +415,4 @@ impl PoolLedger {
     fn entry(&self, node: OriginIndex) -> Option<&Entry> {
         self.position(node).ok().map(|at| &self.entries[at])
     }
-}
-
-/// Returns the nodes that requests wait for.
-fn prompt(cluster: Cluster<'_>) -> impl Iterator<Item = OriginIndex> {
-    cluster
-        .reachable
-        .iter()
-        .copied()
-        .filter(move |node| !cluster.lagging.contains(node))
 }

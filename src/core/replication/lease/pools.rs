@@ -92,7 +92,9 @@ impl Leases {
             self.pools.pause_implicit(counters, now);
         }
         if is_succession || has_other_standbys {
-            self.review_each(counters, self.pools.holdings.keys(), Trigger::Change, now);
+            for key in self.pools.holdings.keys() {
+                self.review_pool(counters, key, Trigger::Change, now);
+            }
         }
         self.pools
             .unallocated
@@ -136,12 +138,9 @@ impl Leases {
     }
 
     pub(super) fn handle_pool_timeout(&mut self, counters: &Counters, now: Now) {
-        self.review_each(
-            counters,
-            self.pools.holdings.due(now.monotonic),
-            Trigger::Timer,
-            now,
-        );
+        for key in self.pools.holdings.due(now.monotonic) {
+            self.review_pool(counters, key, Trigger::Timer, now);
+        }
         self.pools
             .unallocated
             .extend(self.pools.ledgers.due(now.monotonic));
@@ -152,12 +151,9 @@ impl Leases {
         counters
             .pools()
             .set_sharing(self.pools.nodes, now.monotonic >= self.pools.implicit_from);
-        self.review_each(
-            counters,
-            counters.pools().take_unreported(true),
-            Trigger::Tick,
-            now,
-        );
+        for key in counters.pools().take_unreported(true) {
+            self.review_pool(counters, key, Trigger::Tick, now);
+        }
         let cutoff = now.monotonic.saturating_sub(SAVED_FROM + self.peers.timeout());
         while self.pools.ledgers.pop_idle(cutoff).is_some() {}
     }

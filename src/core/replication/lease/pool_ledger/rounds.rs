@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{Messages, PoolLedger, prompt};
+use super::{Messages, PoolLedger};
 use crate::limit::pool::PoolRecall;
 use crate::replication::codec::LeaseMessage;
 use crate::replication::lease::backoff;
@@ -41,7 +41,7 @@ impl PoolLedger {
     }
 
     pub(super) fn has_unused(&self, cluster: Cluster<'_>) -> bool {
-        prompt(cluster).any(|node| self.unused_of(node, cluster) > 0)
+        cluster.prompt().any(|node| self.unused_of(node, cluster) > 0)
     }
 
     pub(super) fn wants_round(&self, cluster: Cluster<'_>, is_overcommitted: bool, now: Duration) -> bool {
@@ -79,7 +79,7 @@ impl PoolLedger {
         messages.extend(lagging.map(|node| (node, recall)));
         self.round = Some(Round {
             id,
-            pending: prompt(cluster).filter(holds).collect(),
+            pending: cluster.prompt().filter(holds).collect(),
             attempts: 0,
             retry_at: now,
         });
