@@ -8,7 +8,7 @@ use weir_rules::{Companion, KeyHash, LimitKind, Period, RuleId, RuleIds, SyncMod
 
 use super::clients::{ClientId, OverrideKind};
 use super::counters::Counters;
-use super::pool::{PoolKey, Shape, Sharing};
+use super::pool::{Pool, PoolKey, Shape, Sharing};
 use super::register::Registers;
 
 /// Changed limits of clients are collected for this long, because each update reads all of them.
@@ -92,7 +92,7 @@ impl BucketShapes {
         self.buckets.keys().any(|id| !former.buckets.contains_key(id))
     }
 
-    /// Converts the registers of the shared buckets whose shape has changed since `former`, if this node `arbitrates` them.
+    /// Converts the levels of the buckets whose shape has changed since `former`, if this node `arbitrates` them or decides alone.
     pub(crate) fn convert_levels(
         &self,
         former: &Self,
@@ -116,17 +116,23 @@ impl BucketShapes {
             }
         }
         for key in keys {
-            let is_shared = self
+            let shapes = former.of(key).zip(self.of(key)).filter(|(from, to)| from != to);
+            let Some(((from, to), bucket)) = shapes.zip(self.buckets.get(&key.rule)) else {
+                continue;
+            };
+            let registers = Registers::of_pool(counters, key, bucket.mode);
+            let has_same_rule = former
                 .buckets
                 .get(&key.rule)
-                .is_some_and(|bucket| bucket.is_shared(counters));
-            if let Some((from, to)) = former.of(key).zip(self.of(key))
-                && from != to
-                && is_shared
-                && arbitrates(key.key)
-            {
-                let registers = Registers::of_pool(counters, key, SyncMode::Gossip);
-                convert_level((registers, from), (registers, to), true, now);
+                .is_some_and(|previous| previous.shape == bucket.shape);
+            if bucket.is_shared(counters) {
+                if arbitrates(key.key) {
+                    convert_level((registers, from), (registers, to), true, now);
+                }
+            } else if has_same_rule && registers.level(now).full_at > now {
+                // Only the client's limit has changed. Its next request may find no pool that knows the former shape.
+                let convert = |pool: &mut Pool, _| pool.convert(registers, [from, to], now);
+                counters.pools().with(key, Some((from, now)), convert);
             }
         }
     }

@@ -11,6 +11,7 @@ use weir_core::limit::{Charge, Hits, KeyHash, UnixMillis};
 
 use super::pools::{Cluster, MS, SECOND, rule};
 use super::seed_count;
+use crate::fault::Fault;
 use crate::waits::Request;
 
 /// No bucket gains a token during a test. The rates need registers of three lengths.
@@ -129,6 +130,46 @@ fn no_sequence_of_changes_adds_or_removes_tokens() {
         }
     }
     assert!(failures.is_empty(), "{failures:#?}");
+}
+
+#[test]
+fn a_client_limit_on_a_single_node_keeps_the_spent_tokens_of_a_lost_pool() {
+    for loss in ["eviction", "restart", "scaling"] {
+        for (rate, lasts) in [(5, 600), (20, 600), (20, 2)] {
+            let nodes = 1 + usize::from(loss == "scaling");
+            let mut cluster = Cluster::new((nodes, 1), &["10/hour burst 20"]);
+            let rng = &mut SmallRng::seed_from_u64(1);
+            assert_eq!(send(&mut cluster, rng, 0, 8), 8);
+            let set_limit = |cluster: &mut Cluster| {
+                let until = cluster.wall().plus(lasts * SECOND);
+                set_client_limit(cluster, 0, 0, &format!("{rate}/hour burst 20"), until);
+                cluster.run(SECOND / 2);
+            };
+            // A short limit ends after the loss.
+            let expires = lasts == 2 && loss == "eviction";
+            if expires {
+                set_limit(&mut cluster);
+            }
+            match loss {
+                // These keys share a shard of the pools.
+                "eviction" => (1..3_500).for_each(|other| _ = send(&mut cluster, rng, 64 * other, 1)),
+                "restart" => {
+                    cluster.inject(&Fault::Crash { node: 0 });
+                    cluster.inject(&Fault::Restore { node: 0 });
+                }
+                _ => cluster.inject(&Fault::Leave { node: 1 }),
+            }
+            cluster.run(5 * SECOND);
+            if !expires {
+                set_limit(&mut cluster);
+            }
+            assert_eq!(
+                send(&mut cluster, rng, 0, 30),
+                12,
+                "{loss}, {rate}/hour for {lasts} s"
+            );
+        }
+    }
 }
 
 #[test]

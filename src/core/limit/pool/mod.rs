@@ -162,8 +162,8 @@ impl Pools {
                 entry.pool.resize(shape);
                 entry.pool.handle_membership(self.sharing(is_gossip));
             }
-            // The register has been converted to this shape. The next one can come from a client's limit, which converts only pools.
-            if !self.is_shared(is_gossip) {
+            // The register has been converted to the rule's shape. A client's limit converts it only in the next turn of gossip.
+            if !self.is_shared(is_gossip) && shape == limit.shape {
                 let registers = Registers::of_pool(counters, key, limit.mode);
                 entry.pool.load(registers, Sharing::default(), now);
             }

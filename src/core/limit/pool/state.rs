@@ -138,6 +138,19 @@ impl Pool {
         }
     }
 
+    /// Changes the shape of a bucket that this node decides alone. Unless this pool has the level, the register has it in the first shape.
+    pub(in crate::limit) fn convert(
+        &mut self,
+        registers: Registers<'_>,
+        [from, to]: [Shape; 2],
+        now: UnixMillis,
+    ) {
+        self.update(if self.is_owner { self.shape } else { from }, now);
+        self.load(registers, Sharing::default(), now);
+        self.resize(to);
+        self.save(registers, now);
+    }
+
     /// Records the level as far as this node knows it, before the bucket moves to another ID.
     pub(super) fn hand_over(&mut self, registers: Registers<'_>, now: UnixMillis) {
         self.balance.needs_epoch &= std::mem::take(&mut self.is_owner);
