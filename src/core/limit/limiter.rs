@@ -428,7 +428,8 @@ impl Limiter {
         };
         charges.into_iter().any(|charge| {
             let mut pools = table.gate(charge.rule).into_iter().flat_map(Gate::shapes);
-            table.windows(charge.rule).iter().any(is_gossip) || pools.any(|(_, limit)| limit.mode == SyncMode::Gossip)
+            table.windows(charge.rule).iter().any(is_gossip)
+                || pools.any(|(_, limit)| limit.mode == SyncMode::Gossip)
         })
     }
 

@@ -54,7 +54,7 @@ impl Shape {
         self.time_for(self.units(tokens))
     }
 
-    /// Returns the final costs that an arbiter may leave unreported, and again unreplicated: together a quarter of the burst.
+    /// Returns the final costs that a node may leave unreported, and its arbiter unreplicated: together a quarter of the burst.
     pub(crate) fn significant(self) -> u64 {
         (self.capacity / 8).max(1)
     }

@@ -101,16 +101,6 @@ pub(crate) struct PoolGrant {
     pub(crate) is_closed: bool,
 }
 
-/// How long a grant may have waited in this node's socket.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Delivery {
-    Prompt,
-    /// The node lags. The bucket can have refilled since, so the tokens serve only the requests that were reported.
-    Late,
-    /// The node has stalled. The arbiter can have given the slots or tokens to others, so the requests ask again.
-    Void,
-}
-
 /// An arbiter's request to return all unused slots or tokens, and to report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub(crate) struct PoolRecall {

@@ -343,8 +343,9 @@ impl Pool {
             self.waiters.wake_first();
             self.report_demand(sharing);
         } else if sharing.is_shared() {
-            // No other node knows of the costs on the arbiter.
-            let is_urgent = self.open(sharing).is_local && self.uncharged() > self.shape.significant();
+            // Unreported costs are lost if this node stalls or crashes.
+            self.open(sharing);
+            let is_urgent = self.uncharged() > self.shape.significant();
             self.report_by(if is_urgent {
                 Urgency::Now
             } else {
@@ -433,14 +434,8 @@ impl Pool {
 
     /// Grants the waiting requests that fit, in order.
     fn serve(&mut self, sharing: Sharing, now: UnixMillis) {
-        self.serve_before(u64::MAX, sharing, now);
-    }
-
-    /// Like [`Pool::serve`], for the requests that are older than the `serial` number.
-    fn serve_before(&mut self, serial: u64, sharing: Sharing, now: UnixMillis) {
         let mut has_served = false;
         while let Some(&Waiter { ticket, cost, .. }) = self.waiters.first()
-            && ticket < serial
             && self.take(cost, sharing, now)
         {
             self.waiters.remove(ticket);

@@ -118,12 +118,12 @@ impl Waiters {
         Some(waiter)
     }
 
-    /// Removes and wakes the requests before `ticket` that are not queued and fit `amount` together. Returns their cost.
-    pub(super) fn remove_fitting(&mut self, ticket: u64, amount: u64) -> u64 {
+    /// Removes and wakes the requests that are not queued and fit `amount` together. Returns their cost.
+    pub(super) fn remove_fitting(&mut self, amount: u64) -> u64 {
         let mut cost = 0;
         if self.has_mixed_costs && amount > 0 && self.queued < self.waiting.len() {
             self.waiting.retain(|waiter| {
-                let fits = waiter.ticket < ticket && !waiter.is_queued && waiter.cost <= amount - cost;
+                let fits = !waiter.is_queued && waiter.cost <= amount - cost;
                 if fits {
                     cost += waiter.cost;
                     waiter.wake();

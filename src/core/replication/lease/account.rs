@@ -43,8 +43,6 @@ pub(super) struct Account {
     lease: u64,
     /// The serial number and the wanted count of the newest request without a final answer.
     request: Option<(u64, u64)>,
-    /// The `next_cost` of the newest request.
-    requested_cost: u64,
 }
 
 impl Account {
@@ -54,7 +52,6 @@ impl Account {
             term: serials.next(),
             lease,
             request: None,
-            requested_cost: 0,
         }
     }
 
@@ -66,12 +63,9 @@ impl Account {
         self.request.is_some()
     }
 
-    /// Returns whether requests wait for hits that the arbiter has not been asked for. Its answer to a costlier request
-    /// does not decide a cheaper one.
+    /// Returns whether requests wait for hits that the arbiter has not been asked for.
     pub(super) fn needs_request(&self, usage: &Usage) -> bool {
-        let is_outdated =
-            |(_, wanted)| wanted < usage.wanted() || usage.demand.next_cost < self.requested_cost;
-        usage.demand.uncovered > 0 && self.request.is_none_or(is_outdated)
+        usage.demand.uncovered > 0 && self.request.is_none_or(|(_, wanted)| wanted < usage.wanted())
     }
 
     /// Stops waiting for an answer. A late one still raises the lease.
@@ -105,7 +99,6 @@ impl Account {
         let serial = serials.next();
         if is_request {
             self.request = Some((serial, usage.wanted()));
-            self.requested_cost = usage.demand.next_cost;
         }
         Report {
             serial,

@@ -1,7 +1,5 @@
 //! The leases that this node holds: requests them for waiting requests, renews them, and gives them back.
 
-use std::time::Duration;
-
 use crate::limit::lease::{self, Lease};
 use crate::limit::{Counters, Demand, LeasedRow, Now, RowKey, RowRef, RowView};
 use crate::replication::codec::{LeaseGrant, LeaseMessage, Verdict};
@@ -81,19 +79,6 @@ impl Leases {
         self.review(counters, row, Trigger::Demand, now);
     }
 
-    /// The timer of `row` has expired.
-    pub(super) fn retry(&mut self, counters: &Counters, row: RowRef, now: Now) {
-        if counters
-            .view(row)
-            .is_some_and(|view| view.key.window.end <= now.wall)
-        {
-            // Its requests belong to the next window. They would not use a lease for this one, so the arbiter would have to
-            // grant and recall the same hits node by node.
-            counters.waiting().rights_came(row, u64::MAX);
-        }
-        self.review(counters, row, Trigger::Retry, now);
-    }
-
     /// Gives up all explicit leases, and the grants in transit.
     pub(super) fn void_accounts(&mut self, counters: &Counters) {
         counters.revoke_leases();
@@ -125,7 +110,7 @@ impl Leases {
                     demand: Demand::default(),
                 };
                 let report = Account::open(count, &mut self.serials).report(&usage, false, &mut self.serials);
-                self.send(from, key, LeaseMessage::Report(report), now);
+                self.send(from, key, LeaseMessage::Report(report));
             }
             return;
         };
@@ -265,11 +250,6 @@ impl Leases {
         let request = asks.then(|| (arbiter, account.report(&usage, true, serials)));
         holding.attempts += u32::from(trigger == Trigger::Retry);
         let retry_at = now.monotonic + backoff(self.peers.retry_interval(arbiter), holding.attempts);
-        let window_left = key.window.end.since(now.wall);
-        let retry_at = match window_left {
-            Duration::ZERO => retry_at,
-            left => retry_at.min(now.monotonic + left),
-        };
         let is_active = holding.account.has_request() || usage.demand.covered > 0 || lacks;
         let running = self
             .holdings
@@ -278,7 +258,7 @@ impl Leases {
         self.holdings
             .set_timer(row, is_active.then(|| running.unwrap_or(retry_at)));
         for (to, report) in answer.into_iter().chain(request) {
-            self.send(to, key, LeaseMessage::Report(report), now);
+            self.send(to, key, LeaseMessage::Report(report));
         }
     }
 

@@ -20,8 +20,6 @@ pub(super) struct Cluster<'a> {
     pub(super) reachable: &'a [OriginIndex],
     /// Those of them that answer late. No request waits for them, so their unused leases are written off too.
     pub(super) lagging: &'a [OriginIndex],
-    /// The arbiter lags. So do the other nodes, or one of them would arbitrate.
-    pub(super) is_lagging: bool,
     /// The number of nodes from which the implicit leases follow, reachable or not.
     pub(super) nodes: u64,
     /// The longest that a reachable node takes to answer.
@@ -252,8 +250,8 @@ impl Ledger {
                 .wanted
                 .saturating_sub(self.balance(node, cluster, now).spent);
         // Hits in advance could not be recalled in time from a lagging node.
-        let is_prompt = cluster.is_prompt(node) && !cluster.is_lagging;
-        let spare = lease::spare(report.wanted, spent, room, cluster.nodes) * u64::from(is_prompt);
+        let spare =
+            lease::spare(report.wanted, spent, room, cluster.nodes) * u64::from(cluster.is_prompt(node));
         if outlook.has_spare {
             self.change(node, total, cluster, now, |entry, most| {
                 entry.lease = entry.lease.max(most.min(report.wanted + spare));

@@ -236,17 +236,17 @@ impl Leases {
         let timer = ledger.poll_timeout(cluster);
         self.ledgers.set_timer(key, timer);
         for (node, grant) in grants {
-            self.send(node, key, LeaseMessage::Grant(grant), now);
+            self.send(node, key, LeaseMessage::Grant(grant));
         }
     }
 
-    fn send(&mut self, to: OriginIndex, key: RowKey, message: LeaseMessage, now: Now) {
+    fn send(&mut self, to: OriginIndex, key: RowKey, message: LeaseMessage) {
         self.health.requests += u64::from(message.is_request());
         self.health.recalls += u64::from(message.is_recall());
         if to == OWN {
             self.local.push((key, message));
         } else {
-            self.peers.send(to, key, message, now.monotonic);
+            self.peers.send(to, key, message);
         }
     }
 
@@ -258,7 +258,7 @@ impl Leases {
             self.needs_review = true;
         }
         for row in self.holdings.due(now.monotonic) {
-            self.retry(known.counters, row, now);
+            self.review(known.counters, row, Trigger::Retry, now);
         }
         self.unallocated.extend(self.ledgers.due(now.monotonic));
         self.handle_pool_timeout(known.counters, now);

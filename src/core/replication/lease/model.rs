@@ -161,7 +161,6 @@ impl Leasing {
                 let cluster = Cluster {
                     reachable: &reachable,
                     lagging: &[],
-                    is_lagging: false,
                     nodes: self.nodes_at(to),
                     timeout: Duration::from_secs(1),
                     retry_interval: Duration::from_secs(1),

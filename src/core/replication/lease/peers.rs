@@ -19,12 +19,9 @@ use super::link::{Link, retry_interval};
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Bounds the probes to new peers, and the repeated ones.
 const PROBES_PER_TICK: usize = 16;
-/// Under sustained concurrent load a node sends its requests for leases once per interval, after a burst of so many.
+/// Under sustained load a node sends its requests for leases once per interval, after a burst of so many.
 const BATCH_INTERVAL: Duration = Duration::from_millis(2);
 const BATCH_BURST: u32 = 16;
-/// Load counts as concurrent for this long after requests for two clients overlapped. Sequential requests, and those of
-/// one client, gain nothing by batching.
-const OVERLAP_LASTS: Duration = Duration::from_millis(100);
 /// The slots of a silent node are written off after this time, even if other nodes still hear from it.
 pub(super) const WRITE_OFF_AFTER: Duration = Duration::from_secs(3);
 
@@ -54,8 +51,7 @@ pub(super) struct Peers {
     /// Something in `outgoing` cannot wait for a batch.
     is_urgent: bool,
     batches: Option<Pacer>,
-    last_requested: Option<KeyHash>,
-    overlaps_until: Duration,
+    last_client: Option<KeyHash>,
     next_probe: (Duration, OriginIndex),
     surveyed_at: Option<Duration>,
 }
@@ -174,7 +170,6 @@ impl Peers {
         Cluster {
             reachable: &self.reachable,
             lagging: &self.lagging,
-            is_lagging: self.is_lagging(),
             nodes,
             timeout: self.timeout(),
             retry_interval: retry_interval(self.slowest),
@@ -183,14 +178,7 @@ impl Peers {
 
     /// Returns the time in which a change of this node reaches the others, and the counts that they admit until then return.
     pub(super) fn settling_time(&self) -> Duration {
-        let is_ready = |link: &&Link| link.condition() == Condition::Ready && !link.is_suspected();
-        let slowest = self
-            .links
-            .values()
-            .filter(is_ready)
-            .filter_map(Link::round_trip)
-            .max();
-        retry_interval(slowest.unwrap_or_default())
+        retry_interval(self.slowest)
     }
 
     /// Returns the number of nodes that take part, this one included.
@@ -241,18 +229,13 @@ impl Peers {
     }
 
     /// Queues a message for `peer`.
-    pub(super) fn send(&mut self, peer: OriginIndex, row: RowKey, message: LeaseMessage, now: Duration) {
-        let is_urgent = !message.is_request();
+    pub(super) fn send(&mut self, peer: OriginIndex, row: RowKey, message: LeaseMessage) {
         let batch = self.outgoing.entry(peer).or_default();
-        if !is_urgent {
-            let is_other_client = self.last_requested.replace(row.key) != Some(row.key);
-            if is_other_client && (!batch.messages.is_empty() || self.probed.contains(&peer)) {
-                self.overlaps_until = now + OVERLAP_LASTS;
-            }
-        }
+        // The requests of a single client gain nothing by batching.
+        self.is_urgent |= self.last_client.replace(row.key) == Some(row.key) && batch.messages.is_empty();
         batch.messages.push((row, message));
         batch.wants_echo |= message.is_request() || message.is_recall();
-        self.is_urgent |= is_urgent;
+        self.is_urgent |= !message.is_request();
     }
 
     fn probe(&mut self, peer: OriginIndex, is_large: bool) {
@@ -382,11 +365,10 @@ impl Peers {
         if std::mem::take(&mut self.is_layout_new) {
             self.announce_change(now);
         }
-        let is_batching = !self.is_urgent && now.monotonic < self.overlaps_until;
         let batches = self
             .batches
             .get_or_insert(Pacer::new(BATCH_INTERVAL, BATCH_BURST));
-        if self.outgoing.is_empty() || is_batching && !batches.take(now.monotonic) {
+        if self.outgoing.is_empty() || !self.is_urgent && !batches.take(now.monotonic) {
             return;
         }
         self.is_urgent = false;

@@ -1,8 +1,6 @@
 //! This node as a holder of token buckets and concurrency limits: when it reports, and to whom.
 
-use crate::limit::pool::{
-    ANSWER_LASTS, Delivery, Pool, PoolGrant, PoolKey, PoolRecall, PoolReport, Shape, Sharing,
-};
+use crate::limit::pool::{ANSWER_LASTS, Pool, PoolGrant, PoolKey, PoolRecall, PoolReport, Shape, Sharing};
 use crate::limit::{Counters, Now};
 use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
@@ -53,7 +51,7 @@ impl Leases {
                 self.review_account(counters, (key, pool, sharing), trigger, now);
             }
             let slots = pool.slots_beyond_implicit(sharing);
-            self.update_standby(counters, (key, pool.shape()), slots, now);
+            self.update_standby(counters, (key, pool.shape()), slots);
             pool.has_account()
         });
         if has_account != Some(true) {
@@ -62,13 +60,7 @@ impl Leases {
     }
 
     /// Tells the standby of an arbiter about the `slots` that this node holds, and withdraws them from the previous one.
-    fn update_standby(
-        &mut self,
-        counters: &Counters,
-        (key, shape): (PoolKey, Shape),
-        slots: Option<u64>,
-        now: Now,
-    ) {
+    fn update_standby(&mut self, counters: &Counters, (key, shape): (PoolKey, Shape), slots: Option<u64>) {
         let Some(holding) = self.pools.holdings.get_mut(&key) else {
             return;
         };
@@ -88,7 +80,7 @@ impl Leases {
                 used: slots.min(shape.capacity).cast_signed(),
                 ..PoolReport::default()
             };
-            self.send_pool(node, key, LeaseMessage::PoolReport(report), now);
+            self.send_pool(node, key, LeaseMessage::PoolReport(report));
         }
     }
 
@@ -109,7 +101,6 @@ impl Leases {
             holding.attempts = 0;
             pool.restart();
         }
-        pool.set_local(arbiter == OWN, sharing);
         let is_due = trigger == Trigger::Timer || pool.needs_report(trigger == Trigger::Tick);
         holding.attempts += u32::from(trigger == Trigger::Timer && pool.awaits_answer());
         let may_close = trigger != Trigger::Change;
@@ -125,7 +116,7 @@ impl Leases {
             .holdings
             .set_timer(key, timer.map(|after| now.monotonic.saturating_add(after)));
         if let Some(report) = report {
-            self.send_pool(arbiter, key, LeaseMessage::PoolReport(report), now);
+            self.send_pool(arbiter, key, LeaseMessage::PoolReport(report));
         }
     }
 
@@ -136,14 +127,13 @@ impl Leases {
         grant: &PoolGrant,
         now: Now,
     ) {
-        let delivery = match () {
-            () if self.stall.is_reading(now.monotonic) => Delivery::Void,
-            () if self.peers.is_lagging() => Delivery::Late,
-            () => Delivery::Prompt,
-        };
+        if self.stall.is_reading(now.monotonic) {
+            // The arbiter can have given the slots or tokens to others during the stall, so the requests ask again.
+            return;
+        }
         let apply = |pool: &mut Pool, sharing| {
             pool.merge(registers(counters, key), now.wall);
-            pool.handle_grant(grant, delivery, sharing, now.wall)
+            pool.handle_grant(grant, sharing, now.wall)
         };
         if counters.pools().with(key, None, apply) == Some(true) {
             if let Some(holding) = self.pools.holdings.get_mut(&key) {
@@ -179,7 +169,7 @@ impl Leases {
             ..PoolReport::default()
         };
         if let Some(report) = answer.unwrap_or_else(|| Some(empty())) {
-            self.send_pool(from, key, LeaseMessage::PoolReport(report), now);
+            self.send_pool(from, key, LeaseMessage::PoolReport(report));
         }
         self.review_pool(counters, key, Trigger::Change, now);
     }

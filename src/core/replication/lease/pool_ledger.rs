@@ -262,11 +262,8 @@ impl PoolLedger {
             // The requests of a slow or silent node keep their slots and holds, but its implicit lease is written off.
             let written_off =
                 self.unused_of(node, cluster).min(implicit) * u64::from(!cluster.is_prompt(node));
-            (self.lease_of(node, cluster) - written_off).max(if has_no_report {
-                (view.standby_slots)(node)
-            } else {
-                0
-            })
+            let known_as_standby = (view.standby_slots)(node) * u64::from(has_no_report);
+            (self.lease_of(node, cluster) - written_off).max(known_as_standby)
         };
         cluster
             .reachable

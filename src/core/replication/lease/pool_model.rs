@@ -11,7 +11,7 @@ use stateright::{Model, Property};
 use super::ledger::Cluster;
 use super::pool_ledger::{PoolCluster, PoolLedger};
 use crate::bounded::model::{holds, violates};
-use crate::limit::pool::{Delivery, Pool, Queue, Shape, Sharing};
+use crate::limit::pool::{Pool, Queue, Shape, Sharing};
 use crate::limit::{Now, UnixMillis};
 use crate::replication::codec::LeaseMessage;
 use crate::replication::log::OriginIndex;
@@ -127,7 +127,6 @@ impl Pooling {
                     cluster: Cluster {
                         reachable: &reachable,
                         lagging: &[],
-                        is_lagging: false,
                         nodes: self.nodes as u64,
                         timeout: Duration::from_secs(1),
                         retry_interval: Duration::from_secs(1),
@@ -144,8 +143,7 @@ impl Pooling {
                 state.network.extend(sent);
             }
             LeaseMessage::PoolGrant(grant) => {
-                node.pool
-                    .handle_grant(&grant, Delivery::Prompt, self.sharing(), NOW);
+                node.pool.handle_grant(&grant, self.sharing(), NOW);
             }
             LeaseMessage::PoolRecall(recall) if from == node.arbiter => {
                 node.pool.handle_recall(Some(recall.round), self.sharing());

@@ -238,7 +238,7 @@ impl Leases {
         self.pools.has_urgent_level |= is_urgent;
         self.pools.ledgers.set_timer(key, timer);
         for (node, message) in messages {
-            self.send_pool(node, key, message, now);
+            self.send_pool(node, key, message);
         }
     }
 
@@ -252,10 +252,9 @@ impl Leases {
         to: OriginIndex,
         PoolKey { rule, key }: PoolKey,
         message: LeaseMessage,
-        now: Now,
     ) {
         let window = WINDOW;
-        self.send(to, RowKey { rule, window, key }, message, now);
+        self.send(to, RowKey { rule, window, key }, message);
     }
 }
 

@@ -6,7 +6,7 @@ use weir_rules::UnixMillis;
 
 use super::{Pool, Sharing, Urgency};
 use crate::limit::lease;
-use crate::limit::pool::message::{Delivery, PoolGrant, PoolReport};
+use crate::limit::pool::message::{PoolGrant, PoolReport};
 
 /// An idle node asks to return to its implicit lease at most this often while the pool stays exhausted.
 const CLOSE_INTERVAL: Duration = Duration::from_secs(5);
@@ -19,8 +19,6 @@ pub(super) struct Account {
     unused: u64,
     granted: u64,
     may_keep: bool,
-    /// This node is the arbiter.
-    pub(super) is_local: bool,
     round: u64,
     /// The serial numbers of the newest report, and of the newest that was answered.
     sent: u64,
@@ -88,10 +86,6 @@ impl Pool {
             self.held() + unused
         };
         (amount > lease::implicit(self.shape.capacity, sharing.nodes)).then_some(amount)
-    }
-
-    pub(crate) fn set_local(&mut self, is_local: bool, sharing: Sharing) {
-        self.open(sharing).is_local = is_local;
     }
 
     fn is_in_use(&self) -> bool {
@@ -175,13 +169,7 @@ impl Pool {
     }
 
     /// Applies a grant, and serves or denies waiting requests. Returns false if it belongs to another term.
-    pub(crate) fn handle_grant(
-        &mut self,
-        grant: &PoolGrant,
-        delivery: Delivery,
-        sharing: Sharing,
-        now: UnixMillis,
-    ) -> bool {
+    pub(crate) fn handle_grant(&mut self, grant: &PoolGrant, sharing: Sharing, now: UnixMillis) -> bool {
         let (is_bucket, implicit) = (
             self.shape.is_bucket(),
             lease::implicit(self.shape.capacity, sharing.nodes),
@@ -201,18 +189,11 @@ impl Pool {
             (account.acknowledged, account.may_keep) = (grant.serial, grant.may_keep);
             (self.charged, self.others, self.answered_at) = (grant.charged, grant.others, Some(now));
         }
-        if delivery == Delivery::Void {
-            self.keep_unused(0);
-            return true;
-        }
         // The ledger of a bucket expires by itself, and an implicit lease of zero needs no permission.
         let is_closed = (grant.is_closed || is_bucket && implicit == 0) && grant.serial == account.sent;
         let kept_max = if account.may_keep { implicit } else { 0 };
         let (unreported, used) = (self.unreported, self.used);
-        self.serve_fitting(grant.serial, sharing, now);
-        if delivery == Delivery::Prompt || !is_bucket {
-            self.serve_fitting(u64::MAX, sharing, now);
-        }
+        self.serve_fitting(sharing, now);
         // The arbiter has accounted for the requests that were served.
         self.unreported = unreported;
         let mut has_denied = self.waiters.deny(grant.denied_before, grant.available);
@@ -251,11 +232,11 @@ impl Pool {
         true
     }
 
-    /// Serves the requests that are older than `serial`. Outside the rule's queue, cheap requests pass one that does not fit.
-    fn serve_fitting(&mut self, serial: u64, sharing: Sharing, now: UnixMillis) {
-        self.serve_before(serial, sharing, now);
+    /// Serves the requests. Outside the rule's queue, cheap requests pass one that does not fit.
+    fn serve_fitting(&mut self, sharing: Sharing, now: UnixMillis) {
+        self.serve(sharing, now);
         let unused = self.open(sharing).unused;
-        let cost = self.waiters.remove_fitting(serial, unused);
+        let cost = self.waiters.remove_fitting(unused);
         if cost > 0 {
             self.open(sharing).consume(cost);
             self.spend(cost, now);

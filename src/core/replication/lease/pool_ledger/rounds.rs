@@ -66,17 +66,6 @@ impl PoolLedger {
         let id = u64::try_from(now.as_micros())
             .unwrap_or(u64::MAX)
             .max(self.last_round() + 1);
-        // The round does not wait for lagging nodes. Their answers serve later requests.
-        let lagging = cluster
-            .lagging
-            .iter()
-            .copied()
-            .filter(|node| !self.has_recalled && holds(node));
-        let recall = LeaseMessage::PoolRecall(PoolRecall {
-            shape: self.shape,
-            round: id,
-        });
-        messages.extend(lagging.map(|node| (node, recall)));
         self.round = Some(Round {
             id,
             pending: cluster.prompt().filter(holds).collect(),

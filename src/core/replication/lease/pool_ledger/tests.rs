@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use super::{Cluster, LeaseMessage, Now, OriginIndex, PoolCluster, PoolGrant, PoolLedger, Shape};
 use crate::limit::UnixMillis;
-use crate::limit::pool::{Delivery, Pool, Sharing};
+use crate::limit::pool::{Pool, Sharing};
 
 const HOLDER: OriginIndex = OriginIndex(1);
 /// The holder lags. With more nodes than tokens, it has no implicit lease.
@@ -54,7 +54,6 @@ impl Pair {
         let cluster = Cluster {
             reachable: &[HOLDER],
             lagging: &[HOLDER],
-            is_lagging: false,
             nodes: SHARING.nodes,
             timeout: Duration::from_secs(1),
             retry_interval: Duration::from_millis(10),
@@ -76,8 +75,7 @@ impl Pair {
 
     fn exchange_after(&mut self, millis: u64) {
         for grant in self.report_after(millis) {
-            self.pool
-                .handle_grant(&grant, Delivery::Late, SHARING, self.now.wall);
+            self.pool.handle_grant(&grant, SHARING, self.now.wall);
         }
     }
 
@@ -98,23 +96,6 @@ fn a_dropped_grant_still_serves_its_request() {
 }
 
 #[test]
-fn a_later_request_does_not_get_the_tokens_of_a_late_grant() {
-    let mut pair = Pair::new();
-    let first = pair.request(1);
-    let late = pair.report_after(0);
-    assert!(!pair.end(first));
-    // The bucket is full again by then, so the request must lower its level.
-    pair.now.wall = UnixMillis(900);
-    let second = pair.request(1);
-    pair.pool
-        .handle_grant(&late[0], Delivery::Late, SHARING, pair.now.wall);
-    assert_eq!(pair.pool.used(), 0);
-    pair.exchange_after(0);
-    assert!(pair.end(second));
-    assert_eq!(pair.ledger.balance.tokens(SHAPE), SHAPE.capacity - 1);
-}
-
-#[test]
 fn a_holder_stops_denying_by_its_last_level_when_it_returns_to_its_implicit_lease() {
     for may_keep in [false, true] {
         let mut pair = Pair::new();
@@ -128,8 +109,7 @@ fn a_holder_stops_denying_by_its_last_level_when_it_returns_to_its_implicit_leas
                 is_closed: true,
                 ..grant
             };
-            pair.pool
-                .handle_grant(&closing, Delivery::Late, SHARING, pair.now.wall);
+            pair.pool.handle_grant(&closing, SHARING, pair.now.wall);
         }
         // Refunds on other nodes may have filled the bucket, and the arbiter no longer sends its level to this one.
         let asks = pair
