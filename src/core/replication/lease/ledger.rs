@@ -39,11 +39,11 @@ impl Cluster<'_> {
         let reachable = self.reachable.iter().copied();
         reachable.filter(move |node| !self.lagging.contains(node))
     }
+}
 
-    /// Returns how long a request waits for a recall: long enough for a silent holder to be suspected first.
-    fn patience(self) -> Duration {
-        2 * self.timeout
-    }
+/// Returns when a request stops waiting for a recall: late enough for a silent holder to be suspected first.
+fn deadline(timeout: Duration, now: Duration) -> Duration {
+    now + 2 * timeout
 }
 
 /// The messages to send.
@@ -56,7 +56,7 @@ pub(super) struct Ledger {
     counts: VClock<OriginIndex>,
     /// Sorted by node.
     entries: SmallVec<[Entry; 1]>,
-    /// The nodes that wait for an answer, in the order of arrival, each with the time of its last progress.
+    /// The nodes that wait for an answer, in the order of arrival, each with its deadline, which progress extends.
     queue: SmallVec<[(OriginIndex, Duration); 1]>,
     /// Sorted by node.
     recalls: Vec<Recall>,
@@ -142,7 +142,7 @@ impl Ledger {
         }
         self.room = report.room;
         if self.queue.iter().all(|(queued, _)| *queued != node) {
-            self.queue.push((node, now));
+            self.queue.push((node, deadline(timeout, now)));
         }
     }
 
@@ -153,8 +153,8 @@ impl Ledger {
     }
 
     /// Returns when [`Ledger::allocate`] must run again; `None` if no node waits.
-    pub(super) fn poll_timeout(&self, cluster: Cluster<'_>) -> Option<Duration> {
-        let overdue = self.queue.iter().map(|(_, since)| *since + cluster.patience());
+    pub(super) fn poll_timeout(&self) -> Option<Duration> {
+        let overdue = self.queue.iter().map(|(_, until)| *until);
         overdue
             .chain(self.recalls.iter().map(|recall| recall.retry_at))
             .min()
@@ -166,10 +166,10 @@ impl Ledger {
         let mut queue = std::mem::take(&mut self.queue);
         queue.sort_by_key(|(node, _)| self.entry(*node).and_then(Entry::priority));
         let mut progress = SmallVec::<[bool; 8]>::new();
-        for (node, since) in &mut queue {
+        for (node, until) in &mut queue {
             let has_gained = self.change(*node, &mut total, cluster, now, Entry::cover);
             if has_gained {
-                *since = now;
+                *until = deadline(cluster.timeout, now);
             }
             progress.push(has_gained);
         }
@@ -182,8 +182,8 @@ impl Ledger {
         let is_renewing = |node| unmet == 0 && queue.iter().any(|(queued, _)| *queued == node);
         let mut holders = self.holders(2 * keep, cluster, now);
         holders.retain(|node| !is_renewing(*node));
-        for ((node, since), has_gained) in queue.into_iter().zip(progress) {
-            let may_wait = now < since + cluster.patience();
+        for ((node, until), has_gained) in queue.into_iter().zip(progress) {
+            let may_wait = now < until;
             let outlook = Outlook {
                 has_gained,
                 has_spare: unmet == 0,
@@ -192,7 +192,7 @@ impl Ledger {
             };
             let verdict = self.judge(node, outlook, &mut total, cluster, now);
             if verdict == Verdict::Partial {
-                self.queue.push((node, since));
+                self.queue.push((node, until));
             }
             if verdict != Verdict::Partial || has_gained {
                 grants.push((node, self.grant(node, verdict, total, cluster, now)));

@@ -233,7 +233,7 @@ impl Leases {
         let cluster = self.peers.cluster(self.sizes.0);
         let mut grants = Vec::new();
         ledger.allocate(cluster, now.monotonic, &mut grants);
-        let timer = ledger.poll_timeout(cluster);
+        let timer = ledger.poll_timeout();
         self.ledgers.set_timer(key, timer);
         for (node, grant) in grants {
             self.send(node, key, LeaseMessage::Grant(grant));
