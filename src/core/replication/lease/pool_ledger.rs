@@ -139,6 +139,8 @@ impl PoolLedger {
         entry.spent_at = now.wall.minus(Duration::from_millis(report.idle_millis));
         // The register can lack the last costs under the previous arbiter. Later reports only repeat this ledger's level.
         if std::mem::take(&mut entry.is_stale) && self.is_successor && report.shape == self.shape {
+            // That arbiter has used the refill since then for the costs of other nodes.
+            entry.spent_at = now.wall;
             let uncharged = report.spent().wrapping_sub(report.charged).max(0).cast_unsigned();
             self.balance
                 .lower_to(self.shape, report.nanos_to_full, uncharged, now.wall);
