@@ -175,10 +175,13 @@ impl Bucket {
                 (registers, bucket.shape_of(counters, key, now))
             });
             convert_level(from, to, is_obsolete, now);
-            if previous.id != self.id && !self.is_shared(counters) {
+            let pool = PoolKey { rule: self.id, key };
+            if previous.id != self.id && self.is_shared(counters) {
+                // A lease from an earlier use of this ID ignores the new level.
+                counters.pools().with(pool, None, |pool, _| pool.restart());
+            } else if previous.id != self.id {
                 // Without an arbiter, a later limit of the client converts only its pool.
                 let (registers, shape) = to;
-                let pool = PoolKey { rule: self.id, key };
                 counters.pools().with(pool, Some((shape, now)), |pool, _| {
                     pool.update(shape, now);
                     pool.load(registers, Sharing::default(), now);
