@@ -1,17 +1,11 @@
-//! Checks a run against the fault table of docs/reliability.md.
-//!
-//! It also has allowances that the table does not state, or not with a figure:
-//! - Excess: one request under a sliding window; up to half the limit for costs above their holds; another limit just after a
-//!   partition heals; and any excess of buckets and holds while the table is full.
-//! - Throughput: rounding to whole requests, and no check for a client whose requests meet a reset or a change.
-//! - Reports: any finding counts, not only those of the row.
+//! Checks a run against the fault table of docs/reliability.md and its notes.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use super::model::{Kind, Use};
+use super::model::{FIRST, Kind, LAST, Model, Moment, Use};
 use super::run::{Answer, Run, Verdict};
 use super::scenario::{Counting, DENIALS_PER_BAN, MS, Row, Rule, SECOND, Scenario, Situation, TICK};
 
@@ -87,6 +81,28 @@ pub(super) fn check(scenario: &Scenario, run: &Run, figures: &mut Figures) -> Vi
     checker.check_findings(run);
     checker.record(run);
     checker.violations
+}
+
+impl Row {
+    /// The column "Finding".
+    fn findings(self) -> &'static [&'static str] {
+        match self {
+            Self::NoFault => &[],
+            Self::FaultyNode => &[
+                "burst-protection-lagging",
+                "burst-protection-stalled",
+                "burst-protection-takeover",
+                "burst-protection-timeouts",
+                "node-silent",
+            ],
+            Self::Partition => &[
+                "burst-protection-takeover",
+                "burst-protection-unreachable",
+                "node-silent",
+            ],
+            Self::FullTable => &["table-full", "buckets-dropped"],
+        }
+    }
 }
 
 impl Answer {
@@ -178,42 +194,42 @@ impl Checker<'_> {
             // A bucket does not repay an excess.
             let has_met_fault =
                 self.meets_fault(answer) || is_bucket && is_older && answer.at >= self.fault.start;
-            let (earlier, size) = (admitted[..index].iter(), model.largest_size(request));
-            let per_node = (self.scenario.nodes as u64 * request_max) as f64;
-            // The time of the last hit lowers the weight of a sliding window by up to one request.
-            let discount = if rule.limit.kind == Kind::Sliding {
-                request_max as f64
-            } else {
-                0.0
-            };
-            // A response that costs more than its hold revokes no leases. These are at most half of the limit.
+            let (earlier, size) = (&admitted[..index], model.largest_size(request));
+            // A response that costs more than its hold revokes no leases.
             let overruns = earlier
-                .clone()
+                .iter()
                 .map(|(_, usage)| usage.cost.saturating_sub(usage.hold));
             let overruns = (overruns.sum::<u64>() as f64).min(size / 2.0);
-            let excess = |usage: f64| usage - discount - overruns - size - EPSILON;
-            let total = excess(model.least_usage(earlier.clone().map(|(_, usage)| *usage), request));
-            if total <= 0.0 {
+            let excess = |model: &Model, counts: &dyn Fn(&Answer) -> bool| {
+                let counted = earlier.iter().filter(|(answer, _)| counts(answer));
+                let used = model.least_usage(counted.map(|(_, usage)| *usage), request, request_max);
+                used - model.largest_size(request) - overruns - EPSILON
+            };
+            if excess(&model, &|_| true) <= 0.0 {
                 continue;
             }
-            let visible =
-                earlier.filter(|(earlier, _)| !self.is_hidden(rule, earlier, answer, has_met_fault));
-            let visible = excess(model.least_usage(visible.map(|(_, usage)| *usage), request));
-            let permitted = match self.row {
-                Row::FaultyNode if has_met_fault => {
-                    per_node.max(size / 4.0 * self.scenario.affected.len() as f64)
-                }
-                // Once the network has healed, a node can use the rest of the other side's limit.
-                Row::Partition if has_met_fault && answer.at >= self.scenario.during.end => size,
-                // One node forgets the buckets and holds of an evicted key.
-                Row::FullTable if has_met_fault && (is_bucket || rule.counting != Counting::Requests) => {
-                    f64::MAX
-                }
-                _ => 0.0,
-            };
+            let visible = excess(&model, &|earlier| {
+                !self.is_hidden(rule, earlier, answer, has_met_fault)
+            });
+            let is_permitted = visible <= 0.0
+                || has_met_fault
+                    && match self.row {
+                        Row::NoFault => false,
+                        Row::FaultyNode => {
+                            let per_node = (self.scenario.nodes as u64 * request_max) as f64;
+                            visible <= per_node.max(size / 4.0 * self.scenario.affected.len() as f64)
+                        }
+                        // Once the network has healed, a node can use the rest of the other side's limit.
+                        Row::Partition => {
+                            answer.at >= self.scenario.during.end
+                                && excess(&model.doubled(), &|_| true) <= 0.0
+                        }
+                        // The holds of an evicted key are forgotten.
+                        Row::FullTable => rule.counting != Counting::Requests && visible <= size,
+                    };
             self.excess = self.excess.max(visible / size);
             let detail = format!("{visible:.1} over {size} of rule {place}: {answer:?}");
-            self.deviate("excess", visible <= permitted, detail);
+            self.deviate("excess", is_permitted, detail);
         }
     }
 
@@ -240,6 +256,10 @@ impl Checker<'_> {
             if self.scenario.rules[place].counting == Counting::Failures && ends_in_time {
                 usage.hold = usage.cost;
             }
+            // The hits of an evicted row can count twice.
+            if self.row == Row::FullTable && self.meets_fault(answer) {
+                (usage.hold, usage.cost) = (2 * usage.hold, 2 * usage.cost);
+            }
             if let Some(end) = self.charged_again_by(place, other) {
                 (usage.hold, usage.cost) = (2 * usage.hold, 2 * usage.cost);
                 (usage.decided, usage.ended) = (usage.decided.max(end), usage.ended.max(end));
@@ -265,10 +285,8 @@ impl Checker<'_> {
                 continue;
             }
             self.figures.early_denials += 1;
-            // On one node, a new key can inherit the count of an evicted one.
-            let is_permitted = self.row == Row::FullTable
-                || self.is_faulty(answer)
-                || answer.request.at <= *first.get_or_insert(answer.at) + GRACE;
+            let is_permitted = self.row != Row::FullTable
+                && (self.is_faulty(answer) || answer.request.at <= *first.get_or_insert(answer.at) + GRACE);
             self.deviate(
                 "early denial",
                 self.meets_fault(answer) && is_permitted,
@@ -305,7 +323,11 @@ impl Checker<'_> {
             {
                 let is_delayed = answer.at >= self.fault.start && earliest.at < self.fault.end;
                 let has_ended = answer.request.at >= self.fault.end && latest.at >= self.fault.end;
-                self.deviate("missed ban", is_delayed && !has_ended, format!("{answer:?}"));
+                self.deviate(
+                    "missed ban",
+                    is_delayed && !has_ended && self.row != Row::FullTable,
+                    format!("{answer:?}"),
+                );
             }
         }
     }
@@ -313,19 +335,16 @@ impl Checker<'_> {
     /// On a local network without a fault, a client gets 90% of the hits that one node gives it.
     fn check_throughput(&mut self, answers: &[Answer]) {
         let (scenario, client) = (self.scenario, answers[0].request.client);
-        let model = scenario.model(0, client);
-        let event = model.reset.or(model.change.map(|(during, _)| during));
-        let meets_event = |answer: &Answer| {
-            event.as_ref().is_some_and(|event| {
-                answer.request.at < event.end && event.start <= answer.at + answer.request.lasts
-            })
-        };
-        // One node has no single answer for a request that coincides with a reset or a change.
-        if answers.iter().all(Answer::is_admitted) || answers.iter().any(meets_event) {
+        if answers.iter().all(Answer::is_admitted) {
             return;
         }
-        // A queue denies the requests that only a future event would admit.
-        let queue = scenario.rules[0].queue.filter(|_| event.is_none());
+        let (event, queue) = (scenario.model(0, client).event(), scenario.rules[0].queue);
+        // A node may deny a request because a reset or a change has not reached it yet.
+        let is_offered = |answer: &&Answer| match (answer.verdict, &event) {
+            (Verdict::Banned, _) => false,
+            (Verdict::Denied(_), Some(event)) => answer.at < event.start || answer.request.at >= event.end,
+            _ => true,
+        };
         let is_slots = scenario
             .own_rules()
             .all(|(_, rule)| rule.limit.kind == Kind::Slots);
@@ -336,11 +355,11 @@ impl Checker<'_> {
                 u64::from(answer.request.hits)
             }
         };
-        let on_one_node = |time: fn(&Answer) -> Duration, patience: Duration| {
-            let mut offered =
-                Vec::from_iter(answers.iter().filter(|answer| answer.verdict != Verdict::Banned));
+        let on_one_node = |time: fn(&Answer) -> Duration, patience: Duration, moment: Moment| {
+            let mut offered = Vec::from_iter(answers.iter().filter(is_offered));
             offered.sort_by_key(|answer| time(answer));
-            let mut one_node = scenario.one_node(client, patience.saturating_sub(scenario.replication()));
+            let mut one_node =
+                scenario.one_node(client, patience.saturating_sub(scenario.replication()), moment);
             let admitted = offered.into_iter().filter(|answer| {
                 let under = |place: usize, at| {
                     let rule = &scenario.rules[place];
@@ -356,11 +375,17 @@ impl Checker<'_> {
             admitted.map(hits).sum::<u64>()
         };
         // Without a queue, the single node decides each request when it arrives, or when the cluster does.
-        let on_arrival = on_one_node(|answer| answer.request.at, queue.unwrap_or_default());
-        let expected = queue.map_or_else(
-            || on_arrival.min(on_one_node(|answer| answer.at, Duration::ZERO)),
-            |_| on_arrival,
-        );
+        let expected = |moment| {
+            let on_arrival = on_one_node(|answer| answer.request.at, queue.unwrap_or_default(), moment);
+            queue.map_or_else(
+                || on_arrival.min(on_one_node(|answer| answer.at, Duration::ZERO, moment)),
+                |_| on_arrival,
+            )
+        };
+        let expected = event
+            .as_ref()
+            .map_or(u64::MAX, |_| expected(FIRST))
+            .min(expected(LAST));
         let got: u64 = answers
             .iter()
             .filter(|answer| answer.is_admitted())
@@ -370,7 +395,7 @@ impl Checker<'_> {
             self.figures.hits.0 + got.min(expected),
             self.figures.hits.1 + expected,
         );
-        // Requests are indivisible.
+        // Only whole requests are admitted.
         let rounding = answers.iter().map(hits).max().unwrap_or(1) - 1;
         let is_charged_again = |answer: &&Answer| {
             answer.is_admitted()
@@ -390,13 +415,15 @@ impl Checker<'_> {
         }
     }
 
-    /// The column "Reported".
+    /// The column "Finding".
     fn check_findings(&mut self, run: &Run) {
         let takeover = (!run.handovers.is_empty()).then(|| "a takeover".to_owned());
         match (self.row, self.deviation.take().or(takeover)) {
             (Row::NoFault, _) if run.findings.is_empty() => {}
             (Row::NoFault, _) => self.violate("false alarm", format!("{:?}", run.findings)),
-            (_, Some(cause)) if run.findings.is_empty() => self.violate("unreported", cause),
+            (row, Some(cause)) if !row.findings().iter().any(|code| run.findings.contains(code)) => {
+                self.violate("unreported", format!("{cause}, with {:?}", run.findings));
+            }
             _ => {}
         }
     }

@@ -2,11 +2,12 @@
 //!
 //! `scenario` generates rules, requests and a situation from a seed, and `run` plays them. `check` has the table, and `model`
 //! the rules as the manual defines them. `WEIR_SCENARIOS=FROM..TO` selects the seeds, and `WEIR_SCENARIO_CLIENT=N` prints the
-//! decisions and lease messages of one client. With `--nocapture`, each test prints its distance from a single node.
+//! decisions and lease messages of one client. `directed` has scenarios that seeds rarely generate. With `--nocapture`, each test prints its distance from a single node.
 //!
 //! If a seed fails, fix the cause or change the table. The checks have no tolerances of their own.
 
 mod check;
+mod directed;
 mod model;
 mod run;
 mod scenario;
@@ -23,6 +24,13 @@ use self::run::{Player, Verdict};
 use self::scenario::{Row, SECOND, Scenario, Situation};
 
 const SEEDS: u64 = 600;
+/// The default run includes these seeds too.
+const RARE_SEEDS: [u64; 4] = [
+    102_561, // the slots of several slow nodes
+    200_733, // a new arbiter while all nodes recover
+    201_386, // costs that reach a departing arbiter too late
+    202_514, // a recall of a node that has just started
+];
 
 fn seeds() -> Range<u64> {
     std::env::var("WEIR_SCENARIOS").map_or(0..SEEDS, |text| {
@@ -34,7 +42,12 @@ fn seeds() -> Range<u64> {
 /// Plays the seeds of `row`, and fails if any breaks the contract. With the default seeds, it stops at the first.
 fn assert_contract(row: Row) {
     let (mut failed, mut figures) = (Vec::new(), BTreeMap::<_, Figures>::new());
-    for seed in seeds().filter(|seed| Situation::of(*seed).row() == row) {
+    let is_default = seeds() == (0..SEEDS);
+    let rare = RARE_SEEDS.into_iter().filter(|_| is_default);
+    for seed in rare
+        .chain(seeds())
+        .filter(|seed| Situation::of(*seed).row() == row)
+    {
         let scenario = Scenario::generate(seed);
         let figures = figures.entry(scenario.situation).or_default();
         let violations = check::check(&scenario, &run::play(&scenario), figures);
@@ -42,7 +55,7 @@ fn assert_contract(row: Row) {
             println!("seed {seed}: {kind}: {first}\n    {scenario}");
         }
         failed.extend((!violations.is_empty()).then_some(seed));
-        if !failed.is_empty() && seeds() == (0..SEEDS) {
+        if !failed.is_empty() && is_default {
             break;
         }
     }

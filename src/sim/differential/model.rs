@@ -37,6 +37,11 @@ pub(super) struct Use {
     pub(super) cost: u64,
 }
 
+/// Chooses a time within an event.
+pub(super) type Moment = fn(&Range<Duration>) -> Duration;
+pub(super) const FIRST: Moment = |during| during.start;
+pub(super) const LAST: Moment = |during| during.end;
+
 /// One limit of one key.
 #[derive(Clone, Debug)]
 pub(super) struct Model {
@@ -98,8 +103,14 @@ impl Model {
         })
     }
 
-    /// Returns the least that is used once `request` is admitted after the `earlier` ones.
-    pub(super) fn least_usage(&self, earlier: impl Iterator<Item = Use>, request: &Use) -> f64 {
+    /// Returns the least that is used once `request` is admitted after the `earlier` ones. The previous part of a sliding window can
+    /// weigh `discount` hits less.
+    pub(super) fn least_usage(
+        &self,
+        earlier: impl Iterator<Item = Use>,
+        request: &Use,
+        discount: u64,
+    ) -> f64 {
         let (limit, now) = (self.limit, request.decided);
         if limit.kind == Kind::Slots {
             // Unlike a single node, a cluster may count only the requests that start after a change.
@@ -113,14 +124,26 @@ impl Model {
             return 1.0 + earlier.filter(is_running).count() as f64;
         }
         let reset = self.reset.as_ref().filter(|reset| now >= reset.start);
-        let earlier = earlier.filter(|other| reset.is_none_or(|reset| other.sent >= reset.end));
+        // On a single node, the holds on a bucket outlast a reset.
+        let is_bucket = matches!(limit.kind, Kind::Bucket(_));
+        let stays =
+            |other: &Use, reset: &Range<Duration>| is_bucket && reset.is_empty() && other.counted > reset.end;
+        let earlier =
+            earlier.filter(|other| reset.is_none_or(|reset| other.sent >= reset.end || stays(other, reset)));
         let hits = |other: &Use| match () {
             () if other.settled <= request.sent => other.cost as f64,
             () if other.ended > now => other.hold as f64,
             () => other.cost.min(other.hold) as f64,
         };
-        if let Kind::Bucket(_) = limit.kind {
-            let taken = earlier.map(|other| (other.sent, hits(&other)));
+        if is_bucket {
+            // A cost beyond the hold is taken with the response.
+            let taken = earlier.flat_map(|other| {
+                let on_admission = hits(&other).min(other.hold as f64);
+                [
+                    (other.sent, on_admission),
+                    (other.ended.min(now), hits(&other) - on_admission),
+                ]
+            });
             let taken = Vec::from_iter(taken.chain([(request.sent, request.hold as f64)]));
             let refill = |from| {
                 let [one, other] = self.refills(from..now + self.precision);
@@ -130,17 +153,23 @@ impl Model {
             let Some((during, after)) = self.change.as_ref().filter(|(during, _)| now >= during.start) else {
                 return missing;
             };
-            // A smaller burst empties the bucket, but causes no debt.
+            // A smaller burst empties the bucket, but adds no debt.
+            let before = taken.iter().copied().filter(|(at, _)| *at < during.start);
+            let debt = deepest(before, |from| limit.refill(during.start - from)) - limit.size as f64;
+            let at_change = (during.start, after.size as f64 + debt.max(0.0));
             let later = taken.into_iter().filter(|(at, _)| *at >= during.end);
-            return missing.min(deepest(later.chain([(during.start, after.size as f64)]), refill));
+            return missing.min(deepest(later.chain([at_change]), refill));
         }
-        let weight = |other: &Use| match limit.window(now) - limit.window(other.decided) {
-            0 => 1.0,
-            // The holds of the previous window do not count.
-            1 if other.counted + self.replication <= request.sent => limit.weight(now),
-            _ => 0.0,
-        };
-        request.hold as f64 + earlier.map(|other| weight(&other) * hits(&other)).sum::<f64>()
+        let (mut current, mut previous) = (request.hold as f64, 0.0);
+        for other in earlier {
+            match limit.window(now) - limit.window(other.decided) {
+                0 => current += hits(&other),
+                // The holds of the previous window do not count.
+                1 if other.counted + self.replication <= request.sent => previous += hits(&other),
+                _ => {}
+            }
+        }
+        current + (previous * limit.weight(now) - discount as f64).max(0.0)
     }
 
     /// Returns the most that would be used if `request` and all `others` were admitted.
@@ -175,9 +204,32 @@ impl Model {
         request.hold as f64 + others.map(|other| weight(&other) * hits(&other)).sum::<f64>()
     }
 
-    /// Returns this limit on a single node, which applies each event at its last moment.
-    pub(super) fn on_one_node(&self) -> Self {
-        let instant = |during: &Range<Duration>| during.end..during.end;
+    /// Returns this limit for the two sides of a partition together.
+    pub(super) fn doubled(&self) -> Self {
+        let kind = match self.limit.kind {
+            Kind::Bucket(rate) => Kind::Bucket(2 * rate),
+            kind => kind,
+        };
+        let size = 2 * self.limit.size;
+        Self {
+            limit: Limit {
+                kind,
+                size,
+                ..self.limit
+            },
+            ..self.clone()
+        }
+    }
+
+    /// Returns the time in which the nodes apply a reset or a change.
+    pub(super) fn event(&self) -> Option<Range<Duration>> {
+        let change = self.change.as_ref().map(|(during, _)| during);
+        self.reset.as_ref().or(change).cloned()
+    }
+
+    /// Returns this limit on a single node, which applies each event at one `moment` of it.
+    pub(super) fn on_one_node(&self, moment: Moment) -> Self {
+        let instant = |during: &Range<Duration>| moment(during)..moment(during);
         Self {
             limit: self.limit,
             change: self
@@ -229,7 +281,7 @@ impl OneNode {
             self.served_until = now;
             let fits = self.limits.iter().enumerate().all(|(place, (model, admitted))| {
                 let request = under(place, now);
-                model.least_usage(admitted.iter().copied(), &request) <= model.largest_size(&request)
+                model.least_usage(admitted.iter().copied(), &request, 0) <= model.largest_size(&request)
             });
             if fits {
                 for (place, (_, admitted)) in self.limits.iter_mut().enumerate() {
@@ -238,7 +290,9 @@ impl OneNode {
                 return Some(now);
             }
             now += Duration::from_millis(2);
-            if now > at + self.patience {
+            // A queue denies the requests that only a future event would admit.
+            let mut events = self.limits.iter().filter_map(|(model, _)| model.event());
+            if now > at + self.patience || events.any(|event| at < event.start && event.start <= now) {
                 return None;
             }
         }

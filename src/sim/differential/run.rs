@@ -1,12 +1,12 @@
 //! Plays a scenario on a simulated cluster, and records the answer to every request.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
 use weir_core::limit::clients::{ClientId, OverrideKind, family_id};
 use weir_core::limit::{self, Algorithm, Charge, CountBy, Hits, KeyHash, SyncMode, WaitLimits};
-use weir_core::replication::lease_incidents;
+use weir_core::replication::{LeaseIncident, LinkState, lease_incidents};
 
 use super::model::{Kind, Limit};
 use super::scenario::{Arrival, Counting, DENIALS_PER_BAN, MS, Rule, SECOND, Scenario, Situation, TICK};
@@ -45,8 +45,8 @@ pub(super) struct Answer {
 pub(super) struct Run {
     /// In the order of the decisions. The requests that waited on a node when it crashed have none.
     pub(super) answers: Vec<Answer>,
-    /// The causes of the findings that `weir status` shows at the end.
-    pub(super) findings: Vec<String>,
+    /// The findings that `weir status` shows at the end.
+    pub(super) findings: BTreeSet<&'static str>,
     /// The times in which a node changed its arbiters, from the start of the situation on.
     pub(super) handovers: Vec<Range<Duration>>,
     pub(super) datagrams: u64,
@@ -232,12 +232,25 @@ impl<'s> Player<'s> {
             },
         });
         // Membership reports a peer that has died without leaving.
-        let mut findings = Vec::from_iter((self.world.faults.crashes > 0).then(|| "NodeSilent".to_owned()));
+        let mut findings = BTreeSet::from_iter((self.world.faults.crashes > 0).then_some("node-silent"));
         for node in self.world.nodes.iter().filter(|node| node.alive) {
             let (now, counters) = (node.now(self.world.now()), node.limiter.counters());
-            let incidents = lease_incidents(&node.replication.lease_health(now), counters, now.wall);
-            findings.extend(incidents.iter().map(|incident| format!("{incident:?}")));
-            findings.extend((counters.losses().counters() > 0).then(|| "TableFull".to_owned()));
+            let health = node.replication.lease_health(now);
+            findings.extend(lease_incidents(&health, counters, now.wall).iter().map(
+                |incident| match incident {
+                    LeaseIncident::Timeout => "burst-protection-timeouts",
+                    LeaseIncident::Stall => "burst-protection-stalled",
+                    LeaseIncident::Lag => "burst-protection-lagging",
+                    LeaseIncident::Takeover(_) => "burst-protection-takeover",
+                },
+            ));
+            let is_unreachable = health
+                .links
+                .iter()
+                .any(|link| link.state == LinkState::Unreachable);
+            findings.extend(is_unreachable.then_some("burst-protection-unreachable"));
+            findings.extend((counters.losses().counters() > 0).then_some("table-full"));
+            findings.extend((counters.bucket_levels_dropped() > 0).then_some("buckets-dropped"));
         }
         Run {
             answers: answers.collect(),

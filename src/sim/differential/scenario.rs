@@ -8,7 +8,7 @@ use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
-use super::model::{Kind, Limit, Model, OneNode, Use};
+use super::model::{Kind, LAST, Limit, Model, Moment, OneNode, Use};
 
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);
@@ -231,9 +231,9 @@ impl Scenario {
         self.rules.iter().enumerate().filter(|(_, rule)| !rule.is_shared)
     }
 
-    pub(super) fn one_node(&self, client: u64, patience: Duration) -> OneNode {
+    pub(super) fn one_node(&self, client: u64, patience: Duration, moment: Moment) -> OneNode {
         let models = self.own_rules().map(|(place, _)| self.model(place, client));
-        OneNode::new(models.map(|model| model.on_one_node()), patience)
+        OneNode::new(models.map(|model| model.on_one_node(moment)), patience)
     }
 
     fn add_clients(&mut self, rng: &mut SmallRng) {
@@ -278,7 +278,7 @@ impl Scenario {
         }
         // A steady client sends only what fits its limits.
         let steady = client(rng, long);
-        let mut one_node = self.one_node(steady.id, Duration::ZERO);
+        let mut one_node = self.one_node(steady.id, Duration::ZERO, LAST);
         for at in every(pick(rng, &[110, 290]) * MS) {
             let request = steady.send(rng, at, 1)[0];
             let admitted = one_node.admit(at, |place, at| request.under(&self.rules[place], at));
@@ -342,7 +342,7 @@ impl Scenario {
     fn add_shared_rule(&mut self, rng: &mut SmallRng) {
         let mut admitted = Vec::new();
         for client in 0..=self.arrivals.iter().map(|arrival| arrival.client).max().unwrap() {
-            let mut one_node = self.one_node(client, self.rules[0].queue.unwrap_or_default());
+            let mut one_node = self.one_node(client, self.rules[0].queue.unwrap_or_default(), LAST);
             for request in self.arrivals.iter().filter(|arrival| arrival.client == client) {
                 let at = one_node.admit(request.at, |place, at| request.under(&self.rules[place], at));
                 admitted.extend(at.map(|at| (at..at + request.lasts.max(SECOND), u64::from(request.hits))));

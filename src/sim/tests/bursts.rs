@@ -246,6 +246,73 @@ fn implicit_leases_that_begin_late_do_not_exceed_the_limit() {
 }
 
 #[test]
+fn nodes_that_learn_of_a_new_node_at_different_times_keep_the_limit() {
+    for seed in 0..4 {
+        // With one more node, the implicit leases fall to zero.
+        let mut cluster = Cluster::with(config(4, vec![rule("r", 4)], 2 * MS), WaitLimits::CAP, seed);
+        cluster.world.inject(&Fault::Join);
+        cluster.run(2_900 * MS);
+        for client in 1..=40 {
+            let admitted = cluster.burst(
+                &[0, 0, 0, 0, 1, 2, 3],
+                charge(0, 2 * client, 1),
+                7,
+                Duration::ZERO,
+            );
+            assert_eq!(admitted, 4, "seed {seed} at {:?}", cluster.world.now());
+            cluster.run(50 * MS);
+        }
+    }
+}
+
+#[test]
+fn a_side_of_a_partition_without_the_oldest_nodes_keeps_the_limit() {
+    let mut cluster = Cluster::new(16, 3, 2 * MS);
+    cluster.world.inject(&Fault::Partition {
+        side: Vec::from_iter(0..8),
+        one_way: false,
+        lasts: 5_000 * MS,
+    });
+    assert_eq!(cluster.burst(&Vec::from_iter(8..16), charge(0, 1, 1), 16, MS), 3);
+}
+
+#[test]
+fn after_a_long_stall_a_node_waits_until_all_peers_answer() {
+    let mut cluster = Cluster::new(3, 12, 40 * MS);
+    let (node, lasts) = (0, 2_000 * MS);
+    cluster.world.inject(&Fault::Pause { node, lasts });
+    // As if the next arbiter considered it dead for another second.
+    cluster.world.network.cut(1, node, true);
+    cluster.run(lasts);
+    for step in 1..=100 {
+        cluster.run(20 * MS);
+        if step == 50 {
+            cluster.world.network.cut(1, node, false);
+        }
+        let stalled = cluster.world.node(node);
+        let is_ready = stalled.limiter.is_in_touch(stalled.now(cluster.world.now()).wall);
+        for to in [1, usize::from(!is_ready)].repeat(12) {
+            cluster.send(to, &[charge(0, 2 * step, 1)]);
+        }
+    }
+    cluster.drain();
+    let oracle = &cluster.world.oracle;
+    let most = oracle.rows().map(|(row, _)| oracle.admitted(row)).max().unwrap();
+    assert!((12..=15).contains(&most), "{most}");
+}
+
+#[test]
+fn a_grant_that_a_recall_has_overtaken_raises_no_lease() {
+    let mut config = config(5, vec![rule("r", 100)], 2 * MS);
+    (config.link.jitter, config.link.duplication) = (30 * MS, 0.5);
+    let mut cluster = Cluster::with(config, WaitLimits::CAP, 1);
+    for client in 1..=100 {
+        let admitted = cluster.burst(&cluster.all(), charge(0, 2 * client, 1), 200, 200 * MS);
+        assert!(admitted <= 100, "client {client}: {admitted}");
+    }
+}
+
+#[test]
 fn a_lowered_limit_revokes_leases() {
     let mut cluster = Cluster::new(8, 1_000, 2 * MS);
     assert_eq!(

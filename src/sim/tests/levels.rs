@@ -116,6 +116,28 @@ fn a_new_arbiter_knows_the_tokens_that_were_just_spent() {
 }
 
 #[test]
+fn a_new_arbiter_charges_unreported_tokens_once() {
+    // After a crash, it polls their holder before that has noticed.
+    for fault in [Fault::Leave { node: 0 }, Fault::Crash { node: 0 }] {
+        let mut cluster = Cluster::new((3, 1), &["10/hour burst 60"]);
+        let is_crash = matches!(fault, Fault::Crash { .. });
+        if is_crash {
+            cluster.inject(&fault);
+            cluster.send(1, 11, INSTANT);
+            cluster.run(150 * MS);
+        }
+        cluster.send_all(2, 4);
+        cluster.inject(&fault);
+        cluster.run(6 * SECOND);
+        assert_eq!(
+            cluster.burst(60, 1, INSTANT),
+            if is_crash { 45 } else { 56 },
+            "{fault:?}"
+        );
+    }
+}
+
+#[test]
 fn a_node_that_joins_gets_no_tokens_that_a_single_node_has_spent() {
     let mut cluster = Cluster::new((1, 1), &["25/second burst 20"]);
     cluster.inject(&Fault::Join);

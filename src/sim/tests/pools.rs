@@ -327,6 +327,47 @@ fn a_client_with_exactly_as_many_workers_as_slots_is_never_denied() {
 }
 
 #[test]
+fn a_worker_that_moves_to_another_node_during_a_recall_counts_once() {
+    let mut cluster = Cluster::new((4, 40), &["4 concurrent"]);
+    cluster.send(1, 1, 60 * MS);
+    (0..3).for_each(|_| cluster.send(3, 1, 60 * SECOND));
+    // The first recall of node 2 is lost, and so is the report that node 1 has released its slot.
+    for (time, cuts) in [(30, &[(0, 2)][..]), (20, &[]), (20, &[(1, 0)])] {
+        cuts.iter()
+            .for_each(|(from, to)| cluster.world.network.cut(*from, *to, true));
+        cluster.run(time * MS);
+        cuts.iter()
+            .for_each(|(from, to)| cluster.world.network.cut(*from, *to, false));
+    }
+    cluster.send(2, 1, 60 * SECOND);
+    cluster.drain();
+    assert_eq!(cluster.admitted(), 5);
+}
+
+#[test]
+fn a_node_that_leaves_gives_the_others_no_slots_that_are_in_use() {
+    // With one node fewer, the limit reaches the node count. The nodes learn that at different times.
+    for seed in 0..8 {
+        let mut cluster = Cluster::with((6, 1), rule(&["5 concurrent"]), 0.0, seed);
+        (0..5).for_each(|_| cluster.send(0, 1, 600 * SECOND));
+        cluster.inject(&Fault::Leave { node: 5 });
+        cluster.run(3_750 * MS);
+        assert_eq!(cluster.burst(5, 1, SECOND), 0, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_new_arbiter_grants_no_slots_of_a_node_that_has_not_noticed_the_takeover() {
+    let mut cluster = Cluster::new((3, 1), &["12 concurrent"]);
+    (0..12).for_each(|_| cluster.send(2, 1, 600 * SECOND));
+    cluster.run(1_300 * MS);
+    cluster.inject(&Fault::Crash { node: 0 });
+    (0..12).for_each(|_| cluster.send(1, 1, 600 * SECOND));
+    cluster.drain();
+    assert_eq!(cluster.admitted(), 12);
+}
+
+#[test]
 fn the_slots_of_a_crashed_node_return_within_five_seconds_and_the_others_stay_taken() {
     // Node 0 is the arbiter.
     for crashed in [0, 2] {

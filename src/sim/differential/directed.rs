@@ -1,0 +1,87 @@
+//! Scenarios for the special cases that seeds rarely reach. The fault table judges them too.
+
+use std::time::Duration;
+
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
+
+use super::check::{Figures, check};
+use super::model::{Kind, Limit};
+use super::run::play;
+use super::scenario::{Arrival, MS, Rule, SECOND, Scenario, Situation};
+
+const START: Duration = Duration::from_secs(7);
+
+impl Scenario {
+    /// Returns three nodes 10 ms apart, of which the `affected` ones have a fault of five seconds.
+    fn directed(situation: Situation, affected: &[usize], kind: Kind, size: u64) -> Self {
+        let period = 3_600 * SECOND;
+        let limit = Limit { kind, size, period };
+        Self {
+            // Selects the slowest CPU.
+            seed: 24,
+            situation,
+            during: START..START + 5 * SECOND,
+            nodes: 3,
+            final_nodes: 3,
+            round_trip: 10 * MS,
+            affected: affected.to_vec(),
+            rules: vec![Rule::new(limit)],
+            change: (limit, true),
+            arrivals: Vec::new(),
+        }
+    }
+
+    /// Sends as many requests as the limit allows.
+    fn add_burst(&mut self, client: u64, node: usize, at: Duration) {
+        let request = Arrival {
+            at,
+            node,
+            client,
+            hits: 1,
+            lasts: 20 * SECOND,
+            cost: 1,
+        };
+        self.arrivals
+            .extend((0..self.rules[0].limit.size).map(|_| request));
+    }
+
+    fn assert_contract(&self) {
+        let violations = check(self, &play(self), &mut Figures::default());
+        assert!(violations.is_empty(), "{violations:?}: {self}");
+    }
+}
+
+#[test]
+fn a_node_that_was_declared_dead_spends_no_grant_from_before_its_stall() {
+    let mut scenario = Scenario::directed(Situation::Stall, &[1], Kind::Bucket(10), 40);
+    scenario.add_burst(0, 1, START - 7 * MS);
+    scenario.add_burst(0, 2, START + 4 * SECOND);
+    scenario.add_burst(0, 2, START + 9 * SECOND);
+    scenario.assert_contract();
+}
+
+#[test]
+fn the_grants_that_a_slow_node_has_yet_to_read_go_to_no_other_node() {
+    let mut scenario = Scenario::directed(Situation::SlowNode, &[2], Kind::Fixed, 40);
+    scenario.add_crowd(&mut SmallRng::seed_from_u64(1), 200);
+    for client in 0..10 {
+        let at = START + 2 * SECOND + client * 200 * MS;
+        scenario.add_burst(client.into(), 2, at);
+        scenario.add_burst(client.into(), 0, at + 50 * MS);
+    }
+    scenario.assert_contract();
+}
+
+#[test]
+fn a_successor_knows_the_tokens_that_a_stalled_arbiter_has_just_spent() {
+    let mut scenario = Scenario::directed(Situation::Stall, &[0], Kind::Bucket(10), 40);
+    scenario.during.end = START + 2 * SECOND;
+    for client in 0..4 {
+        scenario.add_burst(client.into(), 0, START - (client + 1) * 5 * MS);
+        // Half of the burst needs no recall.
+        scenario.arrivals.truncate(scenario.arrivals.len() - 20);
+        scenario.add_burst(client.into(), 1, START + SECOND);
+    }
+    scenario.assert_contract();
+}
