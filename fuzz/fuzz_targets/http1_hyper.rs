@@ -7,7 +7,7 @@
     unused_imports,
     reason = "the proxy uses the rest of this private module"
 )]
-#[path = "../../src/proxy/http1/mod.rs"]
+#[path = "../../src/proxy/protocol/http1/mod.rs"]
 mod http1;
 #[path = "http1_hyper/reference.rs"]
 mod reference;

@@ -3,12 +3,12 @@
 #![no_main]
 #![expect(dead_code, reason = "the proxy uses the rest of these private modules")]
 
-#[path = "../../src/proxy/downstream/frames.rs"]
-mod frames;
-#[path = "../../src/proxy/downstream/streams.rs"]
-mod streams;
+#[path = "../../src/proxy/downstream/http2/frame_meter.rs"]
+mod frame_meter;
+#[path = "../../src/proxy/downstream/http2/open_streams.rs"]
+mod open_streams;
 
-use frames::{Fault, FrameMeter};
+use frame_meter::{Fault, FrameMeter};
 use libfuzzer_sys::fuzz_target;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";

@@ -2,7 +2,7 @@
 //! splitting it has no effect.
 #![no_main]
 
-#[path = "../../src/proxy/usage/reference.rs"]
+#[path = "../../src/proxy/rate_limit/usage/reference.rs"]
 mod reference;
 
 use libfuzzer_sys::fuzz_target;

@@ -15,45 +15,19 @@
 //! The client's `Host` is preserved unless a route replaces it, as in Envoy, so virtual hosts, redirects and cookies work without
 //! configuration. nginx and Kong replace it by default.
 
-mod access_log;
-mod body;
-mod charge;
 mod connection;
-mod correlation;
-mod date;
-mod deferred;
 mod downstream;
 mod exchange;
-mod executor;
-mod expectation;
-mod fields;
-mod forwarding;
-mod header_case;
-mod headers;
-pub mod http1;
-mod http2;
-mod in_force;
-mod issuers;
-mod listeners;
-mod memory;
-mod metering;
-mod metrics;
-mod reload;
-mod respond;
+mod local_reply;
+mod protocol;
+mod rate_limit;
 mod route;
-mod shared;
-mod socket;
-mod stream;
-mod tallies;
-mod ticks;
-mod tls;
-#[cfg_attr(not(feature = "otlp"), path = "trace_disabled.rs")]
-mod trace;
-mod untrusted;
-mod untrusted_proxies;
+mod runtime;
+mod server;
+mod state;
+mod telemetry;
+mod transport;
 mod upstream;
-pub mod usage;
-mod write_through;
 
 #[cfg(test)]
 mod tests;
@@ -66,27 +40,30 @@ use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
 
-use in_force::{Edition, InForce};
-use issuers::IssuerWatch;
-use listeners::{Bound, Listening};
-use tls::{Certificates, Watch};
-use upstream::Attendance;
+use state::generation::{Edition, InForce};
+use state::jwks::IssuerWatch;
+use state::listeners::{Bound, Listening};
+use transport::tls::watcher::{Certificates, Watch};
+use upstream::maintenance::thread::Attendance;
 
-pub use weir_settings::client_ip;
-
-pub use access_log::AccessLog;
 pub use downstream::proxy_protocol;
-pub use metrics::{
-    CertificateReading, LATENCY_BUCKETS, ProxyMetrics, ProxySnapshot, RefusalReason, ReloadOutcome,
-    RouteReading, TransportFailure, UpstreamFailure, WaitEnd,
+pub use protocol::http1;
+pub use rate_limit::usage;
+pub use server::reload::{Preparation, ReloadError, Successor};
+pub use state::shared::ProxyShared;
+pub use telemetry::access_log::AccessLog;
+pub use telemetry::metrics::registry::{
+    CertificateReading, ProxyMetrics, ProxySnapshot, RefusalReason, ReloadOutcome, RouteReading,
+    TransportFailure, UpstreamFailure,
 };
-pub use reload::{Preparation, ReloadError, Successor};
-pub use shared::ProxyShared;
-pub use tls::{FileFinding, TlsError, inspect_files};
-pub use trace::RequestTracer;
-pub use upstream::{EndpointReading, ServiceAddresses, UpstreamReading};
+pub use telemetry::trace::RequestTracer;
+pub use transport::tls::{FileFinding, TlsError, inspect_files};
+pub use upstream::cluster::stats::{EndpointReading, UpstreamReading};
+pub use upstream::discovery::services::ServiceAddresses;
+pub use weir_io::metrics::LATENCY_BUCKETS;
 pub use weir_node::DenialReading;
-pub use weir_node::admission::{Announced, OnDue};
+pub use weir_node::admission::{Announced, OnDue, WaitEnd};
+pub use weir_settings::client_ip;
 
 /// A running proxy. Dropping it without [`Proxy::stop`] cuts off what is in flight.
 pub struct Proxy {
@@ -187,7 +164,7 @@ fn spawn_worker(
         .name(format!("weir-proxy-{index}"))
         .spawn(move || {
             let started = move |outcome| drop(report.send(outcome));
-            downstream::run(in_force, index, open, started, stopped)
+            server::worker_thread::run(in_force, index, open, started, stopped)
         })?;
     started
         .recv()

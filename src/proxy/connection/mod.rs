@@ -1,11 +1,9 @@
 //! The state of a client connection that its requests and its worker share: progress, signals and lifecycle.
 
-pub(crate) mod entrance;
-pub(crate) mod io;
+pub(crate) mod io_state;
+pub(crate) mod listener;
 pub(crate) mod overload;
-pub(crate) mod pace;
-pub(crate) mod reply;
-pub(crate) mod slots;
+pub(crate) mod timeouts;
 pub(crate) mod worker;
 
 use std::cell::{Cell, OnceCell, RefCell};
@@ -16,18 +14,20 @@ use std::time::Duration;
 
 use http::HeaderMap;
 
-use super::body::{Motion, Uploads};
-use super::forwarding::Peer;
-use crate::connection::entrance::Entrance;
-use crate::connection::io::ConnectionIo;
-use crate::connection::pace::{Allowed, Finding, Pace};
-use crate::connection::slots::ClientSlot;
 use crate::connection::worker::Worker;
-use crate::http1::Violation;
-use crate::http2::{RecentValues, detach_values};
-use crate::in_force::Plan;
-use crate::memory::Pressure;
-use crate::upstream::{FarEnd, Personal};
+use crate::protocol::body::upload::{Motion, Uploads};
+use crate::protocol::headers::forwarded::Peer;
+use crate::protocol::http1::Violation;
+use crate::protocol::http2::detach_values;
+use crate::protocol::http2::hpack::RecentValues;
+use crate::runtime::memory_budget::Pressure;
+use crate::state::connection_limit::ClientSlot;
+use crate::state::generation::Plan;
+use crate::upstream::client::http1::FarEnd;
+use crate::upstream::pool::pinned::Personal;
+use io_state::ConnectionIo;
+use listener::Entrance;
+use timeouts::{Allowed, Finding, Pace};
 use weir_node::admission::Slots;
 
 /// Estimated buffers of a body that is blocked, of incomplete request headers, and of an idle connection. They only rank

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use super::worker::Worker;
-use crate::memory::Pressure;
+use crate::runtime::memory_budget::Pressure;
 
 /// A worker that reads 1 GB/s allocates 10 MB in this time. A sample is one read from `/proc`.
 const BUSY_INTERVAL: Duration = Duration::from_millis(10);
@@ -27,7 +27,7 @@ const GROWTH_DIVISOR: u64 = 100;
 
 /// One worker's sampling state.
 #[derive(Default)]
-pub(super) struct MemoryWatch {
+pub(crate) struct MemoryWatch {
     steps: Cell<u32>,
     sampled_at: Cell<Option<Instant>>,
     /// The usage at which the next round of closing starts.
@@ -37,7 +37,7 @@ pub(super) struct MemoryWatch {
 impl MemoryWatch {
     /// Counts a step that may buffer data, and samples when it is time. A timer would not do: its task waits behind all
     /// ready connections, and thousands of those can fill the budget first.
-    pub(super) fn step(&self, worker: &Worker) {
+    pub(crate) fn step(&self, worker: &Worker) {
         let steps = self.steps.get().wrapping_add(1);
         self.steps.set(steps);
         let is_due = || {

@@ -15,19 +15,20 @@ use rand::rngs::SmallRng;
 use rand::{RngCore, SeedableRng};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 
-use super::entrance::Entrance;
+use super::listener::Entrance;
 use super::overload::MemoryWatch;
-use super::pace::Allowed;
-use super::slots::ClientSlots;
+use super::timeouts::Allowed;
 use super::{Connection, Signal};
-use crate::correlation::RequestNames;
-use crate::date::Dates;
-use crate::forwarding::Peer;
-use crate::in_force::{InForce, Plan};
-use crate::memory::{MemoryBudget, Pressure};
-use crate::metrics::{ProxyMetrics, Shard};
-use crate::route::{Split, Turns};
-use crate::ticks::Ticks;
+use crate::protocol::headers::correlation_id::RequestNames;
+use crate::protocol::headers::date::Dates;
+use crate::protocol::headers::forwarded::Peer;
+use crate::route::Split;
+use crate::route::weighted_split::Turns;
+use crate::runtime::memory_budget::{MemoryBudget, Pressure};
+use crate::runtime::ticks::Ticks;
+use crate::state::connection_limit::ClientSlots;
+use crate::state::generation::{InForce, Plan};
+use crate::telemetry::metrics::registry::{ProxyMetrics, Shard};
 use weir_io::clock::wall_clock;
 use weir_settings::config::IdGenerator;
 
@@ -50,9 +51,9 @@ pub(crate) struct Worker {
     draining: Cell<bool>,
     drained: Notify,
     accepted: Notify,
-    pub(super) memory_watch: MemoryWatch,
+    pub(crate) memory_watch: MemoryWatch,
     /// Requests in flight that began at critical memory pressure, without tunnels.
-    pub(super) guaranteed: Cell<u64>,
+    pub(crate) guaranteed: Cell<u64>,
     rng: RefCell<SmallRng>,
     names: RequestNames,
     dates: Dates,

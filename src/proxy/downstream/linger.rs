@@ -20,7 +20,7 @@ const QUIET: Duration = Duration::from_secs(1);
 /// Ends our side, and discards what the other still sends until it ends its own: to close with unread bytes would reset the
 /// connection, and take the response from a client that has not read it (RFC 9112 §9.6). The worker's heartbeat bounds the
 /// time.
-pub(super) async fn linger(connection: &Connection, mut io: Prefixed) -> io::Result<()> {
+pub(crate) async fn linger(connection: &Connection, mut io: Prefixed) -> io::Result<()> {
     connection.ledger().linger();
     io.shutdown().await?;
     poll_fn(|cx| poll_discard(&mut io, cx)).await;
@@ -29,7 +29,7 @@ pub(super) async fn linger(connection: &Connection, mut io: Prefixed) -> io::Res
 
 /// Keeps a connection open after its last write, until the client closes it or has acknowledged everything and gone quiet.
 /// A WINDOW_UPDATE or a pipelined request that reaches a closed socket resets the connection and destroys the rest of the response.
-pub(super) async fn await_delivery(connection: &Connection, mut io: Prefixed) {
+pub(crate) async fn await_delivery(connection: &Connection, mut io: Prefixed) {
     let ledger = connection.ledger();
     loop {
         let (reads, untaken) = (ledger.reads(), io.untaken());

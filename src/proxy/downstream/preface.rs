@@ -9,17 +9,17 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf as _, BytesMut};
 use tokio::io::{AsyncRead, ReadBuf};
 
-use super::transport::ClientStream;
-use crate::connection::io::ConnectionIo;
+use super::handshake::ClientStream;
+use crate::connection::io_state::ConnectionIo;
 use crate::connection::{Connection, Signal};
-use crate::http1::Unread;
-use crate::write_through::write_through;
+use crate::protocol::http1::buffer::read::Unread;
+use crate::transport::write_through::write_through;
 
 /// The first bytes of an HTTP/2 connection (RFC 9113 §3.4).
 const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Reads until the HTTP version is known. Returns `None` if the client or the worker closes the connection first.
-pub(super) async fn read_preface(connection: &Connection, mut stream: ClientStream) -> Option<Prefixed> {
+pub(crate) async fn read_preface(connection: &Connection, mut stream: ClientStream) -> Option<Prefixed> {
     if poll_fn(|cx| Poll::Ready(connection.attend(cx))).await == Signal::Drain {
         // The runtime must poll its sockets to find the request of a client that was just accepted.
         tokio::task::yield_now().await;
@@ -57,7 +57,7 @@ fn poll_preface(unread: &mut Unread, stream: &mut ClientStream, cx: &mut Context
 }
 
 /// A stream, preceded by the bytes that were read to detect its HTTP version.
-pub(super) struct Prefixed {
+pub(crate) struct Prefixed {
     /// `None` once it has been read again.
     prefix: Option<Box<BytesMut>>,
     stream: ClientStream,
@@ -66,14 +66,14 @@ pub(super) struct Prefixed {
 
 impl Prefixed {
     /// Returns whether the client uses HTTP/2. Only valid before the first read.
-    pub(super) fn is_http2(&self) -> bool {
+    pub(crate) fn is_http2(&self) -> bool {
         self.prefix
             .as_ref()
             .is_some_and(|prefix| prefix.starts_with(PREFACE))
     }
 
     /// Pending if a read would be. TLS may have buffered data, so it is always ready.
-    pub(super) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<()> {
+    pub(crate) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<()> {
         match (&self.prefix, &self.stream) {
             (None, ClientStream::Plain(socket)) => socket.poll_readable(cx),
             _ => Poll::Ready(()),
@@ -81,12 +81,12 @@ impl Prefixed {
     }
 
     /// Bytes written that the client has not acknowledged.
-    pub(super) fn untaken(&self) -> u64 {
+    pub(crate) fn untaken(&self) -> u64 {
         self.stream.untaken()
     }
 
     /// See [`ClientStream::cork_until_shutdown`].
-    pub(super) fn cork_until_shutdown(&self) {
+    pub(crate) fn cork_until_shutdown(&self) {
         self.stream.cork_until_shutdown();
     }
 

@@ -11,7 +11,7 @@ use thiserror::Error;
 pub const HEADER_BYTES_MAX: usize = V2_FIXED_BYTES + u16::MAX as usize;
 
 /// Longest version 1 line with its line end (§2.1).
-pub(super) const V1_BYTES_MAX: usize = 107;
+pub(crate) const V1_BYTES_MAX: usize = 107;
 const V1_START: &[u8] = b"PROXY ";
 /// What a version 2 header starts with (§2.2).
 const V2_SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
@@ -63,7 +63,7 @@ pub fn parse(bytes: &[u8]) -> Result<Progress, ProxyHeaderError> {
 
 /// The same, but complete as soon as the client is known, which takes no more than [`V1_BYTES_MAX`] bytes: those of its
 /// length that have not come are extensions.
-pub(super) fn read(bytes: &[u8]) -> Result<Progress, ProxyHeaderError> {
+pub(crate) fn read(bytes: &[u8]) -> Result<Progress, ProxyHeaderError> {
     if begins(bytes, V2_SIGNATURE) {
         parse_v2(bytes)
     } else if begins(bytes, V1_START) {

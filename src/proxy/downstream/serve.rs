@@ -8,24 +8,24 @@ use std::task::Poll;
 
 use tokio::net::TcpStream;
 
+use super::handshake::{Established, establish};
 use super::http1::Client;
 use super::http2::{Ended, Http2};
 use super::linger::await_delivery;
-use super::passthrough::relay;
 use super::preface::read_preface;
-use super::transport::{Established, establish};
-use crate::connection::slots::ClientSlot;
+use super::tls_passthrough::relay;
 use crate::connection::worker::Registered;
 use crate::connection::{Connection, Signal};
-use crate::deferred::boxed;
-use crate::http1::Limits;
-use crate::in_force::Terms;
+use crate::protocol::http1::scanner::Limits;
+use crate::runtime::deferred::boxed;
+use crate::state::connection_limit::ClientSlot;
+use crate::state::generation::Terms;
 use weir_settings::config::ProxyConfig;
 
 /// Serves a connection from its first byte to its last.
 ///
 /// The future holds only the state that each HTTP/1 request uses. Everything else is boxed.
-pub(super) fn serve(registered: Registered, stream: TcpStream, terms: Rc<Terms>) -> impl Future<Output = ()> {
+pub(crate) fn serve(registered: Registered, stream: TcpStream, terms: Rc<Terms>) -> impl Future<Output = ()> {
     let opening = Box::pin(open(Rc::clone(&registered.connection), stream, terms));
     async move {
         let connection = &registered.connection;

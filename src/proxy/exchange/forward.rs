@@ -15,21 +15,25 @@ use http::uri::PathAndQuery;
 use http::{Method, Request, StatusCode, Version};
 use hyper::body::Body as _;
 
-use super::answer::OwnReply;
-use super::llm;
-use super::log::Report;
+use super::admission::target::Target;
+use super::llm::admit;
 use super::mirror::mirror;
-use super::receive::Received;
-use super::target::Target;
-use crate::body::{Inbound, Motion, RequestBody};
-use crate::fields::{ADDED_BYTES, Lines};
-use crate::forwarding::X_FORWARDED_PREFIX;
-use crate::headers;
-use crate::http1::Violation;
-use crate::memory::Pressure;
-use crate::respond::Refusal;
-use crate::route::authentication;
-use crate::upstream::{Answer, Journey, Manner, Sorted, Tries, UpstreamError};
+use super::report::Report;
+use super::request::context::Received;
+use super::response::build::OwnReply;
+use crate::local_reply::refusal::Refusal;
+use crate::protocol::body::upload::Motion;
+use crate::protocol::body::{Inbound, RequestBody};
+use crate::protocol::headers::forwarded::X_FORWARDED_PREFIX;
+use crate::protocol::headers::hop_by_hop;
+use crate::protocol::headers::writer::{ADDED_BYTES, Lines};
+use crate::protocol::http1::Violation;
+use crate::route::policy::authentication;
+use crate::runtime::memory_budget::Pressure;
+use crate::upstream::error::UpstreamError;
+use crate::upstream::load_balancer::hash_key::Sorted;
+use crate::upstream::request::attempt::{Answer, Manner};
+use crate::upstream::request::retry::{Journey, Tries};
 use weir_io::grpc::is_grpc;
 
 /// A request that is about to go upstream.
@@ -61,7 +65,7 @@ impl<'r> Outbound<'r> {
     pub(super) fn new(target: &'r Target<'r>, request: Request<Inbound>, report: &Report<'r>) -> Self {
         let (route, forwarding) = (target.route, target.forwarding);
         let received = report.received();
-        let switch = headers::wanted_tunnel(&request);
+        let switch = hop_by_hop::wanted_tunnel(&request);
         let hints = request.body().reply().map(Arc::clone);
         let (mut parts, body) = request.into_parts();
         let upstream = &received.plan.upstreams[forwarding.upstream];
@@ -86,7 +90,7 @@ impl<'r> Outbound<'r> {
         let version = std::mem::replace(&mut parts.version, Version::HTTP_11);
         let is_looked_at = route.looks_at_requests() || forwarding.looks_at_fields();
         let mut lines = (upstream.is_http1() && !is_looked_at).then(|| Lines::with_capacity(ADDED_BYTES));
-        headers::prepare_request(
+        hop_by_hop::prepare_request(
             (&mut parts.headers, lines.as_mut()),
             version,
             (received.connection.peer(), client),
@@ -94,13 +98,13 @@ impl<'r> Outbound<'r> {
             &received.request_id,
         );
         if received.shared().config().proxy.request_via {
-            parts.headers.append(header::VIA, headers::via(version));
+            parts.headers.append(header::VIA, hop_by_hop::via(version));
         }
         if parts.method == Method::OPTIONS {
-            headers::count_hop(&mut parts.headers);
+            hop_by_hop::count_hop(&mut parts.headers);
         }
         if let Some(switch) = &switch {
-            headers::set_upgrade(&mut parts.headers, switch.clone());
+            hop_by_hop::set_upgrade(&mut parts.headers, switch.clone());
         }
         if route.basic_auth.is_some() {
             parts.headers.remove(header::AUTHORIZATION);
@@ -128,7 +132,7 @@ impl<'r> Outbound<'r> {
         ];
         let bytes_max = bytes_max.into_iter().flatten().min().unwrap_or(u64::MAX);
         let (body, bytes_max) = match &target.body {
-            Some(buffered) => (llm::forwarded_body(buffered, &mut parts.headers), u64::MAX),
+            Some(buffered) => (admit::forwarded_body(buffered, &mut parts.headers), u64::MAX),
             None => (body, bytes_max),
         };
         let mut body = RequestBody::new(body, received.connection.uploads(), bytes_max);
@@ -136,7 +140,7 @@ impl<'r> Outbound<'r> {
             body.forbid_trailers(&config.copy_headers);
         }
         // It says nothing there (RFC 9110 §8.6), and servers disagree about whether a GET may have it.
-        let says_length = headers::has(&parts.headers, &header::CONTENT_LENGTH);
+        let says_length = hop_by_hop::has(&parts.headers, &header::CONTENT_LENGTH);
         if says_length && body.is_end_stream() && matches!(parts.method, Method::GET | Method::HEAD) {
             parts.headers.remove(header::CONTENT_LENGTH);
         }
@@ -196,7 +200,7 @@ impl<'r> Outbound<'r> {
             answered: Instant::now(),
         };
         let switches = answer.response.status() == StatusCode::SWITCHING_PROTOCOLS;
-        let usable = headers::transfer_coding_is_known(answer.response.headers());
+        let usable = hop_by_hop::transfer_coding_is_known(answer.response.headers());
         if !usable || (switches && switch.is_none()) {
             return Err(refuse(UpstreamError::Unusable));
         }

@@ -16,12 +16,16 @@ use http::uri::PathAndQuery;
 use http::{HeaderValue, Request};
 use rand::Rng as _;
 
-use super::body::discard;
-use super::receive::Received;
-use crate::body::RequestBody;
+use super::request::context::Received;
+use super::response::body::discard;
 use crate::connection::worker::Worker;
+use crate::protocol::body::RequestBody;
 use crate::route::Forwarding;
-use crate::upstream::{Copying, Journey, Manner, Personal, Sorted, Tries};
+use crate::upstream::load_balancer::hash_key::Sorted;
+use crate::upstream::pool::pinned::Personal;
+use crate::upstream::request::attempt::Manner;
+use crate::upstream::request::mirror_permit::Copying;
+use crate::upstream::request::retry::{Journey, Tries};
 
 /// How long an answer is read, so that its connection can be used again: most have come by then.
 const ANSWER_MAX: Duration = Duration::from_secs(10);

@@ -33,28 +33,17 @@
 //! - a reason for a rejection: `respond`;
 //! - a step: a module, and a call here or in [`decide`](mod@decide).
 
-mod admit;
-mod answer;
-mod basic_auth;
-mod bill;
-mod body;
-mod decide;
-mod events;
-mod external_auth;
+mod admission;
+mod auth;
+mod debug_events;
 mod forward;
-mod forward_auth;
-mod identify;
-mod llm;
-mod log;
-mod login;
+pub(crate) mod llm;
 mod mirror;
-mod quota;
-mod receive;
-mod route;
-mod tail;
-mod target;
-mod unheld;
-mod validate;
+mod pipeline;
+mod report;
+mod request;
+pub(crate) mod response;
+mod routing;
 
 use std::ops::ControlFlow;
 use std::pin::pin;
@@ -62,18 +51,19 @@ use std::rc::Rc;
 
 use http::{Request, Response};
 
-use super::body::{Inbound, discard};
 use super::connection::{Connection, InFlight};
+use crate::protocol::body::Inbound;
+use crate::protocol::body::discard::discard;
 #[cfg(doc)]
-use super::deferred::Deferred;
-use super::deferred::{Boxed, boxed};
-
-use answer::{Answered, OwnReply};
-pub(super) use body::{ResponseBody, ResponseError};
-use decide::decide;
+use crate::runtime::deferred::Deferred;
+use crate::runtime::deferred::{Boxed, boxed};
 use forward::{Outbound, Passed};
-use log::Report;
-use receive::Received;
+use pipeline::decide;
+use report::Report;
+use request::context::Received;
+use response::build::{Answered, OwnReply};
+
+pub(super) use response::body::{ResponseBody, ResponseError};
 
 /// The result of a request. Every failure becomes a response, except for a malformed HTTP/2 request, whose stream is reset.
 pub(super) type Served = Result<Response<ResponseBody>, h2::Error>;
@@ -88,13 +78,13 @@ pub(super) fn serve(
     mut request: Request<Inbound>,
 ) -> impl Future<Output = Served> {
     async move {
-        if validate::is_malformed(&request) {
+        if request::validate::is_malformed(&request) {
             return Err(h2::Reason::PROTOCOL_ERROR.into());
         }
         let in_flight = InFlight::new(&connection);
         let plan = connection.plan();
         let received = Received::new(&connection, &plan, &mut request);
-        events::received(&received, &request);
+        debug_events::received(&received, &request);
         let mut report = Report::new(&received, &request);
         // The block keeps the reply, which is large, out of the future.
         let announcing = {

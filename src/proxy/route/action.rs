@@ -7,12 +7,12 @@ use http::StatusCode;
 use http::header::{self, HeaderMap, HeaderValue};
 use http::uri::{PathAndQuery, Uri};
 
-use super::answer::{OwnAnswer, Prepared};
-use super::changes::{apply, changed_path, removed_prefix};
 use super::destination::NOWHERE;
-use super::query::changed_query;
+use super::direct_response::{OwnAnswer, Prepared};
+use super::rewrite::headers::{apply, changed_path, removed_prefix};
+use super::rewrite::query::changed_query;
+use super::rewrite::template::{Said, WorkedOut};
 use super::without_port;
-use super::worked_out::{Said, WorkedOut};
 use crate::upstream::Timeouts;
 use weir_settings::config::{
     Forward, HeaderChanges, Mirror, PathChange, PathMatch, QueryChanges, Redirect, RouteAction, RouteConfig,

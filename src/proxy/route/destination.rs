@@ -6,9 +6,10 @@ use std::sync::Arc;
 use http::{HeaderMap, StatusCode, Uri};
 
 use super::action::{Action, Asked, Forwarding, Step, UpstreamsByName};
-use super::authentication::announce;
-use crate::charge::ChargePlan;
-use crate::tallies::{Responses, Tally};
+use super::policy::authentication::announce;
+use crate::rate_limit::charge::ChargePlan;
+use crate::telemetry::metrics::counter::Responses;
+use weir_node::Tally;
 use weir_settings::config::{PartAction, PathMatch, RouteConfig, RoutePart};
 use weir_settings::consumers::Caller;
 use weir_settings::path::{EscapedSlashes, PathError};

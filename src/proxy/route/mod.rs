@@ -4,38 +4,29 @@
 //! path, however many routes there are; only regular expressions are tried one after the other.
 
 mod action;
-mod answer;
-pub(super) mod authentication;
-mod candidate;
-mod changes;
-mod cors;
 mod destination;
-mod dots;
+pub(crate) mod direct_response;
 mod llm;
-mod parameters;
-mod query;
-mod router;
-mod session;
-mod slashes;
-mod table;
-mod terms;
-mod turns;
-mod worked_out;
+pub(crate) mod matching;
+pub(crate) mod path;
+pub(crate) mod policy;
+mod rewrite;
+pub(crate) mod weighted_split;
 
 #[cfg(test)]
 mod tests;
 
 pub(super) use action::{Asked, Forwarding, Step, UpstreamsByName, by_name};
-pub(super) use answer::OwnAnswer;
-pub(super) use candidate::{Wanted, meets_conditions};
 pub(super) use destination::{Counted, Destination, Split};
-pub(super) use dots::may_keep_dots;
+pub(super) use direct_response::OwnAnswer;
 pub(super) use llm::LlmRoute;
-pub(super) use parameters::{Found, PathForm, covers_decoded, has_encoding, route_with_parameters};
-pub(super) use router::{Hit, Router};
-pub(super) use slashes::make_no_difference;
-pub(super) use terms::{Marks, Visitor};
-pub(super) use turns::Turns;
+pub(super) use matching::candidate::{Wanted, meets_conditions};
+pub(super) use matching::router::{Hit, Router};
+pub(super) use path::dot_segments::may_keep_dots;
+pub(super) use path::escaped_slashes::make_no_difference;
+pub(super) use path::parameters::{Found, PathForm, covers_decoded, has_encoding, route_with_parameters};
+pub(super) use policy::checks::{Marks, Visitor};
+pub(super) use weighted_split::Turns;
 
 use std::borrow::Cow;
 use std::iter;
@@ -43,11 +34,11 @@ use std::net::IpAddr;
 
 use http::{HeaderMap, Method};
 
-use super::header_case::Capitals;
-use super::respond::Refusal;
+use crate::local_reply::refusal::Refusal;
+use crate::protocol::headers::title_case::Capitals;
 use action::Action;
-use authentication::Authentication;
-use terms::Terms;
+use policy::authentication::Authentication;
+use policy::checks::Terms;
 use weir_settings::config::{BasicAuth, ExternalAuth, ResponseChanges, RouteAction, RouteConfig};
 
 /// One route, with what is known of its requests beforehand.
@@ -193,7 +184,7 @@ impl RouteState {
         if let Some(changes) = &self.response_changes
             && (changes.always || !is_refusal)
         {
-            changes::apply(&changes.headers, headers);
+            rewrite::headers::apply(&changes.headers, headers);
         }
     }
 }

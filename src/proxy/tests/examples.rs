@@ -1,6 +1,6 @@
 //! The example configurations of `docs/examples` that concern connections, each run as it stands but for ports and files.
 
-use super::tls::{Authority, secure_at};
+use super::downstream::tls::{Authority, secure_at};
 use super::*;
 
 const TLS: &str = include_str!("../../../docs/examples/tls.yaml");

@@ -4,68 +4,39 @@
 //! the connections. [`Attendance`] is a thread of the node that looks up names and checks health, so that no
 //! request waits for either.
 
-mod address;
-mod attend;
-mod balance;
-mod budget;
-mod check;
-mod connect;
-mod copying;
-mod ejection;
-mod endpoint;
-mod endpoints;
-mod events;
-mod exchange;
-mod failure;
-mod files;
-mod forward;
-mod health;
-mod http1;
-mod http2;
-mod late_upload;
-mod local;
-mod overdue;
-mod personal;
-mod pool;
-mod queue;
-mod reading;
-mod resolve;
-mod ring;
-mod services;
-mod silence;
-mod snapshot;
-mod sorted;
-mod spare;
-mod state;
-mod streak;
-mod target;
+pub(crate) mod client;
+pub(crate) mod cluster;
+pub(crate) mod discovery;
+pub(crate) mod error;
+pub(crate) mod load_balancer;
+pub(crate) mod maintenance;
+pub(crate) mod pool;
+pub(crate) mod request;
 mod timeouts;
-mod tried;
-mod wire;
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
 use tokio::sync::watch;
 
-use super::tls::TlsError;
+use crate::transport::tls::TlsError;
 use weir_settings::config::{DnsConfig, UpstreamConfig};
 
-pub(super) use attend::Attendance;
-pub(super) use balance::RoundRobin;
-pub(super) use copying::Copying;
-pub(super) use exchange::{Answer, Content, Manner};
-pub(super) use failure::{Fault, UpstreamError};
-pub(super) use forward::{Journey, Tries};
-pub(super) use http1::FarEnd;
-pub(super) use local::Upstream;
-pub(super) use overdue::{Overdue, Watch};
-pub(super) use personal::{Personal, asks_to_sign_in};
-pub(super) use pool::Lease;
-pub use reading::{EndpointReading, UpstreamReading};
-pub use services::ServiceAddresses;
-pub(super) use sorted::{Sorted, cookie};
-pub(super) use state::UpstreamState;
+pub(super) use client::body_timeout::{Overdue, Watch};
+pub(super) use client::http1::FarEnd;
+pub(super) use cluster::state::UpstreamState;
+pub use cluster::stats::{EndpointReading, UpstreamReading};
+pub use discovery::services::ServiceAddresses;
+pub(super) use error::{Fault, UpstreamError};
+pub(super) use load_balancer::algorithms::RoundRobin;
+pub(super) use load_balancer::hash_key::{Sorted, cookie};
+pub(super) use load_balancer::worker::Upstream;
+pub(super) use maintenance::thread::Attendance;
+pub(super) use pool::endpoint_pool::Lease;
+pub(super) use pool::pinned::{Personal, asks_to_sign_in};
+pub(super) use request::attempt::{Answer, Content, Manner};
+pub(super) use request::mirror_permit::Copying;
+pub(super) use request::retry::{Journey, Tries};
 pub(super) use timeouts::Timeouts;
 
 /// Most upstreams that have metrics of their own: each takes some twenty lines of a scrape.

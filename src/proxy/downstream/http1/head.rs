@@ -4,8 +4,9 @@ use http::{Method, Request, Response, StatusCode, Version, header};
 use hyper::body::Body;
 use hyper::ext::ReasonPhrase;
 
-use crate::headers::{accepts_trailers, content_length, says_close, says_keep_alive};
-use crate::http1::{Encoder, has_no_content, write_field};
+use crate::protocol::headers::hop_by_hop::{accepts_trailers, content_length, says_close, says_keep_alive};
+use crate::protocol::http1::encoder::Encoder;
+use crate::protocol::http1::parsed_head::{has_no_content, write_field};
 
 /// What the form of a response depends on.
 #[derive(Clone, Copy, Debug, Default)]
@@ -116,7 +117,8 @@ mod tests {
     use hyper::body::{Frame, SizeHint};
 
     use super::*;
-    use crate::http1::{Limits, RequestReader};
+    use crate::protocol::http1::RequestReader;
+    use crate::protocol::http1::scanner::Limits;
 
     /// A body of so many bytes, if that is known.
     struct Of(Option<u64>);

@@ -1,7 +1,7 @@
 //! A client's HTTP/1 connection. Its task reads, forwards and answers one request at a time (docs/internals/adr/0030).
 
 mod head;
-mod wires;
+mod io;
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -16,29 +16,32 @@ use tokio::io::AsyncWriteExt as _;
 
 use super::linger::{await_delivery, linger};
 use super::preface::Prefixed;
-use crate::body::{Inbound, MessageBody};
 use crate::connection::{Connection, InFlight, Tunnel};
-use crate::deferred::{Boxed, boxed};
-use crate::exchange::{self, ResponseBody, Served};
-use crate::header_case::Capitals;
-use crate::http1::spare::return_lines;
-use crate::http1::{Encoder, Limits};
-use crate::upstream::asks_to_sign_in;
+use crate::exchange;
+use crate::exchange::Served;
+use crate::exchange::response::body::ResponseBody;
+use crate::protocol::body::{Inbound, MessageBody};
+use crate::protocol::headers::title_case::Capitals;
+use crate::protocol::http1::buffer::spare::return_lines;
+use crate::protocol::http1::encoder::Encoder;
+use crate::protocol::http1::scanner::Limits;
+use crate::runtime::deferred::{Boxed, boxed};
+use crate::upstream::pool::pinned::asks_to_sign_in;
 use head::Form;
-use wires::Wires;
+use io::Wires;
 
 /// About the initial congestion window (RFC 6928). If more of a response is undelivered, it may stay in the kernel after the
 /// connection is closed, and a late byte from the client would cause it to be discarded.
 const INITIAL_WINDOW_BYTES: u64 = 16 * 1024;
 
 /// An HTTP/1 connection. Dropping it closes the connection, even if a request body is still being read.
-pub(super) struct Client {
+pub(crate) struct Client {
     connection: Rc<Connection>,
     wires: Rc<RefCell<Wires>>,
 }
 
 impl Client {
-    pub(super) fn new(connection: &Rc<Connection>, io: Prefixed, limits: Limits) -> Self {
+    pub(crate) fn new(connection: &Rc<Connection>, io: Prefixed, limits: Limits) -> Self {
         Self {
             connection: Rc::clone(connection),
             wires: Rc::new(RefCell::new(Wires::new(connection, io, limits))),
@@ -49,7 +52,7 @@ impl Client {
     ///
     /// # Errors
     /// The client has disconnected, or a response is incomplete. The connection is then closed abruptly, so that the client notices.
-    pub(super) async fn serve(self) -> io::Result<()> {
+    pub(crate) async fn serve(self) -> io::Result<()> {
         while let Some((mut serving, mut form)) = poll_fn(|cx| self.poll_request(cx)).await {
             let rest = poll_fn(|cx| self.poll_response(serving.as_mut(), &mut form, cx)).await?;
             drop(serving);

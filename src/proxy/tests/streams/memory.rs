@@ -1,7 +1,7 @@
 //! The memory budget. Usage is simulated, because all tests share one process.
 
 use super::*;
-use crate::memory::Pressure;
+use crate::runtime::memory_budget::Pressure;
 
 const BUDGET: u64 = 16 << 20;
 

@@ -1,9 +1,9 @@
 //! Long-lived and concurrent traffic with default settings.
 
 mod closing;
-mod early;
+mod early_response;
+mod isolation;
 mod memory;
-mod neighbors;
 mod pools;
 mod queued;
 

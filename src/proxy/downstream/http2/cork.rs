@@ -1,0 +1,166 @@
+//! Gathers what h2 writes in one turn of its connection.
+//!
+//! h2 writes and flushes each DATA frame of more than 256 bytes by itself: a system call and a TLS record for each response, and
+//! for a full frame a second record of nine bytes.
+
+use std::cell::RefCell;
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// Four full TLS records (RFC 8446 §5.1), and as much as rustls takes at once.
+const GATHERED_BYTES_MAX: usize = 64 * 1024;
+
+/// A stream on which a flush sends nothing: whoever polls its writer has a copy, and calls [`Cork::poll_send`] afterwards.
+pub(crate) struct Cork<T>(Rc<RefCell<Corked<T>>>);
+
+struct Corked<T> {
+    io: T,
+    /// Has no room while it is empty: a connection that waits holds none.
+    gathered: Vec<u8>,
+    /// How many of these are gone, once they are being sent. No more are taken then.
+    sent: Option<usize>,
+}
+
+impl<T> Clone for Cork<T> {
+    fn clone(&self) -> Self {
+        Self(Rc::clone(&self.0))
+    }
+}
+
+impl<T: AsyncWrite + Unpin> Cork<T> {
+    pub(crate) fn new(io: T) -> Self {
+        Self(Rc::new(RefCell::new(Corked {
+            io,
+            gathered: Vec::new(),
+            sent: None,
+        })))
+    }
+
+    /// Returns the stream, unless a clone still exists.
+    pub(crate) fn into_inner(self) -> Option<T> {
+        Rc::into_inner(self.0).map(|corked| corked.into_inner().io)
+    }
+
+    /// Sends all that was gathered.
+    pub(crate) fn poll_send(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut corked = self.0.borrow_mut();
+        let was_blocked = corked.sent.is_some();
+        let polled = corked.poll_send(cx);
+        if was_blocked && polled.is_ready() {
+            // The writer may wait for this room, and the socket has no more to tell of.
+            cx.waker().wake_by_ref();
+        }
+        polled
+    }
+}
+
+impl<T: AsyncWrite + Unpin> Corked<T> {
+    fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.gathered.is_empty() {
+            return Poll::Ready(Ok(()));
+        }
+        let sent = self.sent.get_or_insert(0);
+        while let Some(rest @ [_, ..]) = self.gathered.get(*sent..) {
+            match ready!(Pin::new(&mut self.io).poll_write(cx, rest))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                written => *sent += written,
+            }
+        }
+        ready!(Pin::new(&mut self.io).poll_flush(cx))?;
+        (self.gathered, self.sent) = (Vec::new(), None);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<T: AsyncRead + Unpin> AsyncRead for Cork<T> {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0.borrow_mut().io).poll_read(cx, buf)
+    }
+}
+
+impl<T: AsyncWrite + Unpin> AsyncWrite for Cork<T> {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let mut corked = self.0.borrow_mut();
+        if corked.sent.is_some() || corked.gathered.len() == GATHERED_BYTES_MAX {
+            ready!(corked.poll_send(cx))?;
+        }
+        let (before, gathered) = (corked.gathered.len(), &mut corked.gathered);
+        if before > 0 {
+            // More than one write: it would grow again and again.
+            gathered.reserve_exact(GATHERED_BYTES_MAX - before);
+        }
+        for part in parts {
+            let room = GATHERED_BYTES_MAX - gathered.len();
+            gathered.extend_from_slice(part.get(..room).unwrap_or(part));
+        }
+        Poll::Ready(Ok(gathered.len() - before))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut corked = self.0.borrow_mut();
+        ready!(corked.poll_send(cx))?;
+        Pin::new(&mut corked.io).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+
+    use futures_util::FutureExt as _;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn what_is_written_and_flushed_in_one_turn_leaves_together() {
+        let (near, mut far) = duplex(100);
+        let cork = Cork::new(near);
+        let (mut writer, mut read) = (cork.clone(), Vec::new());
+        for part in [b"one", b"two"] {
+            writer.write_all(part).await.unwrap();
+            writer.flush().await.unwrap();
+        }
+        assert!(far.read_buf(&mut read).now_or_never().is_none());
+        poll_fn(|cx| cork.poll_send(cx)).await.unwrap();
+        far.read_buf(&mut read).await.unwrap();
+        assert_eq!(read, b"onetwo");
+    }
+
+    #[tokio::test]
+    async fn a_client_that_takes_little_holds_up_the_writer_and_gets_all_before_the_end() {
+        let (near, mut far) = duplex(1_000);
+        let mut writer = Cork::new(near);
+        let all: Vec<u8> = (0..200_000).map(|at| (at % 251) as u8).collect();
+        assert_eq!(writer.write(&all).await.unwrap(), GATHERED_BYTES_MAX);
+        let rest = &all[GATHERED_BYTES_MAX..];
+        assert!(writer.write(rest).now_or_never().is_none());
+        let writing = async {
+            writer.write_all(rest).await?;
+            writer.shutdown().await
+        };
+        let mut read = Vec::new();
+        tokio::try_join!(writing, far.read_to_end(&mut read)).unwrap();
+        assert!(read == all);
+    }
+}

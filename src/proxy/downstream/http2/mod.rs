@@ -1,0 +1,284 @@
+//! A client's HTTP/2 connection: takes its requests, and keeps an eye on whether the client is still there. `stream` answers
+//! each request.
+//!
+//! h2 speaks the protocol. hyper's server is not between, since it keeps to itself by what a client is told to go on with
+//! its body (docs/internals/adr/0026).
+
+mod cork;
+mod frame_guard;
+mod frame_meter;
+mod open_streams;
+mod send_timeout;
+mod stream;
+mod upload_window;
+
+use std::future::Future;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use h2::server::{Builder, Handshake};
+use h2::{Ping, PingPong, Reason};
+use tokio::time::{Sleep, sleep};
+
+use super::preface::Prefixed;
+use crate::connection::io_state::ConnectionIo;
+use crate::connection::{Connection, Signal};
+use crate::protocol::http2::read_budget::TurnLimited;
+use crate::protocol::http2::recv_body::Inflows;
+use crate::protocol::http2::{DATA_FRAME_BUDGET, RESET_STREAMS_MAX, SEND_BUFFER_BYTES};
+use cork::Cork;
+use frame_guard::FrameGuard;
+use upload_window::UploadWindow;
+use weir_settings::config::ProxyConfig;
+
+/// Most concurrent requests of one connection: the least that RFC 9113 §6.5.2 recommends.
+const STREAMS_MAX: u32 = 100;
+/// What a client may send of one request's body before its upstream takes it: 5 MB/s from 50 ms away.
+const UPLOAD_WINDOW: u32 = 256 << 10;
+/// Streams without a response at which a connection is closed gracefully. A client that cancels this fast keeps its other
+/// streams and reconnects. The count covers Rapid Reset (CVE-2023-44487) and MadeYouReset (CVE-2025-8671) alike.
+const UNANSWERED_GRACEFUL: u32 = 300;
+/// Streams without a response at which a client that ignores the GOAWAY is disconnected.
+const UNANSWERED_MAX: u32 = 600;
+/// Stream errors in the life of a connection. Bounds the resets that h2 queues for a client that does not read. Streams
+/// refused before the client has seen the SETTINGS count too.
+const STREAM_ERRORS_MAX: usize = 1000;
+/// How often a client that says nothing is asked whether it is still there, and how long it may take to say so.
+const PING_INTERVAL: Duration = Duration::from_secs(60);
+const PING_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a client without requests may take to say that it knows that the connection ends. Some read nothing while they are
+/// idle. What it has sent by then is answered: it is more than a round trip (RFC 9113 §6.8).
+const LEAVE: Duration = Duration::from_secs(1);
+
+type Io = TurnLimited<FrameGuard<Cork<Prefixed>>>;
+
+/// How a connection ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ended {
+    /// All responses were written.
+    Gracefully,
+    Abruptly,
+}
+
+/// Ends with the connection.
+pub(crate) struct Http2 {
+    connection: Rc<Connection>,
+    state: State,
+    cork: Cork<Prefixed>,
+    inflows: Rc<Inflows>,
+    window: UploadWindow,
+    /// Once it drains: until when a client is waited for that has nothing under way.
+    leave: Option<Pin<Box<Sleep>>>,
+}
+
+enum State {
+    Opening(Box<Handshake<Io, Bytes>>),
+    Open(Box<h2::server::Connection<Io, Bytes>>, Option<Pulse>),
+}
+
+impl Http2 {
+    /// Answers what comes by `io` over `connection`, within the bounds that `config` had when it began.
+    pub(crate) fn new(connection: &Rc<Connection>, io: Prefixed, config: &ProxyConfig) -> Self {
+        let cork = Cork::new(io);
+        let io = FrameGuard::new(cork.clone(), Arc::clone(connection.ledger()));
+        let inflows = Rc::<Inflows>::default();
+        let window = UploadWindow::new(connection);
+        let handshake = Builder::new()
+            .initial_window_size(UPLOAD_WINDOW)
+            .initial_connection_window_size(window.bytes())
+            .max_concurrent_streams(STREAMS_MAX)
+            .max_header_list_size(header_list_max(config))
+            .max_local_error_reset_streams(Some(STREAM_ERRORS_MAX))
+            .max_pending_accept_reset_streams(UNANSWERED_MAX as usize)
+            .max_concurrent_reset_streams(RESET_STREAMS_MAX)
+            .data_frame_budget(DATA_FRAME_BUDGET)
+            .max_send_buffer_size(SEND_BUFFER_BYTES)
+            .handshake(TurnLimited::new(io, &inflows));
+        Self {
+            connection: Rc::clone(connection),
+            state: State::Opening(Box::new(handshake)),
+            cork,
+            inflows,
+            window,
+            leave: None,
+        }
+    }
+
+    /// Has the client begin no more requests, and ends once those under way are answered. It learns that before it takes
+    /// effect, by the first of two GOAWAYs (RFC 9113 §6.8), so that no request of its own can cross it.
+    pub(crate) fn drain(&mut self) {
+        self.leave = Some(Box::pin(sleep(LEAVE)));
+        if let State::Open(http, _) = &mut self.state {
+            http.graceful_shutdown();
+        }
+    }
+
+    /// Releases the state of h2, and returns the transport.
+    pub(crate) fn into_transport(self) -> Option<Prefixed> {
+        drop(self.state);
+        self.cork.into_inner()
+    }
+}
+
+/// What h2 refuses, it refuses without a word to the client, the log or the metrics. So that is twice what Weir takes: heads
+/// between the two are answered as over HTTP/1.
+fn header_list_max(config: &ProxyConfig) -> u32 {
+    u32::try_from(config.header_bytes_max.saturating_mul(2)).unwrap_or(u32::MAX)
+}
+
+impl Future for Http2 {
+    type Output = Ended;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Ended> {
+        // Before h2 returns the credit of forwarded data, and after more was buffered.
+        self.resize_window();
+        let ended = self.poll_streams(cx);
+        self.inflows.end_turn();
+        self.resize_window();
+        // At an end that h2 has not waited for, as far as there is room.
+        match self.cork.poll_send(cx) {
+            Poll::Ready(Err(_)) => Poll::Ready(Ended::Abruptly),
+            _ => ended,
+        }
+    }
+}
+
+impl Http2 {
+    fn resize_window(&mut self) {
+        if let State::Open(http, _) = &mut self.state
+            && let Some(bytes) = self.window.resize(&self.inflows)
+        {
+            http.set_target_window_size(bytes);
+        }
+    }
+
+    /// Ready when the connection has ended.
+    fn poll_streams(&mut self, cx: &mut Context<'_>) -> Poll<Ended> {
+        loop {
+            match &mut self.state {
+                State::Opening(handshake) => {
+                    let Ok(mut http) = ready!(Pin::new(handshake).poll(cx)) else {
+                        return Poll::Ready(Ended::Abruptly);
+                    };
+                    if self.leave.is_some() {
+                        http.graceful_shutdown();
+                    }
+                    let pulse = http.ping_pong().map(Pulse::new);
+                    self.state = State::Open(Box::new(http), pulse);
+                }
+                State::Open(http, pulse) => match http.poll_accept(cx) {
+                    Poll::Ready(Some(Ok((request, respond)))) => {
+                        stream::begin(&self.connection, &self.inflows, request, respond);
+                    }
+                    // h2 has sent the reason, if it could.
+                    Poll::Ready(Some(Err(_))) => return Poll::Ready(Ended::Abruptly),
+                    Poll::Ready(None) => return Poll::Ready(Ended::Gracefully),
+                    // Everything received has been read by now.
+                    Poll::Pending => {
+                        let unanswered = self.connection.ledger().unanswered();
+                        if unanswered > UNANSWERED_MAX {
+                            http.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
+                            // Writes the GOAWAY if there is room.
+                            let _ = http.poll_closed(cx);
+                            return Poll::Ready(Ended::Abruptly);
+                        }
+                        if unanswered > UNANSWERED_GRACEFUL {
+                            self.connection.signal(Signal::WindDown);
+                        }
+                        if let Some(leave) = &mut self.leave
+                            && leave.as_mut().poll(cx).is_ready()
+                            && !http.has_streams()
+                        {
+                            self.leave = None;
+                            http.abrupt_shutdown(Reason::NO_ERROR);
+                            continue;
+                        }
+                        let pulse = pulse.as_mut();
+                        let lost = pulse.map(|pulse| pulse.poll_lost(self.connection.ledger(), cx));
+                        return lost.unwrap_or(Poll::Pending).map(|()| Ended::Abruptly);
+                    }
+                },
+            }
+        }
+    }
+}
+
+/// Whether the client is still there: asked once it has said nothing for a while.
+struct Pulse {
+    pings: PingPong,
+    timer: Pin<Box<Sleep>>,
+    is_asked: bool,
+    /// Reads that had moved bytes when the timer was set.
+    reads: u32,
+}
+
+impl Pulse {
+    fn new(pings: PingPong) -> Self {
+        Self {
+            pings,
+            timer: Box::pin(sleep(PING_INTERVAL)),
+            is_asked: false,
+            reads: 0,
+        }
+    }
+
+    /// Ready when the client does not answer.
+    fn poll_lost(&mut self, ledger: &ConnectionIo, cx: &mut Context<'_>) -> Poll<()> {
+        loop {
+            if self.is_asked && self.pings.poll_pong(cx).is_ready() {
+                self.is_asked = false;
+                self.timer.set(sleep(PING_INTERVAL));
+            }
+            ready!(self.timer.as_mut().poll(cx));
+            let has_spoken = std::mem::replace(&mut self.reads, ledger.reads()) != ledger.reads();
+            // What it has yet to take stands before the question, and has a time of its own.
+            if has_spoken || ledger.is_blocked() {
+                self.timer.set(sleep(PING_INTERVAL));
+            } else if self.is_asked {
+                return Poll::Ready(());
+            } else {
+                self.is_asked = self.pings.send_ping(Ping::opaque()).is_ok();
+                self.timer.set(sleep(PING_TIMEOUT));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_client_that_answers_no_ping_is_given_up_and_no_other() {
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let (server, client) = tokio::join!(h2::server::handshake(near), h2::client::handshake(far));
+        let (mut server, (_requests, client)) = (server.unwrap(), client.unwrap());
+        let mut pulse = Pulse::new(server.ping_pong().unwrap());
+        let ledger = ConnectionIo::default();
+        let mut within = async |span| {
+            let lost = poll_fn(|cx| {
+                assert!(server.poll_accept(cx).is_pending());
+                pulse.poll_lost(&ledger, cx)
+            });
+            timeout(span, lost).await.is_ok()
+        };
+        let mut client = Box::pin(client);
+        tokio::select! {
+            is_lost = within(10 * PING_INTERVAL) => assert!(!is_lost),
+            _ = &mut client => panic!("the connection ended"),
+        }
+        // It answers no more. What it has to take first is given time.
+        ledger.block(1);
+        assert!(!within(10 * PING_INTERVAL).await);
+        ledger.count_write(1);
+        assert!(within(2 * PING_INTERVAL + PING_TIMEOUT).await);
+    }
+}

@@ -1,0 +1,172 @@
+//! The task of one HTTP/2 request, which gets the response and sends it as fast as the client reads it.
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+use bytes::Bytes;
+use h2::RecvStream;
+use h2::server::SendResponse;
+use http::{Request, Response, header};
+use hyper::body::{Body as _, Frame};
+
+use super::send_timeout::SendTimeout;
+use crate::connection::{Connection, Signal};
+use crate::exchange;
+use crate::exchange::Served;
+use crate::exchange::response::body::{ResponseBody, ResponseError};
+use crate::protocol::body::{Inbound, StreamBody};
+use crate::protocol::headers::expect::waits_for_leave;
+use crate::protocol::headers::hop_by_hop::remove_hop_by_hop;
+use crate::protocol::http1::target;
+use crate::protocol::http2::recv_body::Inflows;
+use crate::protocol::http2::responder::Reply;
+use crate::protocol::http2::send_body::{Outflow, SendTimer, reset_reason};
+use crate::runtime::deferred::Boxed;
+
+/// The longest error response that is buffered because it may make the client stop its upload.
+const BUFFERED_ERROR_BYTES_MAX: u64 = 64 << 10;
+
+/// Starts a task that answers `request`. Its body is registered with `inflows`.
+pub(crate) fn begin(
+    connection: &Rc<Connection>,
+    inflows: &Rc<Inflows>,
+    request: Request<RecvStream>,
+    mut respond: SendResponse<Bytes>,
+) {
+    // A stream that was reset before it was accepted causes no upstream work (CVE-2023-44487).
+    if respond
+        .poll_reset(&mut Context::from_waker(Waker::noop()))
+        .is_ready()
+    {
+        return;
+    }
+    let reply = Arc::new(Reply::new(respond));
+    let (mut head, frames) = request.into_parts();
+    // For HTTP/1, the request reader does this.
+    target::encode(&mut head.uri);
+    let length = head.headers.get(header::CONTENT_LENGTH);
+    let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
+    let is_awaited = waits_for_leave(&head.headers);
+    let has_upload = !frames.is_end_stream();
+    let frames = has_upload.then(|| inflows.receive(frames, length));
+    let body = StreamBody::new(frames, &reply, is_awaited);
+    let request = Request::from_parts(head, Inbound::Stream(body));
+    // Boxed, because tokio moves the future of a task several times. Allocating first avoids another copy.
+    let serving = Box::into_pin(Box::write(
+        Box::new_uninit(),
+        exchange::serve(Rc::clone(connection), request),
+    ));
+    let connection = Rc::clone(connection);
+    tokio::task::spawn_local(async move {
+        if let Err(error) = answer(&connection, serving, &reply, has_upload).await {
+            weir_io::log::debug!(target: "weir::proxy::connection", %error, "response aborted");
+        }
+    });
+}
+
+/// Sends the result of `serving`, which is dropped if the client resets the stream first.
+async fn answer(
+    connection: &Connection,
+    mut serving: Boxed<'static, Served>,
+    reply: &Reply,
+    has_upload: bool,
+) -> Result<(), h2::Error> {
+    let sending = poll_fn(|cx| {
+        let Poll::Ready(served) = serving.as_mut().poll(cx) else {
+            return reply.poll_reset(cx).map(|()| Ok(None));
+        };
+        let response = served.inspect_err(|error| reply.reset(reset_reason(error)))?;
+        // Boxed, so that a task does not hold this state while it waits for the upstream.
+        let sending = Box::write(
+            Box::new_uninit(),
+            respond(connection, response, reply, has_upload),
+        );
+        Poll::Ready(Ok::<_, h2::Error>(Some(Box::into_pin(sending))))
+    });
+    let Some(sending) = sending.await? else {
+        return Ok(());
+    };
+    // A response may last for hours.
+    drop(serving);
+    sending.await
+}
+
+async fn respond(
+    connection: &Connection,
+    response: Response<ResponseBody>,
+    reply: &Reply,
+    has_upload: bool,
+) -> Result<(), h2::Error> {
+    let (mut head, body) = response.into_parts();
+    // RFC 9113 §8.2.2 forbids connection-specific headers.
+    remove_hop_by_hop(&mut head.headers);
+    let is_whole = body.is_end_stream();
+    let mut body = pin!(body);
+    let mut ready = VecDeque::new();
+    // After an error status, curl ends its upload short of the declared length. h2 then resets the stream (RFC 9113 §8.1.1),
+    // which discards the rest of the response.
+    let has_failed = head.status.is_client_error() || head.status.is_server_error();
+    if has_upload && has_failed && !is_whole {
+        let Some(gathered) = gather(body.as_mut(), reply).await else {
+            return Ok(());
+        };
+        ready = gathered;
+    }
+    let stream = reply.respond(Response::from_parts(head, ()), is_whole)?;
+    connection.ledger().count_answered();
+    if is_whole {
+        return Ok(());
+    }
+    let mut timeout = SendTimeout::new(connection);
+    let sent = send(Outflow::new(stream, &mut timeout), ready, body).await;
+    if timeout.has_expired && connection.in_flight() == 1 {
+        // The client reads nothing at all, so its connection is not kept for another `keep_alive_timeout`.
+        connection.signal(Signal::Drain);
+    }
+    sent
+}
+
+type Sent = Result<Frame<Bytes>, ResponseError>;
+
+/// Returns all frames of a short `body`, and none of a long one. Returns `None` if the client resets the stream.
+async fn gather(mut body: Pin<&mut ResponseBody>, reply: &Reply) -> Option<VecDeque<Sent>> {
+    let mut frames = VecDeque::new();
+    let is_short = body
+        .size_hint()
+        .exact()
+        .is_some_and(|bytes| bytes <= BUFFERED_ERROR_BYTES_MAX);
+    while is_short && !body.is_end_stream() {
+        let next = poll_fn(|cx| match body.as_mut().poll_frame(cx) {
+            Poll::Ready(next) => Poll::Ready(Some(next)),
+            Poll::Pending => reply.poll_reset(cx).map(|()| None),
+        });
+        let Some(frame) = next.await? else { break };
+        let is_last = frame.is_err();
+        frames.push_back(frame);
+        if is_last {
+            break;
+        }
+    }
+    Some(frames)
+}
+
+/// Sends the `ready` frames and then the rest of `body`.
+async fn send(
+    mut outflow: Outflow<impl SendTimer>,
+    mut ready: VecDeque<Sent>,
+    body: Pin<&mut ResponseBody>,
+) -> Result<(), h2::Error> {
+    while let Some(frame) = ready.pop_front() {
+        if outflow
+            .send_frame(frame, ready.is_empty() && body.is_end_stream())
+            .await?
+        {
+            return Ok(());
+        }
+    }
+    outflow.send_body(body).await
+}

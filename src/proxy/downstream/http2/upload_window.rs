@@ -1,0 +1,76 @@
+//! Sizes the connection window of an HTTP/2 client, which bounds the memory of its uploads.
+
+use std::rc::Rc;
+
+use crate::connection::Connection;
+use crate::protocol::http2::recv_body::Inflows;
+use crate::runtime::memory_budget::Pressure;
+
+/// Window beyond the data that already waits for upstreams, so stalled uploads do not block the others. It lets four
+/// streams run at full speed.
+const HEADROOM_BYTES: u32 = 1 << 20;
+/// The largest window, so that a few connections cannot take the node's whole allowance. 32 stalled uploads fill it.
+const MAXIMUM_BYTES: u32 = 8 << 20;
+/// The window when memory is short: the initial one of the protocol (RFC 9113 §6.9.2).
+const MINIMUM_BYTES: u32 = 65_535;
+
+/// The window of one connection, and its share of the node's buffered uploads.
+pub(crate) struct UploadWindow {
+    connection: Rc<Connection>,
+    /// The part for bodies that are being forwarded.
+    active_bytes: u32,
+    /// The part that makes up for the bodies of waiting requests, which would otherwise block the admitted ones.
+    waiting_bytes: u32,
+}
+
+impl UploadWindow {
+    pub(crate) fn new(connection: &Rc<Connection>) -> Self {
+        let mut window = Self {
+            connection: Rc::clone(connection),
+            active_bytes: MINIMUM_BYTES,
+            waiting_bytes: 0,
+        };
+        window.resize_active(0);
+        window
+    }
+
+    pub(crate) fn bytes(&self) -> u32 {
+        self.active_bytes + self.waiting_bytes
+    }
+
+    /// Adapts the window to the buffered bodies of `inflows`. Returns the new size if it changed.
+    pub(crate) fn resize(&mut self, inflows: &Inflows) -> Option<u32> {
+        let (before, buffered, waiting) = (self.bytes(), inflows.queued_bytes(), inflows.waiting_bytes());
+        self.connection.set_upload_bytes(buffered);
+        self.connection.set_waiting_bytes(waiting);
+        self.resize_active(buffered - waiting);
+        // Stream windows bound this to a few dozen MiB.
+        let waiting = u32::try_from(waiting).unwrap_or(MAXIMUM_BYTES);
+        if waiting <= self.waiting_bytes || self.connection.worker().memory().has_waiting_allowance() {
+            self.waiting_bytes = waiting;
+        }
+        inflows.set_window((waiting > self.waiting_bytes).then(|| self.bytes() as usize));
+        (self.bytes() != before).then(|| self.bytes())
+    }
+
+    fn resize_active(&mut self, buffered: usize) {
+        let buffered = u32::try_from(buffered).unwrap_or(u32::MAX).min(MAXIMUM_BYTES);
+        let memory = self.connection.worker().memory();
+        let shrunk = self.active_bytes.min(buffered + MINIMUM_BYTES);
+        self.active_bytes = if memory.pressure() > Pressure::Normal {
+            shrunk
+        } else if memory.has_upload_allowance() {
+            MAXIMUM_BYTES.min(buffered + HEADROOM_BYTES)
+        } else {
+            // Stalled uploads of other connections must not slow this one down while memory is available.
+            shrunk.max(HEADROOM_BYTES)
+        };
+    }
+}
+
+impl Drop for UploadWindow {
+    fn drop(&mut self) {
+        self.connection.set_upload_bytes(0);
+        self.connection.set_waiting_bytes(0);
+    }
+}

@@ -1,0 +1,189 @@
+//! TLS passthrough: routes a connection by the server name in its ClientHello, and relays it to the upstream without decrypting it.
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::{Pin, pin};
+use std::rc::Rc;
+use std::task::{Context, Poll};
+
+use crate::connection::{Connection, InFlight, Signal, Tunnel};
+use crate::route::matching::candidate::Wanted;
+use crate::telemetry::metrics::registry::Outcome;
+use crate::upstream::load_balancer::hash_key::Sorted;
+use crate::upstream::load_balancer::worker::Upstream;
+use http::{HeaderMap, Method, Uri};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::rustls::server::{Accepted, Acceptor};
+use weir_settings::config::UrlScheme;
+use weir_tls::{HelloReader, HelloState};
+
+/// The content type of a handshake record (RFC 8446 §5.1). No HTTP request starts with it.
+const HANDSHAKE: u8 = 22;
+
+/// Several times a ClientHello with post-quantum key shares and a session ticket.
+const HELLO_BYTES_MAX: usize = 32 << 10;
+
+/// The start of a TLS connection.
+pub(crate) struct Hello {
+    server_name: Option<String>,
+    /// Everything that was read, which may include early data.
+    pub(crate) bytes: Vec<u8>,
+}
+
+/// A connection for a passthrough route.
+pub(crate) struct Passthrough {
+    pub(crate) client: TcpStream,
+    pub(crate) hello: Vec<u8>,
+    pub(crate) target: Target,
+}
+
+/// The decision of a passthrough route.
+pub(crate) enum Target {
+    Upstream(Rc<Upstream>),
+    /// By `ip_restriction`.
+    Denied,
+}
+
+/// Reads the ClientHello. Returns `None`, and consumes nothing, if the client does not speak TLS.
+pub(crate) async fn read_hello(stream: &mut TcpStream) -> io::Result<Option<Hello>> {
+    let mut first = [0];
+    if stream.peek(&mut first).await? == 0 || first != [HANDSHAKE] {
+        return Ok(None);
+    }
+    let (mut reader, mut bytes) = (HelloReader::default(), Vec::new());
+    while bytes.len() < HELLO_BYTES_MAX {
+        bytes.reserve(2048);
+        if stream.read_buf(&mut bytes).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        let server_name = match reader.read(&bytes) {
+            HelloState::Incomplete => continue,
+            HelloState::Invalid => None,
+            HelloState::Complete(name) => name,
+        };
+        return Ok(Some(Hello { server_name, bytes }));
+    }
+    Err(io::Error::new(
+        io::ErrorKind::InvalidData,
+        "the ClientHello is too large",
+    ))
+}
+
+impl Hello {
+    /// Hands the hello to rustls, for termination. If rustls rejects it, the client gets an alert.
+    pub(crate) async fn accept(self, stream: &mut TcpStream) -> io::Result<Accepted> {
+        let (mut acceptor, mut rest) = (Acceptor::default(), &*self.bytes);
+        while !rest.is_empty() && acceptor.read_tls(&mut rest)? > 0 {}
+        match acceptor.accept() {
+            Ok(accepted) => {
+                accepted.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "invalid ClientHello"))
+            }
+            Err((error, mut alert)) => {
+                let mut record = Vec::new();
+                alert.write_all(&mut record)?;
+                stream.write_all(&record).await?;
+                Err(io::Error::new(io::ErrorKind::InvalidData, error))
+            }
+        }
+    }
+}
+
+/// Routes the connection like `GET /` for its server name. `None` if that route terminates TLS, or if there is none.
+pub(crate) fn target(connection: &Connection, hello: &Hello, client: std::net::IpAddr) -> Option<Target> {
+    let plan = connection.plan();
+    let (route, _) = plan.shared.route(&Wanted {
+        listener: connection.entrance().place(),
+        host: hello.server_name.as_deref().unwrap_or_default(),
+        path: "/",
+        method: &Method::GET,
+        headers: &HeaderMap::new(),
+        query: "",
+        scheme: UrlScheme::Https,
+    })?;
+    let index = route.destination.upstream().filter(|_| route.tls_passthrough)?;
+    Some(match route.admits_address(client) {
+        true => Target::Upstream(Rc::clone(plan.upstreams.get(index)?)),
+        false => Target::Denied,
+    })
+}
+
+/// Relays the connection until both sides have closed it, it is idle for `proxy.tunnel_timeout`, or the worker cuts it.
+pub(crate) async fn relay(connection: &Rc<Connection>, passthrough: Passthrough) {
+    let mut relayed = pin!(connect_and_copy(connection, passthrough));
+    let ended = poll_fn(|cx| match connection.attend(cx) {
+        Signal::Expire => Poll::Ready(Ok(())),
+        _ => relayed.as_mut().poll(cx),
+    });
+    if let Err(error) = ended.await {
+        weir_io::log::debug!(target: "weir::proxy::connection", %error, "passthrough connection closed");
+    }
+}
+
+async fn connect_and_copy(connection: &Rc<Connection>, passthrough: Passthrough) -> io::Result<()> {
+    let count = |outcome| connection.worker().shard().tls_passthrough(outcome);
+    let Target::Upstream(upstream) = passthrough.target else {
+        count(Outcome::Denied);
+        return Err(io::ErrorKind::PermissionDenied.into());
+    };
+    if connection.worker().is_overloaded(|| true) {
+        count(Outcome::Failed);
+        return Err(io::ErrorKind::OutOfMemory.into());
+    }
+    connection.become_tunnel(Tunnel {
+        upstream: None,
+        _in_flight: InFlight::tunnel(connection),
+    });
+    let _tunnel = connection.take_tunnel();
+    let hash = upstream.hash(&Sorted {
+        headers: &HeaderMap::new(),
+        uri: &Uri::default(),
+        client: connection.peer().address,
+        consumer: None,
+    });
+    let connected = upstream.connect_tcp(hash).await;
+    // A reload can now free it.
+    drop(upstream);
+    count(connected.as_ref().map_or(Outcome::Failed, |_| Outcome::Allowed));
+    let mut server = connected.map_err(|error| io::Error::other(error.to_string()))?;
+    server.write_all(&passthrough.hello).await?;
+    let mut client = Counted {
+        stream: passthrough.client,
+        connection,
+    };
+    tokio::io::copy_bidirectional(&mut client, &mut server)
+        .await
+        .map(drop)
+}
+
+/// The client's socket, which reports its activity to the idle timeout.
+struct Counted<'c> {
+    stream: TcpStream,
+    connection: &'c Connection,
+}
+
+impl AsyncRead for Counted<'_> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
+        polled.map_ok(|()| self.connection.ledger().count_read())
+    }
+}
+
+impl AsyncWrite for Counted<'_> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        let polled = Pin::new(&mut self.stream).poll_write(cx, buf);
+        polled.map(|written| written.inspect(|bytes| self.connection.ledger().count_write(*bytes)))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}

@@ -1,0 +1,93 @@
+//! Costs under `hits.hold: false`: a request passes while its limit has room, and is counted only after its response.
+
+use crate::rate_limit::charge::Charges;
+use crate::state::shared::ProxyShared;
+use weir_core::limit::{Adjustment, Charge, Decision, Due, Outcome, WindowState};
+use weir_io::clock::wall_clock;
+
+/// The charges of a request that hold nothing.
+#[derive(Default)]
+pub(crate) struct Unheld {
+    pub(crate) charges: Charges,
+    /// The windows of those under enforced rules.
+    windows: Vec<WindowState>,
+}
+
+impl Unheld {
+    /// Moves out of `charges` those that hold nothing and have room. The others take the ordinary decision, which also
+    /// handles denials, queues and bans.
+    #[inline]
+    pub(crate) fn take_from(shared: &ProxyShared, charges: [&mut Charges; 2]) -> Option<Box<Self>> {
+        if shared.unheld.is_empty() {
+            return None;
+        }
+        let mut unheld = Box::<Self>::default();
+        for charges in charges {
+            charges.retain(|charge| !(shared.unheld.contains(&charge.rule) && unheld.add(shared, *charge)));
+        }
+        (!unheld.charges.is_empty()).then_some(unheld)
+    }
+
+    fn add(&mut self, shared: &ProxyShared, charge: Charge) -> bool {
+        let decision = shared.limiter().peek(&[charge], wall_clock());
+        // An older node can add a rate or a concurrency limit at runtime.
+        if decision.outcome != Outcome::Admitted || !decision.windows.iter().all(WindowState::is_window) {
+            return false;
+        }
+        self.charges.push(charge);
+        if shared
+            .rules
+            .get(charge.rule)
+            .is_some_and(|rule| !rule.options.shadow)
+        {
+            self.windows.extend(decision.windows);
+        }
+        true
+    }
+
+    /// Adds its windows to the `decision` on the other charges, for the response headers.
+    pub(crate) fn add_to(&self, decision: &mut Decision) {
+        // The counter has appeared after an earlier response, when the client's name was no longer available.
+        decision.created |= self.windows.iter().any(|state| state.remaining < state.limit);
+        decision.windows.extend(self.windows.iter().copied());
+    }
+
+    /// Counts the `cost` of each charge regardless of its limit, and updates the `windows` of the decision.
+    pub(crate) fn count(
+        &self,
+        shared: &ProxyShared,
+        windows: &mut [WindowState],
+        cost: impl Fn(&Charge) -> u64,
+    ) -> Due {
+        let (limiter, now, mut due) = (shared.limiter(), wall_clock(), Due::No);
+        for (charge, cost) in self
+            .charges
+            .iter()
+            .map(|charge| (*charge, cost(charge)))
+            .filter(|(_, cost)| *cost > 0)
+        {
+            // A hold that is settled at once, so that the cost reaches the same counter as a held one.
+            let held = limiter.adjust(
+                charge.rule,
+                charge.key,
+                Adjustment::Count(charge.hits.get().into()),
+                now,
+            );
+            let decision = Decision {
+                windows: held.windows,
+                ..Decision::default()
+            };
+            let mut reservation = limiter.reserve_counted(&[charge], &decision, now);
+            limiter
+                .clients()
+                .meter(&charge, &decision, Some(&mut reservation), now);
+            due = due
+                .max(held.due)
+                .max(limiter.settle(reservation, &mut [], |_, _| cost));
+            for state in windows.iter_mut().filter(|state| state.rule == charge.rule) {
+                state.remaining = state.remaining.saturating_sub(cost);
+            }
+        }
+        due
+    }
+}

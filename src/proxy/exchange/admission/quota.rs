@@ -1,0 +1,106 @@
+//! The quota route: evaluates each rule as one of its own routes would, if the caller can use that route.
+
+use std::borrow::Cow;
+
+use crate::exchange::auth::consumer::Identified;
+use crate::rate_limit::charge::{Subject, quota};
+use crate::route::RouteState;
+use crate::route::matching::candidate::meets_conditions;
+use weir_core::limit::Charge;
+use weir_core::limit::clients::family_name;
+use weir_io::clock::wall_clock;
+use weir_settings::config::QuotaRule;
+use weir_settings::consumers::Caller;
+
+/// Returns the usage of `rules` as JSON. `subject` is the request as the quota route sees it.
+#[cold]
+pub(crate) fn report(identified: &Identified<'_, '_>, subject: &Subject<'_>, rules: &[QuotaRule]) -> Vec<u8> {
+    let charges = rules.iter().filter_map(|rule| charge(identified, subject, rule));
+    quota::to_json(
+        charges,
+        identified.routed.received.shared().limiter(),
+        wall_clock(),
+    )
+}
+
+/// Returns the counter of `rule` on the first of its routes that the caller can use.
+fn charge(identified: &Identified<'_, '_>, subject: &Subject<'_>, rule: &QuotaRule) -> Option<Charge> {
+    let shared = identified.routed.received.shared();
+    let admit = |route: usize| admitted(identified, subject, route);
+    if rule.needs_all_routes && !rule.routes.iter().all(|(route, _)| admit(*route).is_some()) {
+        return None;
+    }
+    for &(index, upstream) in &rule.routes {
+        let matches = &shared.config().routes.get(index)?.matches;
+        let is_matched = !rule.has_chosen_key
+            || matches
+                .iter()
+                .any(|one| meets_conditions(one, subject.headers, subject.query));
+        let Some((route, caller)) = is_matched.then(|| admit(index)).flatten() else {
+            continue;
+        };
+        let mut upstreams = route.destinations().filter(|to| to.upstream().is_some());
+        let destination = upstreams.nth(upstream).unwrap_or(&route.destination);
+        let headers = if destination.plan.identity_headers().is_empty() {
+            Cow::Borrowed(subject.headers)
+        } else {
+            Cow::Owned(destination.with_identity_headers(
+                subject.headers,
+                identified.routed.request.uri(),
+                caller.as_ref(),
+            ))
+        };
+        let there = Subject {
+            caller,
+            headers: &headers,
+            // No `path:` selector matches this.
+            path: "",
+            ..*subject
+        };
+        let Some(charges) = destination.plan.quota_charges(&there, shared.hasher()) else {
+            continue;
+        };
+        let mut charged = charges
+            .iter()
+            .filter_map(|charge| Some((*charge, shared.rules.get(charge.rule)?)));
+        if let Some((charge, _)) = charged.clone().find(|(_, one)| family_name(one) == rule.name) {
+            return Some(charge);
+        }
+        // The rule does not select the caller, unless another one of its `one_of` replaces it on this route.
+        charged.find(|(_, one)| one.one_of.is_some())?;
+    }
+    None
+}
+
+/// Returns the route at `index` and the caller as that route identifies it, unless the route would reject the client.
+fn admitted<'c>(
+    identified: &Identified<'_, 'c>,
+    subject: &Subject<'_>,
+    index: usize,
+) -> Option<(&'c RouteState, Option<Caller<'c>>)> {
+    let (received, shared) = (identified.routed.received, identified.routed.received.shared());
+    let (route, listeners) = (
+        shared.routes.get(index)?,
+        &shared.config().routes.get(index)?.listeners,
+    );
+    // Another listener may be private, or trust other client certificates.
+    let listener = shared.config().listen.get(received.listener)?.name.as_ref();
+    let is_reachable = listeners.is_empty() || listener.is_some_and(|name| listeners.contains(name));
+    if !(is_reachable && route.admits_address(subject.client) && route.admits_agent(subject.headers)) {
+        return None;
+    }
+    let Some(authentication) = &route.authentication else {
+        return Some((route, None));
+    };
+    let proof = (
+        identified.routed.route.authentication.as_ref()?,
+        identified.caller.as_ref()?,
+    );
+    let caller = authentication.accept(
+        &shared.consumers,
+        proof,
+        (subject.headers, subject.query),
+        wall_clock,
+    )?;
+    Some((route, Some(caller)))
+}

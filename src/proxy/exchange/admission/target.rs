@@ -1,0 +1,24 @@
+//! The destination of an admitted request.
+
+use std::rc::Rc;
+
+use http::HeaderValue;
+use http::uri::PathAndQuery;
+
+use crate::exchange::llm::buffered_body::Buffered;
+use crate::route::{Forwarding, RouteState};
+use weir_settings::consumers::Caller;
+
+/// The destination of a request.
+pub(crate) struct Target<'c> {
+    pub(crate) route: &'c RouteState,
+    pub(crate) forwarding: &'c Forwarding,
+    /// The path and query for the upstream.
+    pub(crate) path: PathAndQuery,
+    /// The value for `X-Forwarded-Prefix`.
+    pub(crate) prefix: Option<Box<HeaderValue>>,
+    /// The caller, if the route authenticates.
+    pub(crate) caller: Option<Caller<'c>>,
+    /// The body, if the route has already read it.
+    pub(crate) body: Option<Rc<Buffered>>,
+}

@@ -1,0 +1,167 @@
+//! HTTP Basic authentication against htpasswd hashes, which are slow by design.
+//!
+//! Workers never hash. One blocking thread per process does, so wrong passwords cost at most one core. Clients take turns at it,
+//! and a verified password is remembered, so a flood delays only first logins.
+
+use std::collections::HashSet;
+use std::hash::{BuildHasher as _, RandomState};
+use std::net::IpAddr;
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
+use http::HeaderMap;
+use http::header::AUTHORIZATION;
+use ring::hmac;
+use ring::rand::SystemRandom;
+use tokio::sync::Mutex as Queue;
+
+use crate::local_reply::refusal::Refusal;
+use weir_settings::config::BasicAuth;
+use weir_settings::consumers::HtpasswdUser;
+
+/// The longest wait for a turn at the hashing thread.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// The most remembered passwords, of 32 bytes each. Only correct ones count, so guessing cannot evict any.
+const VERIFIED_MAX: usize = 16_384;
+
+/// Clients are spread over this many queues, and only the head of each waits for the thread.
+const QUEUES: usize = 64;
+
+/// Outlives reloads. Its entries cover the hash, so a changed password takes effect at once.
+static VERIFIER: LazyLock<Verifier> = LazyLock::new(|| Verifier {
+    key: hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new()).expect("the system has randomness"),
+    verified: Mutex::default(),
+    spread: RandomState::new(),
+    clients: std::array::from_fn(|_| Queue::new(())),
+    thread: Queue::new(()),
+});
+
+struct Verifier {
+    key: hmac::Key,
+    /// Keyed digests of a hash and its password.
+    verified: Mutex<HashSet<Vec<u8>>>,
+    spread: RandomState,
+    clients: [Queue<()>; QUEUES],
+    thread: Queue<()>,
+}
+
+/// Authenticates a request from `client`.
+///
+/// # Errors
+/// Its credentials are missing or wrong, or could not be verified in time.
+pub(crate) async fn check(config: &BasicAuth, headers: &HeaderMap, client: IpAddr) -> Result<(), Refusal> {
+    let is_valid = match credentials(headers) {
+        None => false,
+        Some((name, password)) => match config.user(&name) {
+            Ok(user) => VERIFIER.verify(user, password, client).await?,
+            // An unknown name takes as long as a wrong password.
+            Err(Some(decoy)) => {
+                let wrong = decoy_password(&password);
+                VERIFIER.verify(decoy, wrong, client).await.map(|_| false)?
+            }
+            Err(None) => false,
+        },
+    };
+    is_valid.then_some(()).ok_or_else(|| Refusal::Unauthenticated {
+        // Otherwise the message would ask for an API key.
+        has_credential: true,
+        challenges: vec![config.challenge()],
+    })
+}
+
+/// A wrong password that takes as long to verify as `password`: hashing time depends on the length. It never equals a
+/// remembered one, which would return at once.
+fn decoy_password(password: &[u8]) -> Vec<u8> {
+    vec![0; password.len().max(1)]
+}
+
+/// The name and password of the only `Authorization` header (RFC 7617 §2).
+fn credentials(headers: &HeaderMap) -> Option<(Vec<u8>, Vec<u8>)> {
+    let mut values = headers.get_all(AUTHORIZATION).iter();
+    let value = values.next().filter(|_| values.next().is_none())?;
+    let (scheme, encoded) = value.to_str().ok()?.split_once(' ')?;
+    let mut name = STANDARD_NO_PAD
+        .decode(encoded.trim().trim_end_matches('='))
+        .ok()?;
+    let password = name.split_off(memchr::memchr(b':', &name)? + 1);
+    name.pop();
+    scheme.eq_ignore_ascii_case("basic").then_some((name, password))
+}
+
+impl Verifier {
+    async fn verify(
+        &'static self,
+        user: &HtpasswdUser,
+        password: Vec<u8>,
+        client: IpAddr,
+    ) -> Result<bool, Refusal> {
+        // A hash contains no colon.
+        let entry = hmac::sign(&self.key, &[user.hash().as_bytes(), b":", &password].concat());
+        let is_verified = || self.verified().contains(entry.as_ref());
+        if is_verified() {
+            return Ok(true);
+        }
+        let turn = async {
+            let client = self.queue_of(client).lock().await;
+            // Parallel first requests of one client need only one verification.
+            match is_verified() {
+                true => None,
+                false => Some((client, self.thread.lock().await)),
+            }
+        };
+        let busy = || Refusal::AuthService("too many passwords are being verified");
+        let Some(turn) = tokio::time::timeout(WAIT_MAX, turn).await.map_err(|_| busy())? else {
+            return Ok(true);
+        };
+        let user = user.clone();
+        // The thread holds the turn, so that a client cannot start another hash by disconnecting.
+        let hashing = tokio::task::spawn_blocking(move || {
+            let _turn = turn;
+            let is_valid = user.verify(&password);
+            if is_valid {
+                self.remember(entry.as_ref());
+            }
+            is_valid
+        });
+        hashing.await.map_err(|_| busy())
+    }
+
+    /// An IPv6 client usually has a whole /64.
+    fn queue_of(&self, client: IpAddr) -> &Queue<()> {
+        let network = match client.to_canonical() {
+            IpAddr::V4(address) => u128::from(address.to_bits()),
+            IpAddr::V6(address) => address.to_bits() >> 64,
+        };
+        &self.clients[self.spread.hash_one(network) as usize % QUEUES]
+    }
+
+    fn remember(&self, entry: &[u8]) {
+        let mut verified = self.verified();
+        if verified.len() >= VERIFIED_MAX {
+            verified.clear();
+        }
+        verified.insert(entry.to_vec());
+    }
+
+    fn verified(&self) -> MutexGuard<'_, HashSet<Vec<u8>>> {
+        self.verified.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_user_is_verified_with_another_password_of_the_same_length() {
+        for length in [1, 72, 4096] {
+            let password = vec![b'a'; length];
+            let decoy = decoy_password(&password);
+            assert!(decoy.len() == length && decoy != password, "{length}");
+        }
+        assert_ne!(decoy_password(b""), b"");
+    }
+}

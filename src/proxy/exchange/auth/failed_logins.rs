@@ -1,0 +1,209 @@
+//! Failed logins: rules on status 401 or 403 count the requests that Weir's own authentication rejects.
+//!
+//! The cost is reserved before the credentials are checked. A client over the limit therefore learns nothing about its
+//! guess, and concurrent guesses cannot overrun the limit. If authentication succeeds, the reservation is released, and
+//! `admit` applies the same rules to the upstream's response, with the caller known.
+
+use std::borrow::Cow;
+
+use http::{HeaderMap, StatusCode};
+
+use crate::exchange::admission::deferred_cost::Unheld;
+use crate::exchange::admission::state::{Bill, check};
+use crate::exchange::response::build::OwnReply;
+use crate::exchange::routing::Routed;
+use crate::local_reply::refusal::Refusal;
+use crate::protocol::headers::sanitize::drop_with_twins;
+use crate::rate_limit::charge::login::FAILURES as LOGIN_FAILURES;
+use crate::rate_limit::charge::{Charges, Subject};
+use crate::route::{Destination, host_name};
+use crate::state::shared::ProxyShared;
+use weir_core::limit::{Charge, Decision, Due, Outcome, Reservation, WindowState};
+use weir_io::clock::wall_clock;
+use weir_node::admission::Slots;
+
+/// A request whose credentials are being checked. If it is dropped because the client disconnected, it counts as failed.
+pub(crate) struct Attempt<'c> {
+    /// Its plan names the client in logs and in the admin API.
+    destination: &'c Destination,
+    /// The charges of enforced rules, their decision and their reservation.
+    charges: Charges,
+    decision: Decision,
+    reservation: Reservation,
+    /// The reservation of each shadow rule, or the rule's index if it would have denied the request.
+    shadows: Vec<Result<Reservation, usize>>,
+    unheld: Option<Box<Unheld>>,
+}
+
+/// Whether the request is authenticated on a route with a rule that counts failures.
+#[inline]
+pub(crate) fn is_limited(routed: &Routed<'_, '_>) -> bool {
+    let route = routed.route;
+    let authenticates = route.external_auth.is_some()
+        || route.basic_auth.is_some()
+        || (route.authentication.as_ref()).is_some_and(|auth| !auth.skips(routed.request.method()));
+    authenticates && route.destinations().any(|to| to.plan.counts_failed_logins())
+}
+
+/// The status by which a denial of the external authentication service is counted. A redirect to a sign-in page is a 401.
+pub(crate) fn status_of(reply: &OwnReply) -> StatusCode {
+    match reply {
+        OwnReply::Route(_) => StatusCode::UNAUTHORIZED,
+        OwnReply::Refusal(refusal) => refusal.status(),
+    }
+}
+
+impl<'c> Attempt<'c> {
+    /// Reserves the cost of a failure. Returns `None` if no rule applies to this client.
+    ///
+    /// # Errors
+    /// The client is over a limit, so its credentials must not be checked.
+    pub(crate) async fn begin(
+        routed: &Routed<'_, 'c>,
+        bill: &mut Bill<'c>,
+    ) -> Result<Option<Box<Self>>, Refusal> {
+        let shared = routed.received.shared();
+        let limiter = shared.limiter();
+        let Some((destination, all)) = charges(routed) else {
+            return Ok(None);
+        };
+        let is_shadow = |charge: &Charge| {
+            shared
+                .rules
+                .get(charge.rule)
+                .is_some_and(|rule| rule.options.shadow)
+        };
+        let (mut shadows, mut charges): (Charges, Charges) = all.into_iter().partition(is_shadow);
+        let unheld = Unheld::take_from(shared, [&mut charges, &mut shadows]);
+        // `admit` takes the concurrency slots once the caller is known.
+        let decision = check(routed.received, &charges, &mut Slots::default(), wall_clock()).await;
+        let mut reservation = limiter.reserve_counted(&charges, &decision, wall_clock());
+        if decision.outcome != Outcome::Admitted {
+            return record(routed, destination, decision, &charges, bill).map(|()| None);
+        }
+        reservation.let_in();
+        let hold_shadow = |charge: &Charge| {
+            let (decision, mut reservation) = limiter.hold(&[*charge], wall_clock());
+            reservation.let_in();
+            (decision.outcome == Outcome::Admitted)
+                .then_some(reservation)
+                .ok_or(charge.rule)
+        };
+        Ok(Some(Box::new(Self {
+            destination,
+            charges,
+            decision,
+            reservation,
+            unheld,
+            shadows: shadows.iter().map(hold_shadow).collect(),
+        })))
+    }
+
+    /// Releases the reservations without counting anything.
+    pub(crate) fn release(self, shared: &ProxyShared) {
+        for reservation in self.shadows.into_iter().flatten().chain([self.reservation]) {
+            let due = shared.limiter().settle(reservation, &mut [], |_, _| 0);
+            drop(shared.decider().announce(due));
+        }
+    }
+
+    /// Counts a request that authentication rejected with `status`. An outage of the authentication service is not a failure.
+    pub(crate) fn reject(mut self, status: StatusCode, routed: &Routed<'_, 'c>, bill: &mut Bill<'c>) {
+        let shared = routed.received.shared();
+        if !LOGIN_FAILURES.contains(&status) {
+            return self.release(shared);
+        }
+        let cost = |rule, hits| {
+            let rule = shared.rules.get(rule);
+            rule.map_or(0, |rule| {
+                rule.options.hits.by_response(hits, status, &HeaderMap::new())
+            })
+        };
+        let settle = |reservation, windows: &mut [WindowState]| -> Due {
+            shared.limiter().settle(reservation, windows, cost)
+        };
+        self.decision.due = settle(self.reservation, &mut self.decision.windows);
+        if let Some(unheld) = self.unheld {
+            unheld.add_to(&mut self.decision);
+            let due = unheld.count(shared, &mut self.decision.windows, |charge| {
+                cost(charge.rule, charge.hits)
+            });
+            self.decision.due = self.decision.due.max(due);
+            self.charges.extend(unheld.charges);
+        }
+        for charge in &self.charges {
+            bill.note_rejection_cost(shared, charge, status);
+        }
+        for shadow in self.shadows {
+            match shadow {
+                Ok(reservation) => self.decision.due = self.decision.due.max(settle(reservation, &mut [])),
+                Err(rule) => bill.note_shadowed(shared, rule),
+            }
+        }
+        // The limits admitted the attempt, so this cannot fail.
+        let _ = record(routed, self.destination, self.decision, &self.charges, bill);
+    }
+}
+
+/// The charges for a failure, and the first destination that has any. The upstream is chosen only after authentication, so
+/// the rules of all of the route's upstreams apply.
+fn charges<'c>(routed: &Routed<'_, 'c>) -> Option<(&'c Destination, Charges)> {
+    let (shared, request) = (routed.received.shared(), routed.request);
+    let rules = shared.limiter().rules();
+    let (mut first, mut all) = (None, Charges::new());
+    for destination in routed.route.destinations() {
+        let of_subject = |subject: &Subject<'_>| destination.plan.login_charges(subject, shared.hasher());
+        for charge in with_subject(routed, destination, of_subject) {
+            let is_new = !all
+                .iter()
+                .any(|known| (known.rule, known.key) == (charge.rule, charge.key));
+            if is_new && let Some(rule) = rules.get(charge.rule) {
+                first.get_or_insert(destination);
+                let head = (request.method(), request.headers());
+                let hits = shared
+                    .limiter()
+                    .hits_of((rule, &charge), None, head, wall_clock());
+                all.push(Charge { hits, ..charge });
+            }
+        }
+    }
+    Some((first?, all))
+}
+
+/// Passes `decision` on to peers, response headers, metrics and the access log.
+fn record<'c>(
+    routed: &Routed<'_, 'c>,
+    destination: &Destination,
+    decision: Decision,
+    charges: &[Charge],
+    bill: &mut Bill<'c>,
+) -> Result<(), Refusal> {
+    with_subject(routed, destination, |subject| {
+        bill.decided(routed.received, decision, charges, &destination.plan, subject)
+    })
+}
+
+/// Calls `read` with the request as rules see it before authentication: without a caller, and without the headers that only
+/// authentication may set.
+fn with_subject<R>(
+    routed: &Routed<'_, '_>,
+    destination: &Destination,
+    read: impl FnOnce(&Subject<'_>) -> R,
+) -> R {
+    let mut headers = Cow::Borrowed(routed.request.headers());
+    for name in routed
+        .route
+        .external_auth
+        .iter()
+        .flat_map(|service| &service.1.copy_headers)
+        .chain(destination.plan.identity_headers())
+    {
+        if headers.contains_key(name) {
+            drop_with_twins(headers.to_mut(), name.as_str());
+        }
+    }
+    read(&Subject {
+        headers: &headers,
+        ..routed.subject(destination, &host_name(routed.host))
+    })
+}

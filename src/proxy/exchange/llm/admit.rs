@@ -1,0 +1,178 @@
+//! The step of routes with `llm`: reads an authenticated request, admits it with its model, and asks for its usage.
+
+use std::fmt::Display;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING};
+use http::{HeaderMap, HeaderValue, StatusCode};
+use hyper::body::Body as _;
+
+use super::buffered_body::Buffered;
+use crate::exchange::admission::target::Target;
+use crate::exchange::auth::consumer::Identified;
+use crate::exchange::pipeline::dispatch;
+use crate::exchange::report::Report;
+use crate::exchange::response::build::OwnReply;
+use crate::exchange::routing::Routed;
+use crate::local_reply::refusal::Refusal;
+use crate::protocol::body::{BodyError, BodySource as _, Inbound, MessageBody};
+use crate::protocol::headers::hop_by_hop::{is_websocket, wanted_tunnel};
+use crate::protocol::http1::Violation;
+use crate::rate_limit::metering::Ending;
+use crate::rate_limit::usage::{Call, CallError, Edit};
+use crate::route::{Destination, LlmRoute};
+use crate::upstream::error::UpstreamError;
+
+/// Above the limits of OpenAI (50 MB) and Anthropic (32 MB).
+const BODY_BYTES_MAX: u64 = 64 << 20;
+
+/// Admits a request whose unread body is `inbound`.
+///
+/// # Errors
+/// The request cannot be metered, its model is not allowed, or a limit denies it.
+pub(crate) async fn admit<'c>(
+    identified: Identified<'_, 'c>,
+    inbound: Inbound,
+    llm: &LlmRoute,
+    report: &mut Report<'c>,
+) -> Result<Target<'c>, OwnReply> {
+    let routed = &identified.routed;
+    if wanted_tunnel(routed.request).is_some_and(|wanted| is_websocket(&wanted)) {
+        return Err(invalid("WebSockets are not supported, because the gateway cannot meter them").into());
+    }
+    let (buffered, bytes) = read(routed, inbound).await?;
+    let call = (!bytes.is_empty())
+        .then(|| Call::scan(&bytes))
+        .transpose()
+        .map_err(invalid)?;
+    let destination = destination(routed, llm, call.as_ref())?;
+    let is_chat = is_chat_path(routed.path.counted());
+    // Some servers ignore the case of a name, so it must not select other rules or counters.
+    let model = call.as_ref().and_then(|call| call.model.as_deref());
+    let folded = model.map(str::to_ascii_lowercase);
+    let mut identified = identified;
+    identified.model = folded.as_deref();
+    let mut target = dispatch(identified, destination, report).await?;
+
+    let mut edit = None;
+    match (&mut report.bill.meter, &call) {
+        // Without a body, a request can only list models, or read a response that was already charged.
+        (Some(meter), None) => meter.settle(Ending::Unserved),
+        (Some(meter), Some(call)) => {
+            let may_ask = llm.includes_usage && (is_chat || is_chat_path(target.path.path()));
+            edit = call.usage_edit.as_ref().filter(|_| may_ask);
+            meter.expect(model.unwrap_or_default(), target.path.path(), edit.is_some());
+        }
+        (None, _) => {}
+    }
+    match edit {
+        Some(Edit { range, text }) => {
+            buffered.fill([
+                bytes.slice(..range.start),
+                Bytes::from(*text),
+                bytes.slice(range.end..),
+            ]);
+        }
+        None => buffered.fill([bytes]),
+    }
+    target.body = Some(Rc::new(buffered));
+    Ok(target)
+}
+
+/// Returns the body for the upstream, and describes it in `headers`.
+#[cold]
+pub(crate) fn forwarded_body(body: &Rc<Buffered>, headers: &mut HeaderMap) -> Inbound {
+    let length = body.size_hint().lower();
+    if length == 0 {
+        return Inbound::Message(MessageBody::default());
+    }
+    headers.remove(TRANSFER_ENCODING);
+    headers.insert(CONTENT_LENGTH, length.into());
+    // With another type or charset, the provider could find other values in the same bytes.
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    Inbound::Message(MessageBody::new(Rc::clone(body) as _))
+}
+
+async fn read(routed: &Routed<'_, '_>, inbound: Inbound) -> Result<(Buffered, Bytes), Refusal> {
+    let (received, headers) = (routed.received, routed.request.headers());
+    let mut codings = headers.get_all(CONTENT_ENCODING).iter();
+    if !inbound.is_end_stream() && codings.any(|coding| !coding.as_bytes().eq_ignore_ascii_case(b"identity"))
+    {
+        return Err(invalid(
+            "`Content-Encoding` is not supported: send the request body uncompressed",
+        ));
+    }
+    let bytes_max = BODY_BYTES_MAX
+        .min(routed.route.body_bytes_max().unwrap_or(u64::MAX))
+        .min(
+            received
+                .shared()
+                .config()
+                .proxy
+                .body_bytes_max
+                .unwrap_or(u64::MAX),
+        )
+        .min(received.connection.worker().memory().waiting_bytes_max());
+    match Buffered::read(inbound, received.connection, bytes_max).await {
+        Ok(read) => read.ok_or_else(|| received.reject_for_memory()),
+        Err(BodyError::TooLarge) => Err(Refusal::Llm(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("the request body exceeds {bytes_max} bytes").into(),
+        )),
+        Err(BodyError::TooSlow) => Err(Refusal::Strict(Violation::BodyTooSlow)),
+        Err(_) => {
+            let violation = received.connection.ledger().broken();
+            Err(violation.map_or(Refusal::Upstream(UpstreamError::ClientGone), Refusal::Strict))
+        }
+    }
+}
+
+/// Chooses the upstream of a request. There is no `call` without a body.
+fn destination<'c>(
+    routed: &Routed<'_, 'c>,
+    llm: &LlmRoute,
+    call: Option<&Call>,
+) -> Result<&'c Destination, Refusal> {
+    let depends_on_model =
+        || llm.lists_models() || routed.route.destinations().any(|to| to.plan.reads_model());
+    if routed.received.is_forward_auth && depends_on_model() {
+        return Err(Refusal::Forbidden(
+            "this route depends on the model, which forward auth cannot read",
+        ));
+    }
+    let Some(call) = call.filter(|_| depends_on_model()) else {
+        let next = routed.next_destination();
+        return match llm.lists_models() && next.upstream().is_none() {
+            true => Err(invalid(CallError::NoModel)),
+            false => Ok(next),
+        };
+    };
+    if let Some(key) = call.fallbacks {
+        return Err(invalid(format_args!(
+            "`{key}` is not supported, because access or limits depend on `model`"
+        )));
+    }
+    let model = call.model.as_deref().ok_or_else(|| invalid(CallError::NoModel))?;
+    if !llm.lists_models() {
+        return Ok(routed.next_destination());
+    }
+    let unlisted = || {
+        Refusal::Llm(
+            StatusCode::FORBIDDEN,
+            format!("the model `{model}` is not allowed").into(),
+        )
+    };
+    llm.destination(routed.route, model).ok_or_else(unlisted)
+}
+
+/// Returns whether `path` is that of chat or text completions. The other APIs always report usage, and reject `include_usage`.
+fn is_chat_path(path: &str) -> bool {
+    let last = path.trim_end_matches('/').rsplit('/').next().unwrap_or_default();
+    let name = last.split(';').next().unwrap_or_default();
+    name.eq_ignore_ascii_case("completions")
+}
+
+fn invalid(message: impl Display) -> Refusal {
+    Refusal::Llm(StatusCode::BAD_REQUEST, message.to_string().into())
+}

@@ -1,0 +1,110 @@
+//! A request body that is read completely before its request is admitted.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::io;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use http_body_util::BodyExt as _;
+use hyper::body::{Body as _, Frame, SizeHint};
+
+use crate::connection::Connection;
+use crate::connection::worker::Worker;
+use crate::protocol::body::upload::ClientBody;
+use crate::protocol::body::{BodyError, BodySource, Inbound};
+
+/// A streamed body can buffer this much too, so it needs no allowance.
+const UNCONDITIONAL_BYTES: usize = 128 << 10;
+/// The largest frame for the upstream. Its timeouts measure progress in frames.
+const FRAME_BYTES_MAX: usize = 256 << 10;
+
+/// A whole body. It counts toward the node's waiting bodies until it has been forwarded.
+pub(crate) struct Buffered {
+    parts: RefCell<VecDeque<Bytes>>,
+    worker: Rc<Worker>,
+    counted_bytes: Cell<usize>,
+}
+
+impl Buffered {
+    /// Copies `inbound` into one buffer. Returns it and its accounting, or `None` if the memory budget has no room.
+    ///
+    /// # Errors
+    /// The body is incomplete, too slow, or longer than `bytes_max`.
+    pub(crate) async fn read(
+        inbound: Inbound,
+        connection: &Connection,
+        bytes_max: u64,
+    ) -> Result<Option<(Self, Bytes)>, BodyError> {
+        let (declared, worker) = (inbound.size_hint().lower(), connection.worker());
+        if declared > bytes_max {
+            return Err(BodyError::TooLarge);
+        }
+        let buffered = Self {
+            parts: RefCell::default(),
+            worker: Rc::clone(worker),
+            counted_bytes: Cell::new(0),
+        };
+        let (mut body, mut bytes) = (
+            ClientBody::new(inbound, connection.uploads(), bytes_max),
+            Vec::new(),
+        );
+        // The pages take memory only when they are written.
+        if bytes.try_reserve_exact(declared as usize).is_err() {
+            return Ok(None);
+        }
+        while let Some(frame) = body.frame().await {
+            let data = frame?.into_data().unwrap_or_default();
+            // Without a declared length, each growth would copy the body.
+            let outgrows = bytes.len() + data.len() > bytes.capacity().max(UNCONDITIONAL_BYTES);
+            if outgrows && bytes.try_reserve_exact(bytes_max as usize - bytes.len()).is_err() {
+                return Ok(None);
+            }
+            bytes.extend_from_slice(&data);
+            buffered.count(bytes.len());
+            worker.count_step();
+            if bytes.len() > UNCONDITIONAL_BYTES && !worker.memory().has_waiting_allowance() {
+                return Ok(None);
+            }
+        }
+        Ok(Some((buffered, bytes.into())))
+    }
+
+    /// Sets the bytes to forward.
+    pub(crate) fn fill(&self, parts: impl IntoIterator<Item = Bytes>) {
+        let parts = parts.into_iter().filter(|part| !part.is_empty());
+        self.parts.replace(parts.collect());
+    }
+
+    fn count(&self, bytes: usize) {
+        let before = self.counted_bytes.replace(bytes);
+        self.worker.memory().change_waiting_bytes(before, bytes);
+    }
+}
+
+impl BodySource for Buffered {
+    fn poll_frame(&self, _: &mut Context<'_>) -> Poll<io::Result<Option<Frame<Bytes>>>> {
+        let mut parts = self.parts.borrow_mut();
+        let data = match parts.front_mut() {
+            Some(part) if part.len() > FRAME_BYTES_MAX => Some(part.split_to(FRAME_BYTES_MAX)),
+            _ => parts.pop_front(),
+        };
+        if parts.is_empty() {
+            self.count(0);
+        }
+        Poll::Ready(Ok(data.map(Frame::data)))
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        SizeHint::with_exact(self.parts.borrow().iter().map(|part| part.len() as u64).sum())
+    }
+
+    fn abandon(&self) {}
+}
+
+impl Drop for Buffered {
+    fn drop(&mut self) {
+        self.count(0);
+    }
+}

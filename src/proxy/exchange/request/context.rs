@@ -1,0 +1,188 @@
+//! The request state that is known from the headers, and stays valid until the request ends.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "a shell: requests are timed by a real clock"
+)]
+
+use std::cell::{Cell, OnceCell};
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::time::Instant;
+
+use http::header::FORWARDED;
+use http::{HeaderMap, HeaderValue, Method, Request, Version};
+use hyper::body::Body as _;
+
+use super::{forward_auth, validate};
+use crate::client_ip::{X_FORWARDED_FOR, client_ip, single_address};
+use crate::connection::Connection;
+use crate::local_reply::refusal::{Audience, Refusal};
+use crate::protocol::body::Inbound;
+use crate::protocol::headers::hop_by_hop;
+use crate::protocol::headers::sanitize::{drop_untrusted, drop_with_twins};
+use crate::protocol::http1::Violation;
+use crate::state::generation::Plan;
+use crate::state::shared::ProxyShared;
+
+/// A request whose headers have been received.
+pub(crate) struct Received<'c> {
+    pub(crate) connection: &'c Rc<Connection>,
+    /// The plan that applies for the whole request.
+    pub(crate) plan: &'c Plan,
+    /// The index of its listener in the plan.
+    pub(crate) listener: usize,
+    pub(crate) request_id: HeaderValue,
+    pub(crate) started: Instant,
+    pub(crate) version: Version,
+    pub(crate) is_head: bool,
+    /// Whether it has a body that must be consumed before the connection can read the next request.
+    pub(crate) has_body: bool,
+    pub(crate) audience: Audience,
+    /// Whether it is the subrequest of another proxy, which does the forwarding.
+    pub(crate) is_forward_auth: bool,
+    /// The reason why such a subrequest is invalid, until [`Self::check`] returns it.
+    invalid: Cell<Option<Box<Refusal>>>,
+    /// The client address, if the socket alone does not determine it. Computed on first use.
+    client: OnceCell<IpAddr>,
+    /// Set by [`Self::check`].
+    host: OnceCell<HeaderValue>,
+}
+
+impl<'c> Received<'c> {
+    /// Removes untrusted headers from `request`, and records its state. `plan` is the connection's current plan.
+    pub(crate) fn new(
+        connection: &'c Rc<Connection>,
+        plan: &'c Plan,
+        request: &mut Request<Inbound>,
+    ) -> Self {
+        let started = Instant::now();
+        let request_id = hop_by_hop::client_request_id(request.headers(), connection.peer())
+            .unwrap_or_else(|| connection.worker().new_request_id());
+        if connection.may_be_untrusted_proxy.get() {
+            note_forwarding(connection, &plan.shared, request.headers());
+        }
+        drop_untrusted(request.headers_mut());
+        let (config, peer) = (plan.shared.config(), connection.peer());
+        if let Some(name) = config
+            .downstream
+            .address_header
+            .as_ref()
+            .filter(|_| !peer.trusted)
+        {
+            drop_with_twins(request.headers_mut(), name.as_str());
+        }
+        let is_head = request.method() == Method::HEAD;
+        let listener = connection.entrance().place();
+        let is_forward_auth = config.downstream.forward_auth.contains(&listener);
+        let (mut audience, mut invalid) = (Audience::new(request.headers(), is_head), None);
+        if is_forward_auth {
+            // A gRPC error has the status 200, which the proxy would take for an admission.
+            audience.is_grpc = false;
+            invalid = forward_auth::restore(request, peer, config.client_ip_header())
+                .err()
+                .map(Box::new);
+        }
+        Self {
+            listener,
+            is_forward_auth,
+            invalid: Cell::new(invalid),
+            connection,
+            plan,
+            request_id,
+            started,
+            version: request.version(),
+            is_head,
+            has_body: request.version() < Version::HTTP_2 && !request.body().is_end_stream(),
+            audience,
+            client: OnceCell::new(),
+            host: OnceCell::new(),
+        }
+    }
+
+    pub(crate) fn shared(&self) -> &'c ProxyShared {
+        &self.plan.shared
+    }
+
+    /// Validates the request, and records its host.
+    ///
+    /// # Errors
+    /// The request is invalid.
+    pub(crate) fn check(&self, request: &Request<Inbound>) -> Result<(), Refusal> {
+        // Set by the HTTP/1 connection for a request that it could not parse.
+        if let Some(violation) = request.extensions().get::<Violation>() {
+            return Err(Refusal::Strict(*violation));
+        }
+        if let Some(refusal) = self.invalid.take() {
+            return Err(*refusal);
+        }
+        if let Some(host) = validate::check(request, &self.shared().config().proxy)? {
+            self.host.get_or_init(|| host);
+        }
+        Ok(())
+    }
+
+    /// Returns the host of a valid request. Only HTTP/1.0 may omit it.
+    pub(crate) fn host(&self) -> Option<&HeaderValue> {
+        self.host.get()
+    }
+
+    /// Applies the memory budget. This precedes rate limiting, so a rejected request uses no quota.
+    ///
+    /// # Errors
+    /// The node is near its budget.
+    pub(crate) fn check_memory(&self, request: &Request<Inbound>) -> Result<(), Refusal> {
+        let worker = self.connection.worker();
+        if worker.is_overloaded(|| hop_by_hop::wanted_tunnel(request).is_some()) {
+            return Err(self.reject_for_memory());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn reject_for_memory(&self) -> Refusal {
+        self.connection.worker().shard().memory_rejected.add(1);
+        Refusal::Overloaded
+    }
+
+    /// Returns the client address of a request with `headers`.
+    pub(crate) fn client_ip(&self, headers: &HeaderMap) -> IpAddr {
+        let peer = self.connection.peer();
+        if !peer.trusted {
+            return peer.address;
+        }
+        let config = self.shared().config();
+        *self
+            .client
+            .get_or_init(|| match &config.downstream.address_header {
+                Some(name) => single_address(headers, name).unwrap_or(peer.address),
+                None => client_ip(
+                    peer.address,
+                    headers,
+                    &config.proxy.trusted_proxies,
+                    peer.names_clients,
+                ),
+            })
+    }
+}
+
+/// Collects evidence of an untrusted proxy. A proxy adds its header to every request, so other connections are checked once.
+#[cold]
+fn note_forwarding(connection: &Connection, shared: &ProxyShared, headers: &HeaderMap) {
+    let (peer, shard) = (connection.peer(), connection.worker().shard());
+    let has = |name: &_| hop_by_hop::has(headers, name);
+    let single = shared.config().downstream.address_header.as_ref();
+    if peer.trusted || !(has(&X_FORWARDED_FOR) || has(&FORWARDED) || single.is_some_and(has)) {
+        connection.may_be_untrusted_proxy.set(false);
+        return shard.direct_connections.add(1);
+    }
+    shard.forwarded_untrusted.add(1);
+    // Sampled, because workers share the record.
+    let count = shard.forwarded_untrusted.get();
+    if count <= 8 || count.is_multiple_of(8) {
+        let address = Some(peer.address).filter(|_| shared.uses_client_address);
+        shared
+            .metrics()
+            .untrusted_proxies
+            .record(address, shared.config());
+    }
+}

@@ -1,0 +1,176 @@
+//! What a request has to be beyond its syntax, whichever version of HTTP it came in. Pure.
+
+use http::header::{self, HeaderMap, HeaderValue};
+use http::uri::PathAndQuery;
+use http::{Method, Request, Version};
+use hyper::body::Body;
+
+use crate::local_reply::refusal::Refusal;
+use crate::protocol::headers::{expect, hop_by_hop};
+use crate::protocol::http1::{Violation, authority_is_valid, target};
+use weir_settings::config::ProxyConfig;
+
+/// Checks `request`, and answers what host it asks for: the authority of its target if that has one, else
+/// the Host field (RFC 9112 §3.2, §3.2.2). `None` only for HTTP/1.0, which may name none.
+///
+/// # Errors
+/// What the client is to be told.
+pub(crate) fn check<B: Body>(
+    request: &Request<B>,
+    config: &ProxyConfig,
+) -> Result<Option<HeaderValue>, Refusal> {
+    if matches!(*request.method(), Method::CONNECT | Method::TRACE) {
+        return Err(Refusal::MethodNotAllowed);
+    }
+    if has_too_many(request.headers(), config.headers_max) {
+        return Err(Refusal::TooManyHeaders);
+    }
+    // Over HTTP/1 the scanner has measured the whole line.
+    let target = request
+        .uri()
+        .path_and_query()
+        .map_or(0, |target| target.as_str().len());
+    if target > config.request_line_bytes_max {
+        return Err(Refusal::Strict(Violation::TargetTooLong));
+    }
+    if request.version() == Version::HTTP_2 && list_size(request.headers()) > config.header_bytes_max {
+        return Err(Refusal::Strict(Violation::HeadTooLarge));
+    }
+    if !hop_by_hop::transfer_coding_is_known(request.headers()) {
+        return Err(Refusal::TransferCoding);
+    }
+    check_target(request)?;
+    check_expectation(request)?;
+    let max = config.body_bytes_max.unwrap_or(u64::MAX);
+    if request.body().size_hint().lower() > max {
+        return Err(Refusal::Strict(Violation::BodyTooLarge));
+    }
+    let is_websocket =
+        || hop_by_hop::wanted_tunnel(request).is_some_and(|wanted| hop_by_hop::is_websocket(&wanted));
+    if !request.body().is_end_stream() && is_websocket() {
+        return Err(Refusal::BadRequest("WebSocket handshake must not have a body"));
+    }
+    let host = requested_host(request)?;
+    let is_last_hop = || request.method() == Method::OPTIONS && hop_by_hop::is_at_last_hop(request.headers());
+    if request.uri().path() == "*" || is_last_hop() {
+        return Err(Refusal::ServerOptions);
+    }
+    Ok(host)
+}
+
+/// Whether an HTTP/2 request is malformed in a way that the parser lets pass, so that its stream is to be
+/// reset rather than answered (RFC 9113 §8.1.1): a field value with whitespace around it (§8.2.1), a Host other than
+/// the authority (§8.3.1), or lengths that are no number or several (RFC 9110 §8.6).
+pub(crate) fn is_malformed<B>(request: &Request<B>) -> bool {
+    if request.version() != Version::HTTP_2 {
+        return false;
+    }
+    let is_space = |b: Option<&u8>| matches!(b, Some(b' ' | b'\t'));
+    let is_padded = |value: &HeaderValue| {
+        let bytes = value.as_bytes();
+        is_space(bytes.first()) || is_space(bytes.last())
+    };
+    let host = request.headers().get(header::HOST);
+    let differs = match (host, request.uri().authority()) {
+        (Some(host), Some(authority)) => !host
+            .as_bytes()
+            .eq_ignore_ascii_case(authority.as_str().as_bytes()),
+        _ => false,
+    };
+    let mut lengths = request.headers().get_all(header::CONTENT_LENGTH).iter();
+    let is_number =
+        |value: &HeaderValue| !value.is_empty() && value.as_bytes().iter().all(u8::is_ascii_digit);
+    let has_length = lengths.next().is_none_or(is_number) && lengths.next().is_none();
+    differs || !has_length || request.headers().values().any(is_padded)
+}
+
+/// Whether there are more fields than `max`. Browsers have one for each cookie over HTTP/2, which are one over HTTP/1 (RFC 9113
+/// §8.2.3), and count as such.
+fn has_too_many(headers: &HeaderMap, max: usize) -> bool {
+    let more_cookies = || headers.get_all(header::COOKIE).iter().skip(1).count();
+    headers.len() > max && headers.len() - more_cookies() > max
+}
+
+/// How large a peer takes a list of fields for (RFC 9113 §6.5.2). The target is not in it: it has a bound of its own.
+fn list_size(headers: &HeaderMap) -> usize {
+    const OVERHEAD: usize = 32;
+    let sizes = headers
+        .iter()
+        .map(|(name, value)| name.as_str().len() + value.len() + OVERHEAD);
+    sizes.sum()
+}
+
+/// Over HTTP/1 the scanner has looked at the target.
+fn check_target<B>(request: &Request<B>) -> Result<(), Refusal> {
+    if request.version() != Version::HTTP_2 {
+        return Ok(());
+    }
+    let target = request.uri().path_and_query().map_or("", PathAndQuery::as_str);
+    target::check_relative(request.method().as_str().as_bytes(), target.as_bytes()).map_err(Refusal::Strict)
+}
+
+/// Nothing else than `100-continue` is known, and HTTP/1.0 does not have the field (RFC 9110 §10.1.1).
+fn check_expectation<B>(request: &Request<B>) -> Result<(), Refusal> {
+    if request.version() > Version::HTTP_10 && expect::is_unknown(request.headers()) {
+        return Err(Refusal::Expectation);
+    }
+    Ok(())
+}
+
+fn requested_host<B>(request: &Request<B>) -> Result<Option<HeaderValue>, Refusal> {
+    let field = only_host(request.headers())?;
+    if field.is_none() && request.version() == Version::HTTP_11 {
+        return Err(Refusal::BadRequest("missing Host header"));
+    }
+    let invalid = Refusal::Strict(Violation::Authority);
+    if field.is_some_and(|field| !authority_is_valid(field.as_bytes())) {
+        return Err(invalid);
+    }
+    let Some(authority) = request.uri().authority() else {
+        let may_name_none = request.version() == Version::HTTP_10;
+        return match field {
+            None if !may_name_none => Err(invalid),
+            field => Ok(field.cloned()),
+        };
+    };
+    let authority = authority.as_str().as_bytes();
+    if !authority_is_valid(authority) {
+        return Err(invalid);
+    }
+    HeaderValue::from_bytes(authority).map(Some).map_err(|_| invalid)
+}
+
+fn only_host(headers: &HeaderMap) -> Result<Option<&HeaderValue>, Refusal> {
+    let mut fields = headers.get_all(header::HOST).iter();
+    let first = fields.next();
+    if fields.next().is_some() {
+        return Err(Refusal::BadRequest("multiple Host headers"));
+    }
+    Ok(first)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lengths_over_http2_are_one_number() {
+        for (lengths, expected) in [
+            (&[][..], false),
+            (&["0"], false),
+            (&["12"], false),
+            (&["5", "5"], true),
+            (&["5, 5"], true),
+            (&[""], true),
+            (&["+5"], true),
+        ] {
+            let mut request = Request::new(());
+            *request.version_mut() = Version::HTTP_2;
+            for length in lengths {
+                let length = HeaderValue::from_static(length);
+                request.headers_mut().append(header::CONTENT_LENGTH, length);
+            }
+            assert_eq!(is_malformed(&request), expected, "{lengths:?}");
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! The rest of a metered response whose client has disconnected.
+//!
+//! The usage follows the last text. A client could leave with the whole answer, and be charged an estimate without its reasoning.
+
+use std::future::poll_fn;
+use std::time::Duration;
+
+use super::body::{Source, ending};
+use crate::rate_limit::metering::metrics::Estimate;
+use crate::rate_limit::metering::{Ending, Meter};
+use crate::telemetry::access_log::Entry;
+use weir_node::admission::Slots;
+
+/// The wait for the usage once the model has finished. Providers send it within milliseconds, but a proxy may first count tokens.
+const FINISHED_WAIT: Duration = Duration::from_secs(5);
+/// The wait if it is unknown whether the last text has passed. It is short, because it delays the cancellation of a silent model.
+const UNFINISHED_WAIT: Duration = Duration::from_secs(1);
+
+/// An unfinished response. Dropping it cancels the upstream request, and settles and logs the cost.
+pub(crate) struct Tail {
+    pub(crate) source: Source,
+    pub(crate) meter: Box<Meter>,
+    pub(crate) entry: Option<Box<Entry>>,
+    /// The request stays under its concurrency limits until its cost is known.
+    pub(crate) _slots: Slots,
+}
+
+impl Tail {
+    /// Reads on in the background if the client may have the whole answer.
+    pub(crate) fn close(mut self) {
+        if self.source.is_end_stream() {
+            self.meter.settle(Ending::Complete);
+        }
+        let scanner = self.meter.scanner();
+        let may_have_answer = scanner.is_generated() || scanner.observed().text_bytes > 0;
+        // Without a runtime, the node is shutting down.
+        if may_have_answer && !self.meter.is_settled() && tokio::runtime::Handle::try_current().is_ok() {
+            let wait = if scanner.is_generated() {
+                FINISHED_WAIT
+            } else {
+                UNFINISHED_WAIT
+            };
+            tokio::task::spawn_local(tokio::time::timeout(wait, self.read()));
+        }
+    }
+
+    /// Reads until the cost is known, or more text shows that the model is still running.
+    async fn read(mut self) {
+        let text_bytes = self.meter.scanner().observed().text_bytes;
+        while !self.meter.is_settled() {
+            let frame = poll_fn(|cx| self.source.poll_frame(cx)).await;
+            if let Some(data) = frame.iter().flatten().find_map(|frame| frame.data_ref()) {
+                self.meter.scan(data, false);
+            }
+            if let Some(ending) = ending(&self.source, frame.as_ref()) {
+                self.meter.settle(ending);
+            }
+            let scanner = self.meter.scanner();
+            if !scanner.is_generated() && scanner.observed().text_bytes > text_bytes {
+                return;
+            }
+        }
+    }
+}
+
+impl Drop for Tail {
+    fn drop(&mut self) {
+        self.meter.settle(Ending::Interrupted(Estimate::Disconnect));
+        if let Some(entry) = &mut self.entry {
+            self.meter.log(entry);
+        }
+    }
+}

@@ -1,0 +1,459 @@
+//! The one place that turns every failure and denial into a status and a body.
+//!
+//! The body says what failed and whose fault it is, in the form that the client accepts, and names the
+//! request so that an operator can find it. It never names servers or addresses. gRPC has its own form.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::header::{self, HeaderValue};
+use http::{HeaderMap, Response, StatusCode};
+
+use crate::protocol::headers::writer::Fields;
+use crate::protocol::http1::Violation;
+use crate::telemetry::metrics::registry::RefusalReason;
+use crate::upstream::error::UpstreamError;
+use weir_core::limit::DeniedAnswer;
+use weir_core::limit::headers::FieldSink as _;
+use weir_core::number::header_value;
+use weir_io::grpc;
+use weir_io::retry_hint::retry_hint;
+use weir_settings::config::Barred;
+
+/// Why Weir answers a request itself.
+#[derive(Debug)]
+pub(crate) enum Refusal {
+    /// The request is malformed, in the words given.
+    BadRequest(&'static str),
+    /// No route takes it. The words are Kong's.
+    NoRoute,
+    /// A method that a gateway has no use for: CONNECT, TRACE.
+    MethodNotAllowed,
+    /// It does not prove whom it is from. The words are Kong's.
+    Unauthenticated {
+        /// It has a credential, but nobody's.
+        has_credential: bool,
+        /// How it could prove it.
+        challenges: Vec<HeaderValue>,
+    },
+    /// Whom it is from may not call the route, in the words given: Kong's.
+    Forbidden(&'static str),
+    /// Nobody can tell whom its token is from: its issuer has not shown its keys yet.
+    KeysUnknown,
+    /// The node is near its memory budget.
+    Overloaded,
+    /// Authentication could not be carried out, as described.
+    AuthService(&'static str),
+    /// The limits refuse it, whatever is left of them.
+    Barred(Barred),
+    /// A limit is used up. The words are its rule's, or Kong's.
+    Denied(Arc<DeniedAnswer>),
+    /// It has more header fields than allowed.
+    TooManyHeaders,
+    /// It asks what the server can do in general (RFC 9110 §9.3.7).
+    ServerOptions,
+    /// It breaks a rule of HTTP/1, or exceeds a limit.
+    Strict(Violation),
+    /// It expects something else than `100-continue`.
+    Expectation,
+    /// Its body has a transfer coding that Weir cannot pass on.
+    TransferCoding,
+    /// Its route is not for where it comes from.
+    Restricted { status: StatusCode, message: Box<str> },
+    /// A route with `llm` rejects its body or its model, with this status and message.
+    Llm(StatusCode, Box<str>),
+    /// Its route leads to no upstream, and answers with this status.
+    NoUpstream(StatusCode),
+    /// The upstream did not answer.
+    Upstream(UpstreamError),
+}
+
+impl Refusal {
+    /// What it is in HTTP, whichever form it is told in.
+    pub(crate) fn status(&self) -> StatusCode {
+        match self {
+            Self::BadRequest(_) | Self::Upstream(UpstreamError::ClientGone) => StatusCode::BAD_REQUEST,
+            Self::NoRoute => StatusCode::NOT_FOUND,
+            Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
+            Self::Unauthenticated { .. } => StatusCode::UNAUTHORIZED,
+            Self::Barred(_) | Self::Forbidden(_) => StatusCode::FORBIDDEN,
+            Self::KeysUnknown | Self::Overloaded | Self::AuthService(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Denied(answer) => answer.status,
+            Self::TooManyHeaders => StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
+            Self::ServerOptions => StatusCode::OK,
+            Self::Strict(violation) => violation.status(),
+            Self::Expectation => StatusCode::EXPECTATION_FAILED,
+            Self::TransferCoding => StatusCode::NOT_IMPLEMENTED,
+            Self::Restricted { status, .. } | Self::Llm(status, _) | Self::NoUpstream(status) => *status,
+            Self::Upstream(error) => upstream_status(error),
+        }
+    }
+
+    /// Its kind in metrics; `None` for what refuses nothing.
+    pub(crate) fn reason(&self) -> Option<RefusalReason> {
+        Some(match self {
+            Self::Llm(StatusCode::FORBIDDEN, _) => RefusalReason::Barred,
+            Self::Llm(StatusCode::PAYLOAD_TOO_LARGE, _) => RefusalReason::TooLarge,
+            Self::BadRequest(_) | Self::Llm(..) | Self::Expectation | Self::TransferCoding => {
+                RefusalReason::Malformed
+            }
+            Self::NoRoute => RefusalReason::NoRoute,
+            Self::Restricted { .. } => RefusalReason::Address,
+            Self::MethodNotAllowed => RefusalReason::Method,
+            Self::Unauthenticated { .. } => RefusalReason::Unauthenticated,
+            Self::Barred(_) | Self::Forbidden(_) => RefusalReason::Barred,
+            Self::KeysUnknown | Self::AuthService(_) | Self::NoUpstream(_) => RefusalReason::Upstream,
+            Self::Denied(_) => RefusalReason::RateLimit,
+            Self::TooManyHeaders => RefusalReason::TooLarge,
+            // Overload has its own counter.
+            Self::ServerOptions | Self::Overloaded => return None,
+            Self::Strict(violation) => reason_of(*violation),
+            Self::Upstream(UpstreamError::ClientStalled) => RefusalReason::TooSlow,
+            Self::Upstream(UpstreamError::ClientGone) => RefusalReason::ClientGone,
+            Self::Upstream(UpstreamError::BodyTooLarge) => RefusalReason::TooLarge,
+            Self::Upstream(_) => RefusalReason::Upstream,
+        })
+    }
+
+    /// Who can mend it, `client` or `upstream`. Where a rule of the operator is only kept, nobody is at fault, and the body
+    /// is Kong's.
+    fn fault(&self) -> Option<&'static str> {
+        match self.reason()? {
+            RefusalReason::RateLimit | RefusalReason::Address | RefusalReason::Barred => None,
+            RefusalReason::Upstream => Some("upstream"),
+            _ => Some("client"),
+        }
+    }
+
+    /// What is wrong, in the words that the client gets.
+    pub(crate) fn words(&self) -> &str {
+        match self {
+            Self::Restricted { message, .. } | Self::Llm(_, message) => message,
+            Self::Denied(answer) => &answer.message,
+            _ => self.message(),
+        }
+    }
+
+    /// What is wrong, in words of Weir's own.
+    pub(crate) fn message(&self) -> &'static str {
+        match self {
+            Self::BadRequest(message) | Self::Forbidden(message) | Self::AuthService(message) => message,
+            Self::NoRoute => "no Route matched with those values",
+            Self::MethodNotAllowed => "method not allowed",
+            Self::Unauthenticated {
+                has_credential: false,
+                ..
+            } => "No API key found in request",
+            Self::Unauthenticated {
+                has_credential: true, ..
+            } => "Unauthorized",
+            Self::Overloaded => "the gateway is overloaded",
+            Self::KeysUnknown => "the token issuer's signing keys are not available yet",
+            Self::Barred(Barred::Listed) => "Access denied",
+            Self::Barred(Barred::Unidentified) => "the request is missing a value required for rate limiting",
+            Self::Denied(_) => "API rate limit exceeded",
+            Self::TooManyHeaders => "too many request headers",
+            Self::ServerOptions => "see the Allow header for supported methods",
+            Self::Strict(violation) => violation.message(),
+            Self::Expectation => "unsupported Expect header: only 100-continue is supported",
+            Self::TransferCoding => "unsupported Transfer-Encoding: only chunked is supported",
+            Self::Restricted { .. } => "client IP address not allowed",
+            Self::Llm(..) => "invalid LLM request",
+            Self::NoUpstream(_) => "no upstream available for this route",
+            Self::Upstream(error) => upstream_message(error),
+        }
+    }
+}
+
+fn reason_of(violation: Violation) -> RefusalReason {
+    match violation {
+        Violation::Connect => RefusalReason::Method,
+        Violation::BodyTooSlow => RefusalReason::TooSlow,
+        Violation::BodyTooLarge
+        | Violation::TargetTooLong
+        | Violation::TooManyFields
+        | Violation::HeadTooLarge => RefusalReason::TooLarge,
+        _ => RefusalReason::Malformed,
+    }
+}
+
+fn upstream_status(error: &UpstreamError) -> StatusCode {
+    match error {
+        UpstreamError::Unresolved(_) | UpstreamError::Overloaded | UpstreamError::Exhausted(_) => {
+            StatusCode::SERVICE_UNAVAILABLE
+        }
+        UpstreamError::Connect(_)
+        | UpstreamError::TlsHandshake(_)
+        | UpstreamError::Broken(_)
+        | UpstreamError::Unusable => StatusCode::BAD_GATEWAY,
+        UpstreamError::ConnectTimeout | UpstreamError::ResponseTimeout | UpstreamError::TotalTimeout => {
+            StatusCode::GATEWAY_TIMEOUT
+        }
+        UpstreamError::ClientStalled => StatusCode::REQUEST_TIMEOUT,
+        UpstreamError::ClientGone => StatusCode::BAD_REQUEST,
+        UpstreamError::BodyTooLarge => Violation::BodyTooLarge.status(),
+    }
+}
+
+fn upstream_message(error: &UpstreamError) -> &'static str {
+    match error {
+        UpstreamError::Unresolved(_) => "failed to resolve the upstream address",
+        UpstreamError::Connect(_) | UpstreamError::TlsHandshake(_) => "failed to connect to the upstream",
+        UpstreamError::ConnectTimeout => "upstream connect timeout",
+        UpstreamError::Exhausted(_) => {
+            "the gateway has insufficient resources to open an upstream connection"
+        }
+        UpstreamError::Overloaded => "upstream connection limit reached",
+        UpstreamError::TotalTimeout => "total request timeout exceeded",
+        UpstreamError::ResponseTimeout => "upstream response timeout",
+        UpstreamError::Broken(_) => "upstream closed the connection without a valid response",
+        UpstreamError::Unusable => "invalid upstream response",
+        UpstreamError::ClientStalled => "timed out waiting for the request body",
+        UpstreamError::ClientGone => "client aborted the request",
+        UpstreamError::BodyTooLarge => Violation::BodyTooLarge.message(),
+    }
+}
+
+/// What a client wants to know, beside the refusal itself, about how it is told.
+pub(crate) struct Audience {
+    format: Format,
+    head: bool,
+    pub(crate) is_grpc: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Format {
+    Json,
+    Html,
+    Xml,
+    Plain,
+}
+
+impl Audience {
+    /// Reads how the client wants to be answered; `head` when it wants no body.
+    pub(crate) fn new(headers: &HeaderMap, head: bool) -> Self {
+        Self {
+            format: accepted_format(headers),
+            head,
+            is_grpc: grpc::is_grpc(headers),
+        }
+    }
+
+    /// Repeats the `Retry-After` of a denial in the header that the client's library reads, unless the operator has set that.
+    pub(crate) fn add_retry_hint(&self, fields: &mut Fields<'_>) {
+        let hint = fields
+            .number(&header::RETRY_AFTER)
+            .and_then(|seconds| retry_hint(seconds, self.is_grpc));
+        if let Some((name, value)) = hint.filter(|(name, _)| !fields.has(name)) {
+            fields.set(&name, &value);
+        }
+    }
+}
+
+/// An error for the SDKs of OpenAI and Anthropic.
+pub(crate) struct LlmError {
+    pub(crate) message: String,
+    /// OpenAI's `error.code`.
+    pub(crate) code: Option<&'static str>,
+}
+
+impl LlmError {
+    pub(crate) fn of(refusal: &Refusal) -> Self {
+        let code = match refusal {
+            Refusal::Denied(_) => Some("rate_limit_exceeded"),
+            Refusal::Unauthenticated { .. } => Some("invalid_api_key"),
+            _ => None,
+        };
+        let message = refusal.words().to_owned();
+        Self { message, code }
+    }
+
+    /// Returns a body with the members of both providers' errors, so that the API need not be known.
+    fn render(&self, status: StatusCode, request_id: &HeaderValue) -> (&'static str, String) {
+        let kind = match status.as_u16() {
+            401 => "authentication_error",
+            403 => "permission_error",
+            413 => "request_too_large",
+            429 => "rate_limit_error",
+            500.. => "api_error",
+            _ => "invalid_request_error",
+        };
+        let error =
+            serde_json::json!({"type": kind, "message": self.message, "code": self.code, "param": null});
+        let body =
+            serde_json::json!({"type": "error", "error": error, "request_id": request_id.to_str().ok()});
+        ("application/json", format!("{body}\n"))
+    }
+}
+
+/// The response that tells `audience` of `refusal`, in a `body` of its text. A route with `llm` has its own form of the error.
+pub(crate) fn refuse<B>(
+    refusal: &Refusal,
+    audience: &Audience,
+    llm: Option<LlmError>,
+    request_id: &HeaderValue,
+    body: impl FnOnce(Bytes) -> B,
+) -> Response<B> {
+    if audience.is_grpc && !refusal.status().is_success() {
+        let mut response = Response::new(body(Bytes::new()));
+        if let Refusal::Denied(answer) = refusal {
+            response.headers_mut().extend(answer.headers.iter().cloned());
+        }
+        grpc::tell(&mut response, refusal.status(), refusal.words());
+        return response;
+    }
+    let (content_type, text) = match refusal {
+        Refusal::Denied(answer) if answer.content_type.is_some() => {
+            (answer.content_type.clone(), answer.message.clone())
+        }
+        _ => {
+            let (content_type, text) = match llm {
+                Some(error) => error.render(refusal.status(), request_id),
+                None => render(audience.format, refusal.words(), refusal.fault(), request_id),
+            };
+            (Some(HeaderValue::from_static(content_type)), text)
+        }
+    };
+    let length = header_value(text.len() as u64);
+    let text = if audience.head { Bytes::new() } else { text.into() };
+    let mut response = Response::new(body(text));
+    *response.status_mut() = refusal.status();
+    let headers = response.headers_mut();
+    if let Some(content_type) = content_type {
+        headers.insert(header::CONTENT_TYPE, content_type);
+    }
+    headers.insert(header::CONTENT_LENGTH, length);
+    if let Refusal::Unauthenticated { challenges, .. } = refusal {
+        for challenge in challenges {
+            headers.append(header::WWW_AUTHENTICATE, challenge.clone());
+        }
+    }
+    if matches!(refusal, Refusal::ServerOptions) || refusal.status() == StatusCode::METHOD_NOT_ALLOWED {
+        let allowed = HeaderValue::from_static("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS");
+        headers.insert(header::ALLOW, allowed);
+    }
+    if let Refusal::Denied(answer) = refusal {
+        headers.extend(answer.headers.iter().cloned());
+    }
+    response
+}
+
+/// `message` may be an operator's, and `request_id` a trusted proxy's: neither ends a string or a tag.
+fn render(
+    format: Format,
+    message: &str,
+    fault: Option<&str>,
+    request_id: &HeaderValue,
+) -> (&'static str, String) {
+    let id = request_id.to_str().unwrap_or_default();
+    match format {
+        Format::Json => {
+            let body = JsonError {
+                message,
+                request_id: id,
+                fault,
+            };
+            let mut text = serde_json::to_string(&body).unwrap_or_default();
+            text.push('\n');
+            ("application/json; charset=utf-8", text)
+        }
+        Format::Html => {
+            let (message, id) = (markup(message), markup(id));
+            let fault = fault.map_or(String::new(), |fault| format!("<p>Fault: {fault}</p>\n"));
+            let text = format!(
+                "<!doctype html>\n<title>Error</title>\n<h1>{message}</h1>\n<p>Request id: {id}</p>\n{fault}"
+            );
+            ("text/html; charset=utf-8", text)
+        }
+        Format::Xml => {
+            let (message, id) = (markup(message), markup(id));
+            let fault = fault.map_or(String::new(), |fault| format!("  <fault>{fault}</fault>\n"));
+            let text = format!(
+                "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<error>\n  <message>{message}</message>\n  \
+                 <requestid>{id}</requestid>\n{fault}</error>\n"
+            );
+            ("application/xml; charset=utf-8", text)
+        }
+        Format::Plain => {
+            let fault = fault.map_or(String::new(), |fault| format!("fault: {fault}\n"));
+            let text = format!("{message}\nrequest_id: {id}\n{fault}");
+            ("text/plain; charset=utf-8", text)
+        }
+    }
+}
+
+/// The JSON body of an error response.
+#[derive(serde::Serialize)]
+struct JsonError<'a> {
+    message: &'a str,
+    request_id: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fault: Option<&'a str>,
+}
+
+/// `text` between tags.
+fn markup(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;")
+}
+
+/// The first format in `Accept` that we have; JSON without one. Preference values are not weighed, as the
+/// order says the same in practice, but a refused type (`q=0`) is skipped.
+fn accepted_format(headers: &HeaderMap) -> Format {
+    let lines = headers.get_all(header::ACCEPT).iter();
+    lines
+        .filter_map(|line| line.to_str().ok())
+        .flat_map(|line| line.split(','))
+        .filter_map(|range| {
+            let (media_type, parameters) = range.split_once(';').unwrap_or((range, ""));
+            let refused = parameters.trim().trim_end_matches(['0', '.']) == "q=";
+            format_of(media_type.trim()).filter(|_| !refused)
+        })
+        .next()
+        .unwrap_or(Format::Json)
+}
+
+fn format_of(media_type: &str) -> Option<Format> {
+    match media_type {
+        "application/json" | "application/*" | "*/*" => Some(Format::Json),
+        "text/html" => Some(Format::Html),
+        "application/xml" | "text/xml" => Some(Format::Xml),
+        "text/plain" | "text/*" => Some(Format::Plain),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_format_that_the_client_accepts_is_used() {
+        let format = |accept: &str| {
+            let mut headers = HeaderMap::new();
+            headers.insert(header::ACCEPT, accept.parse().unwrap());
+            accepted_format(&headers)
+        };
+        assert_eq!(accepted_format(&HeaderMap::new()), Format::Json);
+        assert_eq!(format("text/html,application/xhtml+xml,*/*;q=0.8"), Format::Html);
+        assert_eq!(format("image/png, text/plain; q=0.5"), Format::Plain);
+        assert_eq!(format("application/xml"), Format::Xml);
+        assert_eq!(format("text/html;q=0, text/html; q=0.0, */*"), Format::Json);
+        assert_eq!(format("image/png"), Format::Json);
+    }
+
+    #[test]
+    fn a_request_id_cannot_break_out_of_the_body() {
+        let id = HeaderValue::from_static("\"},\\<b>&");
+        let (_, json) = render(Format::Json, "a \"quoted\\\" word", None, &id);
+        let parsed: serde_json::Value = serde_json::from_str(&json).unwrap();
+        assert_eq!(parsed["request_id"], "\"},\\<b>&");
+        assert_eq!(parsed["message"], "a \"quoted\\\" word");
+        for (format, fault) in [
+            (Format::Html, "Fault: client"),
+            (Format::Xml, "<fault>client</fault>"),
+        ] {
+            let (_, text) = render(format, "m", Some("client"), &id);
+            assert!(text.contains("&lt;b>&amp;") && text.contains(fault), "{text}");
+        }
+    }
+}

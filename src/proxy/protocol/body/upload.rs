@@ -1,0 +1,299 @@
+//! A request body as it comes from the client, and all that watches its bytes: how many come, how fast, and their end.
+
+use std::cell::{Cell, RefCell};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::HeaderName;
+use hyper::body::{Body, Frame, SizeHint};
+use tokio::sync::{Notify, oneshot};
+
+use super::copy::{Copier, Gathered};
+use super::discard::discard_stream;
+use super::min_rate::Rate;
+use super::{BodyError, Inbound, Replay};
+use crate::protocol::headers::sanitize::drop_with_twins;
+
+/// Passes a body on, and breaks it off where it exceeds its bound. One whose length is declared is refused before it is
+/// read; this is for those that declare none, as HTTP/2 allows. No byte over the bound passes.
+///
+/// A connection of HTTP/1 knows how its bodies move. Over HTTP/2 this tells, and leaves what its reader does
+/// not want to be discarded.
+pub(crate) struct ClientBody {
+    /// `None` once it has ended.
+    inbound: Option<Inbound>,
+    /// Bytes that may still come.
+    left: u64,
+    stream: Option<Stream>,
+    /// Who gets copies of it.
+    copiers: Vec<Copier>,
+    /// Names to remove from its trailers, before mirrors and retries copy them.
+    forbidden_trailers: Box<[HeaderName]>,
+    /// The bytes received so far, for a cost estimate.
+    received: Option<Rc<Cell<u64>>>,
+}
+
+/// That a body has a stream of HTTP/2 for itself.
+struct Stream {
+    uploads: Rc<Uploads>,
+    motion: Rc<Motion>,
+}
+
+/// The request bodies of one HTTP/2 connection that are under way: those of the streams that it may have, and of some that
+/// have been reset.
+pub(crate) struct Uploads {
+    moving: RefCell<Vec<Rc<Motion>>>,
+    /// How long what nobody wants of one is taken.
+    patience: Duration,
+    /// The connection is to end.
+    is_ending: Rc<Cell<bool>>,
+    emptied: Notify,
+}
+
+/// How a body over HTTP/2 moves.
+#[derive(Default)]
+pub(crate) struct Motion {
+    /// Its reader waits for more.
+    is_starving: Cell<bool>,
+    bytes: Cell<u64>,
+    rate: Rate,
+    has_response: Cell<bool>,
+    is_too_slow: Cell<bool>,
+    waker: RefCell<Option<Waker>>,
+}
+
+impl Uploads {
+    /// There are none yet. What nobody wants of one is taken for as long as `patience`.
+    pub(crate) fn new(patience: Duration) -> Self {
+        Self {
+            moving: RefCell::default(),
+            patience,
+            is_ending: Rc::default(),
+            emptied: Notify::new(),
+        }
+    }
+
+    /// The connection is to end: what nobody wants is not taken for long.
+    pub(crate) fn end(&self) {
+        self.is_ending.set(true);
+    }
+
+    /// Discards what is left of a body, while its client is answered.
+    pub(crate) fn discard(&self, body: Inbound) {
+        discard_stream(body, self.patience, Rc::clone(&self.is_ending));
+    }
+
+    /// Has each break off that comes slower than `bytes` in so many `ticks` in which it is waited for; to be called at
+    /// each tick.
+    pub(crate) fn check(&self, ticks: u32, bytes: u64) {
+        let moving = self.moving.borrow();
+        moving.iter().for_each(|motion| motion.check(ticks, bytes));
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.moving.borrow().is_empty()
+    }
+
+    /// Waits until no body is being forwarded.
+    pub(crate) async fn finished(&self) {
+        while !self.is_empty() {
+            self.emptied.notified().await;
+        }
+    }
+
+    fn begin(&self) -> Rc<Motion> {
+        let motion = Rc::<Motion>::default();
+        self.moving.borrow_mut().push(Rc::clone(&motion));
+        motion
+    }
+
+    fn forget(&self, motion: &Rc<Motion>) {
+        let mut moving = self.moving.borrow_mut();
+        if let Some(index) = moving.iter().position(|known| Rc::ptr_eq(known, motion)) {
+            moving.swap_remove(index);
+        }
+        if moving.is_empty() {
+            self.emptied.notify_waiters();
+        }
+    }
+}
+
+impl Motion {
+    fn check(&self, ticks: u32, bytes: u64) {
+        let is_held_to_it = self.is_starving.get() && !self.has_response.get();
+        if is_held_to_it && !self.rate.is_kept(self.bytes.get(), ticks, bytes) {
+            self.is_too_slow.set(true);
+            self.waker.borrow().iter().for_each(Waker::wake_by_ref);
+        }
+    }
+
+    /// The response has begun: from now on the client may be silent, as in gRPC's streams.
+    pub(crate) fn response_began(&self) {
+        self.has_response.set(true);
+    }
+
+    /// Whether it broke off because it came too slowly.
+    pub(crate) fn is_too_slow(&self) -> bool {
+        self.is_too_slow.get()
+    }
+
+    fn note(&self, polled: &Poll<Option<Result<Frame<Bytes>, BodyError>>>, cx: &Context<'_>) {
+        self.is_starving.set(polled.is_pending());
+        match polled {
+            Poll::Pending => {
+                let mut waker = self.waker.borrow_mut();
+                if !waker.as_ref().is_some_and(|known| known.will_wake(cx.waker())) {
+                    *waker = Some(cx.waker().clone());
+                }
+            }
+            Poll::Ready(Some(Ok(frame))) => {
+                let bytes = data_bytes(frame);
+                self.bytes.set(self.bytes.get().wrapping_add(bytes));
+            }
+            Poll::Ready(_) => {}
+        }
+    }
+}
+
+impl ClientBody {
+    /// The body of a request, which may have so many bytes; `uploads` are those of its connection.
+    pub(crate) fn new(inbound: Inbound, uploads: &Rc<Uploads>, bytes_max: u64) -> Self {
+        let has_stream = inbound.has_stream() && !inbound.is_end_stream();
+        let stream = has_stream.then(|| Stream {
+            uploads: Rc::clone(uploads),
+            motion: uploads.begin(),
+        });
+        Self {
+            inbound: Some(inbound),
+            left: bytes_max,
+            stream,
+            copiers: Vec::new(),
+            forbidden_trailers: Box::default(),
+            received: None,
+        }
+    }
+
+    pub(crate) fn count_bytes(&mut self, counter: &Rc<Cell<u64>>) {
+        self.received = Some(Rc::clone(counter));
+    }
+
+    pub(crate) fn forbid_trailers(&mut self, names: &[HeaderName]) {
+        self.forbidden_trailers = names.into();
+    }
+
+    /// Has a copy of it taken, if it has at most `bytes_max`.
+    pub(crate) fn copied(&mut self, bytes_max: usize) -> oneshot::Receiver<Gathered> {
+        let (copier, copy) = Copier::new(bytes_max);
+        self.copiers.push(copier);
+        copy
+    }
+
+    /// What was `gathered` of one, as if it came anew.
+    pub(crate) fn replay(gathered: Gathered) -> Replay<Self> {
+        let ended = Self {
+            inbound: None,
+            left: 0,
+            stream: None,
+            copiers: Vec::new(),
+            forbidden_trailers: Box::default(),
+            received: None,
+        };
+        Replay::of(ended, gathered)
+    }
+
+    /// Shows those who take copies what goes by; nothing: the end.
+    #[cold]
+    fn copy(&mut self, frame: Option<&Frame<Bytes>>) {
+        let is_end = frame.is_none_or(Frame::is_trailers) || self.is_end_stream();
+        for copier in &mut self.copiers {
+            frame.into_iter().for_each(|frame| copier.pass(frame));
+            if is_end {
+                copier.end();
+            }
+        }
+    }
+
+    /// How it moves, if that is told here.
+    pub(crate) fn motion(&self) -> Option<Rc<Motion>> {
+        self.stream.as_ref().map(|stream| Rc::clone(&stream.motion))
+    }
+}
+
+impl Body for ClientBody {
+    type Data = Bytes;
+    type Error = BodyError;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+        let this = &mut *self;
+        let Some(inbound) = &mut this.inbound else {
+            return Poll::Ready(None);
+        };
+        let motion = this.stream.as_ref().map(|stream| &stream.motion);
+        if motion.is_some_and(|motion| motion.is_too_slow()) {
+            return Poll::Ready(Some(Err(BodyError::TooSlow)));
+        }
+        let polled = Pin::new(inbound).poll_frame(cx);
+        if let Some(motion) = motion {
+            motion.note(&polled, cx);
+        }
+        match polled {
+            Poll::Pending => Poll::Pending,
+            Poll::Ready(Some(Ok(mut frame))) => match this.left.checked_sub(data_bytes(&frame)) {
+                Some(left) => {
+                    this.left = left;
+                    if let Some(received) = &this.received {
+                        received.set(received.get() + data_bytes(&frame));
+                    }
+                    if let Some(trailers) = frame.trailers_mut() {
+                        for name in &this.forbidden_trailers {
+                            drop_with_twins(trailers, name.as_str());
+                        }
+                    }
+                    if !this.copiers.is_empty() {
+                        this.copy(Some(&frame));
+                    }
+                    Poll::Ready(Some(Ok(frame)))
+                }
+                None => Poll::Ready(Some(Err(BodyError::TooLarge))),
+            },
+            Poll::Ready(end) => {
+                this.inbound = None;
+                if end.is_none() && !this.copiers.is_empty() {
+                    this.copy(None);
+                }
+                Poll::Ready(end)
+            }
+        }
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.inbound.as_ref().is_none_or(Body::is_end_stream)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        let hint = self.inbound.as_ref().map(Body::size_hint);
+        hint.unwrap_or(SizeHint::with_exact(0))
+    }
+}
+
+impl Drop for ClientBody {
+    fn drop(&mut self) {
+        let Some(stream) = &self.stream else {
+            return;
+        };
+        stream.uploads.forget(&stream.motion);
+        if let Some(inbound) = self.inbound.take() {
+            stream.uploads.discard(inbound);
+        }
+    }
+}
+
+fn data_bytes(frame: &Frame<Bytes>) -> u64 {
+    frame.data_ref().map_or(0, Bytes::len) as u64
+}

@@ -1,0 +1,59 @@
+//! What clients expect before they send a body (RFC 9110 §10.1.1). Pure.
+
+use http::{HeaderMap, header};
+
+use super::hop_by_hop::has;
+
+const LEAVE: &[u8] = b"100-continue";
+
+/// Whether a client waits to be told to go on with its body: it sends nothing of it before.
+pub(crate) fn waits_for_leave(headers: &HeaderMap) -> bool {
+    expected(headers).any(is_leave)
+}
+
+/// Whether a client expects what nobody knows.
+pub(crate) fn is_unknown(headers: &HeaderMap) -> bool {
+    expected(headers).any(|member| !is_leave(member))
+}
+
+/// The members of the list, without empty ones (RFC 9110 §5.6.1).
+fn expected(headers: &HeaderMap) -> impl Iterator<Item = &[u8]> {
+    let lines = has(headers, &header::EXPECT).then(|| headers.get_all(header::EXPECT));
+    let members = lines
+        .into_iter()
+        .flatten()
+        .flat_map(|line| line.as_bytes().split(|byte| *byte == b','));
+    members
+        .map(<[u8]>::trim_ascii)
+        .filter(|member| !member.is_empty())
+}
+
+fn is_leave(member: &[u8]) -> bool {
+    member.eq_ignore_ascii_case(LEAVE)
+}
+
+#[cfg(test)]
+mod tests {
+    use http::HeaderValue;
+
+    use super::*;
+
+    #[test]
+    fn an_expectation_is_a_list() {
+        for (lines, waits, unknown) in [
+            (&[][..], false, false),
+            (&["100-Continue"], true, false),
+            (&["100-continue, ,100-continue,"], true, false),
+            (&["", " , "], false, false),
+            (&["100-continue", "other"], true, true),
+            (&["100-continue; x=1"], false, true),
+        ] {
+            let mut headers = HeaderMap::new();
+            for line in lines {
+                headers.append(header::EXPECT, HeaderValue::from_static(line));
+            }
+            assert_eq!(waits_for_leave(&headers), waits, "{lines:?}");
+            assert_eq!(is_unknown(&headers), unknown, "{lines:?}");
+        }
+    }
+}

@@ -1,0 +1,469 @@
+//! What upstreams are told of a client: where it is, how it came, who it is. Pure.
+//!
+//! Anybody can write these fields; behind Weir they mean what Weir saw, or what a trusted proxy said.
+
+use std::borrow::Cow;
+use std::net::IpAddr;
+
+use bytes::Bytes;
+use http::header::{self, HeaderMap, HeaderName, HeaderValue};
+
+use super::hop_by_hop::remove_all;
+use super::writer::{Fields, Lines};
+use crate::transport::tls::client_cert::ClientCertificate;
+use weir_core::limit::headers::FieldSink as _;
+use weir_settings::client_ip::{X_FORWARDED_FOR, forwarded, hops, is_trusted};
+use weir_settings::config::{ClientIpHeader, ProxyConfig, UrlScheme};
+
+pub(crate) const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
+pub(crate) const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
+pub(crate) const X_FORWARDED_PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix");
+/// The client's certificate, in the format of Envoy.
+pub(crate) const X_FORWARDED_CLIENT_CERT: HeaderName = HeaderName::from_static("x-forwarded-client-cert");
+const X_REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
+
+const HTTP: HeaderValue = HeaderValue::from_static("http");
+const HTTPS: HeaderValue = HeaderValue::from_static("https");
+
+/// What a connection knows about its client, made once and used for each of its requests.
+pub(crate) struct Peer {
+    /// The address of the other end: the socket's, or what a PROXY header says.
+    pub(crate) address: IpAddr,
+    /// Whether it is a proxy whose forwarding headers are believed.
+    pub(crate) trusted: bool,
+    /// `address` as a header value.
+    pub(crate) value: HeaderValue,
+    /// `http` or `https`.
+    scheme: UrlScheme,
+    pub(crate) certificate: ClientCertificate,
+    /// The header by which proxies name clients.
+    pub(crate) names_clients: ClientIpHeader,
+}
+
+impl Peer {
+    /// A client at `address` without TLS, as `config` sees it.
+    pub(crate) fn new(address: IpAddr, config: &ProxyConfig) -> Self {
+        let address = address.to_canonical();
+        Self {
+            address,
+            trusted: is_trusted(address, &config.trusted_proxies),
+            value: address_value(address),
+            scheme: UrlScheme::Http,
+            certificate: ClientCertificate::default(),
+            names_clients: config.client_ip_header,
+        }
+    }
+
+    /// Returns `client` as text, without formatting it again if it is this peer.
+    pub(crate) fn text_of(&self, client: IpAddr) -> Cow<'_, HeaderValue> {
+        match client == self.address {
+            true => Cow::Borrowed(&self.value),
+            false => Cow::Owned(address_value(client)),
+        }
+    }
+
+    /// The same client, none of whose headers are believed: a balancer that passes bytes on writes none.
+    pub(crate) fn untrusted(self) -> Self {
+        Self {
+            trusted: false,
+            ..self
+        }
+    }
+
+    /// The same client over TLS.
+    pub(crate) fn over_tls(self, certificate: ClientCertificate) -> Self {
+        Self {
+            scheme: UrlScheme::Https,
+            certificate,
+            ..self
+        }
+    }
+}
+
+fn address_value(address: IpAddr) -> HeaderValue {
+    HeaderValue::try_from(address.to_string()).expect("an address is visible ASCII")
+}
+
+/// The scheme that the client at `peer` used: what a trusted proxy says of it, else that of the connection.
+pub(crate) fn client_scheme(headers: &HeaderMap, peer: &Peer) -> UrlScheme {
+    let said = || match peer.names_clients {
+        ClientIpHeader::XForwardedFor => first_proto(headers),
+        ClientIpHeader::Forwarded => nearest_proto(headers),
+    };
+    let said = if peer.trusted { said() } else { None };
+    said.and_then(scheme_of).unwrap_or(peer.scheme)
+}
+
+/// The scheme that `proto` stands for. A WebSocket begins as a request of HTTP, and its schemes say over which (RFC 6455 §3).
+fn scheme_of(proto: &[u8]) -> Option<UrlScheme> {
+    let is = |known: [&str; 2]| {
+        known
+            .iter()
+            .any(|known| proto.eq_ignore_ascii_case(known.as_bytes()))
+    };
+    let https = is(["https", "wss"]).then_some(UrlScheme::Https);
+    https.or(is(["http", "ws"]).then_some(UrlScheme::Http))
+}
+
+/// Of a list, which proxies make that append, the first is the client's, and the one that upstreams go by.
+fn first_proto(headers: &HeaderMap) -> Option<&[u8]> {
+    let list = headers.get(X_FORWARDED_PROTO)?.as_bytes();
+    list.split(|&b| b == b',').next().map(<[u8]>::trim_ascii)
+}
+
+/// The `proto` of the nearest element of `Forwarded`.
+fn nearest_proto(headers: &HeaderMap) -> Option<&[u8]> {
+    let line = headers.get_all(header::FORWARDED).iter().next_back()?;
+    forwarded::elements(line.as_bytes()).next().flatten()?.proto
+}
+
+/// Tells the upstream of the client at `peer`, which asked for `host`, and speaks for the one at `client`. Returns where more can
+/// be told.
+pub(crate) fn forward_client<'f>(
+    (headers, lines): (&'f mut HeaderMap, Option<&'f mut Lines>),
+    (peer, client): (&Peer, IpAddr),
+    host: Option<&HeaderValue>,
+) -> Fields<'f> {
+    if !peer.trusted {
+        // Upstreams build links from `X-Forwarded-Port`, `X-Forwarded-Prefix` and others of this family, too.
+        remove_all(headers, |name| name.starts_with("x-forwarded-"));
+    }
+    let mut fields = Fields::new(headers, lines);
+    fields.set(&X_REAL_IP, &peer.text_of(client));
+    // Upstreams know these two words, and take any other for an insecure connection.
+    let scheme = match client_scheme(fields.map(), peer) {
+        UrlScheme::Http => HTTP,
+        UrlScheme::Https => HTTPS,
+    };
+    fields.set(&X_FORWARDED_PROTO, &scheme);
+    match peer.names_clients {
+        ClientIpHeader::XForwardedFor => {
+            // Proxies that keep the one header may pass on what clients say in the other.
+            fields.remove(&header::FORWARDED);
+            append_forwarded_for(&mut fields, peer);
+        }
+        ClientIpHeader::Forwarded => forward_by_elements(fields.map_mut(), peer, host),
+    }
+    if let Some(certificate) = &peer.certificate.header {
+        append_certificate(fields.map_mut(), certificate);
+    }
+    if let Some(host) = host.filter(|_| !peer.trusted || !fields.has(&X_FORWARDED_HOST)) {
+        fields.set(&X_FORWARDED_HOST, host);
+    }
+    fields
+}
+
+/// Joins all `X-Forwarded-For` lines and the peer's address in one line: many servers read only the
+/// first.
+fn append_forwarded_for(fields: &mut Fields<'_>, peer: &Peer) {
+    if !peer.trusted || !fields.has(&X_FORWARDED_FOR) {
+        return fields.set(&X_FORWARDED_FOR, &peer.value);
+    }
+    let mut joined = joined(fields.map(), &X_FORWARDED_FOR);
+    joined.extend_from_slice(b", ");
+    joined.extend_from_slice(peer.value.as_bytes());
+    insert(fields.map_mut(), X_FORWARDED_FOR, joined, &peer.value);
+}
+
+/// Extends `Forwarded`, and says the same in the fields that more upstreams read.
+fn forward_by_elements(headers: &mut HeaderMap, peer: &Peer, host: Option<&HeaderValue>) {
+    headers.remove(X_FORWARDED_HOST);
+    let (mut elements, mut addresses) = (Vec::new(), Vec::new());
+    if peer.trusted {
+        elements = joined(headers, &header::FORWARDED);
+        addresses.extend(hops(headers, ClientIpHeader::Forwarded).map_while(|hop| hop));
+    }
+    addresses.reverse();
+    let addresses = addresses
+        .iter()
+        .map(IpAddr::to_string)
+        .chain([peer.address.to_string()]);
+    let addresses: Vec<_> = addresses.collect();
+    insert(
+        headers,
+        X_FORWARDED_FOR,
+        addresses.join(", ").into_bytes(),
+        &peer.value,
+    );
+    let host = host.map(HeaderValue::as_bytes);
+    forwarded::append(&mut elements, peer.address, peer.scheme.as_str().as_bytes(), host);
+    let own = HeaderValue::from_static("for=unknown");
+    insert(headers, header::FORWARDED, elements, &own);
+}
+
+/// A trusted proxy may have had a certificate of its own client to tell of; this one is that of the nearest hop.
+fn append_certificate(headers: &mut HeaderMap, certificate: &HeaderValue) {
+    let mut value = joined(headers, &X_FORWARDED_CLIENT_CERT);
+    if !value.is_empty() {
+        value.push(b',');
+    }
+    value.extend_from_slice(certificate.as_bytes());
+    insert(headers, X_FORWARDED_CLIENT_CERT, value, certificate);
+}
+
+/// All lines of a field as one (RFC 9110 §5.3).
+fn joined(headers: &HeaderMap, name: &HeaderName) -> Vec<u8> {
+    let lines: Vec<_> = headers.get_all(name).iter().map(HeaderValue::as_bytes).collect();
+    lines.join(&b", "[..])
+}
+
+/// Lines that were valid are, joined, too.
+fn insert(headers: &mut HeaderMap, name: HeaderName, value: Vec<u8>, otherwise: &HeaderValue) {
+    let value = HeaderValue::from_maybe_shared(Bytes::from(value));
+    headers.insert(name, value.unwrap_or_else(|_| otherwise.clone()));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client_ip::client_ip;
+    use weir_settings::config::Config;
+
+    fn peer(setting: &str, address: &str, tls: bool) -> Peer {
+        let yaml = format!(
+            "node_id: a\nupstreams: [{{name: up, targets: [http://h:1]}}]\n\
+             proxy: {{trusted_proxies: [10.0.0.0/8], client_ip_header: {setting}}}"
+        );
+        let config = Config::from_yaml("test", &yaml).unwrap();
+        let peer = Peer::new(address.parse().unwrap(), &config.proxy);
+        if tls {
+            return peer.over_tls(ClientCertificate {
+                header: Some(HeaderValue::from_static("Hash=00")),
+                name: None,
+            });
+        }
+        peer
+    }
+
+    fn told(setting: &str, address: &str, tls: bool, sent: &[(&'static str, &str)]) -> Vec<String> {
+        let peer = peer(setting, address, tls);
+        let mut headers = HeaderMap::new();
+        for (name, value) in sent {
+            headers.append(*name, value.parse().unwrap());
+        }
+        let client = client_ip(
+            peer.address,
+            &headers,
+            &["10.0.0.0/8".parse().unwrap()],
+            peer.names_clients,
+        );
+        forward_client(
+            (&mut headers, None),
+            (&peer, client),
+            Some(&HeaderValue::from_static("a.test")),
+        );
+        let mut lines: Vec<_> = headers
+            .iter()
+            .map(|(name, value)| format!("{name}: {}", value.to_str().unwrap()))
+            .collect();
+        lines.sort_unstable();
+        lines
+    }
+
+    const FORGED: [(&str, &str); 9] = [
+        ("x-forwarded-port", "666"),
+        ("x-forwarded-prefix", "/evil"),
+        ("forwarded", "for=6.6.6.6;proto=https"),
+        ("x-forwarded-for", "6.6.6.6"),
+        ("x-forwarded-proto", "https"),
+        ("x-forwarded-host", "evil.test"),
+        ("x-forwarded-client-cert", "Hash=66;Subject=\"CN=admin\""),
+        ("x-forwarded-client-cert", "Hash=67"),
+        ("x-real-ip", "6.6.6.6"),
+    ];
+
+    #[test]
+    fn nothing_that_a_stranger_says_of_itself_reaches_the_upstream() {
+        assert_eq!(
+            told("x-forwarded-for", "192.0.2.9", false, &FORGED),
+            [
+                "x-forwarded-for: 192.0.2.9",
+                "x-forwarded-host: a.test",
+                "x-forwarded-proto: http",
+                "x-real-ip: 192.0.2.9",
+            ]
+        );
+        assert_eq!(
+            told("forwarded", "2001:db8::9", true, &FORGED),
+            [
+                "forwarded: for=\"[2001:db8::9]\";host=\"a.test\";proto=https",
+                "x-forwarded-client-cert: Hash=00",
+                "x-forwarded-for: 2001:db8::9",
+                "x-forwarded-host: a.test",
+                "x-forwarded-proto: https",
+                "x-real-ip: 2001:db8::9",
+            ]
+        );
+    }
+
+    #[test]
+    fn the_scheme_is_that_of_the_connection_unless_a_trusted_proxy_says_otherwise() {
+        use UrlScheme::{Http, Https};
+        for (setting, address, tls, sent, expected) in [
+            (
+                "x-forwarded-for",
+                "192.0.2.9",
+                false,
+                ("x-forwarded-proto", "https"),
+                Http,
+            ),
+            (
+                "x-forwarded-for",
+                "192.0.2.9",
+                true,
+                ("x-forwarded-proto", "http"),
+                Https,
+            ),
+            (
+                "x-forwarded-for",
+                "10.0.0.1",
+                false,
+                ("x-forwarded-proto", "HTTPS"),
+                Https,
+            ),
+            (
+                "x-forwarded-for",
+                "10.0.0.1",
+                true,
+                ("x-forwarded-proto", "http"),
+                Http,
+            ),
+            (
+                "x-forwarded-for",
+                "10.0.0.1",
+                true,
+                ("x-forwarded-proto", "ftp"),
+                Https,
+            ),
+            (
+                "x-forwarded-for",
+                "10.0.0.1",
+                false,
+                ("x-forwarded-proto", "wss"),
+                Https,
+            ),
+            (
+                "x-forwarded-for",
+                "10.0.0.1",
+                true,
+                ("x-forwarded-proto", "ws"),
+                Http,
+            ),
+            (
+                "x-forwarded-for",
+                "10.0.0.1",
+                false,
+                ("x-forwarded-proto", "https, http"),
+                Https,
+            ),
+            (
+                "x-forwarded-for",
+                "192.0.2.9",
+                false,
+                ("x-forwarded-proto", "wss"),
+                Http,
+            ),
+            (
+                "forwarded",
+                "10.0.0.1",
+                false,
+                ("forwarded", "for=192.0.2.1;proto=wss"),
+                Https,
+            ),
+            (
+                "x-forwarded-for",
+                "10.0.0.1",
+                false,
+                ("forwarded", "for=192.0.2.1;proto=https"),
+                Http,
+            ),
+            (
+                "forwarded",
+                "10.0.0.1",
+                false,
+                ("forwarded", "for=192.0.2.1;proto=https"),
+                Https,
+            ),
+            (
+                "forwarded",
+                "10.0.0.1",
+                false,
+                ("forwarded", "for=6.6.6.6;proto=https, for=10.0.0.2"),
+                Http,
+            ),
+            (
+                "forwarded",
+                "10.0.0.1",
+                false,
+                ("x-forwarded-proto", "https"),
+                Http,
+            ),
+            (
+                "forwarded",
+                "192.0.2.9",
+                false,
+                ("forwarded", "for=192.0.2.1;proto=https"),
+                Http,
+            ),
+        ] {
+            let (peer, mut headers) = (peer(setting, address, tls), HeaderMap::new());
+            headers.insert(sent.0, sent.1.parse().unwrap());
+            assert_eq!(
+                client_scheme(&headers, &peer),
+                expected,
+                "{setting} {address} {tls} {sent:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_trusted_proxy_is_believed_by_the_header_that_it_keeps_and_by_no_other() {
+        let sent = [
+            ("x-forwarded-for", "203.0.113.1"),
+            ("x-forwarded-for", "10.0.0.2"),
+            ("forwarded", "for=203.0.113.7;proto=https"),
+            ("forwarded", "for=203.0.113.8;proto=https, for=10.0.0.3"),
+            ("x-forwarded-proto", "WSS"),
+            ("x-forwarded-client-cert", "Hash=11"),
+            ("x-forwarded-prefix", "/shop"),
+            ("x-real-ip", "6.6.6.6"),
+        ];
+        assert_eq!(
+            told("x-forwarded-for", "10.0.0.1", true, &sent),
+            [
+                "x-forwarded-client-cert: Hash=11,Hash=00",
+                "x-forwarded-for: 203.0.113.1, 10.0.0.2, 10.0.0.1",
+                "x-forwarded-host: a.test",
+                "x-forwarded-prefix: /shop",
+                "x-forwarded-proto: https",
+                "x-real-ip: 203.0.113.1",
+            ]
+        );
+        assert_eq!(
+            told("forwarded", "10.0.0.1", false, &sent),
+            [
+                "forwarded: for=203.0.113.7;proto=https, for=203.0.113.8;proto=https, for=10.0.0.3, \
+                 for=10.0.0.1;host=\"a.test\";proto=http",
+                "x-forwarded-client-cert: Hash=11",
+                "x-forwarded-for: 203.0.113.7, 203.0.113.8, 10.0.0.3, 10.0.0.1",
+                "x-forwarded-host: a.test",
+                "x-forwarded-prefix: /shop",
+                "x-forwarded-proto: http",
+                "x-real-ip: 203.0.113.8",
+            ]
+        );
+        let hidden = [(
+            "forwarded",
+            "for=6.6.6.6, for=_x;proto=https, for=203.0.113.1;proto=https",
+        )];
+        assert_eq!(
+            told("forwarded", "10.0.0.1", false, &hidden)[1..],
+            [
+                "x-forwarded-for: 203.0.113.1, 10.0.0.1",
+                "x-forwarded-host: a.test",
+                "x-forwarded-proto: https",
+                "x-real-ip: 203.0.113.1",
+            ]
+        );
+    }
+}

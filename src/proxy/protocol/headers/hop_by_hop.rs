@@ -1,0 +1,447 @@
+//! What happens to header fields on their way through, in both directions. Pure.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::{self, HeaderMap, HeaderName, HeaderValue};
+use http::{Method, Request, Version};
+use smallvec::SmallVec;
+
+use super::forwarded::{Peer, forward_client};
+use super::writer::{Lines, is_hop_by_hop};
+use weir_core::limit::headers::FieldSink as _;
+
+/// Names one request through all hops and logs.
+pub(crate) const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+/// The `X-Request-Id` of an upstream's response, if it differs from Weir's.
+pub(crate) const X_WEIR_UPSTREAM_REQUEST_ID: HeaderName =
+    HeaderName::from_static("x-weir-upstream-request-id");
+/// Whole milliseconds that a request spent in Weir.
+pub(crate) const X_WEIR_PROXY_LATENCY: HeaderName = HeaderName::from_static("x-weir-proxy-latency");
+/// Whole milliseconds from sending a request upstream to the head of its response.
+pub(crate) const X_WEIR_UPSTREAM_LATENCY: HeaderName = HeaderName::from_static("x-weir-upstream-latency");
+/// The node that answered, with `debug_headers`.
+pub(crate) const X_WEIR_NODE: HeaderName = HeaderName::from_static("x-weir-node");
+/// First millisecond of the window that a limited request counted in, with `debug_headers`.
+pub(crate) const X_WEIR_WINDOW: HeaderName = HeaderName::from_static("x-weir-window");
+
+const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
+
+const VIA_HTTP11: HeaderValue = HeaderValue::from_static("1.1 weir");
+const VIA_HTTP10: HeaderValue = HeaderValue::from_static("1.0 weir");
+const VIA_HTTP2: HeaderValue = HeaderValue::from_static("2 weir");
+
+/// Longest request id taken over from a client; longer ones would only bloat logs.
+const REQUEST_ID_BYTES_MAX: usize = 128;
+
+/// Removes the fields whose names `is_unwanted` picks. To look at the few names that there are costs less than to look up
+/// each that there might be.
+pub(crate) fn remove_all(headers: &mut HeaderMap, is_unwanted: impl Fn(&str) -> bool) {
+    // As a rule there is none.
+    let mut unwanted = headers.keys().filter(|name| is_unwanted(name.as_str())).cloned();
+    let Some(one) = unwanted.next() else { return };
+    let others: Vec<_> = unwanted.collect();
+    headers.remove(one);
+    for name in others {
+        headers.remove(name);
+    }
+}
+
+/// Whether there is a field called `name`. In a request few names have to be compared, which costs less than to look one up.
+#[inline]
+pub(crate) fn has(headers: &HeaderMap, name: &HeaderName) -> bool {
+    const FEW: usize = 8;
+    if headers.keys_len() <= FEW {
+        headers.keys().any(|known| known == name)
+    } else {
+        headers.contains_key(name)
+    }
+}
+
+/// Removes the fields that concern one connection only: those RFC 9110 §7.6.1 lists, and those that
+/// `Connection` nominates.
+pub(crate) fn remove_hop_by_hop(headers: &mut HeaderMap) {
+    // As a rule there is none.
+    if !headers.keys().any(|name| is_hop_by_hop(name.as_ref())) {
+        return;
+    }
+    for name in nominated(headers) {
+        headers.remove(name);
+    }
+    remove_all(headers, |name| is_hop_by_hop(name.as_bytes()));
+}
+
+/// Turns the header fields of the client at `peer`, which speaks for the one at `client`, into those that go upstream.
+/// `host` is what the client asked for, and stays the Host that the upstream sees.
+pub(crate) fn prepare_request(
+    (headers, lines): (&mut HeaderMap, Option<&mut Lines>),
+    version: Version,
+    (peer, client): (&Peer, IpAddr),
+    host: Option<&HeaderValue>,
+    request_id: &HeaderValue,
+) {
+    let trailers = accepts_trailers(headers);
+    remove_hop_by_hop(headers);
+    if trailers {
+        // RFC 9110 §10.1.4: whoever sends TE nominates it, so that the next hop drops or renews it.
+        headers.insert(header::TE, HeaderValue::from_static("trailers"));
+        headers.insert(header::CONNECTION, HeaderValue::from_static("te"));
+    }
+    // The server side of this connection has answered `100-continue` itself, before it reads the body.
+    if has(headers, &header::EXPECT) {
+        headers.remove(header::EXPECT);
+    }
+    if version == Version::HTTP_2 && has(headers, &header::COOKIE) {
+        join_cookies(headers);
+    }
+    if let Some(host) = host.filter(|host| headers.get(header::HOST) != Some(host)) {
+        headers.insert(header::HOST, host.clone());
+    }
+    let mut fields = forward_client((headers, lines), (peer, client), host);
+    fields.set(&X_REQUEST_ID, request_id);
+}
+
+/// HTTP/2 may have a line for each cookie, of which an HTTP/1 server reads the first (RFC 9113 §8.2.3).
+fn join_cookies(headers: &mut HeaderMap) {
+    let joined = {
+        let lines = headers.get_all(header::COOKIE).iter().map(HeaderValue::as_bytes);
+        let lines: SmallVec<[&[u8]; 8]> = lines.collect();
+        if lines.len() < 2 {
+            return;
+        }
+        HeaderValue::from_maybe_shared(Bytes::from(lines.join(&b"; "[..])))
+    };
+    if let Ok(joined) = joined {
+        headers.insert(header::COOKIE, joined);
+    }
+}
+
+/// The client's request id, if it may be taken over: from a trusted proxy, short and visible ASCII.
+pub(crate) fn client_request_id(headers: &HeaderMap, peer: &Peer) -> Option<HeaderValue> {
+    if !peer.trusted {
+        return None;
+    }
+    let value = headers.get(X_REQUEST_ID)?;
+    let sane = (1..=REQUEST_ID_BYTES_MAX).contains(&value.len())
+        && value.as_bytes().iter().all(u8::is_ascii_graphic);
+    sane.then(|| value.clone())
+}
+
+/// Whether the connection that `headers` came over ends with their message.
+pub(crate) fn says_close(headers: &HeaderMap) -> bool {
+    has(headers, &header::CONNECTION)
+        && tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"close"))
+}
+
+/// How long a body is by its head. Of a length that is said several times (RFC 9112 §6.3), all are the same.
+pub(crate) fn content_length(headers: &HeaderMap) -> Option<u64> {
+    let first = headers.get(header::CONTENT_LENGTH)?.as_bytes();
+    let member = first.split(|&b| b == b',').next()?.trim_ascii();
+    std::str::from_utf8(member).ok()?.parse().ok()
+}
+
+/// Whether a client of HTTP/1.0 wants its connection to go on (RFC 9112 §9.3).
+pub(crate) fn says_keep_alive(headers: &HeaderMap) -> bool {
+    tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"keep-alive"))
+}
+
+/// Whether an OPTIONS request may go no further: this is the last that it is for (RFC 9110 §7.6.2).
+pub(crate) fn is_at_last_hop(headers: &HeaderMap) -> bool {
+    max_forwards(headers) == Some(0)
+}
+
+/// Takes this hop off those that an OPTIONS request may still make.
+pub(crate) fn count_hop(headers: &mut HeaderMap) {
+    if let Some(left) = max_forwards(headers) {
+        headers.insert(header::MAX_FORWARDS, HeaderValue::from(left.saturating_sub(1)));
+    }
+}
+
+fn max_forwards(headers: &HeaderMap) -> Option<u64> {
+    headers.get(header::MAX_FORWARDS)?.to_str().ok()?.parse().ok()
+}
+
+/// How long the server that sent `headers` keeps a connection without a request, if it says so: `Keep-Alive: timeout=5`
+/// (RFC 2068 §19.7.1.1), in seconds.
+pub(crate) fn keep_alive_timeout(headers: &HeaderMap) -> Option<Duration> {
+    if !has(headers, &KEEP_ALIVE) {
+        return None;
+    }
+    tokens(headers, &KEEP_ALIVE).find_map(|parameter| {
+        let (name, value) = std::str::from_utf8(parameter).ok()?.split_once('=')?;
+        let seconds = value.trim().trim_matches('"').parse().ok();
+        let is_timeout = name.trim().eq_ignore_ascii_case("timeout");
+        seconds.filter(|_| is_timeout).map(Duration::from_secs)
+    })
+}
+
+/// The `Via` entry of a message that was received in `version` (RFC 9110 §7.6.3).
+pub(crate) fn via(version: Version) -> HeaderValue {
+    match version {
+        Version::HTTP_2 => VIA_HTTP2,
+        Version::HTTP_10 => VIA_HTTP10,
+        _ => VIA_HTTP11,
+    }
+}
+
+/// The protocols that a request wants its connection to become a tunnel for, as its Upgrade field lists them (RFC 9110
+/// §7.8). `None` without any, and where one of them is HTTP again: `h2c` and `TLS` would carry requests past the limits.
+pub(crate) fn wanted_tunnel<B>(request: &Request<B>) -> Option<HeaderValue> {
+    let headers = request.headers();
+    if !has(headers, &header::UPGRADE) {
+        return None;
+    }
+    let wanted = headers.get(header::UPGRADE)?;
+    let asks = request.version() == Version::HTTP_11
+        && tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"upgrade"));
+    let is_alone = headers.get_all(header::UPGRADE).iter().nth(1).is_none();
+    let is_misused = is_websocket(wanted) && request.method() != Method::GET;
+    let is_opaque = !tokens(headers, &header::UPGRADE).any(carries_http);
+    (asks && is_alone && is_opaque && !is_misused).then(|| wanted.clone())
+}
+
+/// Whether `upgrade` is what a handshake of RFC 6455 §4.1 has.
+pub(crate) fn is_websocket(upgrade: &HeaderValue) -> bool {
+    upgrade.as_bytes().eq_ignore_ascii_case(b"websocket")
+}
+
+/// Whether `protocol`, a name with or without a version, is HTTP or wraps it (RFC 7540 §3.2, RFC 2817).
+fn carries_http(protocol: &[u8]) -> bool {
+    let name = protocol.split(|&b| b == b'/').next().unwrap_or_default();
+    [&b"h2c"[..], b"h2", b"http", b"tls"]
+        .iter()
+        .any(|known| name.eq_ignore_ascii_case(known))
+}
+
+/// The protocols that a client is asked to switch to by a 426 (RFC 9110 §15.5.22), which `headers` lose; `None` where
+/// [`wanted_tunnel`] would not let it.
+pub(crate) fn take_required_upgrade(headers: &mut HeaderMap) -> Option<HeaderValue> {
+    let is_opaque = !tokens(headers, &header::UPGRADE).any(carries_http);
+    headers.remove(header::UPGRADE).filter(|_| is_opaque)
+}
+
+/// Puts back the fields of an upgrade that hop-by-hop removal took.
+pub(crate) fn set_upgrade(headers: &mut HeaderMap, protocols: HeaderValue) {
+    headers.insert(header::CONNECTION, HeaderValue::from_static("upgrade"));
+    headers.insert(header::UPGRADE, protocols);
+}
+
+/// Whether the body's transfer coding is one that Weir can pass on: none or `chunked` alone. Others
+/// would be forwarded undecoded under another framing.
+pub(crate) fn transfer_coding_is_known(headers: &HeaderMap) -> bool {
+    if !has(headers, &header::TRANSFER_ENCODING) {
+        return true;
+    }
+    let mut values = headers.get_all(header::TRANSFER_ENCODING).iter();
+    match (values.next(), values.next()) {
+        (None, _) => true,
+        (Some(only), None) => only.as_bytes().trim_ascii().eq_ignore_ascii_case(b"chunked"),
+        _ => false,
+    }
+}
+
+/// The fields that `Connection` nominates, without those that are meant for all recipients or that hops
+/// before this one vouch with: a client must not be able to strip them.
+fn nominated(headers: &HeaderMap) -> SmallVec<[HeaderName; 4]> {
+    if !has(headers, &header::CONNECTION) {
+        return SmallVec::new();
+    }
+    // What most of them say is the name of a field that goes anyway.
+    let is_usual = |token: &[u8]| token.eq_ignore_ascii_case(b"keep-alive");
+    let is_kept = |name: &HeaderName| {
+        matches!(
+            name.as_str(),
+            "content-length"
+                | "forwarded"
+                | "host"
+                | "via"
+                | "x-forwarded-client-cert"
+                | "x-forwarded-for"
+                | "x-forwarded-host"
+                | "x-forwarded-proto"
+                | "x-request-id"
+        )
+    };
+    tokens(headers, &header::CONNECTION)
+        .filter(|token| !is_usual(token))
+        .filter_map(|token| HeaderName::from_bytes(token).ok())
+        .filter(|name| !is_kept(name))
+        .collect()
+}
+
+/// Whether a client takes trailers (RFC 9110 §10.1.4).
+pub(crate) fn accepts_trailers(headers: &HeaderMap) -> bool {
+    has(headers, &header::TE)
+        && tokens(headers, &header::TE).any(|token| token.eq_ignore_ascii_case(b"trailers"))
+}
+
+fn tokens<'h>(headers: &'h HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'h [u8]> {
+    let lines = headers.get_all(name).iter();
+    lines
+        .flat_map(|line| line.as_bytes().split(|&b| b == b','))
+        .map(<[u8]>::trim_ascii)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn map(fields: &[(&'static str, &str)]) -> HeaderMap {
+        let pair = |(name, value): &(&'static str, &str)| {
+            (
+                HeaderName::from_static(name),
+                HeaderValue::from_str(value).unwrap(),
+            )
+        };
+        let mut map = HeaderMap::new();
+        for (name, value) in fields.iter().map(pair) {
+            map.append(name, value);
+        }
+        map
+    }
+
+    fn peer(trusted: bool) -> Peer {
+        let networks = if trusted { "192.0.2.9" } else { "[]" };
+        let yaml = format!(
+            "node_id: a\nupstreams: [{{name: up, targets: [http://h:1]}}]\nproxy: {{trusted_proxies: {networks}}}"
+        );
+        let config = weir_settings::config::Config::from_yaml("test", &yaml).unwrap();
+        Peer::new("192.0.2.9".parse().unwrap(), &config.proxy)
+    }
+
+    fn prepared(fields: &[(&'static str, &str)], trusted: bool) -> HeaderMap {
+        let mut headers = map(fields);
+        let host = HeaderValue::from_static("a.test");
+        let id = HeaderValue::from_static("id-1");
+        let peer = peer(trusted);
+        prepare_request(
+            (&mut headers, None),
+            Version::HTTP_2,
+            (&peer, peer.address),
+            Some(&host),
+            &id,
+        );
+        headers
+    }
+
+    #[test]
+    fn connection_bound_fields_and_nominated_ones_do_not_pass() {
+        let mut headers = map(&[
+            ("connection", "close, X-Secret"),
+            ("connection", "host,x-forwarded-for"),
+            ("keep-alive", "timeout=5"),
+            ("proxy-connection", "keep-alive"),
+            ("te", "gzip"),
+            ("transfer-encoding", "chunked"),
+            ("upgrade", "h2c"),
+            ("http2-settings", "AAMAAABk"),
+            ("x-secret", "1"),
+            ("x-kept", "2"),
+            ("host", "a.test"),
+            ("x-forwarded-for", "203.0.113.1"),
+        ]);
+        remove_hop_by_hop(&mut headers);
+        let mut names: Vec<&str> = headers.keys().map(HeaderName::as_str).collect();
+        names.sort_unstable();
+        assert_eq!(names, ["host", "x-forwarded-for", "x-kept"]);
+    }
+
+    #[test]
+    fn a_stranger_cannot_claim_to_have_come_through_a_proxy() {
+        let forged = [
+            ("x-forwarded-for", "203.0.113.1"),
+            ("x-forwarded-proto", "https"),
+            ("x-forwarded-host", "evil.test"),
+            ("x-real-ip", "203.0.113.1"),
+            ("forwarded", "for=203.0.113.1"),
+            ("via", "1.1 other"),
+        ];
+        let headers = prepared(&forged, false);
+        assert_eq!(headers["x-forwarded-for"], "192.0.2.9");
+        assert_eq!(headers["x-forwarded-proto"], "http");
+        assert_eq!(headers["x-forwarded-host"], "a.test");
+        assert_eq!(headers["x-real-ip"], "192.0.2.9");
+        assert!(!headers.contains_key("forwarded"));
+        let via: Vec<_> = headers.get_all("via").iter().collect();
+        assert_eq!(via, ["1.1 other"]);
+    }
+
+    #[test]
+    fn a_trusted_proxy_is_believed_and_appended_to() {
+        let fields = [
+            ("x-forwarded-for", "203.0.113.1"),
+            ("x-forwarded-for", "10.0.0.2"),
+            ("x-forwarded-proto", "https"),
+            ("x-forwarded-host", "shop.test"),
+            ("te", "trailers, deflate"),
+            ("expect", "100-continue"),
+            ("cookie", "theme=dark"),
+            ("cookie", "session=abc"),
+        ];
+        let headers = prepared(&fields, true);
+        let chain: Vec<_> = headers.get_all("x-forwarded-for").iter().collect();
+        assert_eq!(chain, ["203.0.113.1, 10.0.0.2, 192.0.2.9"]);
+        assert_eq!(headers["x-forwarded-proto"], "https");
+        assert_eq!(headers["x-forwarded-host"], "shop.test");
+        assert_eq!(headers["te"], "trailers");
+        assert_eq!(headers["connection"], "te");
+        assert!(!headers.contains_key("expect"));
+        let cookies: Vec<_> = headers.get_all("cookie").iter().collect();
+        assert_eq!(cookies, ["theme=dark; session=abc"]);
+    }
+
+    #[test]
+    fn only_a_trusted_peer_names_the_request_and_only_sanely() {
+        let long = "x".repeat(REQUEST_ID_BYTES_MAX + 1);
+        let id = |value: &str, trusted| client_request_id(&map(&[("x-request-id", value)]), &peer(trusted));
+        assert!(id("abc-1", true).is_some() && id(&long[1..], true).is_some());
+        assert!(id("abc-1", false).is_none() && id(&long, true).is_none() && id("a b", true).is_none());
+    }
+
+    #[test]
+    fn a_server_says_in_seconds_how_long_it_keeps_a_connection() {
+        for (value, expected) in [
+            ("timeout=5", Some(5)),
+            ("timeout=5, max=100", Some(5)),
+            ("max=100 , Timeout = \"30\"", Some(30)),
+            ("max=5", None),
+            ("timeout=-1", None),
+            ("5", None),
+        ] {
+            let said = keep_alive_timeout(&map(&[("keep-alive", value)]));
+            assert_eq!(said, expected.map(Duration::from_secs), "{value}");
+        }
+        assert_eq!(keep_alive_timeout(&map(&[])), None);
+    }
+
+    #[test]
+    fn an_options_request_makes_as_many_hops_as_it_may() {
+        for (sent, is_last, left) in [
+            ("0", true, "0"),
+            ("1", false, "0"),
+            ("12", false, "11"),
+            ("x", false, "x"),
+        ] {
+            let mut headers = map(&[("max-forwards", sent)]);
+            assert_eq!(is_at_last_hop(&headers), is_last, "{sent}");
+            count_hop(&mut headers);
+            assert_eq!(headers["max-forwards"], left, "{sent}");
+        }
+    }
+
+    #[test]
+    fn only_chunked_alone_is_a_known_transfer_coding() {
+        assert!(transfer_coding_is_known(&map(&[])));
+        assert!(transfer_coding_is_known(&map(&[(
+            "transfer-encoding",
+            " Chunked"
+        )])));
+        assert!(!transfer_coding_is_known(&map(&[(
+            "transfer-encoding",
+            "gzip, chunked"
+        )])));
+        let twice = [("transfer-encoding", "gzip"), ("transfer-encoding", "chunked")];
+        assert!(!transfer_coding_is_known(&map(&twice)));
+    }
+}

@@ -1,0 +1,192 @@
+//! Fields that a client must not smuggle past what Weir vouches for. Pure.
+
+use http::HeaderMap;
+
+use super::hop_by_hop::remove_all;
+
+/// What Weir itself says of a request, or what frames it, and servers believe.
+const VOUCHED: [&str; 22] = [
+    "connection",
+    "content-length",
+    "forwarded",
+    "host",
+    "proxy",
+    "transfer-encoding",
+    "via",
+    "x-anonymous-consumer",
+    "x-consumer-custom-id",
+    "x-consumer-groups",
+    "x-consumer-id",
+    "x-consumer-username",
+    "x-credential-identifier",
+    "x-forwarded-client-cert",
+    "x-forwarded-for",
+    "x-forwarded-host",
+    "x-forwarded-port",
+    "x-forwarded-prefix",
+    "x-forwarded-proto",
+    "x-real-ip",
+    "x-request-id",
+    "x-weir-node",
+];
+
+/// `Proxy`, which CGI turns into the variable HTTP_PROXY, and with it redirects what the server fetches
+/// (CVE-2016-5385, "httpoxy").
+const PROXY: &str = "proxy";
+
+/// What all names begin with in which proxies say what they saw, such as `X-Forwarded-Ssl`. Strangers' are removed.
+const FORWARDED: &str = "x-forwarded-";
+
+/// Removes `Proxy`, and the twins of the fields that Weir vouches for: names that CGI, WSGI and their like
+/// make the same variable of, such as `X_Forwarded_For`.
+pub(crate) fn drop_untrusted(headers: &mut HeaderMap) {
+    remove_all(headers, |name| name == PROXY || is_twin(name));
+}
+
+/// Removes from a trailer section what must not come in one: RFC 9110 §6.5.1 names fields that frame, route
+/// or authenticate a message, and a server that merges trailers would believe what Weir vouches for.
+pub(crate) fn drop_untrusted_trailers(trailers: &mut HeaderMap) {
+    remove_all(trailers, |name| {
+        let is_said_by_proxies = name.starts_with(FORWARDED);
+        is_said_by_proxies || VOUCHED.contains(&name) || NEVER_TRAILERS.contains(&name) || is_twin(name)
+    });
+}
+
+/// Removes from the trailer section of a response what RFC 9110 §6.5.1 keeps out of it. Over HTTP/2, clients take a response
+/// with a `Content-Length` or `Connection` at its end for a broken one (RFC 9113 §8.1.1, §8.2.2).
+pub(crate) fn drop_unfit_trailers(trailers: &mut HeaderMap) {
+    remove_all(trailers, |name| NEVER_TRAILERS.contains(&name));
+}
+
+/// What frames, routes, authenticates or controls a message, or says how to read its content.
+const NEVER_TRAILERS: [&str; 31] = [
+    "age",
+    "authorization",
+    "cache-control",
+    "connection",
+    "content-encoding",
+    "content-length",
+    "content-range",
+    "content-type",
+    "cookie",
+    "date",
+    "expect",
+    "expires",
+    "host",
+    "keep-alive",
+    "location",
+    "max-forwards",
+    "pragma",
+    "proxy-authenticate",
+    "proxy-authorization",
+    "proxy-connection",
+    "range",
+    "retry-after",
+    "set-cookie",
+    "te",
+    "trailer",
+    "transfer-encoding",
+    "upgrade",
+    "vary",
+    "warning",
+    "www-authenticate",
+    "x-http-method-override",
+];
+
+/// Removes `name`, and names that CGI and WSGI map to the same variable, such as `x_user` for `x-user`.
+pub(crate) fn drop_with_twins(headers: &mut HeaderMap, name: &str) {
+    let same = |(a, b): (u8, u8)| a == b || !(a.is_ascii_alphanumeric() || b.is_ascii_alphanumeric());
+    remove_all(headers, |other| {
+        other.len() == name.len() && other.bytes().zip(name.bytes()).all(same)
+    });
+}
+
+/// Whether servers may make the same variable of `name` as of a vouched one, since it differs only by underscores, or
+/// points, where that has hyphens. Names are lower case here.
+fn is_twin(name: &str) -> bool {
+    let is_sign = |b: u8| b != b'-' && !b.is_ascii_alphanumeric();
+    // These begin the vouched names that contain a hyphen.
+    if !name.starts_with(['c', 't', 'x']) || !name.bytes().any(is_sign) {
+        return false;
+    }
+    let same = |(a, b): (u8, u8)| a == b || (b == b'-' && is_sign(a));
+    let begins_as = |known: &str| name.len() >= known.len() && name.bytes().zip(known.bytes()).all(same);
+    let is_vouched = |known: &&str| name.len() == known.len() && begins_as(known);
+    (begins_as(FORWARDED) && !name.starts_with(FORWARDED)) || VOUCHED.iter().any(is_vouched)
+}
+
+#[cfg(test)]
+mod tests {
+    use http::HeaderName;
+
+    use super::*;
+
+    #[test]
+    fn every_vouched_name_with_a_hyphen_has_twins() {
+        for name in VOUCHED.iter().filter(|name| name.contains('-')) {
+            assert!(is_twin(&name.replace('-', "_")), "{name}");
+        }
+    }
+
+    fn names(drop: impl Fn(&mut HeaderMap), names: &[&'static str]) -> Vec<String> {
+        let pair = |name: &&'static str| (HeaderName::from_static(name), http::HeaderValue::from_static("1"));
+        let mut headers: HeaderMap = names.iter().map(pair).collect();
+        drop(&mut headers);
+        let mut left: Vec<_> = headers.keys().map(ToString::to_string).collect();
+        left.sort_unstable();
+        left
+    }
+
+    #[test]
+    fn twins_of_vouched_fields_go_and_other_underscores_stay() {
+        let sent = [
+            "x_forwarded_for",
+            "x-forwarded_proto",
+            "x_real_ip",
+            "content_length",
+            "proxy",
+            "x-forwarded-for",
+            "my_field",
+            "x_forwarded_ssl",
+            "content.length",
+            "x_forwarder",
+        ];
+        let left = names(drop_untrusted, &sent);
+        assert_eq!(left, ["my_field", "x-forwarded-for", "x_forwarder"]);
+    }
+
+    #[test]
+    fn a_response_ends_with_all_trailers_but_those_that_frame_or_control_it() {
+        let sent = [
+            "content-length",
+            "transfer-encoding",
+            "connection",
+            "keep-alive",
+            "set-cookie",
+            "location",
+            "etag",
+            "grpc-status",
+            "server-timing",
+            "content-digest",
+            "x_sum",
+        ];
+        let left = names(drop_unfit_trailers, &sent);
+        assert_eq!(
+            left,
+            ["content-digest", "etag", "grpc-status", "server-timing", "x_sum"]
+        );
+    }
+
+    #[test]
+    fn a_trailer_cannot_say_where_a_request_came_from() {
+        let sent = [
+            "x-forwarded-for",
+            "x_real_ip",
+            "forwarded",
+            "host",
+            "authorization",
+            "x-sum",
+        ];
+        assert_eq!(names(drop_untrusted_trailers, &sent), ["x-sum"]);
+    }
+}

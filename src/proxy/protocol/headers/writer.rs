@@ -1,0 +1,175 @@
+//! The header fields of a message that Weir passes on. Pure.
+//!
+//! A field in a map is hashed, counted as a reference, written out and freed. So where a message leaves by HTTP/1, fields that
+//! nobody looks at any more are text from the start (docs/internals/adr/0031).
+
+use http::{HeaderMap, HeaderName, HeaderValue};
+
+use crate::protocol::http1::parsed_head::write_field;
+use weir_core::limit::headers::FieldSink;
+use weir_core::number::header_value;
+
+/// Room for what Weir adds to most messages.
+pub(crate) const ADDED_BYTES: usize = 384;
+
+/// Fields as HTTP/1 writes them, with names in lower case. They follow those of the message's map.
+pub(crate) type Lines = Vec<u8>;
+
+/// Sets fields of a message. Each name is set once, and none that its lines had before.
+pub(crate) struct Fields<'f> {
+    map: &'f mut HeaderMap,
+    /// `None`: all goes into the map.
+    lines: Option<&'f mut Lines>,
+    /// A bit for the length of each name in the map: as a rule it tells that there is nothing to replace.
+    lengths: u64,
+    hides_unique: bool,
+}
+
+impl<'f> Fields<'f> {
+    pub(crate) fn new(map: &'f mut HeaderMap, lines: Option<&'f mut Lines>) -> Self {
+        let lengths = match lines {
+            Some(_) => map.keys().fold(0, |bits, name| bits | length_bit(name)),
+            None => u64::MAX,
+        };
+        Self {
+            map,
+            lines,
+            lengths,
+            hides_unique: false,
+        }
+    }
+
+    /// Keeps values that no other message has out of the table of HTTP/2's compression (RFC 7541 §6.2.3). There they would push
+    /// out what does come again, and each would be compared with all before it.
+    pub(crate) fn hide_unique(&mut self) {
+        self.hides_unique = true;
+    }
+
+    /// Those that are no lines.
+    pub(crate) fn map(&self) -> &HeaderMap {
+        self.map
+    }
+
+    /// The same, to be changed in any way.
+    pub(crate) fn map_mut(&mut self) -> &mut HeaderMap {
+        self.lengths = u64::MAX;
+        self.map
+    }
+
+    /// Whether the map has a field called `name`.
+    pub(crate) fn has(&self, name: &HeaderName) -> bool {
+        self.lengths & length_bit(name) != 0 && self.map.contains_key(name)
+    }
+
+    /// The first field of the map that is called `name`.
+    #[inline]
+    pub(crate) fn get(&self, name: &HeaderName) -> Option<&HeaderValue> {
+        (self.lengths & length_bit(name) != 0).then(|| self.map.get(name))?
+    }
+
+    /// The value of the field `name`, in the map or the lines, if it is a number.
+    pub(crate) fn number(&self, name: &HeaderName) -> Option<u64> {
+        let in_lines = || {
+            let mut lines = self.lines.as_ref()?.rsplit(|byte| *byte == b'\n');
+            lines.find_map(|line| line.strip_prefix(name.as_str().as_bytes())?.strip_prefix(b":"))
+        };
+        let value = self.get(name).map(HeaderValue::as_bytes).or_else(in_lines)?;
+        std::str::from_utf8(value.trim_ascii()).ok()?.parse().ok()
+    }
+
+    /// Takes those called `name` out of the map.
+    #[inline]
+    pub(crate) fn remove(&mut self, name: &HeaderName) {
+        if self.lengths & length_bit(name) != 0 {
+            self.map.remove(name);
+        }
+    }
+
+    /// Adds a field behind those of its name.
+    pub(crate) fn append(&mut self, name: &HeaderName, value: &HeaderValue) {
+        match &mut self.lines {
+            Some(lines) => write_field(name, value.as_bytes(), lines),
+            None => drop(self.map.append(name, value.clone())),
+        }
+    }
+
+    /// Sets a value that no other message has.
+    pub(crate) fn set_unique(&mut self, name: &HeaderName, value: &HeaderValue) {
+        if self.lines.is_some() {
+            return self.write(name, value.as_bytes());
+        }
+        self.insert_unique(name, value.clone());
+    }
+
+    fn insert_unique(&mut self, name: &HeaderName, mut value: HeaderValue) {
+        value.set_sensitive(self.hides_unique);
+        self.map.insert(name, value);
+    }
+
+    fn write(&mut self, name: &HeaderName, value: &[u8]) {
+        self.remove(name);
+        if let Some(lines) = &mut self.lines {
+            write_field(name, value, lines);
+        }
+    }
+}
+
+impl FieldSink for Fields<'_> {
+    fn set(&mut self, name: &HeaderName, value: &HeaderValue) {
+        match self.lines {
+            Some(_) => self.write(name, value.as_bytes()),
+            None => self.map.set(name, value),
+        }
+    }
+
+    fn set_number(&mut self, name: &HeaderName, number: u64) {
+        match self.lines {
+            Some(_) => self.write(name, itoa::Buffer::new().format(number).as_bytes()),
+            None => self.map.set_number(name, number),
+        }
+    }
+
+    fn set_count(&mut self, name: &HeaderName, count: u64) {
+        match self.lines {
+            Some(_) => self.set_number(name, count),
+            None => self.insert_unique(name, header_value(count)),
+        }
+    }
+}
+
+#[inline]
+fn length_bit(name: &HeaderName) -> u64 {
+    1 << (name.as_str().len() % 64)
+}
+
+/// Whether Weir may read, replace or remove a field of an upstream's response that is called `name`, whatever its route says. All
+/// others can pass as lines.
+pub(crate) fn is_looked_at(name: &[u8]) -> bool {
+    const BEGINNINGS: [&[u8]; 3] = [b"x-weir-", b"x-ratelimit-", b"ratelimit"];
+    is_hop_by_hop(name)
+        || matches!(
+            name,
+            b"content-length" | b"retry-after" | b"trailer" | b"www-authenticate" | b"x-request-id"
+        )
+        || BEGINNINGS.iter().any(|beginning| name.starts_with(beginning))
+}
+
+/// Whether a field concerns one connection only, without being nominated (RFC 9110 §7.6.1).
+pub(crate) fn is_hop_by_hop(name: &[u8]) -> bool {
+    matches!(
+        name,
+        b"connection"
+            | b"http2-settings"
+            | b"keep-alive"
+            | b"proxy-connection"
+            | b"te"
+            | b"transfer-encoding"
+            | b"upgrade"
+    )
+}
+
+/// Whether one of `lines` is a `Date`.
+pub(crate) fn has_date(lines: &[u8]) -> bool {
+    let is_date = |start: usize| lines.get(start..).is_some_and(|line| line.starts_with(b"date:"));
+    is_date(0) || memchr::memchr_iter(b'\n', lines).any(|end| is_date(end + 1))
+}

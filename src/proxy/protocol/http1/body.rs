@@ -1,0 +1,263 @@
+//! Validates and decodes the body of a message. Pure.
+
+use bytes::{Buf as _, Bytes, BytesMut};
+use http::{HeaderMap, HeaderName, HeaderValue};
+use hyper::body::{Frame, SizeHint};
+
+use super::chunk::{ChunkScanner, Part};
+use super::scanner::Limits;
+use super::violation::Violation;
+
+/// The unread part of a body (RFC 9112 §6.3).
+#[derive(Debug, Default)]
+pub(crate) enum BodyReader {
+    #[default]
+    Over,
+    /// This many bytes are left; never zero.
+    Length(u64),
+    /// Boxed, because responses are moved often.
+    Chunked(Box<Chunks>),
+    UntilClose,
+    /// Nothing after a violation is read.
+    Broken(Violation),
+}
+
+/// The state of a chunked body.
+#[derive(Debug)]
+pub(crate) struct Chunks {
+    scanner: ChunkScanner,
+    limits: Limits,
+    /// Validated bytes of the trailer section, which stays buffered until it is complete.
+    trailer_bytes: usize,
+    /// The progress of [`BodyReader::ends_within`] since input was last consumed: its scanner, and its offset in the buffer.
+    ahead: Option<Result<(ChunkScanner, usize), Violation>>,
+}
+
+impl BodyReader {
+    pub(super) fn of_length(bytes: u64) -> Self {
+        if bytes == 0 {
+            Self::Over
+        } else {
+            Self::Length(bytes)
+        }
+    }
+
+    pub(super) fn chunked(scanner: ChunkScanner, limits: &Limits) -> Self {
+        Self::Chunked(Box::new(Chunks {
+            scanner,
+            limits: *limits,
+            trailer_bytes: 0,
+            ahead: None,
+        }))
+    }
+
+    pub(crate) fn is_over(&self) -> bool {
+        matches!(self, Self::Over)
+    }
+
+    pub(crate) fn size_hint(&self) -> SizeHint {
+        match self {
+            Self::Over => SizeHint::with_exact(0),
+            Self::Length(left) => SizeHint::with_exact(*left),
+            _ => SizeHint::default(),
+        }
+    }
+
+    /// Looks ahead: whether `unread` has all the rest of the body. Only new bytes are scanned, so `unread` may only grow
+    /// between calls of [`Self::next`].
+    ///
+    /// # Errors
+    /// The buffered part is invalid.
+    pub(crate) fn ends_within(&mut self, unread: &[u8]) -> Result<bool, Violation> {
+        match self {
+            Self::Over => Ok(true),
+            Self::Length(left) => Ok(*left <= unread.len() as u64),
+            Self::Chunked(chunks) => chunks.ends_within(unread),
+            Self::UntilClose => Ok(false),
+            Self::Broken(violation) => Err(*violation),
+        }
+    }
+
+    /// Takes the next frame from `unread`. `None` if the body is over or more input is needed.
+    ///
+    /// # Errors
+    /// The framing is invalid or exceeds a limit. Later calls return the same error.
+    pub(crate) fn next(&mut self, unread: &mut BytesMut) -> Result<Option<Frame<Bytes>>, Violation> {
+        match self {
+            Self::Over => Ok(None),
+            Self::Broken(violation) => Err(*violation),
+            _ if unread.is_empty() => Ok(None),
+            Self::Length(left) => {
+                let taken = usize::try_from(*left).unwrap_or(usize::MAX).min(unread.len());
+                *self = Self::of_length(*left - taken as u64);
+                Ok(Some(Frame::data(unread.split_to(taken).freeze())))
+            }
+            Self::UntilClose => Ok(Some(Frame::data(unread.split().freeze()))),
+            Self::Chunked(chunks) => {
+                let next = chunks.next(unread);
+                match next {
+                    Err(violation) => *self = Self::Broken(violation),
+                    Ok(_) if chunks.scanner.is_over() => *self = Self::Over,
+                    Ok(_) => {}
+                }
+                next
+            }
+        }
+    }
+}
+
+impl Chunks {
+    fn ends_within(&mut self, unread: &[u8]) -> Result<bool, Violation> {
+        let (mut scanner, at) = self.ahead.unwrap_or(Ok((self.scanner, self.trailer_bytes)))?;
+        let (scanned, result) = scanner.scan(unread.get(at..).unwrap_or_default(), &self.limits);
+        self.ahead = Some(result.map(|()| (scanner, at + scanned)));
+        result.map(|()| scanner.is_over())
+    }
+
+    fn next(&mut self, unread: &mut BytesMut) -> Result<Option<Frame<Bytes>>, Violation> {
+        self.ahead = None;
+        loop {
+            let part = self.scanner.part();
+            let rest = unread.get(self.trailer_bytes..).unwrap_or_default();
+            let (scanned, result) = self.scanner.scan_part(rest, &self.limits);
+            result?;
+            match part {
+                _ if scanned == 0 => return Ok(None),
+                Part::Framing => unread.advance(scanned),
+                Part::Data => {
+                    let data = unread.split_to(scanned).freeze();
+                    self.take_end(unread);
+                    return Ok(Some(Frame::data(data)));
+                }
+                Part::Trailers if self.scanner.is_over() => {
+                    let trailers = take_trailers(unread)?.filter(|trailers| !trailers.is_empty());
+                    return Ok(trailers.map(Frame::trailers));
+                }
+                Part::Trailers => self.trailer_bytes += scanned,
+            }
+        }
+    }
+
+    /// Takes the end of the body if it directly follows the data, so that both can be forwarded in one write or frame.
+    fn take_end(&mut self, unread: &mut BytesMut) {
+        const END: &[u8] = b"\r\n0\r\n\r\n";
+        let mut scanner = self.scanner;
+        if unread.starts_with(END) && scanner.scan(END, &self.limits).1.is_ok() && scanner.is_over() {
+            unread.advance(END.len());
+            self.scanner = scanner;
+        }
+    }
+}
+
+/// Takes the trailer section off `unread`; `None` when it has not come to its end.
+pub(super) fn take_trailers(unread: &mut BytesMut) -> Result<Option<HeaderMap>, Violation> {
+    // A sender may take a write for each byte: no field is made before all are there.
+    if !unread.starts_with(b"\r\n") && memchr::memmem::find(unread, b"\n\r\n").is_none() {
+        return Ok(None);
+    }
+    let (mut trailers, mut at) = (HeaderMap::new(), 0);
+    while let Some(length) = memchr::memchr(b'\n', unread.get(at..).unwrap_or_default()) {
+        let line = unread.get(at..at + length).unwrap_or_default().trim_ascii();
+        at += length + 1;
+        if line.is_empty() {
+            unread.advance(at);
+            return Ok(Some(trailers));
+        }
+        let invalid = || Violation::Trailer;
+        let colon = memchr::memchr(b':', line).ok_or_else(invalid)?;
+        let (name, value) = line.split_at(colon);
+        let value = value.get(1..).unwrap_or_default().trim_ascii();
+        let name = HeaderName::from_bytes(name).map_err(|_| invalid())?;
+        let value = HeaderValue::from_bytes(value).map_err(|_| invalid())?;
+        trailers.try_append(name, value).map_err(|_| invalid())?;
+    }
+    Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIMITS: Limits = Limits {
+        request_line_bytes_max: 0,
+        head_bytes_max: 100,
+        fields_max: 2,
+        body_bytes_max: 100,
+    };
+    const CHUNKS: &str = "3\r\nabc\r\n0B;x=\"y\"\r\ndefghijklmn\r\n1 \r\no\r\n0\r\n";
+
+    fn response_body() -> BodyReader {
+        BodyReader::chunked(ChunkScanner::of_response(), &LIMITS)
+    }
+
+    /// Reads `text` in pieces of `size` bytes. Returns the data, the number of trailers and the bytes after the body.
+    fn read(text: &str, size: usize) -> (Vec<u8>, usize, BytesMut) {
+        let (mut body, mut unread) = (response_body(), BytesMut::new());
+        let (mut data, mut trailers) = (Vec::new(), 0);
+        for piece in text.as_bytes().chunks(size) {
+            unread.extend_from_slice(piece);
+            let ends = body.ends_within(&unread).unwrap();
+            while let Some(frame) = body.next(&mut unread).unwrap() {
+                match frame.into_data() {
+                    Ok(part) => data.extend_from_slice(&part),
+                    Err(frame) => trailers += frame.into_trailers().unwrap().len(),
+                }
+            }
+            assert_eq!(body.is_over(), ends);
+        }
+        assert!(body.is_over());
+        (data, trailers, unread)
+    }
+
+    #[test]
+    fn chunks_are_the_same_however_they_are_split() {
+        for (end, trailers) in [("\r\n", 0), ("X-Sum: 1\r\nx-more:2\r\n\r\n", 2)] {
+            let text = format!("{CHUNKS}{end}next");
+            for size in 1..=text.len() {
+                let expected = (b"abcdefghijklmno".to_vec(), trailers, "next".into());
+                assert_eq!(read(&text, size), expected, "{size}");
+            }
+        }
+    }
+
+    #[test]
+    fn looking_ahead_scans_each_byte_once() {
+        let text = format!("{CHUNKS}X-Sum: 1\r\n\r\n");
+        let (mut body, mut unread) = (response_body(), Vec::new());
+        for byte in text.bytes() {
+            // A second scan would reject the bytes that are overwritten here.
+            unread.fill(0);
+            unread.push(byte);
+            assert_eq!(body.ends_within(&unread), Ok(unread.len() == text.len()));
+        }
+    }
+
+    #[test]
+    fn looking_ahead_remembers_a_violation() {
+        let mut body = response_body();
+        assert_eq!(body.ends_within(b"2\n"), Err(Violation::Chunk));
+        assert_eq!(body.ends_within(b"2\n\r\nok\r\n0\r\n\r\n"), Err(Violation::Chunk));
+    }
+
+    #[test]
+    fn the_last_data_ends_the_body_if_the_end_arrived_with_it() {
+        let (mut body, mut unread) = (response_body(), BytesMut::from("2\r\nok\r\n0\r\n\r\n"));
+        assert!(body.next(&mut unread).unwrap().is_some());
+        assert!(body.is_over() && unread.is_empty());
+    }
+
+    #[test]
+    fn nothing_is_read_after_a_violation() {
+        let (mut body, mut unread) = (response_body(), BytesMut::from("2\n"));
+        assert_eq!(body.next(&mut unread).err(), Some(Violation::Chunk));
+        unread = BytesMut::from("\r\nok\r\n0\r\n\r\n");
+        assert_eq!(body.next(&mut unread).err(), Some(Violation::Chunk));
+    }
+
+    #[test]
+    fn the_padding_of_a_chunk_size_is_not_buffered() {
+        let (mut body, mut unread) = (response_body(), BytesMut::from(&*format!("2{:10000}", "")));
+        assert!(body.next(&mut unread).unwrap().is_none());
+        assert!(unread.is_empty());
+    }
+}

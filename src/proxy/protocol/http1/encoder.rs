@@ -1,0 +1,108 @@
+//! A body as it is written. Pure.
+
+use std::io::Write as _;
+
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName, header};
+use hyper::body::Frame;
+
+use super::buffer::write::Unsent;
+use super::parsed_head::write_field;
+
+/// How a body is delimited (RFC 9112 §6), and how much of it is left.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Encoder {
+    /// So many bytes are to come.
+    Length(u64),
+    /// With the trailers that may follow.
+    Chunked(Vec<HeaderName>),
+    /// By the end of the connection.
+    Rest,
+    /// All of it is written.
+    Over,
+}
+
+/// A body is shorter than its head says.
+#[derive(Debug)]
+pub(crate) struct TooShort;
+
+impl Encoder {
+    /// Chunks, and those trailers that `headers` announce.
+    pub(crate) fn chunked(headers: &HeaderMap) -> Self {
+        let lines = headers.get_all(header::TRAILER).iter();
+        let names = lines.flat_map(|line| line.as_bytes().split(|&b| b == b','));
+        let names = names.filter_map(|name| HeaderName::from_bytes(name.trim_ascii()).ok());
+        Self::Chunked(names.filter(may_trail).collect())
+    }
+
+    pub(crate) fn is_over(&self) -> bool {
+        matches!(self, Self::Over)
+    }
+
+    /// Puts the next frame into `unsent`, which has room; nothing: the end.
+    pub(crate) fn put(
+        &mut self,
+        frame: Option<Frame<Bytes>>,
+        is_last: bool,
+        unsent: &mut Unsent,
+    ) -> Result<(), TooShort> {
+        match (&mut *self, frame.map(Frame::into_data)) {
+            (Self::Length(left), Some(Ok(mut data))) => {
+                // No byte over what the head says, which would be taken for another message.
+                data.truncate(usize::try_from(*left).unwrap_or(usize::MAX));
+                *left -= data.len() as u64;
+                unsent.put(data, b"");
+                if *left == 0 {
+                    *self = Self::Over;
+                }
+            }
+            (Self::Length(_), Some(Err(_))) | (Self::Over, _) => {}
+            (Self::Length(_), None) => return Err(TooShort),
+            (Self::Rest, Some(Ok(data))) => unsent.put(data, b""),
+            (Self::Rest, _) => *self = Self::Over,
+            (Self::Chunked(_), Some(Ok(data))) if data.is_empty() => {}
+            (Self::Chunked(_), Some(Ok(data))) => {
+                // To write to memory never fails.
+                let _ = write!(unsent.text(), "{:X}\r\n", data.len());
+                if is_last {
+                    unsent.put(data, b"\r\n0\r\n\r\n");
+                    *self = Self::Over;
+                } else {
+                    unsent.put(data, b"\r\n");
+                }
+            }
+            (Self::Chunked(announced), frame) => {
+                let trailers = frame.and_then(|frame| frame.err()?.into_trailers().ok());
+                let text = unsent.text();
+                text.extend_from_slice(b"0\r\n");
+                for (name, value) in trailers.iter().flatten() {
+                    if announced.contains(name) {
+                        write_field(name, value.as_bytes(), text);
+                    }
+                }
+                text.extend_from_slice(b"\r\n");
+                *self = Self::Over;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether a field may stand behind the body: none that says how the message is to be read or taken (RFC 9110 §6.5.1).
+fn may_trail(name: &HeaderName) -> bool {
+    !matches!(
+        *name,
+        header::AUTHORIZATION
+            | header::CACHE_CONTROL
+            | header::CONTENT_ENCODING
+            | header::CONTENT_LENGTH
+            | header::CONTENT_RANGE
+            | header::CONTENT_TYPE
+            | header::HOST
+            | header::MAX_FORWARDS
+            | header::SET_COOKIE
+            | header::TRAILER
+            | header::TRANSFER_ENCODING
+            | header::TE
+    )
+}

@@ -1,0 +1,44 @@
+//! Strict HTTP/1 parsing and serialization (RFC 9112), shared by client and upstream connections.
+//!
+//! Two servers that read the same bytes as different messages let one request hide in another, so every ambiguous message is
+//! rejected. Parsing is incremental and validates as it goes: it yields a head, a part of a body or a [`Violation`], however
+//! the input is split.
+//!
+//! | Module | Job |
+//! |---|---|
+//! | `head`, `fields`, `target` | Validate a head and locate its fields |
+//! | `lines`, `names` | The validated head, and its conversion to a header map |
+//! | `request` | Builds a request from it, or describes a rejected one |
+//! | `body`, `chunk` | Read a body |
+//! | `encode` | Writes a body |
+//! | `unread`, `unsent`, `spare` | Read and write buffers, and their reuse |
+//! | `message`, `decode` | Library API over the same validation; the proxy does not use it |
+//!
+//! The fuzz target `http1_hyper` compiles this directory by itself, so it must not depend on the rest of the crate.
+
+mod body;
+pub(crate) mod buffer;
+mod chunk;
+mod decoder;
+pub(crate) mod encoder;
+mod fields;
+mod head;
+mod names;
+pub(crate) mod parsed_head;
+mod request;
+pub(crate) mod scanner;
+pub(crate) mod target;
+mod violation;
+
+pub(crate) use body::BodyReader;
+pub(crate) use buffer::read::Unread;
+pub(crate) use buffer::write::Unsent;
+pub use decoder::Decoder;
+pub(crate) use encoder::Encoder;
+pub(crate) use head::HeadScanner;
+pub use parsed_head::{Place, Places, TakenHead};
+pub(crate) use parsed_head::{Way, has_no_content, write_field};
+pub(crate) use request::RequestReader;
+pub use scanner::{Limits, RequestScanner, ResponseScanner, Step, Stop};
+pub(crate) use target::authority_is_valid;
+pub use violation::Violation;

@@ -1,0 +1,216 @@
+//! A validated head, and the serialization of field lines. Pure.
+
+use bytes::{Bytes, BytesMut};
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use smallvec::SmallVec;
+
+use super::body::BodyReader;
+use super::chunk::ChunkScanner;
+use super::decoder::Decoder;
+use super::fields::Framing;
+use super::head::{Head, HeadScanner};
+use super::scanner::Limits;
+use super::{Violation, names};
+
+/// Storage for the field positions of [`TakenHead::take`].
+pub type Places = SmallVec<[Place; 32]>;
+
+/// The position of a validated field in its head.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Place {
+    start: usize,
+    name_end: usize,
+    end: usize,
+    /// It goes on over several lines.
+    is_folded: bool,
+}
+
+impl Place {
+    pub(super) fn new(start: usize, name_end: usize, end: usize) -> Self {
+        Self {
+            start,
+            name_end,
+            end,
+            is_folded: false,
+        }
+    }
+
+    /// Extends the field over a continuation line.
+    pub(super) fn fold(&mut self, end: usize) {
+        (self.end, self.is_folded) = (end, true);
+    }
+}
+
+/// Where a field goes.
+pub(crate) enum Way {
+    Line,
+    Map,
+    Nowhere,
+}
+
+/// A valid head that was taken from its connection. Only a scanner can make one.
+pub struct TakenHead<'p> {
+    text: Bytes,
+    head: Head,
+    places: &'p [Place],
+}
+
+impl<'p> TakenHead<'p> {
+    /// Takes the request or response head that `unread` begins with. `None` if it is incomplete or has an invalid field.
+    pub fn take(unread: &mut BytesMut, places: &'p mut Places) -> Option<Self> {
+        const UNLIMITED: Limits = Limits {
+            request_line_bytes_max: usize::MAX,
+            head_bytes_max: usize::MAX,
+            fields_max: usize::MAX,
+            body_bytes_max: u64::MAX,
+        };
+        let mut scanner = HeadScanner::for_any_message();
+        let head = scanner.scan(unread, &UNLIMITED).ok()??;
+        *places = scanner.into_places().into();
+        Some(Self::new(head, unread, places))
+    }
+
+    /// `head` and `places` are the result of scanning `unread`.
+    pub(super) fn new(head: Head, unread: &mut BytesMut, places: &'p [Place]) -> Self {
+        let text = unread.split_to(head.bytes).freeze();
+        Self { text, head, places }
+    }
+
+    /// How long it is.
+    pub(crate) fn bytes(&self) -> usize {
+        self.text.len()
+    }
+
+    pub(crate) fn first_line(&self) -> &[u8] {
+        let (start, end) = self.head.start.span;
+        self.text.get(start..end).unwrap_or_default()
+    }
+
+    pub(crate) fn is_http10(&self) -> bool {
+        self.head.start.is_http10
+    }
+
+    /// Whether the request target must be percent-encoded before use.
+    pub(super) fn needs_encoding(&self) -> bool {
+        self.head.start.needs_encoding
+    }
+
+    /// The status of a response.
+    pub(crate) fn status(&self) -> Result<StatusCode, Violation> {
+        StatusCode::from_u16(self.head.start.status).map_err(|_| Violation::StatusLine)
+    }
+
+    /// A `part` of it that outlives it.
+    pub(super) fn share(&self, part: &[u8]) -> Bytes {
+        self.text.slice_ref(part)
+    }
+
+    /// How its body is delimited, if a field says so. Of a length that is said several times (RFC 9112 §6.3), all are the same.
+    pub fn decoder(&self) -> Option<Decoder> {
+        match self.head.framing {
+            Framing::None => None,
+            Framing::Length(bytes) => Some(Decoder::of_length(bytes)),
+            Framing::Chunked => Some(Decoder::Size),
+        }
+    }
+
+    /// The reader of the body after a request head (RFC 9112 §6.3).
+    pub(super) fn request_body(&self, limits: &Limits) -> BodyReader {
+        match self.head.framing {
+            Framing::None => BodyReader::Over,
+            Framing::Length(bytes) => BodyReader::of_length(bytes),
+            Framing::Chunked => BodyReader::chunked(ChunkScanner::new(), limits),
+        }
+    }
+
+    /// The reader of the body after a response head (RFC 9112 §6.3). `is_head`: it answers a HEAD request.
+    pub(crate) fn response_body(&self, is_head: bool, limits: &Limits) -> BodyReader {
+        match self.head.framing {
+            _ if is_head || self.status().is_ok_and(has_no_content) => BodyReader::Over,
+            Framing::None => BodyReader::UntilClose,
+            Framing::Length(bytes) => BodyReader::of_length(bytes),
+            Framing::Chunked => BodyReader::chunked(ChunkScanner::of_response(), limits),
+        }
+    }
+
+    /// Puts all its fields into `map`, with room for `more`.
+    ///
+    /// # Errors
+    /// They are more, or larger, than a map takes.
+    pub fn fill(&self, map: &mut HeaderMap, more: usize) -> Result<(), Violation> {
+        map.try_reserve(self.places.len() + more)
+            .map_err(|_| Violation::TooManyFields)?;
+        self.places.iter().try_for_each(|place| self.append(place, map))
+    }
+
+    /// Sends each field the way that `sort` says by its name in lower case and its value. Returns false, with some of them sent,
+    /// where one is folded or `sort` says nothing.
+    pub(crate) fn sort(
+        &self,
+        map: &mut HeaderMap,
+        lines: &mut Vec<u8>,
+        sort: impl Fn(&[u8], &[u8]) -> Option<Way>,
+    ) -> Result<bool, Violation> {
+        for place in self.places {
+            let (start, value) = (lines.len(), self.value(place));
+            lines.extend(self.name(place).iter().map(u8::to_ascii_lowercase));
+            let name = lines.get(start..).unwrap_or_default();
+            match sort(name, value).filter(|_| !place.is_folded) {
+                Some(Way::Line) => write_value(value, lines),
+                Some(Way::Map) => {
+                    lines.truncate(start);
+                    self.append(place, map)?;
+                }
+                Some(Way::Nowhere) => lines.truncate(start),
+                None => return Ok(false),
+            }
+        }
+        Ok(true)
+    }
+
+    /// Puts one field into `map`; its lines become one (RFC 9112 §5.2).
+    #[expect(unsafe_code, reason = "the scanner has validated each byte")]
+    fn append(&self, place: &Place, map: &mut HeaderMap) -> Result<(), Violation> {
+        let name = names::parse(self.name(place)).ok_or(Violation::FieldName)?;
+        let value = if place.is_folded {
+            let lines = self.value(place).split(|&b| b == b'\n').map(<[u8]>::trim_ascii);
+            let lines: Vec<_> = lines.filter(|line| !line.is_empty()).collect();
+            HeaderValue::from_bytes(&lines.join(&b' ')).map_err(|_| Violation::FieldValue)?
+        } else {
+            // SAFETY: the scanner made `place` from this text, and rejects values with control characters other than the tab.
+            unsafe { HeaderValue::from_maybe_shared_unchecked(self.share(self.value(place))) }
+        };
+        map.try_append(name, value)
+            .map_err(|_| Violation::TooManyFields)?;
+        Ok(())
+    }
+
+    fn name(&self, place: &Place) -> &[u8] {
+        self.text.get(place.start..place.name_end).unwrap_or_default()
+    }
+
+    fn value(&self, place: &Place) -> &[u8] {
+        // A response may have whitespace before the colon.
+        let rest = self.text.get(place.name_end..place.end).unwrap_or_default();
+        rest.trim_ascii_start().get(1..).unwrap_or_default().trim_ascii()
+    }
+}
+
+/// Whether responses of `status` end with their head, whatever that says (RFC 9112 §6.3).
+pub(crate) fn has_no_content(status: StatusCode) -> bool {
+    status.is_informational() || matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED)
+}
+
+/// Writes one field.
+#[inline]
+pub(crate) fn write_field(name: &HeaderName, value: &[u8], text: &mut Vec<u8>) {
+    text.extend_from_slice(name.as_str().as_bytes());
+    write_value(value, text);
+}
+
+#[inline]
+fn write_value(value: &[u8], text: &mut Vec<u8>) {
+    text.extend_from_slice(b": ");
+    text.extend_from_slice(value);
+    text.extend_from_slice(b"\r\n");
+}

@@ -1,0 +1,65 @@
+//! HTTP/2 bodies on top of the h2 crate, shared by client and upstream connections.
+//!
+//! Flow control limits bytes, but h2 spends about 256 bytes on each buffered DATA frame regardless of its size. These types
+//! keep the memory of a stream proportional to its window, so small messages need no limit of their own.
+
+pub(crate) mod hpack;
+pub(crate) mod read_budget;
+pub(crate) mod recv_body;
+pub(crate) mod responder;
+pub(crate) mod send_body;
+
+use http::{HeaderMap, HeaderValue};
+
+pub(crate) use hpack::RecentValues;
+pub(crate) use read_budget::TurnLimited;
+pub(crate) use recv_body::{Inflow, Inflows};
+pub(crate) use send_body::{Outflow, SendTimer, reset_reason};
+
+/// Disables h2's limit on buffered small DATA frames, which closes the whole connection when one reader falls behind. h2
+/// also never refunds frames that arrive for a reset stream. [`Inflows`] bounds the memory instead.
+pub(crate) const DATA_FRAME_BUDGET: usize = usize::MAX;
+
+/// Maximum bytes of one stream that wait in h2 for the socket.
+pub(crate) const SEND_BUFFER_BYTES: usize = 128 << 10;
+
+/// Locally reset streams whose late frames are ignored (RFC 9113 §5.1). Beyond this, h2 treats each such frame as an error.
+/// Its default of 50 is less than the number of streams that can be canceled at once.
+pub(crate) const RESET_STREAMS_MAX: usize = 1000;
+
+/// Copies header values out of the buffer that they were parsed from. h2's HPACK table keeps the values that it sends, and
+/// each would keep its whole read buffer allocated for as long as the connection is idle.
+pub(crate) fn detach_values(headers: &mut HeaderMap) {
+    // Sensitive values are never indexed (RFC 7541 §7.1.3).
+    for value in headers.values_mut().filter(|value| !value.is_sensitive()) {
+        if let Ok(copy) = HeaderValue::from_bytes(value.as_bytes()) {
+            *value = copy;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+
+    #[test]
+    fn detached_values_release_their_read_buffer() {
+        let buffer = Bytes::from(vec![b'x'; 8192]);
+        let mut headers = HeaderMap::new();
+        for range in [0..3, 3..5] {
+            headers.append(
+                "x-trace",
+                HeaderValue::from_maybe_shared(buffer.slice(range)).unwrap(),
+            );
+        }
+        assert!(!buffer.is_unique());
+        detach_values(&mut headers);
+        assert!(buffer.is_unique());
+        assert_eq!(
+            headers.get_all("x-trace").iter().collect::<Vec<_>>(),
+            ["xxx", "xx"]
+        );
+    }
+}

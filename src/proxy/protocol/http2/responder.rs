@@ -1,0 +1,95 @@
+//! By which a client is answered over HTTP/2, also before there is a response.
+//!
+//! The lock is never contended: all users run on the connection's thread.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
+
+use bytes::Bytes;
+use h2::server::SendResponse;
+use h2::{Reason, SendStream};
+use http::{HeaderMap, Response, StatusCode};
+
+use crate::protocol::headers::hop_by_hop::remove_hop_by_hop;
+
+/// Most interim responses to one request. h2 keeps them for a client that takes nothing, and a server sends one or two.
+const INTERIM_MAX: u8 = 16;
+
+/// The half of a stream that goes to the client, until the response begins.
+pub(crate) struct Reply(Mutex<Before>);
+
+struct Before {
+    /// `None` once the response has begun, or the stream was reset. h2 keeps a stream for as long as anybody has this.
+    stream: Option<SendResponse<Bytes>>,
+    /// Interim responses so far.
+    interim: u8,
+}
+
+impl Reply {
+    pub(crate) fn new(stream: SendResponse<Bytes>) -> Self {
+        Self(Mutex::new(Before {
+            stream: Some(stream),
+            interim: 0,
+        }))
+    }
+
+    /// Sends an interim response (RFC 9110 §15.2), unless the response has begun or there were too many.
+    pub(crate) fn inform(&self, status: StatusCode, headers: HeaderMap) {
+        let mut before = self.before();
+        if before.interim >= INTERIM_MAX {
+            return;
+        }
+        before.interim += 1;
+        let mut response = Response::new(());
+        *response.status_mut() = status;
+        *response.headers_mut() = headers;
+        let sent = before
+            .stream
+            .as_mut()
+            .map(|stream| stream.send_informational(response));
+        if let Some(Err(error)) = sent {
+            weir_io::log::debug!(target: "weir::proxy::connection", %error, "failed to send interim response");
+        }
+    }
+
+    /// Passes on what an upstream says before its response, such as 103 (Early Hints): RFC 9110 §15.2. A 100 and a 101 are
+    /// between the two of us.
+    pub(crate) fn hint(&self, status: StatusCode, headers: &HeaderMap) {
+        if !matches!(status, StatusCode::CONTINUE | StatusCode::SWITCHING_PROTOCOLS) {
+            let mut headers = headers.clone();
+            remove_hop_by_hop(&mut headers);
+            super::detach_values(&mut headers);
+            self.inform(status, headers);
+        }
+    }
+
+    /// Begins the response, which is all of it if it `is_whole`.
+    ///
+    /// # Errors
+    /// It cannot be sent, and the stream is reset.
+    pub(crate) fn respond(&self, head: Response<()>, is_whole: bool) -> Result<SendStream<Bytes>, h2::Error> {
+        let Some(mut stream) = self.before().stream.take() else {
+            return Err(Reason::STREAM_CLOSED.into());
+        };
+        let sent = stream.send_response(head, is_whole);
+        sent.inspect_err(|_| stream.send_reset(Reason::INTERNAL_ERROR))
+    }
+
+    /// Ends the stream in place of a response.
+    pub(crate) fn reset(&self, reason: Reason) {
+        if let Some(mut stream) = self.before().stream.take() {
+            stream.send_reset(reason);
+        }
+    }
+
+    /// Ready when the client gives up on its request.
+    pub(crate) fn poll_reset(&self, cx: &mut Context<'_>) -> Poll<()> {
+        let mut before = self.before();
+        let stream = before.stream.as_mut();
+        stream.map_or(Poll::Pending, |stream| stream.poll_reset(cx).map(drop))
+    }
+
+    fn before(&self) -> MutexGuard<'_, Before> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,226 @@
+//! Follows one request under rules with `hits.usage`, and replaces its holds by its cost.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING};
+use http::{HeaderMap, HeaderValue, StatusCode};
+
+use super::Metering;
+use super::metrics::Estimate;
+use crate::protocol::body::RequestBody;
+use crate::rate_limit::usage::{Scanner, UsageFilter};
+use crate::telemetry::access_log::{Entry, Usage};
+use weir_core::limit::{Charge, Due, Reservation, Tokens};
+
+/// The statuses of a proxy whose upstream was too slow: the standard one, and Cloudflare's.
+const PROXY_TIMEOUTS: [u16; 2] = [504, 524];
+/// The endpoints of Anthropic and OpenAI that count the tokens of a prompt for free.
+const TOKEN_COUNT_PATHS: [&str; 2] = ["/messages/count_tokens", "/responses/input_tokens"];
+
+/// How an exchange ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ending {
+    /// The upstream sent its whole response.
+    Complete,
+    /// The request did not reach a model.
+    Unserved,
+    Interrupted(Estimate),
+}
+
+/// The holds of one request, and the usage that its response has reported so far.
+pub(crate) struct Meter {
+    metering: Arc<Metering>,
+    worker: u32,
+    rules: Vec<RuleCharge>,
+    request_bytes: Rc<Cell<u64>>,
+    status: Option<StatusCode>,
+    is_compressed: bool,
+    /// The request only counts the tokens of a prompt, so its response has no usage.
+    is_token_count: bool,
+    scanner: Scanner,
+    /// Set if Weir asked for the usage event, and the client did not.
+    filter: Option<Box<UsageFilter>>,
+    /// The charged tokens, once the holds are settled. Boxed, because open streams do not need it.
+    charged: Option<Box<(Tokens, Option<Estimate>)>>,
+}
+
+/// The charge under the rule at `place`.
+struct RuleCharge {
+    place: usize,
+    /// The hold, and after settlement the cost.
+    hits: u64,
+    reservation: Option<Reservation>,
+}
+
+impl Meter {
+    pub(crate) fn new(metering: &Arc<Metering>, worker: usize) -> Self {
+        Self {
+            metering: Arc::clone(metering),
+            worker: u32::try_from(worker).unwrap_or(u32::MAX),
+            rules: Vec::new(),
+            request_bytes: Rc::default(),
+            status: None,
+            is_compressed: false,
+            is_token_count: false,
+            scanner: Scanner::default(),
+            filter: None,
+            charged: None,
+        }
+    }
+
+    /// Takes over the `reservation` of `charge`.
+    pub(crate) fn hold(&mut self, charge: &Charge, reservation: Reservation) {
+        // Streams last for minutes, so spare capacity adds up.
+        self.rules.reserve_exact(1);
+        self.rules.push(RuleCharge {
+            place: charge.rule,
+            hits: charge.hits.get().into(),
+            reservation: Some(reservation),
+        });
+    }
+
+    /// Records the requested `model`, the upstream's `path`, and whether Weir has added `include_usage` to the request.
+    pub(crate) fn expect(&mut self, model: &str, path: &str, has_added_usage: bool) {
+        self.is_token_count = TOKEN_COUNT_PATHS.iter().any(|end| path.ends_with(*end));
+        self.scanner.expect_model(model);
+        self.filter = has_added_usage.then(Box::default);
+    }
+
+    /// Returns whether the client may receive fewer bytes than the upstream sends.
+    pub(crate) fn removes_usage(&self) -> bool {
+        self.filter.is_some() && self.status.is_some()
+    }
+
+    pub(crate) fn is_settled(&self) -> bool {
+        self.charged.is_some()
+    }
+
+    pub(crate) fn scanner(&self) -> &Scanner {
+        &self.scanner
+    }
+
+    /// Asks the upstream for an uncompressed response, and counts the bytes of the request for an estimate.
+    pub(crate) fn prepare_request(&self, headers: &mut HeaderMap, body: &mut RequestBody) {
+        headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
+        body.count_bytes(&self.request_bytes);
+    }
+
+    /// Notes the head of the upstream's response. Each of its headers is in `headers` or in `lines`.
+    pub(crate) fn response_began(&mut self, status: StatusCode, headers: &HeaderMap, lines: &[u8]) {
+        let in_map = headers
+            .get_all(CONTENT_ENCODING)
+            .iter()
+            .map(HeaderValue::as_bytes);
+        let in_lines = lines
+            .split(|byte| *byte == b'\n')
+            .filter_map(|line| line.strip_prefix(b"content-encoding:"));
+        let mut codings = in_map.chain(in_lines).map(<[u8]>::trim_ascii);
+        self.is_compressed =
+            codings.any(|coding| !coding.is_empty() && !coding.eq_ignore_ascii_case(b"identity"));
+        self.status = Some(status);
+        self.filter
+            .take_if(|_| self.is_compressed || !status.is_success());
+    }
+
+    /// Scans a part of the response body. Settles before the client receives the last event, because its next request may follow at once.
+    /// Returns the bytes for the client if it [removes the usage](Self::removes_usage).
+    pub(crate) fn scan(&mut self, bytes: &[u8], is_last: bool) -> Option<Bytes> {
+        if self.is_settled() || self.is_compressed {
+            return None;
+        }
+        let filtered = (self.filter.as_mut()).map(|filter| filter.pass(&mut self.scanner, bytes, is_last));
+        if filtered.is_none() {
+            self.scanner.feed(bytes);
+        }
+        if self.scanner.has_last_event() {
+            self.settle(Ending::Complete);
+        }
+        filtered
+    }
+
+    /// Replaces the holds by the cost. Later calls have no effect.
+    pub(crate) fn settle(&mut self, ending: Ending) {
+        if self.is_settled() {
+            return;
+        }
+        let (tokens, estimate) = self.tokens(ending);
+        self.charged = Some(Box::new((tokens, estimate)));
+        let (parts, decider) = (self.scanner.observed().by_model(tokens), &self.metering.decider);
+        let mut due = Due::No;
+        for charge in &mut self.rules {
+            let (Some(rule), Some(reservation)) =
+                (self.metering.rule(charge.place), charge.reservation.take())
+            else {
+                continue;
+            };
+            let (cost, unpriced) = rule.usage.as_ref().map_or((0, None), |usage| usage.hits(&parts));
+            // An estimate is at least the hold.
+            charge.hits = estimate.map_or(cost, |_| cost.max(charge.hits));
+            due = due.max(decider.limiter().settle(reservation, &mut [], |_, _| charge.hits));
+            if let Some(counts) = rule.counts.shard(self.worker as usize) {
+                counts.charged(charge.hits, estimate);
+                // An estimate without a model is already reported as an estimate.
+                if let Some(model) = unpriced.filter(|model| !model.is_empty() || estimate.is_none()) {
+                    counts.unpriced(model);
+                }
+                if matches!(estimate, Some(Estimate::Missing | Estimate::Compressed)) {
+                    counts.unreadable();
+                }
+            }
+        }
+        drop(decider.announce(due));
+    }
+
+    /// Adds the settled usage and costs to the access log.
+    pub(crate) fn log(&self, entry: &mut Entry) {
+        let Some(&(tokens, estimate)) = self.charged.as_deref() else {
+            return;
+        };
+        let usage = Usage {
+            model: Some(self.scanner.observed().model()).filter(|model| !model.is_empty()),
+            tokens,
+            estimated: estimate.map(Estimate::label),
+        };
+        let named = |charge: &RuleCharge| Some((self.metering.rule(charge.place)?.name.clone(), charge.hits));
+        entry.add_usage(usage, self.rules.iter().filter_map(named));
+    }
+
+    fn tokens(&self, ending: Ending) -> (Tokens, Option<Estimate>) {
+        let observed = self.scanner.observed();
+        if let Some(tokens) = observed.reported(ending == Ending::Complete) {
+            return (tokens, None);
+        }
+        let reason = match (ending, self.status) {
+            // A model behind another proxy may still have run.
+            (_, Some(status)) if PROXY_TIMEOUTS.contains(&status.as_u16()) => Estimate::Timeout,
+            (_, Some(status)) if status.as_u16() >= 300 => return (Tokens::default(), None),
+            // Providers do not bill an error without output, whatever its status.
+            _ if observed.has_error && observed.text_bytes == 0 => return (Tokens::default(), None),
+            _ if observed.has_error => Estimate::Aborted,
+            (Ending::Unserved, _) => return (Tokens::default(), None),
+            _ if self.is_compressed => Estimate::Compressed,
+            (Ending::Interrupted(reason), _) => reason,
+            (Ending::Complete, _) if observed.is_cut_short() => Estimate::Aborted,
+            (Ending::Complete, _) if self.is_token_count && observed.text_bytes == 0 => {
+                return (Tokens::default(), None);
+            }
+            (Ending::Complete, _) => Estimate::Missing,
+        };
+        (observed.estimated(self.request_bytes.get()), Some(reason))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The remainder is for the allocator's rounding.
+    #[test]
+    fn a_meter_with_two_rules_takes_less_than_a_kibibyte() {
+        let bytes = size_of::<Meter>() + 2 * size_of::<RuleCharge>();
+        assert!(bytes <= 850, "{bytes}");
+    }
+}

@@ -1,0 +1,191 @@
+//! The metrics of reported and estimated costs, and the rules whose costs cannot be read.
+
+use std::collections::{BTreeSet, HashSet};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use http::{HeaderMap, StatusCode};
+
+use crate::telemetry::metrics::counter::Count;
+use weir_core::limit::{RequestHits, Rules, UnixMillis};
+use weir_io::clock::wall_clock;
+use weir_io::problem::NOTICE;
+use weir_node::{Tallies, Tally};
+
+/// Why a request was charged an estimate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Estimate {
+    /// The client disconnected, or the node shut down.
+    Disconnect,
+    Timeout,
+    /// The upstream ended its response early.
+    Aborted,
+    /// The response has no usage, or no cost header.
+    Missing,
+    /// The cost header is not a whole number.
+    Invalid,
+    Compressed,
+}
+
+impl Estimate {
+    /// In declaration order.
+    const LABELS: [&str; 6] = [
+        "disconnect",
+        "timeout",
+        "aborted",
+        "missing",
+        "invalid",
+        "compressed",
+    ];
+
+    pub(crate) fn label(self) -> &'static str {
+        Self::LABELS[self as usize]
+    }
+}
+
+/// The counters of all rules with reported costs. They last as long as their rule.
+pub(crate) struct CostCounts(Tallies<String, RuleCounts>);
+
+/// The counters of one rule on one worker.
+#[derive(Default)]
+pub(crate) struct RuleCounts {
+    cost: Count,
+    estimates: [Count; Estimate::LABELS.len()],
+    /// The time of the last response whose cost could not be read.
+    unreadable_at: AtomicU64,
+    /// The time of the last successful response without the cost header.
+    header_missing_at: AtomicU64,
+    headers_read: Count,
+    price_fallbacks: Count,
+    /// A model without a price of its own, and the time of its last response. It stays while it is recent, so that the report is stable.
+    unpriced: Mutex<Option<(String, UnixMillis)>>,
+}
+
+impl RuleCounts {
+    pub(super) fn charged(&self, cost: u64, estimate: Option<Estimate>) {
+        self.cost.add(cost);
+        if let Some(estimate) = estimate {
+            self.estimates[estimate as usize].add(1);
+        }
+    }
+
+    pub(super) fn unreadable(&self) {
+        self.unreadable_at.store(wall_clock().0, Relaxed);
+    }
+
+    pub(super) fn unpriced(&self, model: &str) {
+        self.price_fallbacks.add(1);
+        let (mut last, now) = (
+            self.unpriced.lock().unwrap_or_else(PoisonError::into_inner),
+            wall_clock(),
+        );
+        if last
+            .as_ref()
+            .is_none_or(|(name, at)| name == model || at.plus(NOTICE) <= now)
+        {
+            *last = Some((model.to_owned(), now));
+        }
+    }
+
+    /// Counts the `cost` of a request under a rule with `hits.response_header`. There is no `response` after a disconnect.
+    pub(crate) fn charged_by_header(
+        &self,
+        cost: u64,
+        hits: &RequestHits,
+        response: Option<(StatusCode, &HeaderMap)>,
+    ) {
+        let Some((status, headers)) = response else {
+            return self.charged(cost, Some(Estimate::Disconnect));
+        };
+        let estimate = if hits.cost_in(headers).is_some() {
+            self.headers_read.add(1);
+            None
+        } else if cost == 0 {
+            // `hits.statuses` excludes the response.
+            None
+        } else if hits.response_header.iter().any(|name| headers.contains_key(name)) {
+            self.unreadable();
+            Some(Estimate::Invalid)
+        } else if status == StatusCode::GATEWAY_TIMEOUT {
+            Some(Estimate::Timeout)
+        } else {
+            if status.is_success() {
+                self.header_missing_at.store(wall_clock().0, Relaxed);
+            }
+            Some(Estimate::Missing)
+        };
+        self.charged(cost, estimate);
+    }
+}
+
+impl CostCounts {
+    pub(crate) fn new(workers: usize) -> Self {
+        Self(Tallies::new(workers))
+    }
+
+    /// Removes the counters of other rules than `rules`.
+    pub(super) fn retain(&self, rules: &Rules) {
+        let names: HashSet<_> = rules.iter().map(|(_, rule)| &rule.name).collect();
+        self.0.retain(|name| names.contains(name));
+    }
+
+    pub(super) fn of(&self, rule: &String) -> Arc<Tally<RuleCounts>> {
+        self.0.of(rule)
+    }
+
+    pub(crate) fn costs(&self) -> Vec<(String, u64)> {
+        self.sums(|shard| &shard.cost)
+    }
+
+    pub(crate) fn price_fallbacks(&self) -> Vec<(String, u64)> {
+        self.sums(|shard| &shard.price_fallbacks)
+    }
+
+    /// Returns models that recently paid a fallback price: at most one for each rule and worker.
+    pub(crate) fn unpriced_models(&self, now: UnixMillis) -> BTreeSet<String> {
+        let recent = |shard: &RuleCounts| {
+            let last = shard
+                .unpriced
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .clone();
+            last.filter(|(_, at)| at.plus(NOTICE) > now)
+                .map(|(model, _)| model)
+        };
+        let models = self
+            .0
+            .read(|_, shards| shards.filter_map(recent).collect::<Vec<_>>());
+        models.into_iter().flatten().collect()
+    }
+
+    /// Returns the number of estimates for each rule and reason.
+    pub(crate) fn estimates(&self) -> impl Iterator<Item = (String, &'static str, u64)> {
+        Estimate::LABELS.into_iter().enumerate().flat_map(|(at, reason)| {
+            let sums = self.sums(|shard| &shard.estimates[at]).into_iter();
+            sums.map(move |(rule, count)| (rule, reason, count))
+        })
+    }
+
+    /// Returns the rules that recently could not read a cost. An upstream may omit its cost header for ordinary requests, so a missing
+    /// header counts only if none was ever read.
+    pub(crate) fn unreadable_rules(&self, now: UnixMillis) -> Vec<String> {
+        let is_recent = |at: &AtomicU64| UnixMillis(at.load(Relaxed)).plus(NOTICE) > now;
+        let rules = self.0.read(|rule, shards| {
+            let (mut is_unreadable, mut is_missing, mut was_read) = (false, false, false);
+            for shard in shards {
+                is_unreadable |= is_recent(&shard.unreadable_at);
+                is_missing |= is_recent(&shard.header_missing_at);
+                was_read |= shard.headers_read.get() > 0;
+            }
+            (is_unreadable || (is_missing && !was_read)).then(|| rule.clone())
+        });
+        rules.into_iter().flatten().collect()
+    }
+
+    fn sums(&self, count: impl Fn(&RuleCounts) -> &Count) -> Vec<(String, u64)> {
+        self.0.read(|rule, shards| {
+            let counts = shards.map(|shard| count(shard).get());
+            (rule.clone(), counts.fold(0, u64::wrapping_add))
+        })
+    }
+}

@@ -1,0 +1,74 @@
+//! Costs that a response reports, in a header or as the token usage in its body.
+//!
+//! A [`Meter`] follows one request under rules with `hits.usage`. `counts` has the metrics, including the costs that were estimated.
+
+mod meter;
+pub(crate) mod metrics;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use weir_core::limit::{Rules, TokenCost};
+use weir_node::{Decider, Tally};
+use weir_settings::config::RuleDefinition;
+
+pub(crate) use meter::{Ending, Meter};
+pub(crate) use metrics::{CostCounts, Estimate, RuleCounts};
+
+/// The rules with reported costs, in the order of their places. A stream keeps only this part of its configuration generation.
+pub(crate) struct Metering {
+    decider: Decider,
+    rules: Vec<(usize, MeteredRule)>,
+}
+
+struct MeteredRule {
+    name: String,
+    /// `None` for a cost in a response header.
+    usage: Option<Arc<TokenCost>>,
+    counts: Arc<Tally<RuleCounts>>,
+}
+
+impl Metering {
+    pub(crate) fn new(
+        rules: &Rules,
+        definitions: &[RuleDefinition],
+        decider: Decider,
+        counts: &CostCounts,
+    ) -> Self {
+        counts.retain(rules);
+        let by_name: HashMap<_, _> = definitions.iter().map(|rule| (&rule.name, rule)).collect();
+        let metered = rules.iter().filter_map(|(place, rule)| {
+            let usage = by_name.get(&rule.name).and_then(|it| it.usage.as_ref());
+            let header = &rule.options.hits.response_header;
+            let metered = (usage.is_some() || header.is_some()).then(|| MeteredRule {
+                name: rule.name.clone(),
+                usage: usage.cloned(),
+                counts: counts.of(&rule.name),
+            });
+            Some((place, metered?))
+        });
+        let rules = metered.collect();
+        Self { decider, rules }
+    }
+
+    /// Returns whether the rule at `place` has `hits.usage`.
+    pub(crate) fn reads_usage(&self, place: usize) -> bool {
+        self.rule(place).is_some_and(|rule| rule.usage.is_some())
+    }
+
+    /// Returns whether the hits of the rule at `place` are millionths of a dollar.
+    pub(crate) fn counts_money(&self, place: usize) -> bool {
+        let usage = self.rule(place).and_then(|rule| rule.usage.as_deref());
+        usage.is_some_and(TokenCost::is_money)
+    }
+
+    /// Returns the counters of `worker` for the rule at `place`, if its cost is reported.
+    pub(crate) fn counts(&self, place: usize, worker: usize) -> Option<&RuleCounts> {
+        self.rule(place)?.counts.shard(worker)
+    }
+
+    fn rule(&self, place: usize) -> Option<&MeteredRule> {
+        let at = self.rules.binary_search_by_key(&place, |(place, _)| *place);
+        Some(&self.rules[at.ok()?].1)
+    }
+}

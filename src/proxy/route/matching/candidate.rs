@@ -1,0 +1,83 @@
+//! One match of one route, and the request that it is held against.
+
+use std::cmp::Reverse;
+
+use http::{HeaderMap, Method};
+
+use weir_settings::config::{HeaderMatch, PathMatch, QueryMatch, RouteMatch, UrlScheme};
+
+/// What routes look at of a request.
+pub(crate) struct Wanted<'r> {
+    /// The place of the listener that it came by.
+    pub(crate) listener: usize,
+    /// As in the Host field: may have a port. Empty when the request names none.
+    pub(crate) host: &'r str,
+    /// In normal form.
+    pub(crate) path: &'r str,
+    pub(crate) method: &'r Method,
+    /// As the client sent them.
+    pub(crate) headers: &'r HeaderMap,
+    /// Without the question mark; may be empty.
+    pub(crate) query: &'r str,
+    /// What the client used.
+    pub(crate) scheme: UrlScheme,
+}
+
+/// One match of a route.
+pub(crate) struct Candidate {
+    /// The route's place in the configuration.
+    pub(crate) route: usize,
+    pub(crate) conditions: RouteMatch,
+}
+
+impl Candidate {
+    /// Sorts before what has less precedence, the path being equal.
+    pub(crate) fn rank(&self) -> (bool, Reverse<usize>, Reverse<usize>, bool) {
+        let RouteMatch {
+            methods,
+            headers,
+            query,
+            scheme,
+            ..
+        } = &self.conditions;
+        let (headers, query) = (Reverse(headers.len()), Reverse(query.len()));
+        (methods.is_empty(), headers, query, scheme.is_none())
+    }
+
+    /// Whether a request that was found by its exact path or prefix, or by nothing for a regular expression,
+    /// meets the other conditions. The cheap ones first.
+    pub(crate) fn takes(&self, wanted: &Wanted<'_>) -> bool {
+        let RouteMatch {
+            path,
+            methods,
+            scheme,
+            ..
+        } = &self.conditions;
+        (methods.is_empty() || methods.contains(wanted.method))
+            && scheme.is_none_or(|scheme| scheme == wanted.scheme)
+            && meets_conditions(&self.conditions, wanted.headers, wanted.query)
+            && match path {
+                PathMatch::Exact(_) | PathMatch::Prefix(_) | PathMatch::Start(_) => true,
+                PathMatch::Regex(pattern) => pattern.matches(wanted.path.as_bytes()),
+            }
+    }
+}
+
+/// Whether a request meets the header and query conditions of `one`.
+#[inline]
+pub(crate) fn meets_conditions(one: &RouteMatch, headers: &HeaderMap, query: &str) -> bool {
+    one.headers.iter().all(|header| header_is_met(header, headers))
+        && one.query.iter().all(|parameter| query_is_met(parameter, query))
+}
+
+fn header_is_met(condition: &HeaderMatch, headers: &HeaderMap) -> bool {
+    let mut lines = headers.get_all(&condition.name).iter();
+    lines.any(|line| condition.value.accepts(line.as_bytes()))
+}
+
+/// Parameters are decoded as forms are (`+` is a space), which copies only what has something to decode.
+fn query_is_met(condition: &QueryMatch, query: &str) -> bool {
+    let mut parameters = form_urlencoded::parse(query.as_bytes());
+    let first = parameters.find(|(name, _)| *name == condition.name);
+    first.is_some_and(|(_, value)| condition.value.accepts(value.as_bytes()))
+}

@@ -1,0 +1,86 @@
+//! Decides whether dot segments can be forwarded unchanged, as signed S3 requests need. Pure.
+//!
+//! Servers resolve all, some or none of them. They are harmless if every reading stays in one directory, and no route or rule
+//! distinguishes the paths in that directory.
+
+use crate::route::RouteState;
+use crate::route::matching::candidate::Wanted;
+use crate::route::matching::router::Router;
+
+/// Whether no reading of the path that was `sent` can bypass a route or a rule. `route` takes its normal form.
+#[cold]
+pub(crate) fn may_keep_dots(sent: &str, wanted: &Wanted<'_>, route: &RouteState, router: &Router) -> bool {
+    let Some((directory, has_parent)) = confinement(sent, wanted.path) else {
+        return false;
+    };
+    // An authentication service may have rules on paths.
+    route.external_auth.is_none()
+        && !router.divides(wanted, directory)
+        && route.destinations().all(|one| {
+            // `/login/../1`, `/login/../2` and so on would each have a counter.
+            !(one.plan.names_path_in(directory) || has_parent && one.plan.counts_by_path())
+        })
+}
+
+/// Returns the part of `normal` that every reading of `sent` starts with, and whether `sent` has a `..`. `None` if `sent` has no
+/// dot segments, or a reading could leave the root.
+fn confinement<'n>(sent: &str, normal: &'n str) -> Option<(&'n str, bool)> {
+    let sent = sent.to_ascii_lowercase().replace("%2e", ".");
+    // Some servers read these as separators or empty segments, so that a `..` would remove more.
+    if sent.starts_with("//") || [";", "%3b", "%2f", "%5c"].iter().any(|text| sent.contains(text)) {
+        return None;
+    }
+    // Resolving all dots and skipping empty segments climbs at least as far as any other reading.
+    let (mut depth, mut lowest, mut has_parent) = (0_usize, None::<usize>, false);
+    for segment in sent.split('/').filter(|segment| !segment.is_empty()) {
+        match segment {
+            "." => {}
+            ".." => (depth, has_parent) = (depth.checked_sub(1)?, true),
+            _ => {
+                depth += 1;
+                continue;
+            }
+        }
+        lowest = Some(lowest.map_or(depth, |lowest| lowest.min(depth)));
+    }
+    let (end, _) = normal.match_indices('/').nth(lowest?)?;
+    Some((normal.get(..end)?, has_parent))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use weir_settings::path::{EscapedSlashes, normalize};
+
+    use super::*;
+
+    /// The segments that a server reads, which resolves plain and encoded dots or not, and keeps empty segments or not.
+    fn reading(path: &str, [plain, encoded, keeps_empty]: [bool; 3]) -> Vec<&str> {
+        let mut segments = Vec::new();
+        for segment in path.split('/').skip(1) {
+            match (segment, plain, encoded) {
+                (".", true, _) | ("%2e", _, true) => {}
+                ("..", true, _) | (".%2E", _, true) => assert!(segments.pop().is_some(), "left the root"),
+                ("", ..) if !keeps_empty => {}
+                _ => segments.push(segment),
+            }
+        }
+        segments.retain(|segment| !segment.is_empty());
+        segments
+    }
+
+    proptest! {
+        #[test]
+        fn every_reading_stays_in_the_directory(
+            segments in prop::collection::vec(prop::sample::select(vec!["a", "b", "c", "", ".", "..", "%2e", ".%2E"]), 1..9),
+            server in any::<[bool; 3]>(),
+        ) {
+            let sent = format!("/{}", segments.join("/"));
+            let normal = normalize(&sent, EscapedSlashes::Check).unwrap();
+            if let Some((directory, _)) = confinement(&sent, &normal) {
+                let directory: Vec<_> = directory.split('/').skip(1).collect();
+                prop_assert!(reading(&sent, server).starts_with(&directory), "{} in {:?}", sent, directory);
+            }
+        }
+    }
+}

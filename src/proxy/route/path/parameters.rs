@@ -1,0 +1,255 @@
+//! Routes a path with parameters, which servlet containers remove and other servers do not. Pure.
+//!
+//! Weir does not know the kind of its upstream, and forwards parameters unchanged. It therefore routes the path literally or without
+//! its parameters, whichever applies the restrictions of all readings.
+
+use crate::route::RouteState;
+use crate::route::matching::candidate::Wanted;
+use crate::route::matching::router::Hit;
+use crate::route::rewrite::headers::changed_path;
+use weir_settings::config::{Forward, PathChange, PathMatch, RouteAction, RouteConfig, literal_prefix};
+use weir_settings::path::{
+    EscapedSlashes, RequestPath, Written, last_parameter, normalize, parameter_readings, rooted,
+    without_parameters,
+};
+
+/// The form of a path that routes and `path:` selectors match.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PathForm {
+    /// [`RequestPath::normal`].
+    Literal,
+    /// [`RequestPath::counted`].
+    WithoutParameters,
+}
+
+impl PathForm {
+    /// Returns `path` in this form.
+    #[inline]
+    pub(crate) fn of<'p>(self, path: &'p RequestPath<'_>) -> &'p str {
+        match self {
+            Self::Literal => path.normal(),
+            Self::WithoutParameters => path.counted(),
+        }
+    }
+}
+
+/// A route, how it matched, and the form of the path that it matched.
+pub(crate) type Found<'c> = (&'c RouteState, Hit<'c>, PathForm);
+
+/// One way in which a server can read the path, with its route.
+struct Reading<'c> {
+    path: String,
+    route: &'c RouteState,
+    config: &'c RouteConfig,
+    hit: Hit<'c>,
+    /// Whether it lacks parameters that the route itself spells out, so that the route's rewrite does not apply to it.
+    lacks_own_parameters: bool,
+}
+
+/// Returns the route for `path`, whose literal form is `wanted` and has the route `literal`. `None` if each choice would let
+/// some server bypass a restriction. `find` finds one of `routes`.
+#[cold]
+pub(crate) fn route_with_parameters<'c>(
+    (path, slashes): (&RequestPath<'_>, EscapedSlashes),
+    wanted: &Wanted<'_>,
+    literal: (&'c RouteState, Hit<'c>),
+    routes: &'c [RouteConfig],
+    find: impl Fn(&Wanted<'_>) -> Option<(&'c RouteState, Hit<'c>)>,
+) -> Option<Found<'c>> {
+    let route_of = |path: &str| find(&Wanted { path, ..*wanted });
+    let reading = |path: String, (route, hit): (&'c RouteState, Hit<'c>)| Reading {
+        path,
+        route,
+        config: &routes[hit.route],
+        hit,
+        lacks_own_parameters: false,
+    };
+    let mut readings = vec![reading(wanted.path.to_owned(), literal)];
+    // A route for `/a;v=1` takes precedence over the route for `/a`, but not over one for `/a/admin`.
+    let spelled = split_spelled(literal.1.path, wanted.path);
+    let overridden = spelled.map(|(head, _)| route_of(&without_parameters(head)).map(|(_, hit)| hit.route));
+    for other in parameter_readings(wanted.path, slashes) {
+        let found = route_of(&other);
+        readings.push(if overridden == Some(found.map(|(_, hit)| hit.route)) {
+            Reading {
+                lacks_own_parameters: true,
+                ..reading(other, literal)
+            }
+        } else {
+            reading(other, found?)
+        });
+    }
+    if let Some((head, tail)) = spelled {
+        for tail in parameter_readings(tail, slashes) {
+            let other = format!("{head}{tail}");
+            let found = route_of(&other)?;
+            readings.push(reading(other, found));
+        }
+    }
+    let literal = readings.first()?;
+    let is_safe = |chosen: &Reading<'_>| {
+        readings
+            .iter()
+            .all(|other| chosen.covers(other, path.counted(), slashes))
+            && chosen.rewrites_alike(wanted.path, &readings, slashes)
+    };
+    if is_safe(literal) {
+        return Some((literal.route, literal.hit, PathForm::Literal));
+    }
+    let stripped = readings.iter().find(|reading| reading.path == path.counted())?;
+    // The routes do not expose the literal path of another upstream.
+    let is_exposed = !stripped.forwards() || stripped.config.upstreams().eq(literal.config.upstreams());
+    (is_exposed && is_safe(stripped)).then_some((stripped.route, stripped.hit, PathForm::WithoutParameters))
+}
+
+/// Returns whether the route of a path as it was `sent` applies all restrictions of the route of its [`RequestPath::decoded`] form.
+#[cold]
+pub(crate) fn covers_decoded<'c>(
+    sent: (&RequestPath<'_>, Found<'c>),
+    decoded: (&RequestPath<'_>, Found<'c>),
+    routes: &'c [RouteConfig],
+    slashes: EscapedSlashes,
+) -> bool {
+    let reading = |(path, (route, hit, form)): (&RequestPath<'_>, Found<'c>)| Reading {
+        path: form.of(path).to_owned(),
+        route,
+        config: &routes[hit.route],
+        hit,
+        lacks_own_parameters: false,
+    };
+    reading(sent).covers(&reading(decoded), decoded.0.counted(), slashes)
+}
+
+/// Returns whether `matched` spells out an encoding. Such a route is meant for the path as it was sent.
+pub(crate) fn has_encoding(matched: &PathMatch) -> bool {
+    match matched {
+        PathMatch::Exact(text) | PathMatch::Prefix(text) | PathMatch::Start(text) => text.contains('%'),
+        PathMatch::Regex(pattern) => literal_prefix(pattern.as_str()).0.contains('%'),
+    }
+}
+
+/// Splits `path` after the last segment in which `matched` spells out a parameter.
+fn split_spelled<'p>(matched: &PathMatch, path: &'p str) -> Option<(&'p str, &'p str)> {
+    let start = match matched {
+        PathMatch::Exact(text) | PathMatch::Prefix(text) | PathMatch::Start(text) => last_parameter(text),
+        PathMatch::Regex(pattern) => last_parameter(&literal_prefix(pattern.as_str()).0),
+    }?;
+    let end = path.get(start..)?.find('/');
+    path.split_at_checked(end.map_or(path.len(), |end| start + end))
+}
+
+impl Reading<'_> {
+    fn forwards(&self) -> bool {
+        self.config.upstreams().next().is_some()
+    }
+
+    /// Whether routing by this reading applies all restrictions and limits of `other`. Limits count the request as `counted`.
+    fn covers(&self, other: &Self, counted: &str, slashes: EscapedSlashes) -> bool {
+        let paths = (&*self.path, &*other.path);
+        let has_same_key = counted_form(&other.path, slashes).is_some_and(|key| key == counted);
+        if self.hit.route == other.hit.route {
+            let mut plans = self.route.destinations().map(|to| &to.plan);
+            return plans.all(|plan| plan.covers(plan, paths, has_same_key));
+        }
+        let [own, theirs] = [self.route, other.route].map(|route| {
+            let upstreams = route.destinations().filter(|to| to.upstream().is_some());
+            upstreams.map(|to| &to.plan).collect::<Vec<_>>()
+        });
+        !self.forwards()
+            || (other.forwards()
+                && has_restrictions_of(self.config, other.config)
+                && (other.route.llm.is_none() || self.route.llm == other.route.llm)
+                && own.iter().all(|own| {
+                    theirs
+                        .iter()
+                        .all(|theirs| own.covers(theirs, paths, has_same_key))
+                }))
+    }
+
+    /// Whether the route's rewrite of the `literal` path leads each server where the route of its reading would lead it.
+    fn rewrites_alike(&self, literal: &str, readings: &[Self], slashes: EscapedSlashes) -> bool {
+        if readings.iter().all(|reading| reading.change().is_none()) {
+            return true;
+        }
+        if let Some(PathChange::Regex(pattern, _)) = self.change()
+            && last_parameter(pattern.as_str()).is_some()
+            && pattern.matches(literal.as_bytes())
+        {
+            return true;
+        }
+        let Some(sent) = self.rewritten(literal, slashes) else {
+            return false;
+        };
+        let mut served = parameter_readings(&sent, slashes);
+        served.extend(counted_form(&sent, slashes));
+        // Replacing the prefix of `/a;x` gives `/new/;x`, which stays below `/new`.
+        let is_served = |path: &str| {
+            served
+                .iter()
+                .any(|one| one.trim_end_matches('/') == path.trim_end_matches('/'))
+        };
+        let mut compared = readings.iter().filter(|other| {
+            let is_same_route = other.hit.route == self.hit.route;
+            !other.lacks_own_parameters && (is_same_route || (self.forwards() && other.path != literal))
+        });
+        compared.all(|other| {
+            let expected = other.rewritten(&other.path, slashes);
+            let expected = expected.and_then(|expected| counted_form(&expected, slashes));
+            expected.is_some_and(|expected| is_served(&expected))
+        })
+    }
+
+    fn change(&self) -> Option<&PathChange> {
+        match &self.config.action {
+            RouteAction::Redirect(redirect) => redirect.path.as_ref(),
+            action => action.forwards().next()?.path.as_ref(),
+        }
+    }
+
+    /// Returns the normalized `path` after the route's rewrite.
+    fn rewritten(&self, path: &str, slashes: EscapedSlashes) -> Option<String> {
+        let changed = match self.change() {
+            Some(change) => {
+                changed_path(change, self.hit.path, (path, &Written::normally(path)), slashes).ok()?
+            }
+            None => path.to_owned(),
+        };
+        Some(normalize(&rooted(&changed), slashes).ok()?.into_owned())
+    }
+}
+
+fn counted_form(path: &str, slashes: EscapedSlashes) -> Option<String> {
+    Some(RequestPath::try_new(path, slashes).ok()?.counted().to_owned())
+}
+
+/// Whether `route` checks and changes requests at least as `other` does. Removing a header can be a restriction too.
+fn has_restrictions_of(route: &RouteConfig, other: &RouteConfig) -> bool {
+    fn includes<T: Default + PartialEq>(own: &T, theirs: &T) -> bool {
+        *theirs == T::default() || own == theirs
+    }
+    let includes_changes = |own: &Forward| {
+        other.action.forwards().all(|theirs| {
+            includes(&own.headers, &theirs.headers)
+                && includes(&own.own_headers, &theirs.own_headers)
+                && includes(&own.query, &theirs.query)
+        })
+    };
+    // Changes of headers and queries are meant for the route's own upstreams.
+    let shares_upstream = route
+        .upstreams()
+        .any(|own| other.upstreams().any(|theirs| own == theirs));
+    let has_changes = || {
+        includes(&route.response_headers, &other.response_headers)
+            && route.action.forwards().all(includes_changes)
+    };
+    let (own, theirs) = (&route.terms, &other.terms);
+    includes(&route.auth, &other.auth)
+        && includes(&own.basic_auth, &theirs.basic_auth)
+        && includes(&own.external_auth, &theirs.external_auth)
+        && includes(&own.ip_restriction, &theirs.ip_restriction)
+        && includes(&own.user_agents, &theirs.user_agents)
+        && own.body_bytes_max.unwrap_or(u64::MAX) <= theirs.body_bytes_max.unwrap_or(u64::MAX)
+        // CORS grants access.
+        && includes(&theirs.cors, &own.cors)
+        && (!shares_upstream || has_changes())
+}

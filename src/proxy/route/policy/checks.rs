@@ -1,0 +1,165 @@
+//! What a route demands of a request before limits count it, and adds to its response: who may call it from where,
+//! how large a body may be, and the name that the request gets.
+
+use std::net::IpAddr;
+
+use http::header::{CONTENT_LENGTH, ORIGIN, SET_COOKIE, USER_AGENT};
+use http::{HeaderMap, HeaderValue, Method};
+
+use super::cors::{Cors, is_preflight};
+use super::session_cookie::NewSession;
+use crate::local_reply::refusal::Refusal;
+use crate::protocol::http1::Violation;
+use crate::route::direct_response::OwnAnswer;
+use weir_settings::config::{
+    CorrelationId, IdGenerator, IpRestriction, RouteTerms, SessionCookie, UrlScheme, UserAgents,
+};
+
+/// The terms of a route, ready for its requests.
+pub(crate) struct Terms {
+    cors: Option<Cors>,
+    ip_restriction: Option<IpRestriction>,
+    user_agents: Option<UserAgents>,
+    body_bytes_max: Option<u64>,
+    correlation_id: Option<CorrelationId>,
+    session_cookie: Option<SessionCookie>,
+}
+
+/// The values of a request that its response needs. They are boxed, because most routes have none.
+#[derive(Default)]
+pub(crate) struct Marks {
+    origin: Option<Box<HeaderValue>>,
+    /// It is a preflight: who answers it says all there is to say to the browser.
+    is_preflight: bool,
+    correlation_id: Option<Box<HeaderValue>>,
+    session: Option<Box<NewSession>>,
+}
+
+impl Marks {
+    /// The `Cookie` header that the client will send from now on, if this request gets a session cookie.
+    pub(crate) fn new_session(&self) -> Option<&HeaderMap> {
+        self.session.as_ref().map(|session| &session.cookie)
+    }
+}
+
+/// What is asked of the shell, where a route needs it.
+pub(crate) trait Visitor {
+    /// Whom the request is from.
+    fn client(&self) -> IpAddr;
+    /// The scheme that the client used.
+    fn scheme(&self) -> UrlScheme;
+    /// A new identifier.
+    fn new_id(&self, generator: IdGenerator) -> HeaderValue;
+}
+
+impl Terms {
+    /// `None` where there are none, so that requests are not looked at.
+    pub(crate) fn new(terms: &RouteTerms) -> Option<Box<Self>> {
+        (*terms != RouteTerms::default()).then(|| {
+            Box::new(Self {
+                cors: terms.cors.as_ref().map(Cors::new),
+                ip_restriction: terms.ip_restriction.clone(),
+                user_agents: terms.user_agents.clone(),
+                body_bytes_max: terms.body_bytes_max,
+                correlation_id: terms.correlation_id.clone(),
+                session_cookie: terms.session_cookie.clone(),
+            })
+        })
+    }
+
+    /// The most bytes of a request's body.
+    pub(crate) fn body_bytes_max(&self) -> Option<u64> {
+        self.body_bytes_max
+    }
+
+    pub(crate) fn admits_address(&self, client: IpAddr) -> bool {
+        self.ip_restriction
+            .as_ref()
+            .is_none_or(|restriction| restriction.admits(client))
+    }
+
+    pub(crate) fn admits_agent(&self, headers: &HeaderMap) -> bool {
+        self.user_agents
+            .as_ref()
+            .is_none_or(|agents| check_agent(agents, headers).is_ok())
+    }
+
+    /// Notes in `marks` what the response has to know. Answers a preflight, which is nobody's call yet: neither
+    /// restricted nor counted.
+    ///
+    /// # Errors
+    /// When the request does not meet the terms.
+    pub(crate) fn admit(
+        &self,
+        (method, headers): (&Method, &HeaderMap),
+        visitor: &impl Visitor,
+        marks: &mut Marks,
+    ) -> Result<Option<OwnAnswer>, Refusal> {
+        if let Some(id) = &self.correlation_id {
+            let sent = headers.get(&id.header).cloned();
+            marks.correlation_id = Some(Box::new(sent.unwrap_or_else(|| visitor.new_id(id.generator))));
+        }
+        if let Some(agents) = &self.user_agents {
+            check_agent(agents, headers)?;
+        }
+        if let Some(cors) = &self.cors {
+            marks.origin = headers.get(ORIGIN).cloned().map(Box::new);
+            marks.is_preflight = is_preflight(method, headers);
+            if cors.answers(method, headers) {
+                return Ok(Some(OwnAnswer::fields(cors.preflight(headers))));
+            }
+        }
+        if let Some(restriction) = &self.ip_restriction
+            && !restriction.admits(visitor.client())
+        {
+            return Err(Refusal::Restricted {
+                status: restriction.status,
+                message: restriction.message.as_str().into(),
+            });
+        }
+        let length = headers
+            .get(CONTENT_LENGTH)
+            .and_then(|length| length.to_str().ok());
+        let length = length.and_then(|length| length.parse::<u64>().ok());
+        if length > self.body_bytes_max && self.body_bytes_max.is_some() {
+            return Err(Refusal::Strict(Violation::BodyTooLarge));
+        }
+        if let Some(cookie) = &self.session_cookie {
+            marks.session = NewSession::unless_present(cookie, headers, visitor);
+        }
+        Ok(None)
+    }
+
+    /// Gives the request that goes upstream its name.
+    pub(crate) fn mark_request(&self, marks: &Marks, headers: &mut HeaderMap) {
+        if let (Some(id), Some(value)) = (&self.correlation_id, &marks.correlation_id) {
+            headers.insert(id.header.clone(), HeaderValue::clone(value));
+        }
+    }
+
+    /// Adds what clients are told with every response, errors of Weir's own among them: a page can read only those
+    /// that say so.
+    pub(crate) fn mark_response(&self, marks: &Marks, headers: &mut HeaderMap) {
+        if let Some(cors) = self.cors.as_ref().filter(|_| !marks.is_preflight) {
+            cors.mark_response(marks.origin.as_deref(), headers);
+        }
+        if let (Some(id), Some(value)) = (&self.correlation_id, &marks.correlation_id)
+            && id.echo
+        {
+            headers.insert(id.header.clone(), HeaderValue::clone(value));
+        }
+        if let Some(session) = &marks.session {
+            headers.append(SET_COOKIE, session.set_cookie.clone());
+        }
+    }
+}
+
+/// Of two names, which one is meant is anybody's guess.
+fn check_agent(agents: &UserAgents, headers: &HeaderMap) -> Result<(), Refusal> {
+    let mut lines = headers.get_all(USER_AGENT).iter();
+    match (lines.next(), lines.next()) {
+        (_, Some(_)) => Err(Refusal::BadRequest("Only one User-Agent header allowed")),
+        (Some(agent), None) if !agents.admits(agent.as_bytes()) => Err(Refusal::Forbidden("Forbidden")),
+        _ => Ok(()),
+    }
+}

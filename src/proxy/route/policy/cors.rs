@@ -1,0 +1,123 @@
+//! What browsers are told of who may call a route: the CORS protocol of the Fetch standard, with the options and
+//! answers of Kong's `cors` plugin. Other than there, no origin is ever reflected together with credentials unless
+//! the configuration names it.
+
+use http::header::{
+    ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,
+    ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE,
+    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, ORIGIN, VARY,
+};
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
+
+use weir_settings::config::{CorsConfig, OriginMatch, Origins};
+
+const REQUEST_PRIVATE_NETWORK: HeaderName = HeaderName::from_static("access-control-request-private-network");
+const ALLOW_PRIVATE_NETWORK: HeaderName = HeaderName::from_static("access-control-allow-private-network");
+const ANY: HeaderValue = HeaderValue::from_static("*");
+const TRUE: HeaderValue = HeaderValue::from_static("true");
+
+/// The CORS settings of a route, with all that does not depend on a request written beforehand.
+pub(crate) struct Cors {
+    config: CorsConfig,
+    /// `None` if any method is allowed.
+    methods: Option<HeaderValue>,
+    headers: Option<HeaderValue>,
+    exposed: Option<HeaderValue>,
+    max_age: Option<HeaderValue>,
+}
+
+impl Cors {
+    pub(crate) fn new(config: &CorsConfig) -> Self {
+        let names = |names: &[HeaderName]| listed(names.iter().map(HeaderName::as_str));
+        Self {
+            methods: config
+                .methods
+                .iter()
+                .all(|method| method != "*")
+                .then(|| listed(config.methods.iter().map(Method::as_str))),
+            headers: config.headers.as_deref().map(names),
+            exposed: Some(&*config.exposed_headers)
+                .filter(|exposed| !exposed.is_empty())
+                .map(names),
+            max_age: config.max_age.map(|age| HeaderValue::from(age.as_secs())),
+            config: config.clone(),
+        }
+    }
+
+    /// Whether the request is a preflight that Weir answers.
+    pub(crate) fn answers(&self, method: &Method, headers: &HeaderMap) -> bool {
+        !self.config.preflight_continue && is_preflight(method, headers)
+    }
+
+    /// What the answer to the preflight with `asked` says.
+    pub(crate) fn preflight(&self, asked: &HeaderMap) -> HeaderMap {
+        let mut answer = HeaderMap::new();
+        self.admit_origin(asked.get(ORIGIN), &mut answer);
+        let headers = self
+            .headers
+            .as_ref()
+            .or(asked.get(ACCESS_CONTROL_REQUEST_HEADERS));
+        // Browsers take a literal `*` as a method name if the request has credentials.
+        let methods = self.methods.as_ref().or(asked.get(ACCESS_CONTROL_REQUEST_METHOD));
+        let private = asked.get(REQUEST_PRIVATE_NETWORK).filter(|value| *value == TRUE);
+        let private = private.filter(|_| self.config.private_network);
+        for (name, value) in [
+            (ACCESS_CONTROL_ALLOW_METHODS, methods),
+            // Gateway API requires it on preflight responses too.
+            (ACCESS_CONTROL_EXPOSE_HEADERS, self.exposed.as_ref()),
+            (ACCESS_CONTROL_ALLOW_HEADERS, headers),
+            (ACCESS_CONTROL_MAX_AGE, self.max_age.as_ref()),
+            (ALLOW_PRIVATE_NETWORK, private),
+        ] {
+            if let Some(value) = value {
+                answer.insert(name, value.clone());
+            }
+        }
+        answer
+    }
+
+    /// Says who may read a response to a request from `origin`, whatever the upstream says of it.
+    pub(crate) fn mark_response(&self, origin: Option<&HeaderValue>, headers: &mut HeaderMap) {
+        headers.remove(ACCESS_CONTROL_ALLOW_ORIGIN);
+        headers.remove(ACCESS_CONTROL_ALLOW_CREDENTIALS);
+        self.admit_origin(origin, headers);
+        if let Some(exposed) = &self.exposed {
+            headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, exposed.clone());
+        }
+    }
+
+    fn admit_origin(&self, origin: Option<&HeaderValue>, headers: &mut HeaderMap) {
+        let Origins::These(these) = &self.config.origins else {
+            headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, ANY);
+            return;
+        };
+        // Or a cache would give one site the answer of another.
+        headers.append(VARY, HeaderValue::from_name(ORIGIN));
+        let Some(origin) = origin.filter(|origin| these.iter().any(|one| is_met(one, origin))) else {
+            return;
+        };
+        headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
+        if self.config.credentials {
+            headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, TRUE);
+        }
+    }
+}
+
+/// As the Fetch standard has it: an OPTIONS request that names the method to come.
+pub(crate) fn is_preflight(method: &Method, headers: &HeaderMap) -> bool {
+    method == Method::OPTIONS
+        && headers.contains_key(ORIGIN)
+        && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD)
+}
+
+fn is_met(condition: &OriginMatch, origin: &HeaderValue) -> bool {
+    match condition {
+        OriginMatch::Exact(exact) => origin.as_bytes().eq_ignore_ascii_case(exact.as_bytes()),
+        OriginMatch::Regex(pattern) => pattern.matches(origin.as_bytes()),
+    }
+}
+
+fn listed<'t>(texts: impl Iterator<Item = &'t str>) -> HeaderValue {
+    let texts: Vec<_> = texts.collect();
+    HeaderValue::try_from(texts.join(",")).expect("names of methods and header fields are visible ASCII")
+}

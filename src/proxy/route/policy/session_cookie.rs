@@ -1,0 +1,41 @@
+//! Issues session cookies. They are random, so every node maps them to the same endpoint without sharing any state.
+
+use http::header::COOKIE;
+use http::{HeaderMap, HeaderValue};
+
+use super::checks::Visitor;
+use crate::upstream::load_balancer::hash_key::cookie;
+use weir_settings::config::{IdGenerator, SessionCookie, UrlScheme};
+
+/// A cookie for a client that has none.
+pub(crate) struct NewSession {
+    /// The client's next `Cookie` header, by which this request is already balanced.
+    pub(crate) cookie: HeaderMap,
+    pub(crate) set_cookie: HeaderValue,
+}
+
+impl NewSession {
+    pub(crate) fn unless_present(
+        config: &SessionCookie,
+        headers: &HeaderMap,
+        visitor: &impl Visitor,
+    ) -> Option<Box<Self>> {
+        if cookie(headers, config.name.as_bytes()).is_some() {
+            return None;
+        }
+        let pair = format!(
+            "{}={}",
+            config.name,
+            visitor.new_id(IdGenerator::Uuid).to_str().ok()?
+        );
+        let mut set_cookie = format!("{pair}; {}", config.attributes);
+        let is_secure = |attribute: &str| attribute.trim().eq_ignore_ascii_case("secure");
+        if visitor.scheme() == UrlScheme::Https && !config.attributes.split(';').any(is_secure) {
+            set_cookie.push_str("; Secure");
+        }
+        Some(Box::new(Self {
+            cookie: HeaderMap::from_iter([(COOKIE, pair.try_into().ok()?)]),
+            set_cookie: set_cookie.try_into().ok()?,
+        }))
+    }
+}

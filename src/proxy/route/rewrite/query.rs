@@ -1,0 +1,122 @@
+//! What a route changes of the query. Parameters that it does not change stay as they were written.
+
+use std::borrow::Cow;
+
+use weir_settings::config::QueryChanges;
+
+/// One parameter: its decoded name, and how it is written.
+struct Parameter<'q> {
+    name: Cow<'q, str>,
+    written: Cow<'q, str>,
+}
+
+/// `query` after `changes`; `None` where nothing is left of it.
+pub(crate) fn changed_query(changes: &QueryChanges, query: Option<&str>) -> Option<String> {
+    let written = query
+        .unwrap_or_default()
+        .split('&')
+        .filter(|text| !text.is_empty());
+    let mut parameters: Vec<Parameter<'_>> = written.map(Parameter::read).collect();
+    let has = |parameters: &[Parameter<'_>], name: &str| parameters.iter().any(|one| one.name == name);
+    parameters.retain(|one| !changes.remove.iter().any(|name| *name == one.name));
+    for (name, new) in &changes.rename {
+        if has(&parameters, name) {
+            parameters.retain(|one| one.name != *new);
+            let named = parameters.iter_mut().filter(|one| one.name == *name);
+            named.for_each(|one| one.rename(new));
+        }
+    }
+    for (name, value) in &changes.replace {
+        if has(&parameters, name) {
+            put(&mut parameters, name, value);
+        }
+    }
+    for (name, value) in &changes.default {
+        if !has(&parameters, name) {
+            parameters.push(Parameter::new(name, value));
+        }
+    }
+    for (name, value) in &changes.set {
+        put(&mut parameters, name, value);
+    }
+    let added = changes
+        .add
+        .iter()
+        .map(|(name, value)| Parameter::new(name, value));
+    parameters.extend(added);
+    let written: Vec<&str> = parameters.iter().map(|one| &*one.written).collect();
+    Some(written.join("&")).filter(|query| !query.is_empty())
+}
+
+/// Gives `name` this value alone, in the place of its first.
+fn put<'q>(parameters: &mut Vec<Parameter<'q>>, name: &'q str, value: &str) {
+    let place = parameters.iter().position(|one| one.name == name);
+    parameters.retain(|one| one.name != name);
+    let place = place.unwrap_or(parameters.len());
+    parameters.insert(place, Parameter::new(name, value));
+}
+
+impl<'q> Parameter<'q> {
+    fn read(written: &'q str) -> Self {
+        let name = form_urlencoded::parse(written.as_bytes()).next();
+        Self {
+            name: name.map_or(Cow::Borrowed(""), |(name, _)| name),
+            written: written.into(),
+        }
+    }
+
+    fn new(name: &'q str, value: &str) -> Self {
+        let mut written = form_urlencoded::Serializer::new(String::new());
+        written.append_pair(name, value);
+        Self {
+            name: name.into(),
+            written: written.finish().into(),
+        }
+    }
+
+    fn rename(&mut self, new: &'q str) {
+        let mut written: String = form_urlencoded::byte_serialize(new.as_bytes()).collect();
+        if let Some((_, value)) = self.written.split_once('=') {
+            written.push('=');
+            written.push_str(value);
+        }
+        *self = Self {
+            name: new.into(),
+            written: written.into(),
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_changes_is_written_anew() {
+        let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
+        let changes = QueryChanges {
+            remove: vec!["token".to_owned()],
+            rename: vec![pair("q", "search term")],
+            replace: vec![pair("page", "1"), pair("absent", "x")],
+            default: vec![pair("page", "9"), pair("lang", "en")],
+            set: vec![pair("v", "2")],
+            add: vec![pair("tag", "a&b"), pair("tag", "c")],
+            spellings: Vec::new(),
+        };
+        let changed = |query: &str| changed_query(&changes, Some(query));
+        assert_eq!(
+            changed("a=%2f+x&t%6Fken=1&q=%7e&page=3&&page=4&b&v&tag=0").as_deref(),
+            Some("a=%2f+x&search+term=%7e&page=1&b&v=2&tag=0&lang=en&tag=a%26b&tag=c")
+        );
+        assert_eq!(
+            changed("q").as_deref(),
+            Some("search+term&page=9&lang=en&v=2&tag=a%26b&tag=c")
+        );
+        let removal = QueryChanges {
+            remove: vec!["a".to_owned()],
+            ..QueryChanges::default()
+        };
+        assert_eq!(changed_query(&removal, Some("a=1&a=2")), None);
+        assert_eq!(changed_query(&removal, None), None);
+    }
+}

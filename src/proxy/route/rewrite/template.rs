@@ -1,0 +1,206 @@
+//! Changes whose values are worked out for each request.
+
+use std::borrow::Cow;
+
+use http::{HeaderMap, HeaderValue};
+
+use weir_settings::config::{
+    Changes, Circumstances, HeaderChanges, PathMatch, Pattern, QueryChanges, RouteMatch, Template,
+};
+use weir_settings::consumers::Caller;
+use weir_settings::path::{last_parameter, without_parameters};
+
+/// The values among the changes of a route that are worked out for each request.
+pub(crate) struct WorkedOut {
+    /// Each with the text that it was read from.
+    templates: Vec<(Box<[u8]>, Template)>,
+    /// The regular expressions by which the route takes paths.
+    patterns: Vec<Pattern>,
+}
+
+/// What a request says that a value may ask for.
+pub(crate) struct Said<'r> {
+    pub(crate) headers: &'r HeaderMap,
+    pub(crate) query: Option<&'r str>,
+    /// In normal form.
+    pub(crate) path: &'r str,
+    pub(crate) caller: Option<&'r Caller<'r>>,
+}
+
+impl WorkedOut {
+    /// Those of `headers` and `query`, for a route that takes what any of `matches` does. `None` where all are given.
+    pub(crate) fn new(
+        headers: &[&HeaderChanges],
+        query: &QueryChanges,
+        matches: &[RouteMatch],
+    ) -> Option<Box<Self>> {
+        let texts = headers
+            .iter()
+            .flat_map(|changes| values(changes))
+            .map(HeaderValue::as_bytes);
+        let texts = texts.chain(values(query).map(String::as_bytes));
+        let template = |text: &[u8]| {
+            let template = Template::parse(std::str::from_utf8(text).ok()?).ok()??;
+            Some((text.into(), template))
+        };
+        let templates: Vec<_> = texts.filter_map(template).collect();
+        let pattern = |one: &RouteMatch| match &one.path {
+            PathMatch::Regex(pattern) => Some(pattern.clone()),
+            _ => None,
+        };
+        (!templates.is_empty()).then(|| {
+            let patterns = matches.iter().filter_map(pattern).collect();
+            Box::new(Self { templates, patterns })
+        })
+    }
+
+    /// `changes` for a request that has `said` so much.
+    pub(crate) fn headers(&self, changes: &HeaderChanges, said: &Said<'_>) -> HeaderChanges {
+        self.fill(changes, said, |value| HeaderValue::from_maybe_shared(value).ok())
+    }
+
+    /// The same of its query.
+    pub(crate) fn query(&self, changes: &QueryChanges, said: &Said<'_>) -> QueryChanges {
+        self.fill(changes, said, |value| String::from_utf8(value).ok())
+    }
+
+    /// A name of whose value nothing comes loses what it had, where that was to be replaced.
+    fn fill<N: Clone, V: Clone + AsRef<[u8]>>(
+        &self,
+        changes: &Changes<N, V>,
+        said: &Said<'_>,
+        read: fn(Vec<u8>) -> Option<V>,
+    ) -> Changes<N, V> {
+        let request = Request {
+            said,
+            patterns: &self.patterns,
+        };
+        let value = |given: &V| {
+            let is_it = |(text, _): &&(Box<[u8]>, Template)| **text == *given.as_ref();
+            match self.templates.iter().find(is_it) {
+                None => Some(given.clone()),
+                Some((_, template)) => {
+                    let worked_out = template.work_out(&request);
+                    read(worked_out).filter(|value| !value.as_ref().is_empty())
+                }
+            }
+        };
+        let mut remove = changes.remove.clone();
+        let mut replaced = |pairs: &[(N, V)]| {
+            let mut filled = Vec::with_capacity(pairs.len());
+            for (name, given) in pairs {
+                match value(given) {
+                    Some(value) => filled.push((name.clone(), value)),
+                    None => remove.push(name.clone()),
+                }
+            }
+            filled
+        };
+        let [replace, set] = [&changes.replace, &changes.set].map(|pairs| replaced(pairs));
+        let added = |pairs: &[(N, V)]| {
+            let filled = pairs
+                .iter()
+                .filter_map(|(name, given)| Some((name.clone(), value(given)?)));
+            filled.collect()
+        };
+        Changes {
+            remove,
+            rename: changes.rename.clone(),
+            replace,
+            default: added(&changes.default),
+            set,
+            add: added(&changes.add),
+            spellings: Vec::new(),
+        }
+    }
+}
+
+fn values<N, V>(changes: &Changes<N, V>) -> impl Iterator<Item = &V> {
+    let kinds = [&changes.replace, &changes.default, &changes.set, &changes.add];
+    kinds.into_iter().flatten().map(|(_, value)| value)
+}
+
+struct Request<'r> {
+    said: &'r Said<'r>,
+    patterns: &'r [Pattern],
+}
+
+impl Request<'_> {
+    fn capture_in<'p>(&self, path: &'p str, name: &str) -> Option<&'p [u8]> {
+        let mut patterns = self.patterns.iter();
+        patterns
+            .find_map(|pattern| pattern.capture(path, name))
+            .map(str::as_bytes)
+    }
+}
+
+impl Circumstances for Request<'_> {
+    fn header(&self, name: &str) -> Option<Cow<'_, [u8]>> {
+        Some(self.said.headers.get(name)?.as_bytes().into())
+    }
+
+    fn parameter(&self, name: &str) -> Option<Cow<'_, [u8]>> {
+        let mut parameters = form_urlencoded::parse(self.said.query?.as_bytes());
+        let (_, value) = parameters.find(|(known, _)| known == name)?;
+        Some(value.into_owned().into_bytes().into())
+    }
+
+    fn capture(&self, name: &str) -> Option<Cow<'_, [u8]>> {
+        if let Some(captured) = self.capture_in(self.said.path, name) {
+            return Some(captured.into());
+        }
+        // The route may have matched the path without its parameters.
+        last_parameter(self.said.path)?;
+        let stripped = without_parameters(self.said.path);
+        Some(self.capture_in(&stripped, name)?.to_vec().into())
+    }
+
+    fn claim(&self, name: &str) -> Option<Cow<'_, [u8]>> {
+        Some(self.said.caller?.claim(name)?.as_bytes().into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn changes(default: &str, replace: &str) -> HeaderChanges {
+        let pair = |value: &str| (http::header::AUTHORIZATION, HeaderValue::from_str(value).unwrap());
+        HeaderChanges {
+            default: vec![pair(default)],
+            replace: vec![pair(replace)],
+            ..HeaderChanges::default()
+        }
+    }
+
+    #[test]
+    fn a_field_whose_value_comes_to_nothing_is_not_sent() {
+        let key = "$(headers.apikey)";
+        let changes = changes(key, key);
+        let worked_out = WorkedOut::new(&[&changes], &QueryChanges::default(), &[]).unwrap();
+        let mut headers = HeaderMap::new();
+        let filled = |headers: &HeaderMap| {
+            let said = Said {
+                headers,
+                query: None,
+                path: "/",
+                caller: None,
+            };
+            worked_out.headers(&changes, &said)
+        };
+        let nothing = filled(&headers);
+        assert_eq!(nothing.remove, [http::header::AUTHORIZATION]);
+        assert!(nothing.default.is_empty() && nothing.replace.is_empty());
+        headers.insert("apikey", HeaderValue::from_static("k1"));
+        let something = filled(&headers);
+        assert!(something.remove.is_empty());
+        assert_eq!(something.default[0].1, "k1");
+        assert_eq!(something.replace[0].1, "k1");
+    }
+
+    #[test]
+    fn routes_whose_values_are_all_given_work_nothing_out() {
+        let given = changes("Bearer $5", "(none)");
+        assert!(WorkedOut::new(&[&given], &QueryChanges::default(), &[]).is_none());
+    }
+}

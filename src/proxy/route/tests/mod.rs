@@ -1,0 +1,108 @@
+//! Tests of routes as they are configured, without a request on the wire.
+
+mod actions;
+mod kong;
+mod listeners;
+mod precedence;
+mod random;
+mod slashes;
+
+use std::borrow::Cow;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use http::uri::PathAndQuery;
+use http::{HeaderMap, HeaderName, Method};
+
+use super::*;
+use crate::rate_limit::charge::{ChargePlan, RuleBook};
+use weir_core::limit::{IdentityHasher, Rules};
+use weir_settings::config::{Config, PathMatch, UrlScheme};
+use weir_settings::consumers::Directory;
+use weir_settings::path::{EscapedSlashes, PathError, normalize};
+
+/// The routes of a file that has `routes` as its last key.
+fn routes(routes: &str) -> Vec<RouteConfig> {
+    let head =
+        "node_id: a\nupstreams: [{name: app, targets: ['http://h:1']}]\nrouting: {escaped_slashes: pass}\n";
+    let config = Config::from_yaml("w.yaml", &format!("{head}routes:\n{routes}"));
+    config.unwrap_or_else(|errors| panic!("{errors}")).routes.to_vec()
+}
+
+/// The same, ready to take requests, without limits.
+fn states(routes: &[RouteConfig]) -> Vec<RouteState> {
+    let config = Config::from_yaml(
+        "w.yaml",
+        "node_id: a\nupstreams: [{name: app, targets: ['http://h:1']}]",
+    );
+    let config = config.unwrap_or_else(|errors| panic!("{errors}"));
+    let (hasher, rules) = (IdentityHasher::new([0; 16]), Rules::new(Vec::new()));
+    let book = RuleBook::new(&config, &rules, &Directory::default());
+    let named = by_name(&config.upstreams);
+    let state = |route: &RouteConfig| {
+        let counted = |upstream: Option<&str>| {
+            let plan = ChargePlan::new(&book, (route, upstream), &hasher);
+            (plan, Arc::default())
+        };
+        RouteState::new(route, &named, None, counted)
+    };
+    routes.iter().map(state).collect()
+}
+
+impl Router {
+    /// The routes of one listener that has no name.
+    fn new(routes: &[RouteConfig]) -> Self {
+        let listener = SocketAddr::from(([127, 0, 0, 1], 80));
+        Self::by_listener(routes, &[listener.into()])
+    }
+}
+
+/// A request as a client writes it: `METHOD HOST/PATH?QUERY` and its header fields.
+#[derive(Debug)]
+struct Request {
+    method: Method,
+    host: String,
+    target: PathAndQuery,
+    headers: HeaderMap,
+    scheme: UrlScheme,
+}
+
+impl Request {
+    fn new(line: &str, fields: &[(&str, &str)]) -> Self {
+        let (method, url) = line.split_once(' ').unwrap_or(("GET", line));
+        let (host, target) = url.split_at(url.find('/').expect("a path"));
+        let mut headers = HeaderMap::new();
+        for (name, value) in fields {
+            headers.append(name.parse::<HeaderName>().unwrap(), value.parse().unwrap());
+        }
+        Self {
+            method: method.parse().unwrap(),
+            host: host.to_owned(),
+            target: target.parse().unwrap(),
+            headers,
+            scheme: UrlScheme::Http,
+        }
+    }
+
+    fn path(&self) -> Cow<'_, str> {
+        normalize(self.target.path(), EscapedSlashes::Pass).unwrap()
+    }
+
+    fn wanted<'r>(&'r self, path: &'r str) -> Wanted<'r> {
+        Wanted {
+            listener: 0,
+            host: &self.host,
+            path,
+            method: &self.method,
+            headers: &self.headers,
+            query: self.target.query().unwrap_or_default(),
+            scheme: self.scheme,
+        }
+    }
+
+    /// The name of the route that takes it.
+    fn route<'c>(&self, router: &Router, routes: &'c [RouteConfig]) -> Option<&'c str> {
+        let hit = router.find(&self.wanted(&self.path()))?;
+        Some(&routes[hit.route].name)
+    }
+}

@@ -1,0 +1,137 @@
+//! One fetch of an issuer's keys: the discovery document, if configured, and then the JWKS.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderValue, Request, StatusCode, header};
+use http_body_util::{BodyExt as _, Empty, Limited};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use thiserror::Error;
+use tokio::io::AsyncReadExt as _;
+use tokio::task::JoinSet;
+
+use crate::transport::socket::Socket;
+use crate::transport::stream::Stream;
+use crate::transport::tls::{ClientTls, ClientTlsOptions, ServerCheck, TlsError};
+use weir_io::connector::Connector;
+use weir_settings::consumers::{DiscoveryError, KeysUrl, NoKeys, PublishedKeys, TOKEN_BYTES_MAX};
+
+/// Enough for a hundred keys with their certificates.
+const DOCUMENT_BYTES_MAX: usize = 512 << 10;
+/// Timeout of one request. It leaves time for the next name server if the first one is silent.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+const USER_AGENT: HeaderValue = HeaderValue::from_static("weir");
+/// The Kubernetes API server returns 406 unless the media type of RFC 7517 §8.5 is accepted.
+const ACCEPT: HeaderValue = HeaderValue::from_static("application/json, application/jwk-set+json, */*;q=0.1");
+
+/// Why a fetch failed.
+#[derive(Debug, Error)]
+pub(super) enum FetchError {
+    #[error("connection failed: {0}")]
+    Connect(#[from] io::Error),
+    #[error("{0}")]
+    Tls(#[from] TlsError),
+    #[error("failed to read the bearer token from {}: {}", .0.display(), .1)]
+    Token(PathBuf, #[source] io::Error),
+    #[error("invalid response: {0}")]
+    Http(#[from] hyper::Error),
+    #[error("unexpected status {0}")]
+    Status(StatusCode),
+    #[error("response is incomplete or exceeds {DOCUMENT_BYTES_MAX} bytes")]
+    Body,
+    #[error(transparent)]
+    Discovery(#[from] DiscoveryError),
+    #[error("discovered JWKS {0}: {1}")]
+    Discovered(String, #[source] Box<Self>),
+    #[error(transparent)]
+    Keys(#[from] NoKeys),
+    #[error("request timed out")]
+    Timeout,
+}
+
+/// Fetches `keys` and updates their cache. Returns the number of keys.
+pub(super) async fn refresh(keys: &PublishedKeys, connector: &Connector) -> Result<usize, FetchError> {
+    let get = async |url: &KeysUrl| {
+        let response = tokio::time::timeout(TIMEOUT, get(url, keys, connector)).await;
+        response.unwrap_or(Err(FetchError::Timeout))
+    };
+    keys.fetch_started();
+    let mut document = get(keys.url()).await?;
+    if keys.options().is_discovery() {
+        let url = keys.discover(&document)?;
+        let jwks = get(&url).await;
+        document = jwks.map_err(|error| FetchError::Discovered(url.to_string(), Box::new(error)))?;
+    }
+    Ok(keys.renew(&document)?)
+}
+
+async fn get(url: &KeysUrl, keys: &PublishedKeys, connector: &Connector) -> Result<Bytes, FetchError> {
+    let mut request = Request::new(Empty::<Bytes>::new());
+    *request.uri_mut() = url.path.clone().into();
+    let headers = request.headers_mut();
+    headers.insert(header::ACCEPT, ACCEPT);
+    headers.insert(header::USER_AGENT, USER_AGENT);
+    headers.extend(url.authority().parse().ok().map(|host| (header::HOST, host)));
+    // A discovery document must not be able to send the token to another host.
+    let is_configured_host = url.tls && url.authority() == keys.url().authority();
+    if let Some(path) = keys.options().bearer_token_file().filter(|_| is_configured_host) {
+        let token = bearer_token(path).await;
+        headers.insert(
+            header::AUTHORIZATION,
+            token.map_err(|error| FetchError::Token(path.to_owned(), error))?,
+        );
+    }
+    let stream = if url.tls {
+        let socket = Socket(connector.tunneled(&url.host, url.port).await?);
+        let tls = client_tls(keys.options().ca().map(Path::to_owned)).await?;
+        Stream::Tls(Box::new(tls.connect(&url.host, socket).await?))
+    } else {
+        // A proxy could replace keys that are sent in plaintext.
+        Stream::Plain(Socket(connector.direct(&url.host, url.port).await?))
+    };
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    // Dropping the set closes the connection.
+    let mut connections = JoinSet::new();
+    connections.spawn_local(connection);
+    let response = sender.send_request(request).await?;
+    if response.status() != StatusCode::OK {
+        return Err(FetchError::Status(response.status()));
+    }
+    let body = Limited::new(response.into_body(), DOCUMENT_BYTES_MAX)
+        .collect()
+        .await;
+    Ok(body.map_err(|_| FetchError::Body)?.to_bytes())
+}
+
+/// Reads the file for each fetch, because the kubelet rotates service account tokens.
+async fn bearer_token(path: &Path) -> io::Result<HeaderValue> {
+    let mut token = String::new();
+    let file = tokio::fs::File::open(path).await?;
+    file.take(TOKEN_BYTES_MAX as u64)
+        .read_to_string(&mut token)
+        .await?;
+    let mut value = HeaderValue::try_from(format!("Bearer {}", token.trim())).map_err(io::Error::other)?;
+    value.set_sensitive(true);
+    Ok(value)
+}
+
+async fn client_tls(ca: Option<PathBuf>) -> Result<ClientTls, FetchError> {
+    let load = move || {
+        let options = ClientTlsOptions {
+            check: ca
+                .as_deref()
+                .map_or(ServerCheck::System, ServerCheck::Authorities),
+            identity: None,
+            http2: false,
+        };
+        ClientTls::load(&options, None)
+    };
+    let loaded = tokio::task::spawn_blocking(load)
+        .await
+        .map_err(io::Error::other)??;
+    Ok(loaded.ok_or_else(|| io::Error::other("TLS is not initialized"))?)
+}

@@ -1,0 +1,174 @@
+//! The addresses that clients connect to, from one configuration to the next.
+//!
+//! A listener whose address stays keeps its sockets, and so its clients. New ones are bound before anything of their
+//! configuration is in force. Those that are gone are closed by the workers.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use thiserror::Error;
+
+use weir_io::sockets;
+use weir_settings::config::{ListenerConfig, clash};
+
+/// An address that clients connect to, with a socket for each worker.
+pub(crate) struct Listening {
+    /// As it was configured: port 0 stays what it is.
+    asked: SocketAddr,
+    address: SocketAddr,
+    /// That of each worker, until it takes it.
+    sockets: Mutex<Vec<Option<TcpListener>>>,
+}
+
+/// An address that cannot be listened on.
+#[derive(Debug, Error)]
+#[error("cannot listen on {address}: {source}")]
+pub(crate) struct NotBound {
+    pub(crate) address: SocketAddr,
+    pub(crate) source: io::Error,
+}
+
+/// All listeners that may have an open socket.
+#[derive(Default)]
+pub(crate) struct Bound(Mutex<Vec<Weak<Listening>>>);
+
+impl Listening {
+    /// Where it is, with the port that the system chose.
+    pub(crate) fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// The socket of the worker number `worker`. `None` if that has it already, or the listener is closed.
+    pub(crate) fn take(&self, worker: usize) -> Option<TcpListener> {
+        let mut sockets = self.sockets.lock().unwrap_or_else(PoisonError::into_inner);
+        sockets.get_mut(worker)?.take()
+    }
+
+    /// Closes what no worker has taken.
+    pub(crate) fn close(&self) {
+        let mut sockets = self.sockets.lock().unwrap_or_else(PoisonError::into_inner);
+        sockets.clear();
+    }
+}
+
+impl Bound {
+    /// The listeners of a configuration, in its order: those of `former` whose address stays, and new ones, each with a
+    /// socket for every one of `workers`.
+    ///
+    /// # Errors
+    /// The first address that cannot be bound, or that another program listens on. `former` goes on as it was.
+    pub(crate) fn follow(
+        &self,
+        former: &[Arc<Listening>],
+        listeners: &[ListenerConfig],
+        workers: usize,
+    ) -> Result<Vec<Arc<Listening>>, NotBound> {
+        let mut former: Vec<_> = former.iter().collect();
+        let keep = |listener: &ListenerConfig| {
+            let place = former.iter().position(|known| known.asked == listener.address)?;
+            Some(Arc::clone(former.remove(place)))
+        };
+        let kept: Vec<_> = listeners.iter().map(keep).collect();
+        let listeners = kept
+            .into_iter()
+            .zip(listeners)
+            .map(|(kept, listener)| match kept {
+                Some(kept) => Ok(kept),
+                None => self.bind(listener.address, workers),
+            });
+        listeners.collect()
+    }
+
+    fn bind(&self, asked: SocketAddr, workers: usize) -> Result<Arc<Listening>, NotBound> {
+        let bound = sockets::bind(asked, workers).or_else(|error| {
+            // This process may be in its own way: by a wider or narrower address, or one that it is about to close.
+            if error.kind() == io::ErrorKind::AddrInUse && self.has_part_of(asked) {
+                sockets::bind_shared(asked, workers)
+            } else {
+                Err(error)
+            }
+        });
+        let (address, sockets) = bound.map_err(|source| NotBound {
+            address: asked,
+            source,
+        })?;
+        let listening = Arc::new(Listening {
+            asked,
+            address,
+            sockets: Mutex::new(sockets.into_iter().map(Some).collect()),
+        });
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        known.retain(|one| one.strong_count() > 0);
+        known.push(Arc::downgrade(&listening));
+        Ok(listening)
+    }
+
+    fn has_part_of(&self, address: SocketAddr) -> bool {
+        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = known.iter().filter_map(Weak::upgrade);
+        known.any(|one| clash(one.address, address))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn listeners(addresses: &[SocketAddr]) -> Vec<ListenerConfig> {
+        addresses.iter().copied().map(ListenerConfig::from).collect()
+    }
+
+    /// A port that nobody listens on, at two addresses.
+    fn free() -> [SocketAddr; 2] {
+        let port = TcpListener::bind("0.0.0.0:0")
+            .unwrap()
+            .local_addr()
+            .unwrap()
+            .port();
+        [([127, 0, 0, 1], port).into(), ([0, 0, 0, 0], port).into()]
+    }
+
+    #[test]
+    fn a_listener_whose_address_stays_is_the_same_wherever_it_stands() {
+        let bound = Bound::default();
+        let any = SocketAddr::from(([127, 0, 0, 1], 0));
+        let [one, _] = free();
+        let first = bound.follow(&[], &listeners(&[one, any, any]), 2).unwrap();
+        assert_eq!(first[0].address(), one);
+        assert_ne!(first[1].address(), first[2].address());
+        let second = bound.follow(&first, &listeners(&[any, one]), 2).unwrap();
+        assert!(Arc::ptr_eq(&second[0], &first[1]) && Arc::ptr_eq(&second[1], &first[0]));
+    }
+
+    #[test]
+    fn an_address_in_use_is_named_unless_this_process_itself_has_a_part_of_it() {
+        let bound = Bound::default();
+        let [narrow, wide] = free();
+        let first = bound.follow(&[], &listeners(&[narrow]), 2).unwrap();
+        let second = bound.follow(&first, &listeners(&[wide]), 2).unwrap();
+        drop(first);
+        let third = bound.follow(&second, &listeners(&[narrow]), 2).unwrap();
+        let stranger = Bound::default();
+        let refused = stranger.follow(&[], &listeners(&[narrow]), 2).err().unwrap();
+        assert!(
+            refused
+                .to_string()
+                .starts_with(&format!("cannot listen on {narrow}: ")),
+            "{refused}"
+        );
+        drop((second, third));
+        stranger.follow(&[], &listeners(&[narrow]), 2).unwrap();
+    }
+
+    #[test]
+    fn each_worker_takes_its_socket_once_and_none_of_a_closed_listener() {
+        let bound = Bound::default();
+        let any = listeners(&[([127, 0, 0, 1], 0).into()]);
+        let listening = bound.follow(&[], &any, 2).unwrap().remove(0);
+        assert!(listening.take(1).is_some() && listening.take(1).is_none() && listening.take(2).is_none());
+        listening.close();
+        assert!(listening.take(0).is_none());
+        std::net::TcpStream::connect(listening.address()).unwrap_err();
+    }
+}

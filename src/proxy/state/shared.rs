@@ -1,0 +1,271 @@
+//! What all workers of a proxy share for one configuration: routes and rules, made ready for requests.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use http::HeaderValue;
+use tokio::sync::{Semaphore, watch};
+
+use super::connection_limit::ClientSlots;
+use super::jwks::KeySignals;
+use crate::rate_limit::charge::{ChargePlan, RuleBook};
+use crate::rate_limit::metering::Metering;
+use crate::route::matching::candidate::Wanted;
+use crate::route::matching::router::{Hit, Router};
+use crate::route::policy::authentication::{Authentication, sources_in_queries};
+use crate::route::{Destination, LlmRoute, RouteState, by_name};
+use crate::telemetry::access_log::AccessLog;
+use crate::telemetry::metrics::registry::ProxyMetrics;
+use crate::telemetry::trace::RequestTracer;
+use crate::upstream::Upstreams;
+use crate::upstream::discovery::services::ServiceAddresses;
+use weir_core::limit::headers::HeaderNames;
+use weir_core::limit::{IdentityHasher, Limiter, Rules};
+use weir_node::admission::OnDue;
+use weir_node::{Decider, RuleCounters};
+use weir_settings::config::{Config, RouteConfig};
+use weir_settings::consumers::{Directory, PublishedKeys, Source};
+
+/// What all workers of a proxy share, for one configuration.
+pub struct ProxyShared {
+    pub(crate) config: Arc<Config>,
+    pub(crate) lasting: Lasting,
+    pub(crate) rules: Rules,
+    /// The places of the rules with `hits.hold: false`.
+    pub(crate) unheld: Vec<usize>,
+    pub(crate) counters: RuleCounters,
+    pub(crate) metering: Arc<Metering>,
+    router: Router,
+    pub(crate) routes: Vec<RouteState>,
+    pub(crate) consumers: Directory,
+    /// Some route asks requests whom they are from, and no client may say it for them.
+    pub(crate) authenticates: bool,
+    /// Whether a limit or an access rule depends on the client's address.
+    pub(crate) uses_client_address: bool,
+    pub(crate) upstreams: Arc<Upstreams>,
+    header_names: Arc<HeaderNames>,
+    pub(crate) access_log: Option<Arc<AccessLog>>,
+    /// Where credentials stand in queries.
+    pub(crate) credentials: Box<[Source]>,
+}
+
+/// What takes longest to make of a configuration, and needs nothing but that.
+pub(crate) struct Tables {
+    consumers: Directory,
+    router: Router,
+}
+
+impl Tables {
+    pub(crate) fn new(config: &Config) -> Self {
+        Self {
+            consumers: Directory::with_expiries(&config.consumers, &config.extensions.key_expiries),
+            router: Router::by_listener(&config.routes, &config.listen),
+        }
+    }
+
+    /// The keys that issuers of tokens publish, as far as they are known in those of `former`.
+    pub(crate) fn published_after(&mut self, former: &ProxyShared) -> Vec<Arc<PublishedKeys>> {
+        self.consumers.take_over(&former.consumers);
+        self.consumers.published()
+    }
+}
+
+/// What outlasts a configuration.
+#[derive(Clone)]
+pub(crate) struct Lasting {
+    decider: Decider,
+    hasher: IdentityHasher,
+    metrics: Arc<ProxyMetrics>,
+    node: HeaderValue,
+    connection_slots: Arc<Semaphore>,
+    client_slots: Option<Arc<ClientSlots>>,
+    tracer: Option<Arc<RequestTracer>>,
+    key_signals: Arc<KeySignals>,
+}
+
+impl ProxyShared {
+    /// Wires a proxy for `config`, with `limiter` as the judge and `hasher` to turn clients into keys.
+    ///
+    /// # Panics
+    /// If a route names an upstream that `config` does not have; a checked configuration has it.
+    #[must_use]
+    pub fn new(config: Arc<Config>, limiter: Arc<Limiter>, hasher: IdentityHasher, on_due: OnDue) -> Self {
+        let upstreams = Upstreams::new(&config.upstreams, &config.dns, config.proxy.workers);
+        let connections_max = config.proxy.connections_max;
+        let metrics = Arc::new(ProxyMetrics::new(config.proxy.workers));
+        let lasting = Lasting {
+            decider: Decider::new(&config, limiter, on_due, Arc::clone(metrics.decisions())),
+            metrics,
+            node: HeaderValue::from_str(config.node_id.as_str()).expect("a node id is visible ASCII"),
+            client_slots: ClientSlots::new(config.proxy.connections_per_client_max),
+            connection_slots: Arc::new(Semaphore::new(connections_max.clamp(1, Semaphore::MAX_PERMITS))),
+            hasher,
+            tracer: None,
+            key_signals: Arc::default(),
+        };
+        let tables = Tables::new(&config);
+        let shared = Self::build(config, tables, lasting, Arc::new(upstreams), None);
+        shared
+            .metrics()
+            .watch(&shared.upstreams, shared.consumers.published());
+        shared
+    }
+
+    /// For the rules that the limiter has in force.
+    pub(crate) fn build(
+        config: Arc<Config>,
+        Tables { consumers, router }: Tables,
+        lasting: Lasting,
+        upstreams: Arc<Upstreams>,
+        access_log: Option<Arc<AccessLog>>,
+    ) -> Self {
+        let limiter = lasting.decider.limiter();
+        let rules = limiter.rules();
+        limiter.names().set_bytes_max(config.limits.name_bytes);
+        let book = RuleBook::new(&config, &rules, &consumers);
+        let named = by_name(&config.upstreams);
+        let state = |route: &RouteConfig| {
+            let auth = route.auth.as_ref();
+            let authentication = auth.map(|auth| Authentication::new(auth, &consumers));
+            let counted = |upstream: Option<&str>| {
+                let plan = ChargePlan::new(&book, (route, upstream), &lasting.hasher);
+                let name = (route.name.clone(), upstream.unwrap_or_default().to_owned());
+                (plan, lasting.metrics.route(&name))
+            };
+            let mut state = RouteState::new(route, &named, authentication, counted);
+            state.llm = (config.extensions.llm(route)).map(|llm| Box::new(LlmRoute::new(llm, &named)));
+            state.with_idle_timeout(config.extensions.idle_timeout(route))
+        };
+        let unheld = config.limits.rules.iter().filter(|rule| !rule.holds);
+        let unheld: HashSet<_> = unheld.map(|rule| &rule.name).collect();
+        let unheld = rules.iter().filter(|(_, rule)| unheld.contains(&rule.name));
+        Self {
+            unheld: unheld.map(|(place, _)| place).collect(),
+            counters: lasting.decider.rule_counters(),
+            metering: Arc::new(Metering::new(
+                &rules,
+                &config.limits.rules,
+                lasting.decider.clone(),
+                &lasting.metrics.costs,
+            )),
+            routes: config.routes.iter().map(state).collect(),
+            router,
+            credentials: sources_in_queries(&config.routes),
+            uses_client_address: crate::telemetry::untrusted_proxies::uses_client_address(&config),
+            authenticates: config.routes.iter().any(|route| route.auth.is_some()),
+            consumers,
+            header_names: limiter.header_names(),
+            rules,
+            config,
+            lasting,
+            upstreams,
+            access_log,
+        }
+    }
+
+    /// Has requests for `service:` targets go to these addresses, as they change. Without it such targets have none.
+    #[must_use]
+    pub fn with_services(self, addresses: watch::Receiver<ServiceAddresses>) -> Self {
+        self.upstreams.take_services(addresses);
+        self
+    }
+
+    /// Writes what happens to requests to `log`.
+    #[must_use]
+    pub fn with_access_log(mut self, log: Option<AccessLog>) -> Self {
+        self.access_log = log.map(Arc::new);
+        if let Some(log) = &self.access_log {
+            self.metrics().watch_log(log);
+        }
+        self
+    }
+
+    /// Hands spans of requests to `tracer`.
+    #[must_use]
+    pub fn with_tracer(mut self, tracer: Option<RequestTracer>) -> Self {
+        self.lasting.tracer = tracer.map(Arc::new);
+        self
+    }
+
+    pub(crate) fn tracer(&self) -> Option<&RequestTracer> {
+        self.lasting.tracer.as_deref()
+    }
+
+    /// The access log, if one is written.
+    #[must_use]
+    pub fn access_log(&self) -> Option<&Arc<AccessLog>> {
+        self.access_log.as_ref()
+    }
+
+    /// What the request path counts about itself.
+    #[must_use]
+    pub fn metrics(&self) -> &Arc<ProxyMetrics> {
+        &self.lasting.metrics
+    }
+
+    /// Makes this configuration's memory budget the node's.
+    pub(crate) fn apply_memory_budget(&self) {
+        self.metrics()
+            .memory()
+            .configure(self.config.proxy.memory_bytes_max);
+    }
+
+    pub(crate) fn upstreams(&self) -> &Upstreams {
+        &self.upstreams
+    }
+
+    pub(crate) fn config(&self) -> &Config {
+        &self.config
+    }
+
+    pub(crate) fn limiter(&self) -> &Limiter {
+        self.lasting.decider.limiter()
+    }
+
+    pub(crate) fn decider(&self) -> &Decider {
+        &self.lasting.decider
+    }
+
+    pub(crate) fn hasher(&self) -> &IdentityHasher {
+        &self.lasting.hasher
+    }
+
+    pub(crate) fn header_names(&self) -> &HeaderNames {
+        &self.header_names
+    }
+
+    pub(crate) fn node(&self) -> &HeaderValue {
+        &self.lasting.node
+    }
+
+    pub(crate) fn connection_slots(&self) -> &Arc<Semaphore> {
+        &self.lasting.connection_slots
+    }
+
+    pub(crate) fn client_slots(&self) -> Option<&Arc<ClientSlots>> {
+        self.lasting.client_slots.as_ref()
+    }
+
+    pub(crate) fn key_signals(&self) -> &Arc<KeySignals> {
+        &self.lasting.key_signals
+    }
+
+    pub(crate) fn on_due(&self) -> &OnDue {
+        self.lasting.decider.on_due()
+    }
+
+    /// The name of the upstream that `destination` is, if it is one.
+    pub(crate) fn name_of(&self, destination: &Destination) -> Option<&str> {
+        let config = self.config.upstreams.get(destination.upstream()?)?;
+        Some(&config.name)
+    }
+
+    pub(crate) fn router(&self) -> &Router {
+        &self.router
+    }
+
+    pub(crate) fn route(&self, wanted: &Wanted<'_>) -> Option<(&RouteState, Hit<'_>)> {
+        let hit = self.router.find(wanted)?;
+        Some((self.routes.get(hit.route)?, hit))
+    }
+}

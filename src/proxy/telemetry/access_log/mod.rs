@@ -1,0 +1,303 @@
+//! The access log: one line for each request, written by a dedicated thread.
+//!
+//! The worker formats the line after the response, and never waits for a disk or a pipe. If the writer cannot keep up,
+//! lines are dropped and counted.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "a shell: lines carry the time of day and how long a request took"
+)]
+
+mod file;
+mod format;
+
+use std::cell::RefCell;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use http::header::{self, HeaderValue};
+use http::uri::PathAndQuery;
+use http::{Method, Request, StatusCode, Version};
+use rand::Rng;
+
+use format::{Line, TextBuffers, clipped};
+use weir_core::limit::Tokens;
+use weir_io::output;
+use weir_io::output::{Options, Output};
+use weir_settings::config::{AccessLogConfig, AccessLogFormat, AccessLogPath};
+
+/// The pause saves a wake-up and a system call for most lines.
+pub(crate) const OUTPUT: Options = Options {
+    pause: Duration::from_millis(10),
+    ..Options::new("the access log")
+};
+
+/// The maximum length of a logged method: twice that of the methods in use.
+const METHOD_BYTES_MAX: usize = 32;
+
+/// An open access log. Dropping it does not block, and queued lines are still written. A worker may drop it, when its last
+/// request from before a reload ends.
+pub struct AccessLog {
+    format: AccessLogFormat,
+    sample_permille: u32,
+    text_bytes: usize,
+    /// Outlives reloads that keep the path.
+    output: Arc<Output>,
+}
+
+impl AccessLog {
+    /// Opens the log in `config`. Returns `None` if access logging is disabled.
+    ///
+    /// # Errors
+    /// The file cannot be opened for appending, or the writer thread cannot be started.
+    pub fn open(config: &AccessLogConfig) -> io::Result<Option<Self>> {
+        let Some(format) = config.format else {
+            return Ok(None);
+        };
+        let output = match config.path.clone() {
+            AccessLogPath::Stdout => Output::start(OUTPUT, output::stdout()?),
+            AccessLogPath::Stderr => Output::start(OUTPUT, io::stderr()),
+            AccessLogPath::File(path) => {
+                Output::start_reopening(OUTPUT, file::open(&path)?, move || Some(file::open(&path)))
+            }
+        };
+        Ok(Some(Self::new(Arc::new(output?), format, config)))
+    }
+
+    /// Checks that the log in `config` can be opened, without side effects.
+    ///
+    /// # Errors
+    /// The log file cannot be opened.
+    pub fn check(config: &AccessLogConfig) -> io::Result<()> {
+        match &config.path {
+            AccessLogPath::File(path) if config.format.is_some() => file::check(path),
+            _ => Ok(()),
+        }
+    }
+
+    /// Creates a log that writes to `output`. Other settings come from `config`.
+    pub(crate) fn new(output: Arc<Output>, format: AccessLogFormat, config: &AccessLogConfig) -> Self {
+        Self {
+            format,
+            sample_permille: config.sample_permille,
+            text_bytes: config.text_bytes,
+            output,
+        }
+    }
+
+    pub(crate) fn output(&self) -> &Arc<Output> {
+        &self.output
+    }
+
+    /// Waits for a bounded time until the queued lines are written.
+    pub(crate) fn finish(&self) {
+        self.output.flush(output::FINAL_FLUSH);
+    }
+
+    /// Creates the entry of a request, if the request is sampled.
+    pub(crate) fn begin<B>(
+        self: &Arc<Self>,
+        request: &Request<B>,
+        client: &HeaderValue,
+        started: Instant,
+        rng: &mut impl Rng,
+    ) -> Option<Box<Entry>> {
+        if self.sample_permille < 1000 && rng.random_range(0..1000) >= self.sample_permille {
+            return None;
+        }
+        let headers = request.headers();
+        Some(Box::new(Entry {
+            log: Arc::clone(self),
+            time: SystemTime::now(),
+            started,
+            client: client.clone(),
+            method: request.method().clone(),
+            host: request
+                .uri()
+                .authority()
+                .and_then(|authority| HeaderValue::from_str(authority.as_str()).ok())
+                .or_else(|| headers.get(header::HOST).cloned()),
+            target: request.uri().path_and_query().cloned(),
+            version: request.version(),
+            user_agent: headers.get(header::USER_AGENT).cloned(),
+            referer: headers.get(header::REFERER).cloned(),
+            outcome: None,
+            bytes: 0,
+            complete: false,
+        }))
+    }
+}
+
+/// The outcome of a request, which is known once its response headers are.
+pub(crate) struct Outcome {
+    pub(crate) request_id: HeaderValue,
+    pub(crate) status: StatusCode,
+    /// Name of the consumer, if the route authenticates.
+    pub(crate) consumer: Option<String>,
+    /// Name of the route, if there was one.
+    pub(crate) route: Option<String>,
+    /// Name of the selected upstream, if there was one.
+    pub(crate) upstream: Option<String>,
+    /// The time until the upstream's response headers, if it answered.
+    pub(crate) upstream_time: Option<Duration>,
+    /// The rate limit decision, if any rule applied.
+    pub(crate) limit: Option<Verdict>,
+    /// The counted client.
+    pub(crate) counted: Option<Counted>,
+    /// Its cost under each rule that counted it.
+    pub(crate) costs: Vec<(String, u64)>,
+    /// Its token usage, under a rule with `hits.usage`.
+    pub(crate) usage: Option<Box<Usage>>,
+    /// The shadow rules that would have denied it.
+    pub(crate) shadowed: Vec<String>,
+    /// The reason for a response from Weir itself, as sent to the client.
+    pub(crate) refusal: Option<String>,
+    /// Why its JWT was rejected.
+    pub(crate) token_rejection: Option<&'static str>,
+}
+
+/// The tokens that a request was charged for.
+pub(crate) struct Usage {
+    pub(crate) model: Option<String>,
+    pub(crate) tokens: Tokens,
+    /// The reason, if the tokens are an estimate.
+    pub(crate) estimated: Option<&'static str>,
+}
+
+/// The rate limit decision for a request.
+pub(crate) enum Verdict {
+    Admitted,
+    Denied(Denial),
+}
+
+/// The client as counted by the rule that denied the request, or else by the rule with the least remaining.
+#[derive(Clone)]
+pub(crate) struct Counted {
+    /// Name of the rule.
+    pub(crate) rule: String,
+    /// The client's identity, such as an address, a header value or a path.
+    pub(crate) value: String,
+}
+
+/// The rule that denied a request, and the reason.
+pub(crate) struct Denial {
+    /// Name of the rule, or `*` for a list that applies to all rules.
+    pub(crate) rule: String,
+    /// The period of the window that denied the request, if any.
+    pub(crate) window: Option<String>,
+    pub(crate) reason: &'static str,
+}
+
+/// The entry of one request. It is written when dropped: after the last byte of the response, or when the client
+/// disconnects.
+pub(crate) struct Entry {
+    log: Arc<AccessLog>,
+    time: SystemTime,
+    started: Instant,
+    client: HeaderValue,
+    method: Method,
+    host: Option<HeaderValue>,
+    target: Option<PathAndQuery>,
+    version: Version,
+    user_agent: Option<HeaderValue>,
+    referer: Option<HeaderValue>,
+    outcome: Option<Outcome>,
+    bytes: u64,
+    complete: bool,
+}
+
+impl Entry {
+    /// Replaces the logged request target with one that contains no secrets.
+    pub(crate) fn retarget(&mut self, target: PathAndQuery) {
+        self.target = Some(target);
+    }
+
+    /// Records the outcome of the request.
+    pub(crate) fn conclude(&mut self, outcome: Outcome) {
+        self.outcome = Some(outcome);
+    }
+
+    /// Adds the `usage` of a concluded request, and the `costs` that follow from it.
+    pub(crate) fn add_usage(&mut self, usage: Usage, costs: impl Iterator<Item = (String, u64)>) {
+        if let Some(outcome) = &mut self.outcome {
+            outcome.usage = Some(Box::new(usage));
+            outcome.costs.extend(costs);
+        }
+    }
+
+    /// Counts bytes of the response's body.
+    pub(crate) fn sent(&mut self, bytes: usize) {
+        self.bytes += bytes as u64;
+    }
+
+    /// Records that the whole body was passed to the connection.
+    pub(crate) fn complete(&mut self) {
+        self.complete = true;
+    }
+
+    fn line<'e>(&'e self) -> Line<'e> {
+        let outcome = self.outcome.as_ref();
+        let text_bytes = self.log.text_bytes;
+        let text = |bytes: &'e [u8]| (text_bytes > 0).then(|| clipped(bytes, text_bytes));
+        let field = |value: &'e Option<HeaderValue>| text(value.as_ref()?.as_bytes());
+        let (limit, denial) = match outcome.and_then(|outcome| outcome.limit.as_ref()) {
+            None => (None, None),
+            Some(Verdict::Admitted) => (Some("admitted"), None),
+            Some(Verdict::Denied(denial)) => (Some("denied"), Some(denial)),
+        };
+        let usage = outcome.and_then(|outcome| outcome.usage.as_deref());
+        Line {
+            time: self.time,
+            request_id: outcome.and_then(|outcome| outcome.request_id.to_str().ok()),
+            client: self.client.to_str().unwrap_or_default(),
+            method: clipped(self.method.as_str().as_bytes(), METHOD_BYTES_MAX),
+            host: field(&self.host),
+            path: text(self.target.as_ref().map_or("", PathAndQuery::as_str).as_bytes()),
+            protocol: format::protocol(self.version),
+            // The client disconnected before the response headers. nginx logs that as 499.
+            status: outcome.map_or(499, |outcome| outcome.status.as_u16()),
+            bytes: self.bytes,
+            complete: self.complete,
+            duration_ms: format::millis(self.started.elapsed()),
+            upstream_ms: outcome
+                .and_then(|outcome| outcome.upstream_time)
+                .map(format::millis),
+            consumer: outcome.and_then(|outcome| outcome.consumer.as_deref()),
+            route: outcome.and_then(|outcome| outcome.route.as_deref()),
+            upstream: outcome.and_then(|outcome| outcome.upstream.as_deref()),
+            limit,
+            rule: denial.map(|denial| denial.rule.as_str()),
+            window: denial.and_then(|denial| denial.window.as_deref()),
+            reason: denial
+                .map(|denial| denial.reason)
+                .or_else(|| outcome?.token_rejection),
+            counted_by: outcome.and_then(|outcome| Some(outcome.counted.as_ref()?.rule.as_str())),
+            counted: outcome.and_then(|outcome| text(outcome.counted.as_ref()?.value.as_bytes())),
+            shadowed: outcome.map_or(&[], |outcome| outcome.shadowed.as_slice()),
+            refusal: outcome.and_then(|outcome| outcome.refusal.as_deref()),
+            user_agent: field(&self.user_agent),
+            referer: field(&self.referer),
+            cost: outcome.map_or(&[], |outcome| outcome.costs.as_slice()),
+            model: usage.and_then(|usage| usage.model.as_deref()),
+            tokens: usage.map(|usage| usage.tokens),
+            estimated: usage.and_then(|usage| usage.estimated),
+        }
+    }
+}
+
+impl Drop for Entry {
+    fn drop(&mut self) {
+        thread_local! {
+            static BUFFERS: RefCell<TextBuffers> = RefCell::default();
+        }
+        let line = self.line();
+        self.log.output.send(match self.log.format {
+            AccessLogFormat::Json => line.as_json(),
+            AccessLogFormat::Text => BUFFERS.with_borrow_mut(|buffers| line.as_text(buffers).to_vec()),
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests;

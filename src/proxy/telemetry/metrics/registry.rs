@@ -1,0 +1,832 @@
+//! What the request path counts about itself, for operators.
+//!
+//! Every worker counts in a shard of its own, so workers share no cache line; readers add the shards up.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+
+use super::counter::{Count, Responses, RouteName, add_all};
+use crate::rate_limit::metering::metrics::CostCounts;
+use crate::runtime::memory_budget::MemoryBudget;
+use crate::telemetry::access_log::AccessLog;
+use crate::telemetry::untrusted_proxies::{Traffic, UntrustedProxies};
+use crate::upstream::Upstreams;
+use crate::upstream::cluster::stats::UpstreamReading;
+use weir_io::metrics::{Metric, counter, gauge, histogram};
+use weir_io::problem::Problems;
+use weir_node::{DecisionCounts, DenialReading, Tallies, Tally};
+use weir_settings::config::RouteConfig;
+use weir_settings::consumers::{PublishedKeys, TokenRejection};
+
+pub use weir_node::admission::{LATENCY_BUCKETS, WaitEnd};
+
+/// Counters of the request path. Readers call [`ProxyMetrics::snapshot`].
+pub struct ProxyMetrics {
+    shards: Box<[Shard]>,
+    routes: Tallies<RouteName, Responses>,
+    /// The responses of removed routes, which remain part of the totals.
+    removed_routes: Mutex<RouteReading>,
+    /// Of requests without a route.
+    unrouted: Arc<Tally<Responses>>,
+    decisions: Arc<DecisionCounts>,
+    upstreams: ArcSwapOption<Upstreams>,
+    issuer_keys: ArcSwap<Vec<Arc<PublishedKeys>>>,
+    /// The dropped lines of the current access log.
+    access_log: ArcSwapOption<AtomicU64>,
+    /// What former access logs dropped.
+    dropped_before: AtomicU64,
+    certificates: ArcSwap<Vec<CertificateReading>>,
+    reloads: [AtomicU64; ReloadOutcome::ALL.len()],
+    refused_certificates: AtomicU64,
+    problems: Arc<Problems>,
+    memory: MemoryBudget,
+    pub(crate) untrusted_proxies: UntrustedProxies,
+    pub(crate) costs: CostCounts,
+}
+
+/// How an upstream failed a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UpstreamFailure {
+    /// Its name has no address.
+    Unresolved,
+    /// It refused the connection or could not be reached.
+    Connect,
+    /// Its TLS handshake failed, as when its certificate is not trusted.
+    TlsHandshake,
+    /// It did not accept a connection in time.
+    ConnectTimeout,
+    /// No connection came free for it in time, or too many requests waited for one.
+    Overloaded,
+    /// It did not send the head of a response in time.
+    ResponseTimeout,
+    /// The connection broke before the head of a response, or what came was no HTTP.
+    Broken,
+    /// The connection broke in the body of a response.
+    Body,
+    /// It paused for too long in the body of a response, or that took too long.
+    BodyTimeout,
+    /// The request took too long in all, before the head of a response.
+    TotalTimeout,
+}
+
+impl UpstreamFailure {
+    /// Every way to fail, in the order of [`UpstreamReading::failures`].
+    pub const ALL: [Self; 10] = [
+        Self::Unresolved,
+        Self::Connect,
+        Self::TlsHandshake,
+        Self::ConnectTimeout,
+        Self::Overloaded,
+        Self::ResponseTimeout,
+        Self::Broken,
+        Self::Body,
+        Self::BodyTimeout,
+        Self::TotalTimeout,
+    ];
+
+    /// The name in metrics.
+    #[must_use]
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Unresolved => "unresolved",
+            Self::Connect => "connect",
+            Self::TlsHandshake => "tls_handshake",
+            Self::ConnectTimeout => "connect_timeout",
+            Self::Overloaded => "overloaded",
+            Self::ResponseTimeout => "response_timeout",
+            Self::Broken => "broken",
+            Self::Body => "body",
+            Self::BodyTimeout => "body_timeout",
+            Self::TotalTimeout => "total_timeout",
+        }
+    }
+}
+
+/// How a connection failed before HTTP began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransportFailure {
+    /// It had to begin with a PROXY header of a trusted proxy, and did not.
+    ProxyHeader,
+    /// Its TLS handshake failed.
+    TlsHandshake,
+}
+
+impl TransportFailure {
+    /// Every way to fail, in the order of [`ProxySnapshot::transport_failures`].
+    pub const ALL: [Self; 2] = [Self::ProxyHeader, Self::TlsHandshake];
+
+    /// The name in metrics.
+    #[must_use]
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::ProxyHeader => "proxy_header",
+            Self::TlsHandshake => "tls_handshake",
+        }
+    }
+}
+
+/// Why Weir refused a request, or found no response to pass on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RefusalReason {
+    /// It breaks a rule of HTTP, or asks for what Weir does not do.
+    Malformed,
+    /// Its head or its body exceeds a limit.
+    TooLarge,
+    /// It came too slowly.
+    TooSlow,
+    /// A method that a gateway has no use for.
+    Method,
+    /// No route takes it.
+    NoRoute,
+    /// Its route is not for the address that it comes from.
+    Address,
+    /// It does not prove whom it is from.
+    Unauthenticated,
+    /// A list refuses whoever it is from, or it lacks what it would be counted by.
+    Barred,
+    /// A rate limit is used up.
+    RateLimit,
+    /// Its upstream gave no response; [`UpstreamFailure`] says why.
+    Upstream,
+    /// Its client broke it off.
+    ClientGone,
+}
+
+impl RefusalReason {
+    /// Every reason, in the order of [`ProxySnapshot::refused`].
+    pub const ALL: [Self; 11] = [
+        Self::Malformed,
+        Self::TooLarge,
+        Self::TooSlow,
+        Self::Method,
+        Self::NoRoute,
+        Self::Address,
+        Self::Unauthenticated,
+        Self::Barred,
+        Self::RateLimit,
+        Self::Upstream,
+        Self::ClientGone,
+    ];
+
+    /// The name in metrics.
+    #[must_use]
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Malformed => "malformed",
+            Self::TooLarge => "too_large",
+            Self::TooSlow => "too_slow",
+            Self::Method => "method",
+            Self::NoRoute => "no_route",
+            Self::Address => "address",
+            Self::Unauthenticated => "unauthenticated",
+            Self::Barred => "barred",
+            Self::RateLimit => "rate_limit",
+            Self::Upstream => "upstream",
+            Self::ClientGone => "client_gone",
+        }
+    }
+}
+
+/// The result of a subrequest to an external authentication service, or of a TLS passthrough connection.
+#[derive(Clone, Copy)]
+pub(crate) enum Outcome {
+    Allowed,
+    Denied,
+    Failed,
+}
+
+impl Outcome {
+    /// In declaration order.
+    const LABELS: [&str; 3] = ["allowed", "denied", "failed"];
+}
+
+/// What became of changed certificate files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReloadOutcome {
+    /// They are in force.
+    Changed,
+    /// They could not be used; those before still are in force.
+    Refused,
+}
+
+impl ReloadOutcome {
+    /// Every outcome, in the order of [`ProxySnapshot::certificate_reloads`].
+    pub const ALL: [Self; 2] = [Self::Changed, Self::Refused];
+
+    /// The name in metrics.
+    #[must_use]
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Changed => "changed",
+            Self::Refused => "refused",
+        }
+    }
+}
+
+/// A certificate that is in force.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CertificateReading {
+    /// The file that it came from.
+    pub file: String,
+    /// The second since 1970 (UTC) from which clients refuse it.
+    pub not_after: u64,
+}
+
+/// The responses to the requests of one route.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RouteReading {
+    /// Its name; empty for requests without a route.
+    pub route: String,
+    /// The upstream that it leads to; empty where it answers by itself.
+    pub upstream: String,
+    /// By status class; index 0 is 1xx.
+    pub responses: [u64; 5],
+    /// By the time from request head to response head: not cumulative, in the order of [`LATENCY_BUCKETS`], and at last
+    /// what is slower.
+    pub latency: [u64; LATENCY_BUCKETS.len() + 1],
+    /// Sum of those times in microseconds.
+    pub latency_micros: u64,
+}
+
+impl RouteReading {
+    fn add(&mut self, shard: &Responses) {
+        add_all(&mut self.responses, &shard.by_class);
+        add_all(&mut self.latency, &shard.by_latency);
+        self.latency_micros += shard.micros.get();
+    }
+}
+
+/// Sums over all workers at about one time.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProxySnapshot {
+    /// Responses by status class; index 0 is 1xx.
+    pub responses: [u64; 5],
+    /// Responses of Weir's own that refuse a request, in the order of [`RefusalReason::ALL`].
+    pub refused: [u64; RefusalReason::ALL.len()],
+    /// Limited requests that were admitted.
+    pub admitted: u64,
+    /// Limited requests that were denied.
+    pub denied: u64,
+    /// Of those, requests that lacked nothing but rights at the end: peers may have had some.
+    pub denied_short: u64,
+    /// Of those denied, requests in a bounded window that this node has no share of.
+    pub denied_without_share: u64,
+    /// What each rule denied, or would have denied.
+    pub denials: Vec<DenialReading>,
+    /// Requests that began to wait for rights. Those that no [`ProxySnapshot::waits`] has wait now.
+    pub waits_started: u64,
+    /// Requests that found too many waiting to wait themselves.
+    pub turned_away: u64,
+    /// Waits that ended, in the order of [`WaitEnd::ALL`].
+    pub waits: [u64; WaitEnd::ALL.len()],
+    /// Waits by how long they were: not cumulative, in the order of [`LATENCY_BUCKETS`], and at last what is
+    /// longer.
+    pub wait_time: [u64; LATENCY_BUCKETS.len() + 1],
+    /// Sum of those times in microseconds.
+    pub wait_micros: u64,
+    /// Requests being answered now.
+    pub in_flight: u64,
+    /// Client connections open now.
+    pub connections: u64,
+    /// Client connections accepted since the start.
+    pub accepted: u64,
+    /// Of those, connections closed at once since their client had too many.
+    pub connections_refused: u64,
+    /// Lines of the access log that were dropped.
+    pub access_log_dropped: u64,
+    /// TLS handshakes with clients that were finished.
+    pub tls_handshakes: u64,
+    /// Connections that failed before HTTP began, in the order of [`TransportFailure::ALL`].
+    pub transport_failures: [u64; TransportFailure::ALL.len()],
+    /// Changes of certificate files, in the order of [`ReloadOutcome::ALL`].
+    pub certificate_reloads: [u64; ReloadOutcome::ALL.len()],
+    /// Listeners and upstreams whose files could not be used at the last look.
+    pub certificates_refused: u64,
+    /// The certificates in force, by file.
+    pub certificates: Vec<CertificateReading>,
+    /// Connections made to upstreams since the start.
+    pub upstream_connections: u64,
+    /// Responses by the time from request head to response head: not cumulative, in the order of
+    /// [`LATENCY_BUCKETS`], and at last what is slower.
+    pub latency: [u64; LATENCY_BUCKETS.len() + 1],
+    /// Sum of those times in microseconds.
+    pub latency_micros: u64,
+    /// Each upstream, in the order of the configuration.
+    pub upstreams: Vec<UpstreamReading>,
+    /// Each current route.
+    pub routes: Vec<RouteReading>,
+    /// Requests that each rule admitted, by its name.
+    pub admitted_by_rule: Vec<(String, u64)>,
+}
+
+impl ProxyMetrics {
+    /// What a scrape has of them beside [`ProxySnapshot`]. A new metric is an entry here, such as
+    /// `weir_io::metrics::counter("connections_accepted", &[], "…", |it, to| to.one(it.sum(|shard| &shard.accepted)))`.
+    pub const METRICS: &[Metric<Self>] = &[
+        histogram(
+            "confirmation_wait_seconds",
+            &[],
+            "Time requests spent waiting for a lease (burst protection)",
+            |it, to| to.one(&it.decisions.waits().leases().histogram()),
+        ),
+        counter(
+            "confirmation_waits_overdue",
+            &[],
+            "Requests decided without burst protection because the wait for a lease timed out",
+            |it, to| to.one(it.decisions.waits().leases().overdue()),
+        ),
+        counter(
+            "queue_waits",
+            &["outcome"],
+            "Requests that left a rule's queue: served, timed_out (denied) or client_gone",
+            |it, to| {
+                let counts = it.decisions.waits().queues().outcomes();
+                for end in [WaitEnd::Served, WaitEnd::TimedOut, WaitEnd::ClientGone] {
+                    to.of([end.label()], counts[end as usize]);
+                }
+            },
+        ),
+        histogram(
+            "queue_wait_seconds",
+            &[],
+            "Time requests spent in a rule's queue",
+            |it, to| to.one(&it.decisions.waits().queues().histogram()),
+        ),
+        gauge(
+            "memory_budget_bytes",
+            &[],
+            "Memory budget (`proxy.memory_bytes_max`)",
+            |it, to| {
+                to.one(it.memory.bytes_max());
+            },
+        ),
+        gauge(
+            "memory_used_bytes",
+            &[],
+            "Resident anonymous memory, which counts toward the budget",
+            |it, to| {
+                to.one(it.memory.used_bytes());
+            },
+        ),
+        gauge(
+            "memory_upload_bytes",
+            &[],
+            "HTTP/2 request body bytes waiting for upstreams",
+            |it, to| {
+                to.one(it.memory.upload_bytes());
+            },
+        ),
+        counter(
+            "memory_rejected_requests",
+            &[],
+            "Requests rejected with 503 near the memory budget",
+            |it, to| {
+                to.one(it.sum(|shard| &shard.memory_rejected));
+            },
+        ),
+        counter(
+            "memory_closed_connections",
+            &[],
+            "Client connections closed because the memory budget was exceeded",
+            |it, to| {
+                to.one(it.sum(|shard| &shard.memory_closed));
+            },
+        ),
+        counter(
+            "tokens_rejected",
+            &["reason"],
+            "JWTs rejected, including those of requests that continued as anonymous",
+            |it, to| {
+                for reason in TokenRejection::ALL {
+                    to.of(
+                        [reason.label()],
+                        it.sum(|shard| &shard.tokens_rejected[*reason as usize]),
+                    );
+                }
+            },
+        ),
+        counter(
+            "external_auth_requests",
+            &["outcome"],
+            "Subrequests to external authentication services: allowed, denied or failed",
+            |it, to| {
+                for (index, outcome) in Outcome::LABELS.into_iter().enumerate() {
+                    to.of([outcome], it.sum(|shard| &shard.external_auth[index]));
+                }
+            },
+        ),
+        counter(
+            "tls_passthrough_connections",
+            &["outcome"],
+            "TLS passthrough connections: allowed, denied by address, or failed to reach the upstream",
+            |it, to| {
+                for (index, outcome) in Outcome::LABELS.into_iter().enumerate() {
+                    to.of([outcome], it.sum(|shard| &shard.tls_passthrough[index]));
+                }
+            },
+        ),
+        counter(
+            "untrusted_forwarded_requests",
+            &[],
+            "Requests whose forwarding header was ignored, because their source is not a [trusted proxy](client-ip.md)",
+            |it, to| to.one(it.sum(|shard| &shard.forwarded_untrusted)),
+        ),
+        counter("mirrored_requests", &[], "Requests mirrored", |it, to| {
+            to.one(it.sum(|shard| &shard.mirrored));
+        }),
+        counter(
+            "mirrored_requests_refused",
+            &[],
+            "Requests not mirrored because too many were in flight, or the body was too large or incomplete",
+            |it, to| to.one(it.sum(|shard| &shard.mirrored_refused)),
+        ),
+        counter(
+            "rule_cost",
+            &["rule"],
+            "Hits charged by a rule with `hits.usage` or `hits.response_header`, such as [tokens or money](llm.md)",
+            |it, to| to.each(&it.costs.costs()),
+        ),
+        counter(
+            "rule_cost_estimates",
+            &["rule", "reason"],
+            "Requests [charged an estimate](llm.md#estimates) because their cost could not be read",
+            |it, to| {
+                for (rule, reason, count) in it.costs.estimates() {
+                    to.of([rule.as_str(), reason], count);
+                }
+            },
+        ),
+        counter(
+            "rule_price_fallbacks",
+            &["rule"],
+            "Requests whose model had [no price of its own](llm.md#prices)",
+            |it, to| to.each(&it.costs.price_fallbacks()),
+        ),
+        counter(
+            "requests_rate_limited",
+            &["route", "upstream"],
+            "Requests denied by a rate limit (status 429 unless the rule sets another)",
+            |it, to| {
+                let routes = it.routes.read(|name, shards| {
+                    let denied = shards.map(|shard| shard.rate_limited.get());
+                    (name.clone(), denied.sum::<u64>())
+                });
+                for ((route, upstream), denied) in &routes {
+                    to.of([route.as_str(), upstream.as_str()], *denied);
+                }
+            },
+        ),
+    ];
+
+    pub(crate) fn new(workers: usize) -> Self {
+        let routes = Tallies::new(workers);
+        Self {
+            shards: (0..workers.max(1)).map(|_| Shard::default()).collect(),
+            unrouted: routes.of(&RouteName::default()),
+            routes,
+            removed_routes: Mutex::default(),
+            decisions: Arc::new(DecisionCounts::new(workers)),
+            upstreams: ArcSwapOption::empty(),
+            issuer_keys: ArcSwap::default(),
+            access_log: ArcSwapOption::empty(),
+            dropped_before: AtomicU64::new(0),
+            certificates: ArcSwap::default(),
+            reloads: Default::default(),
+            refused_certificates: AtomicU64::default(),
+            problems: Arc::default(),
+            memory: MemoryBudget::new(),
+            untrusted_proxies: UntrustedProxies::default(),
+            costs: CostCounts::new(workers),
+        }
+    }
+
+    pub(crate) fn memory(&self) -> &MemoryBudget {
+        &self.memory
+    }
+
+    /// Returns the counters of limit decisions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn decisions(&self) -> &Arc<DecisionCounts> {
+        &self.decisions
+    }
+
+    /// Returns the rules that recently could not read the cost of a response.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rules_with_unreadable_costs(&self) -> Vec<String> {
+        self.costs.unreadable_rules(weir_io::clock::wall_clock())
+    }
+
+    /// Returns models that recently paid a fallback price.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unpriced_models(&self) -> Vec<String> {
+        self.costs
+            .unpriced_models(weir_io::clock::wall_clock())
+            .into_iter()
+            .collect()
+    }
+
+    /// Returns the set in which the proxy raises problems.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn problems(&self) -> &Arc<Problems> {
+        &self.problems
+    }
+
+    /// Returns the address of a load balancer that is probably missing from `proxy.trusted_proxies`, if there is new evidence.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn untrusted_proxy(&self) -> Option<std::net::IpAddr> {
+        let totals = Traffic {
+            forwarded: self.sum(|shard| &shard.forwarded_untrusted),
+            direct: self.sum(|shard| &shard.direct_connections),
+        };
+        self.untrusted_proxies
+            .detect(totals, weir_io::clock::wall_clock())
+    }
+
+    /// Returns the number of requests and connections that were shed to stay within the memory budget.
+    #[must_use]
+    pub fn shed_for_memory(&self) -> u64 {
+        self.sum(|shard| &shard.memory_rejected) + self.sum(|shard| &shard.memory_closed)
+    }
+
+    /// Returns the denials of each rule, without the cost of a [`ProxyMetrics::snapshot`].
+    #[must_use]
+    pub fn denial_readings(&self) -> Vec<DenialReading> {
+        self.decisions.denials()
+    }
+
+    /// Reads these upstreams and issuers from now on.
+    pub(crate) fn watch(&self, upstreams: &Arc<Upstreams>, issuer_keys: Vec<Arc<PublishedKeys>>) {
+        self.issuer_keys.store(issuer_keys.into());
+        self.upstreams.store(Some(Arc::clone(upstreams)));
+    }
+
+    /// Reads what this access log drops from now on.
+    pub(crate) fn watch_log(&self, log: &AccessLog) {
+        let dropped = log.output().dropped();
+        let former = self.access_log.swap(Some(Arc::clone(dropped)));
+        if let Some(former) = former.filter(|former| !Arc::ptr_eq(former, dropped)) {
+            self.dropped_before.fetch_add(former.load(Relaxed), Relaxed);
+        }
+    }
+
+    /// What the responses to requests without a route are counted in.
+    pub(crate) fn unrouted(&self) -> &Tally<Responses> {
+        &self.unrouted
+    }
+
+    /// What the responses to the requests of a route are counted in.
+    pub(crate) fn route(&self, name: &RouteName) -> Arc<Tally<Responses>> {
+        self.routes.of(name)
+    }
+
+    /// Removes the series of the route and upstream pairs that `routes` does not have.
+    pub(crate) fn retain_routes(&self, routes: &[RouteConfig]) {
+        let actions: HashMap<_, _> = routes.iter().map(|route| (&route.name, &route.action)).collect();
+        let is_current = |(route, upstream): &RouteName| {
+            let action = actions.get(route);
+            action.is_some_and(|it| upstream.is_empty() || it.forwards().any(|to| to.upstream == *upstream))
+        };
+        let mut removed = self.removed_routes.lock().unwrap_or_else(PoisonError::into_inner);
+        for tally in self.routes.retain(is_current) {
+            tally.shards().for_each(|shard| removed.add(shard));
+        }
+    }
+
+    /// The shard of one worker; only that worker's thread counts in it.
+    pub(crate) fn shard(&self, worker: usize) -> &Shard {
+        &self.shards[worker % self.shards.len()]
+    }
+
+    /// Says which certificates are in force.
+    pub(crate) fn set_certificates(&self, readings: Vec<CertificateReading>) {
+        self.certificates.store(Arc::new(readings));
+    }
+
+    /// Counts a change of certificate files.
+    pub(crate) fn reloaded(&self, outcome: ReloadOutcome) {
+        self.reloads[outcome as usize].fetch_add(1, Relaxed);
+    }
+
+    /// The names of the upstreams whose last requests have all failed, and why.
+    #[must_use]
+    pub fn failing_upstreams(&self) -> Vec<(String, String)> {
+        self.upstreams
+            .load()
+            .iter()
+            .flat_map(|upstreams| upstreams.failing())
+            .collect()
+    }
+
+    /// The key sets of the token issuers in the active configuration.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn issuer_keys(&self) -> Arc<Vec<Arc<PublishedKeys>>> {
+        self.issuer_keys.load_full()
+    }
+
+    /// Whether some changed certificate files are not in force.
+    #[must_use]
+    pub fn refuses_certificates(&self) -> bool {
+        self.refused_certificates.load(Relaxed) > 0
+    }
+
+    /// Listeners and upstreams whose certificate files cannot be used as they are now.
+    pub(crate) fn refused_certificates(&self) -> &AtomicU64 {
+        &self.refused_certificates
+    }
+
+    /// Adds up what all workers have counted.
+    #[must_use]
+    pub fn snapshot(&self) -> ProxySnapshot {
+        let (totals, waits) = (self.decisions.totals(), self.decisions.waits());
+        let (wait_time, wait_micros) = waits.tokens().times();
+        let mut sum = ProxySnapshot {
+            admitted: totals.admitted,
+            denied: totals.denied,
+            denied_short: totals.denied_short,
+            denied_without_share: totals.denied_without_share,
+            waits_started: waits.started(),
+            turned_away: waits.rejected(),
+            waits: waits.tokens().outcomes(),
+            wait_time,
+            wait_micros,
+            in_flight: self.sum(|shard| &shard.in_flight),
+            connections: self.sum(|shard| &shard.connections),
+            accepted: self.sum(|shard| &shard.accepted),
+            connections_refused: self.sum(|shard| &shard.connections_refused),
+            tls_handshakes: self.sum(|shard| &shard.tls_handshakes),
+            upstream_connections: self.sum(|shard| &shard.upstream_connections),
+            access_log_dropped: self.dropped_before.load(Relaxed)
+                + self
+                    .access_log
+                    .load()
+                    .as_ref()
+                    .map_or(0, |dropped| dropped.load(Relaxed)),
+            certificates: self.certificates.load().to_vec(),
+            denials: self.decisions.denials(),
+            admitted_by_rule: self.decisions.admitted_by_rule(),
+            certificate_reloads: [0, 1].map(|outcome: usize| self.reloads[outcome].load(Relaxed)),
+            certificates_refused: self.refused_certificates.load(Relaxed),
+            ..ProxySnapshot::default()
+        };
+        for shard in &self.shards {
+            add_all(&mut sum.refused, &shard.refused);
+            add_all(&mut sum.transport_failures, &shard.transport_failures);
+        }
+        let removed = self.removed_routes.lock().unwrap_or_else(PoisonError::into_inner);
+        sum.routes = self.routes.read(|(route, upstream), shards| {
+            let mut reading = RouteReading {
+                route: route.clone(),
+                upstream: upstream.clone(),
+                ..RouteReading::default()
+            };
+            for shard in shards {
+                reading.add(shard);
+            }
+            reading
+        });
+        for route in sum.routes.iter().chain([&*removed]) {
+            let add = |sums: &mut [u64], counts: &[u64]| {
+                sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
+            };
+            add(&mut sum.responses, &route.responses);
+            add(&mut sum.latency, &route.latency);
+            sum.latency_micros += route.latency_micros;
+        }
+        drop(removed);
+        let upstreams = self.upstreams.load();
+        sum.upstreams = upstreams
+            .as_ref()
+            .map_or(Vec::new(), |upstreams| upstreams.readings());
+        sum
+    }
+
+    /// What all workers have counted.
+    fn sum(&self, count: impl Fn(&Shard) -> &Count) -> u64 {
+        self.shards.iter().map(|shard| count(shard).get()).sum()
+    }
+}
+
+/// One worker's counters, alone on their cache lines.
+#[derive(Default)]
+#[repr(align(128))]
+pub(crate) struct Shard {
+    refused: [Count; RefusalReason::ALL.len()],
+    external_auth: [Count; Outcome::LABELS.len()],
+    tls_passthrough: [Count; Outcome::LABELS.len()],
+    tokens_rejected: [Count; TokenRejection::ALL.len()],
+    pub(crate) in_flight: Count,
+    pub(crate) connections: Count,
+    pub(crate) accepted: Count,
+    pub(crate) connections_refused: Count,
+    /// Requests rejected and connections closed because of the memory budget.
+    pub(crate) memory_rejected: Count,
+    pub(crate) memory_closed: Count,
+    /// The totals of [`Traffic`].
+    pub(crate) forwarded_untrusted: Count,
+    pub(crate) direct_connections: Count,
+    pub(crate) upstream_connections: Count,
+    pub(crate) tls_handshakes: Count,
+    /// Copies of requests that were sent, and that were not.
+    pub(crate) mirrored: Count,
+    pub(crate) mirrored_refused: Count,
+    transport_failures: [Count; TransportFailure::ALL.len()],
+}
+
+impl Shard {
+    /// Counts a request that is refused, beside its response.
+    pub(crate) fn refused(&self, reason: RefusalReason) {
+        self.refused[reason as usize].add(1);
+    }
+
+    pub(crate) fn token_rejected(&self, reason: TokenRejection) {
+        self.tokens_rejected[reason as usize].add(1);
+    }
+
+    pub(crate) fn tls_passthrough(&self, outcome: Outcome) {
+        self.tls_passthrough[outcome as usize].add(1);
+    }
+
+    pub(crate) fn external_auth(&self, outcome: Outcome) {
+        self.external_auth[outcome as usize].add(1);
+    }
+
+    pub(crate) fn transport_failed(&self, failure: TransportFailure) {
+        self.transport_failures[failure as usize].add(1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, Instant};
+
+    use http::StatusCode;
+    use rand::SeedableRng;
+    use rand::rngs::SmallRng;
+    use weir_node::admission::WaitLog as _;
+    use weir_settings::config::{AccessLogConfig, AccessLogFormat, AccessLogPath};
+
+    use super::*;
+
+    #[test]
+    fn a_snapshot_adds_up_the_shards_and_sorts_latencies_by_upper_bound() {
+        let metrics = ProxyMetrics::new(2);
+        let ms = Duration::from_millis(1);
+        let api = metrics.route(&("api".to_owned(), "app".to_owned()));
+        metrics.unrouted().shard(0).unwrap().add(StatusCode::OK, ms);
+        api.shard(1)
+            .unwrap()
+            .add(StatusCode::OK, ms + Duration::from_nanos(1));
+        api.shard(1)
+            .unwrap()
+            .add(StatusCode::BAD_GATEWAY, Duration::from_secs(11));
+        for reason in RefusalReason::ALL {
+            metrics.shard(0).refused(reason);
+        }
+        for end in WaitEnd::ALL {
+            metrics.decisions().waits().ended(end, 3 * ms);
+        }
+        let sum = metrics.snapshot();
+        assert_eq!(sum.responses, [0, 2, 0, 0, 1]);
+        let of_api = sum.routes.iter().find(|route| route.route == "api").unwrap();
+        assert_eq!(
+            (of_api.responses, of_api.upstream.as_str()),
+            ([0, 1, 0, 0, 1], "app")
+        );
+        assert_eq!(sum.refused, [1; RefusalReason::ALL.len()]);
+        assert_eq!((sum.latency[2], sum.latency[3], sum.latency[14]), (1, 1, 1));
+        assert_eq!(sum.latency_micros, 11_002_000);
+        assert_eq!(
+            (sum.waits, sum.wait_time[4], sum.wait_micros),
+            ([1; 4], 4, 12_000)
+        );
+    }
+
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "a line says how long its request took")]
+    fn lines_that_a_former_access_log_dropped_still_count() {
+        let full = AccessLogConfig {
+            format: Some(AccessLogFormat::Text),
+            path: AccessLogPath::File("/dev/full".into()),
+            ..AccessLogConfig::default()
+        };
+        let metrics = ProxyMetrics::new(1);
+        for dropped in 1..=3 {
+            let log = Arc::new(AccessLog::open(&full).unwrap().unwrap());
+            metrics.watch_log(&log);
+            let client = "192.0.2.1".parse().unwrap();
+            let mut rng = SmallRng::seed_from_u64(7);
+            drop(log.begin(&http::Request::new(()), &client, Instant::now(), &mut rng));
+            log.finish();
+            assert_eq!(metrics.snapshot().access_log_dropped, dropped);
+        }
+    }
+}

@@ -1,0 +1,355 @@
+//! Traces: a span for each traced request, for a collector that takes OTLP.
+//!
+//! A request that is not traced costs a look whether a trace may be wanted. Its `traceparent` (W3C Trace Context) goes on to the
+//! upstream as it came, like any other field. Spans are sent by a thread of their own; what that cannot keep up with is dropped.
+
+mod transport;
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use opentelemetry::propagation::{Extractor, Injector, TextMapPropagator as _};
+use opentelemetry::trace::{
+    Span as _, SpanKind, Status, TraceContextExt as _, Tracer as _, TracerProvider as _,
+};
+use opentelemetry::{Context, Key, KeyValue};
+use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig as _, WithHttpConfig as _};
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::error::OTelSdkResult;
+use opentelemetry_sdk::propagation::TraceContextPropagator;
+use opentelemetry_sdk::trace::{Sampler, SdkTracer, SdkTracerProvider, Span, SpanData};
+use rand::Rng;
+
+use super::access_log::{Outcome, Verdict};
+use weir_settings::config::Config;
+
+/// Longest wait for the last spans of a node that stops.
+const LAST_SPANS_MAX: Duration = Duration::from_secs(2);
+
+/// Hands spans to a collector.
+pub struct RequestTracer {
+    provider: SdkTracerProvider,
+    tracer: SdkTracer,
+    sample_permille: u32,
+}
+
+impl RequestTracer {
+    /// The tracer that `config` asks for; `None` where it asks for none.
+    ///
+    /// # Errors
+    /// No client can be made for the collector. Whether that answers is seen later.
+    pub fn start(config: &Config) -> Result<Option<Self>, ExporterBuildError> {
+        let Some(endpoint) = &config.tracing.endpoint else {
+            return Ok(None);
+        };
+        let exporter = SpanExporter::builder()
+            .with_http()
+            .with_http_client(transport::Transport::new(&config.dns.servers))
+            .with_endpoint(format!("{endpoint}/v1/traces"))
+            .build()?;
+        let about = [
+            KeyValue::new("service.instance.id", config.node_id.to_string()),
+            KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
+        ];
+        let resource = Resource::builder()
+            .with_service_name(service_name())
+            .with_attributes(about)
+            .build();
+        let provider = SdkTracerProvider::builder()
+            // What comes here was chosen already.
+            .with_sampler(Sampler::AlwaysOn)
+            .with_batch_exporter(Collector {
+                exporter,
+                fails: AtomicBool::new(false),
+            })
+            .with_resource(resource)
+            .build();
+        Ok(Some(Self {
+            tracer: provider.tracer("weir"),
+            provider,
+            sample_permille: config.tracing.sample_permille,
+        }))
+    }
+
+    /// Begins the span of a request, if it is traced. Only who `is_trusted` has it traced by saying so: others could have
+    /// all of theirs.
+    #[cold]
+    pub(crate) fn begin(
+        &self,
+        (method, headers): (&Method, &HeaderMap),
+        is_trusted: bool,
+        rng: &mut impl Rng,
+    ) -> Option<Box<RequestSpan>> {
+        let parent = TraceContextPropagator::new().extract_with_context(&Context::new(), &Fields(headers));
+        let told = parent.span().span_context().clone();
+        let is_wanted = match is_trusted && told.is_valid() {
+            true => told.is_sampled(),
+            false => rng.random_range(0..1000) < self.sample_permille,
+        };
+        is_wanted.then(|| {
+            let builder = self.tracer.span_builder("request").with_kind(SpanKind::Server);
+            Box::new(RequestSpan {
+                span: self.tracer.build_with_context(builder, &parent),
+                method: shown(method),
+            })
+        })
+    }
+
+    /// Sends what waits, and takes nothing more; blocks, but not for long.
+    pub(crate) fn finish(&self) {
+        if let Err(error) = self.provider.shutdown_with_timeout(LAST_SPANS_MAX) {
+            weir_io::log::warn!(%error, "failed to export the remaining spans at shutdown");
+        }
+    }
+}
+
+/// The name in `OTEL_SERVICE_NAME` or `OTEL_RESOURCE_ATTRIBUTES`, or else `weir`.
+fn service_name() -> String {
+    let name = Resource::builder()
+        .build()
+        .get(&Key::from_static_str("service.name"));
+    // The SDK's default, which the OpenTelemetry specification prescribes.
+    let name = name.filter(|name| !name.as_str().starts_with("unknown_service"));
+    name.map_or_else(|| "weir".to_owned(), |name| name.to_string())
+}
+
+/// Where spans go. The log says when they cease to arrive there, and when they do again.
+#[derive(Debug)]
+struct Collector {
+    exporter: SpanExporter,
+    fails: AtomicBool,
+}
+
+impl opentelemetry_sdk::trace::SpanExporter for Collector {
+    async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
+        let outcome = self.exporter.export(batch).await;
+        match (self.fails.swap(outcome.is_err(), Relaxed), &outcome) {
+            (false, Err(error)) => {
+                weir_io::log::warn!(%error, "failed to export spans to `tracing.endpoint`; dropping spans");
+            }
+            (true, Ok(())) => weir_io::log::info!("span export recovered"),
+            _ => {}
+        }
+        outcome
+    }
+
+    fn shutdown_with_timeout(&self, timeout: Duration) -> OTelSdkResult {
+        self.exporter.shutdown_with_timeout(timeout)
+    }
+
+    fn set_resource(&mut self, resource: &Resource) {
+        self.exporter.set_resource(resource);
+    }
+}
+
+/// The span of one request, from its head to the head of its response.
+pub(crate) struct RequestSpan {
+    span: Span,
+    method: &'static str,
+}
+
+impl RequestSpan {
+    /// Tells the upstream that its own spans belong below this one.
+    pub(crate) fn pass_on(&self, headers: &mut HeaderMap) {
+        let context = Context::new().with_remote_span_context(self.span.span_context().clone());
+        TraceContextPropagator::new().inject_context(&context, &mut FieldsMut(headers));
+    }
+
+    /// Says what the request came to, and hands the span over.
+    pub(crate) fn end(mut self, outcome: &Outcome) {
+        let status = outcome.status;
+        let route = outcome.route.as_deref().unwrap_or("(no route)");
+        self.span.update_name(format!("{} {route}", self.method));
+        let text = |name: &'static str, value: Option<&str>| {
+            value.map(|value| KeyValue::new(name, value.to_owned()))
+        };
+        let (limit, denial) = match &outcome.limit {
+            None => (None, None),
+            Some(Verdict::Admitted) => (Some("admitted"), None),
+            Some(Verdict::Denied(denial)) => (Some("denied"), Some(denial)),
+        };
+        let counted = outcome.counted.as_ref();
+        let attributes = [
+            Some(KeyValue::new("http.request.method", self.method)),
+            Some(KeyValue::new(
+                "http.response.status_code",
+                i64::from(status.as_u16()),
+            )),
+            text("weir.request_id", outcome.request_id.to_str().ok()),
+            text("weir.route", outcome.route.as_deref()),
+            text("weir.upstream", outcome.upstream.as_deref()),
+            text("weir.consumer", outcome.consumer.as_deref()),
+            text("weir.limit", limit),
+            text("weir.limit.rule", counted.map(|counted| counted.rule.as_str())),
+            text(
+                "weir.limit.counted",
+                counted.map(|counted| counted.value.as_str()),
+            ),
+            text(
+                "weir.limit.window",
+                denial.and_then(|denial| denial.window.as_deref()),
+            ),
+            text("weir.limit.reason", denial.map(|denial| denial.reason)),
+            text("weir.refusal", outcome.refusal.as_deref()),
+        ];
+        self.span.set_attributes(attributes.into_iter().flatten());
+        if status >= StatusCode::INTERNAL_SERVER_ERROR {
+            self.span
+                .set_status(Status::error(outcome.refusal.clone().unwrap_or_default()));
+        }
+        self.span.end();
+    }
+}
+
+/// The name of a method: there are as many as clients think of, and a collector keeps each.
+fn shown(method: &Method) -> &'static str {
+    const KNOWN: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
+    KNOWN
+        .into_iter()
+        .find(|known| method == known)
+        .unwrap_or("_OTHER")
+}
+
+struct Fields<'h>(&'h HeaderMap);
+
+impl Extractor for Fields<'_> {
+    fn get(&self, key: &str) -> Option<&str> {
+        self.0.get(key)?.to_str().ok()
+    }
+
+    fn keys(&self) -> Vec<&str> {
+        self.0.keys().map(HeaderName::as_str).collect()
+    }
+}
+
+struct FieldsMut<'h>(&'h mut HeaderMap);
+
+impl Injector for FieldsMut<'_> {
+    fn set(&mut self, key: &str, value: String) {
+        // A `tracestate` that says nothing.
+        if value.is_empty() {
+            return;
+        }
+        if let (Ok(name), Ok(value)) = (HeaderName::try_from(key), HeaderValue::try_from(value)) {
+            self.0.insert(name, value);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+    use std::net::TcpListener;
+
+    use rand::SeedableRng as _;
+    use rand::rngs::SmallRng;
+
+    use super::*;
+    use crate::telemetry::access_log::{Counted, Denial};
+
+    const PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331";
+
+    fn tracer(port: u16, sample: &str) -> RequestTracer {
+        let yaml = format!(
+            "node_id: a\nupstreams: [{{name: u, targets: ['http://h']}}]\n\
+             tracing: {{endpoint: 'http://127.0.0.1:{port}', sample: {sample}}}\n"
+        );
+        let config = Config::from_yaml("w.yaml", &yaml).unwrap();
+        RequestTracer::start(&config).unwrap().unwrap()
+    }
+
+    fn headers(traceparent: &str) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        headers.insert("traceparent", traceparent.parse().unwrap());
+        headers
+    }
+
+    #[test]
+    fn only_a_trusted_proxy_says_which_of_its_requests_are_traced() {
+        let rng = &mut SmallRng::seed_from_u64(0);
+        for (sample, flag, is_trusted, expected) in [
+            ("0", "01", true, true),
+            ("1", "00", true, false),
+            ("0", "01", false, false),
+            ("1", "00", false, true),
+        ] {
+            let tracer = tracer(9, sample);
+            let headers = headers(&format!("{PARENT}-{flag}"));
+            let span = tracer.begin((&Method::GET, &headers), is_trusted, rng);
+            assert_eq!(span.is_some(), expected, "{sample} {flag} {is_trusted}");
+        }
+        let nonsense = headers("00-0-0-zz");
+        assert!(
+            tracer(9, "1")
+                .begin((&Method::GET, &nonsense), true, rng)
+                .is_some()
+        );
+    }
+
+    #[test]
+    fn a_span_goes_on_below_that_of_the_client_and_tells_the_collector_what_was_decided() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let tracer = tracer(listener.local_addr().unwrap().port(), "1");
+        let collector = std::thread::spawn(move || {
+            let (mut stream, _) = listener.accept().unwrap();
+            let mut reader = BufReader::new(stream.try_clone().unwrap());
+            let mut length = 0;
+            for line in reader
+                .by_ref()
+                .lines()
+                .map(Result::unwrap)
+                .take_while(|line| !line.is_empty())
+            {
+                if let Some(value) = line.to_lowercase().strip_prefix("content-length: ") {
+                    length = value.parse().unwrap();
+                }
+            }
+            let mut body = vec![0; length];
+            reader.read_exact(&mut body).unwrap();
+            stream
+                .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+                .unwrap();
+            String::from_utf8_lossy(&body).into_owned()
+        });
+        let mut headers = headers(&format!("{PARENT}-01"));
+        let method = Method::from_bytes(b"BREW").unwrap();
+        let span = tracer
+            .begin((&method, &headers), false, &mut SmallRng::seed_from_u64(0))
+            .unwrap();
+        span.pass_on(&mut headers);
+        let passed = headers["traceparent"].to_str().unwrap();
+        assert!(
+            passed.starts_with(&PARENT[..36]) && !passed.starts_with(PARENT),
+            "{passed}"
+        );
+        assert!(!headers.contains_key("tracestate"));
+        span.end(&Outcome {
+            request_id: HeaderValue::from_static("id7"),
+            status: StatusCode::TOO_MANY_REQUESTS,
+            consumer: None,
+            route: Some("api".to_owned()),
+            upstream: None,
+            upstream_time: None,
+            limit: Some(Verdict::Denied(Denial {
+                rule: "per-client".to_owned(),
+                window: Some("minute".to_owned()),
+                reason: "limit",
+            })),
+            counted: Some(Counted {
+                rule: "per-client".to_owned(),
+                value: "192.0.2.7".to_owned(),
+            }),
+            costs: Vec::new(),
+            usage: None,
+            shadowed: Vec::new(),
+            refusal: None,
+            token_rejection: None,
+        });
+        tracer.finish();
+        let told = collector.join().unwrap();
+        for part in ["_OTHER api", "denied", "per-client", "192.0.2.7", "minute", "id7"] {
+            assert!(told.contains(part), "{part} is not in {told}");
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Replaces `trace.rs` in a build without the `otlp` feature. No value of these types can exist.
+
+use std::io;
+
+use http::{HeaderMap, Method};
+use rand::Rng;
+
+use super::access_log::Outcome;
+use weir_settings::config::Config;
+
+/// Would export spans in a build with the `otlp` feature.
+pub enum RequestTracer {}
+
+pub(crate) enum RequestSpan {}
+
+impl RequestTracer {
+    /// Returns `None`.
+    ///
+    /// # Errors
+    /// `config` enables tracing.
+    pub fn start(config: &Config) -> io::Result<Option<Self>> {
+        match config.tracing.endpoint {
+            Some(_) => Err(io::Error::other(
+                "this build of Weir lacks the Cargo feature `otlp`",
+            )),
+            None => Ok(None),
+        }
+    }
+
+    pub(crate) fn begin(
+        &self,
+        _: (&Method, &HeaderMap),
+        _: bool,
+        _: &mut impl Rng,
+    ) -> Option<Box<RequestSpan>> {
+        match *self {}
+    }
+
+    pub(crate) fn finish(&self) {
+        match *self {}
+    }
+}
+
+impl RequestSpan {
+    pub(crate) fn pass_on(&self, _: &mut HeaderMap) {
+        match *self {}
+    }
+
+    pub(crate) fn end(self, _: &Outcome) {
+        match self {}
+    }
+}

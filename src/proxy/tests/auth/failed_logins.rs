@@ -1,0 +1,172 @@
+//! Rules on status 401 or 403 count the failures of Weir's own and of external authentication.
+
+use super::external::{gateway as with_service, service};
+use super::jwt::get;
+use crate::tests::*;
+
+/// `ann:right` and `ann:wrong`.
+const RIGHT: &str = "Authorization: Basic YW5uOnJpZ2h0";
+const WRONG: &str = "Authorization: Basic YW5uOndyb25n";
+const HASH: &str = "sha256:c01741b0d59237e12cc6e56f511ff1eb6481b1f6643cd621d9d26dd43e427f78";
+
+/// A rule that allows two 401 responses, with more `keys`.
+fn rule(keys: &str) -> String {
+    format!("rules: [{{name: logins, windows: 2/year, hits: {{statuses: [401]}}, {keys}}}]\n")
+}
+
+fn with_passwords(app: &Upstream, more: &str) -> Gateway {
+    let auth = format!(
+        "consumers: [{{name: ann, basic: {{ann: '{HASH}'}}}}]\nall_routes: {{auth: {{from: [basic]}}}}\n"
+    );
+    Gateway::start(app.address, &format!("{more}{auth}"))
+}
+
+async fn statuses(gateway: &Gateway, requests: &[&str]) -> Vec<u16> {
+    let mut statuses = Vec::new();
+    for fields in requests {
+        statuses.push(within(get(gateway, "/", fields)).await.status());
+    }
+    statuses
+}
+
+#[tokio::test]
+async fn over_the_limit_a_correct_password_gets_the_same_response_as_a_wrong_one() {
+    let app = Upstream::mirror().await;
+    let gateway = with_passwords(&app, &rule("by: ip"));
+    for (fields, status, remaining) in [
+        (RIGHT, 200, "2"),
+        (WRONG, 401, "1"),
+        (RIGHT, 200, "1"),
+        ("", 401, "0"),
+        (WRONG, 429, "0"),
+        (RIGHT, 429, "0"),
+    ] {
+        let response = within(get(&gateway, "/", fields)).await;
+        assert_eq!(response.status(), status, "{fields}");
+        assert_eq!(response.field("x-ratelimit-remaining-year").unwrap(), remaining);
+        assert_eq!(response.field("retry-after").is_some(), status == 429);
+    }
+    assert_eq!(gateway.metrics().denials[0].rule, "logins");
+}
+
+#[tokio::test]
+async fn rules_apply_as_to_a_request_without_a_consumer() {
+    let app = Upstream::mirror().await;
+    let (limited, unlimited) = ([401, 401, 429, 429], [401, 401, 401, 200]);
+    let split = "  - {name: other, targets: 'http://127.0.0.1:9'}\n\
+        routes: [{name: all, upstreams: [{name: up, weight: 1}, {name: other, weight: 1}]}]\n";
+    for (config, expected) in [
+        (rule("by: consumer"), limited),
+        (rule("by: consumer, missing: deny"), limited),
+        (rule("by: consumer, missing: skip"), unlimited),
+        (rule("exempt: 'consumer:ann'"), limited),
+        (rule("exempt: private"), unlimited),
+        (rule("deny: private"), limited),
+        (rule("shadow: true"), unlimited),
+        (rule("by: ip") + "limits: {exempt: private}\n", unlimited),
+        (rule("by: ip") + "limits: {deny: private}\n", limited),
+        (rule("by: ip").replace("401", "4xx"), limited),
+        (rule("by: ip").replace("401", "403"), unlimited),
+        ("rules: [{name: plain, windows: 2/year}]\n".to_owned(), unlimited),
+        (split.to_owned() + &rule("by: ip"), limited),
+        (split.to_owned() + &rule("upstream: other"), limited),
+    ] {
+        let gateway = with_passwords(&app, &config);
+        assert_eq!(
+            statuses(&gateway, &[WRONG, WRONG, WRONG, RIGHT]).await,
+            expected,
+            "{config}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_shadow_rule_reports_each_request_that_it_would_deny_once() {
+    let app = Upstream::mirror().await;
+    let gateway = with_passwords(&app, &rule("shadow: true"));
+    statuses(&gateway, &[WRONG, WRONG, WRONG, RIGHT]).await;
+    let denials = gateway.metrics().denials;
+    assert_eq!((denials.len(), denials[0].reason, denials[0].count), (1, None, 2));
+}
+
+#[tokio::test]
+async fn external_denials_count_but_outages_and_forged_identities_do_not_matter() {
+    let (app, (service, mut requests)) = (Upstream::mirror().await, service().await);
+    let keys = "timeout: 20s, sign_in: /start, copy_headers: [x-user]";
+    let gateway = with_service(&app, service.address, keys, &rule("by: 'header:x-user'"));
+    let replies = [
+        "X-Reply: 500 X",
+        "X-Reply: 403 X",
+        "X-Reply: 200 X",
+        "X-Reply: 401 X|X-User: a",
+        "X-Reply: 307 X^Location: /login|X-User: b",
+        "X-Reply: 200 X^X-User: c|X-User: c",
+    ];
+    assert_eq!(statuses(&gateway, &replies).await, [503, 403, 200, 302, 307, 429]);
+    assert_eq!(std::iter::from_fn(|| requests.try_recv().ok()).count(), 5);
+}
+
+#[tokio::test]
+async fn concurrent_guesses_cannot_overrun_the_limit() {
+    let (app, (service, mut requests)) = (Upstream::mirror().await, service().await);
+    let gateway = with_service(&app, service.address, "timeout: 20s", &rule("by: ip"));
+    within(async {
+        // The service never answers these two.
+        let mut pending = Vec::new();
+        for _ in 0..2 {
+            let mut client = gateway.connect().await;
+            client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
+            requests.recv().await.unwrap();
+            pending.push(client);
+        }
+        let mut third = gateway.connect().await;
+        third
+            .send("GET / HTTP/1.1\r\nHost: a\r\nX-Reply: 200 X\r\n\r\n")
+            .await;
+        while gateway.metrics().in_flight < 3 {
+            tokio::task::yield_now().await;
+        }
+        // The third waits for them. Disconnecting does not refund a guess.
+        drop(pending);
+        assert_eq!(third.receive().await.status(), 429);
+        assert!(requests.is_empty());
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn more_valid_requests_at_once_than_failures_are_allowed_all_pass() {
+    for limit in ["windows: 2/year", "rate: 1/hour, burst: 2"] {
+        let (open, is_open) = tokio::sync::watch::channel(false);
+        let app = Upstream::play(move |mut peer, _| {
+            let mut is_open = is_open.clone();
+            async move {
+                while peer.head().await.is_some() {
+                    let _ = is_open.wait_for(|is_open| *is_open).await;
+                    peer.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
+                }
+            }
+        })
+        .await;
+        let keys = format!("{limit}, hits: {{statuses: [401]}}, ban: {{after: 1/year, for: 1h}}");
+        let gateway = with_passwords(&app, &format!("rules: [{{name: logins, by: ip, {keys}}}]\n"));
+        within(async {
+            let mut clients = Vec::new();
+            for _ in 0..12 {
+                let mut client = gateway.connect().await;
+                client
+                    .send(&format!("GET / HTTP/1.1\r\nHost: a\r\n{RIGHT}\r\n\r\n"))
+                    .await;
+                clients.push(client);
+            }
+            while gateway.metrics().in_flight < 12 {
+                tokio::task::yield_now().await;
+            }
+            open.send_replace(true);
+            for client in &mut clients {
+                assert_eq!(client.receive().await.status(), 200, "{limit}");
+            }
+        })
+        .await;
+    }
+}

@@ -1,0 +1,152 @@
+//! Proxies in front of Weir: forward auth, and the header with the client's address.
+
+use crate::tests::*;
+
+/// The digest of the API key `secret`.
+const KEY: &str = "sha256:2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b";
+
+fn start(trusted: &str, more: &str) -> Gateway {
+    let listen = "listen: [{address: '127.0.0.1:0', forward_auth: true}]";
+    let yaml = format!("node_id: a\n{listen}\nproxy: {{workers: 1, trusted_proxies: [{trusted}]}}\n{more}");
+    Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+}
+
+/// The subrequest for a request of 192.0.2.1 to `shop.test`.
+fn about(method: &str, uri: &str, more: &str) -> String {
+    format!(
+        "GET /auth HTTP/1.1\r\nHost: weir\r\nX-Forwarded-For: 192.0.2.1\r\nX-Forwarded-Method: {method}\r\n\
+         X-Forwarded-Host: shop.test\r\nX-Forwarded-Uri: {uri}\r\n{more}\r\n"
+    )
+}
+
+#[tokio::test]
+async fn the_original_request_is_routed_authenticated_and_limited_but_never_forwarded() {
+    let upstream = Upstream::mirror().await;
+    let gateway = start(
+        "127.0.0.1",
+        &format!(
+            "upstreams: [{{name: up, targets: ['http://{}']}}]\nconsumers: [{{name: ann, keys: ['{KEY}']}}]\n\
+             routes: [{{name: a, hosts: [shop.test], path: /a, methods: [POST, HEAD], auth: on, upstream: up}}]\n\
+             rules: [{{name: r, by: 'query:q', windows: 2/year}}]",
+            upstream.address
+        ),
+    );
+    within(async {
+        let key = "X-Api-Key: secret\r\n";
+        let mut proxy = gateway.connect().await;
+        for (method, uri, more, status, remaining) in [
+            ("GET", "/a", key, 404, None),
+            ("POST", "/a", "", 401, None),
+            ("POST", "/a?q=1", key, 200, Some("1")),
+            ("POST", "/b/../%61?q=1", key, 200, Some("0")),
+            // The subrequest is a GET, so its response has a body.
+            ("HEAD", "/a?q=1", key, 429, Some("0")),
+            ("POST", "/a?q=<2>", key, 200, Some("1")),
+        ] {
+            proxy.send(&about(method, uri, more)).await;
+            let response = proxy.receive().await;
+            let found = (response.status(), response.field("ratelimit-remaining"));
+            assert_eq!(found, (status, remaining.map(str::to_owned)), "{method} {uri}");
+            assert_eq!(
+                response.field("x-consumer-username").as_deref(),
+                (status == 200).then_some("ann")
+            );
+        }
+        assert_eq!(upstream.connections(), 0);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_untrusted_or_incomplete_subrequest_is_rejected_and_not_counted() {
+    let rules = "rules: [{name: r, by: all, windows: 1/year}]";
+    let (trusting, other) = (start("127.0.0.1", rules), start("10.0.0.1", rules));
+    within(async {
+        let valid = about("GET", "/", "");
+        assert_eq!(other.ask(&valid).await.status(), 403);
+        let mut invalid = Vec::new();
+        for name in ["For", "Method", "Host", "Uri"] {
+            invalid.push(valid.replace(&format!("X-Forwarded-{name}"), "X-Other"));
+        }
+        for line in ["Method: GET", "Host: shop.test", "Uri: /"] {
+            invalid.push(about("GET", "/", &format!("X-Forwarded-{line}\r\n")));
+        }
+        invalid.extend(["", "a", "http://a/", "/a b", "/a#b", "*"].map(|uri| about("OPTIONS", uri, "")));
+        invalid.extend([about("G T", "/", ""), valid.replace("shop.test", "a, b")]);
+        for request in invalid {
+            assert_eq!(trusting.ask(&request).await.status(), 400, "{request}");
+        }
+        assert_eq!(trusting.ask(&valid).await.status(), 200);
+        assert_eq!(trusting.ask(&valid).await.status(), 429);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn no_header_of_the_client_turns_a_denial_into_a_200() {
+    let gateway = start(
+        "127.0.0.1",
+        "routes: [{name: a, respond: {status: 200}, cors: {origins: ['*']}}]\nlimits: {deny: [192.0.2.1]}",
+    );
+    within(async {
+        for (method, more) in [
+            ("POST", "Content-Type: application/grpc\r\n"),
+            ("OPTIONS", "Max-Forwards: 0\r\n"),
+            (
+                "OPTIONS",
+                "Origin: http://a.test\r\nAccess-Control-Request-Method: GET\r\n",
+            ),
+        ] {
+            assert_eq!(
+                gateway.ask(&about(method, "/", more)).await.status(),
+                403,
+                "{more}"
+            );
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn any_header_names_the_client_if_a_trusted_proxy_sends_one_address_in_it() {
+    let upstream = Upstream::mirror().await;
+    within(async {
+        for (trusted, lines, client) in [
+            ("127.0.0.1", "X-Client-IP: 192.0.2.1", "192.0.2.1"),
+            ("127.0.0.1", "X-Client-IP: [2001:db8::1]:80", "2001:db8::1"),
+            ("127.0.0.1", "X-Client-IP: 192.0.2.1, 192.0.2.2", "127.0.0.1"),
+            (
+                "127.0.0.1",
+                "X-Client-IP: 192.0.2.1\r\nX-Client-IP: 192.0.2.2",
+                "127.0.0.1",
+            ),
+            ("127.0.0.1", "X-Forwarded-For: 192.0.2.1", "127.0.0.1"),
+            (
+                "10.0.0.1",
+                "X-Client-IP: 192.0.2.1\r\nX_Client_IP: 192.0.2.1",
+                "127.0.0.1",
+            ),
+        ] {
+            let yaml = format!(
+                "proxy:\n  trusted_proxies: [{trusted}]\n  client_ip_header: X-Client-IP\n\
+                 upstreams: [{{name: up, targets: ['http://{}']}}]",
+                upstream.address
+            );
+            let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+            let response = gateway
+                .ask(&format!("GET / HTTP/1.1\r\nHost: a\r\n{lines}\r\n\r\n"))
+                .await;
+            let seen = response.text().to_ascii_lowercase();
+            assert!(
+                seen.contains(&format!("x-real-ip: {client}\r\n")),
+                "{lines}: {seen}"
+            );
+            assert_eq!(
+                seen.contains("192.0.2.1") || seen.contains("db8"),
+                trusted == "127.0.0.1",
+                "{seen}"
+            );
+        }
+    })
+    .await;
+}

@@ -1,0 +1,272 @@
+//! JWTs and key documents as identity providers issue them.
+
+use std::sync::Mutex;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
+use ring::signature::{Ed25519KeyPair, KeyPair as _};
+use serde_json::{Value, json};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::{ServerConfig, crypto};
+
+use super::jwt::{get, settled};
+use crate::tests::access_log::{logged, next};
+use crate::tests::downstream::tls::{Authority, Issued};
+use crate::tests::*;
+
+const ISSUER: &str = "https://id.test/";
+
+/// A signing key, derived from its key ID.
+#[derive(Clone, Copy)]
+struct Key(u8);
+
+impl Key {
+    fn pair(self) -> Ed25519KeyPair {
+        Ed25519KeyPair::from_seed_unchecked(&[self.0; 32]).unwrap()
+    }
+
+    fn jwk(self) -> Value {
+        let x = URL_SAFE_NO_PAD.encode(self.pair().public_key());
+        json!({ "kty": "OKP", "crv": "Ed25519", "kid": self.0.to_string(), "x": x })
+    }
+
+    /// A token with padding, as AWS load balancers issue them. `claims` are added to a valid `iss` and `aud`.
+    fn token(self, claims: &Value) -> String {
+        let mut all = json!({ "iss": ISSUER, "aud": "api" });
+        for (name, value) in claims.as_object().unwrap() {
+            all[name] = value.clone();
+        }
+        let header = json!({ "alg": "EdDSA", "kid": self.0.to_string() });
+        let message = [header, all]
+            .map(|part| URL_SAFE.encode(part.to_string()))
+            .join(".");
+        format!(
+            "{message}.{}",
+            URL_SAFE.encode(self.pair().sign(message.as_bytes()))
+        )
+    }
+
+    fn bearer(self, claims: &Value) -> String {
+        format!("Authorization: Bearer {}", self.token(claims))
+    }
+}
+
+async fn answer<S: AsyncRead + AsyncWrite + Unpin>(peer: &mut Peer<S>, status: u16, document: &Value) {
+    let body = document.to_string();
+    peer.send(&format!(
+        "HTTP/1.1 {status} X\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    ))
+    .await;
+}
+
+/// Publishes `keys` at `/keys`, and a discovery document for `issuer` at any other path.
+async fn provider(issuer: &'static str, keys: &Arc<Mutex<Vec<Value>>>) -> Upstream {
+    let keys = Arc::clone(keys);
+    Upstream::play(move |mut peer, _| {
+        let keys = Arc::clone(&keys);
+        async move {
+            let Some(request) = peer.head().await else { return };
+            let document = match request.head.starts_with("GET /keys ") {
+                true => json!({ "keys": *keys.lock().unwrap() }),
+                false => json!({ "issuer": issuer, "jwks_uri": format!("http://{}/keys", request.field("host").unwrap()) }),
+            };
+            answer(&mut peer, 200, &document).await;
+        }
+    })
+    .await
+}
+
+fn config(auth: &str, issuer: &str) -> String {
+    format!(
+        "all_routes: {{auth: {{{auth}}}}}\nconsumers: [{{name: app, tokens: [{{{issuer}}}]}}, {{name: guest}}]\n"
+    )
+}
+
+#[tokio::test]
+async fn a_new_key_never_gets_401_and_unknown_keys_do_not_flood_the_issuer() {
+    let keys = Arc::new(Mutex::new(vec![Key(1).jwk()]));
+    let (upstream, provider) = (Upstream::mirror().await, provider(ISSUER, &keys).await);
+    let issuer = format!(
+        "issuer: '{ISSUER}', discovery: 'http://{}/oidc'",
+        provider.address
+    );
+    let gateway = Gateway::start(upstream.address, &config("from: jwt", &issuer));
+    within(async {
+        assert_eq!(settled(&gateway, "/", &Key(1).bearer(&json!({}))).await, 200);
+        keys.lock().unwrap().push(Key(2).jwk());
+        assert_eq!(settled(&gateway, "/", &Key(2).bearer(&json!({}))).await, 200);
+        assert_eq!(provider.connections(), 4, "two fetches of two documents");
+        let expired = Key(3).bearer(&json!({ "exp": 1 }));
+        assert_eq!(get(&gateway, "/", &expired).await.status(), 401);
+        for id in 4..12 {
+            assert_eq!(
+                get(&gateway, "/", &Key(id).bearer(&json!({}))).await.status(),
+                401
+            );
+        }
+        // A slow machine may reach the end of the pause.
+        assert!(provider.connections() <= 6);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn each_rejection_has_its_reason_in_the_access_log() {
+    let keys = Arc::new(Mutex::new(vec![Key(1).jwk()]));
+    let (upstream, provider) = (Upstream::mirror().await, provider(ISSUER, &keys).await);
+    let issuer = format!(
+        "issuer: '{ISSUER}', jwks: 'http://{}/keys', audience: api, claims: {{org.id: [7, 8]}}",
+        provider.address
+    );
+    let routes = "routes:\n- {name: all, upstream: up}\n\
+        - {name: admin, path: /admin, upstream: up, auth: {from: jwt, tokens: {claims: {scope: admin}}}}\n\
+        - {name: short, path: /short, upstream: up, auth: {from: jwt, tokens: {lifetime_max: 1h}}}\n\
+        - {name: open, path: /open, upstream: up, auth: {from: jwt, anonymous: guest}}\n";
+    let auth = "from: [jwt, 'jwt:header:x-assertion']";
+    let (gateway, lines) = logged(upstream.address, &(config(auth, &issuer) + routes));
+    let with = |name: &str, value: Value| Key(1).bearer(&json!({ "org": { "id": 7 }, name: value }));
+    let valid = with("scope", "read admin".into());
+    let bare = format!("X-Assertion: {}", Key(1).token(&json!({ "org": { "id": 8 } })));
+    let forged = format!("{}.AAAA", valid.rsplit_once('.').unwrap().0);
+    let future = json!(99_999_999_999_u64);
+    for (path, fields, status, reason) in [
+        ("/", bare.clone(), 200, None),
+        ("/admin", valid.clone(), 200, None),
+        ("/", String::new(), 401, None),
+        (
+            "/",
+            "Authorization: Bearer x".to_owned(),
+            401,
+            Some("jwt_malformed"),
+        ),
+        ("/", format!("{valid}|{bare}"), 401, Some("jwt_multiple")),
+        (
+            "/",
+            with("iss", "https://id.test".into()),
+            401,
+            Some("jwt_issuer"),
+        ),
+        ("/", Key(2).bearer(&json!({})), 401, Some("jwt_unknown_key")),
+        ("/", forged.clone(), 401, Some("jwt_signature")),
+        ("/", with("exp", 1.into()), 401, Some("jwt_expired")),
+        ("/", with("nbf", future.clone()), 401, Some("jwt_not_yet_valid")),
+        ("/", with("exp", "soon".into()), 401, Some("jwt_invalid_time")),
+        ("/short", with("exp", future), 401, Some("jwt_lifetime")),
+        ("/", with("aud", "web".into()), 401, Some("jwt_audience")),
+        ("/", with("org", json!({ "id": 9 })), 401, Some("jwt_claim")),
+        (
+            "/admin",
+            with("scope", "read".into()),
+            403,
+            Some("jwt_route_claim"),
+        ),
+        ("/open", forged, 200, Some("jwt_signature")),
+    ] {
+        assert_eq!(
+            within(settled(&gateway, path, &fields)).await,
+            status,
+            "{reason:?}"
+        );
+        let line = std::iter::repeat_with(|| next(&lines)).find(|line| line["status"] != 503);
+        assert_eq!(line.unwrap()["reason"].as_str(), reason);
+    }
+}
+
+#[tokio::test]
+async fn a_multi_tenant_issuer_ties_tokens_and_keys_to_their_tenant_and_limits_each() {
+    const TEMPLATE: &str = "https://login.test/{tenantid}/v2.0";
+    let [a, b] = ["a", "b"].map(|digit| format!("{digit}1111111-2222-3333-4444-555555555555"));
+    let name = |tenant: &str| TEMPLATE.replace("{tenantid}", tenant);
+    let [mut shared, mut of_a] = [Key(1).jwk(), Key(2).jwk()];
+    (shared["issuer"], of_a["issuer"]) = (TEMPLATE.into(), name(&a).into());
+    let keys = Arc::new(Mutex::new(vec![shared, of_a]));
+    let (upstream, provider) = (Upstream::mirror().await, provider(TEMPLATE, &keys).await);
+    let issuer = format!(
+        "issuer: '{TEMPLATE}', discovery: 'http://{}/common', audience: api",
+        provider.address
+    );
+    let rules = "rules: [{name: tenant, by: 'claim:org.id', windows: 2/year}]\n";
+    let gateway = Gateway::start(upstream.address, &(config("from: jwt", &issuer) + rules));
+    for (key, issuer, tenant, status) in [
+        (Key(1), name(&a), &*a, 200),
+        (Key(2), name(&a), &a, 200),
+        (Key(1), name(&a), &a, 429),
+        (Key(1), name(&b), &b, 200),
+        (Key(2), name(&b), &b, 401),
+        (Key(1), name(&a), &b, 401),
+        (Key(1), name("common"), "common", 401),
+        (Key(1), TEMPLATE.to_owned(), &b, 401),
+    ] {
+        let fields = key.bearer(&json!({ "iss": issuer, "tid": tenant, "org": { "id": tenant } }));
+        assert_eq!(
+            within(settled(&gateway, "/", &fields)).await,
+            status,
+            "{issuer} {tenant}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn keys_are_fetched_from_a_kubernetes_api_server_with_its_ca_and_a_token() {
+    let authority = Authority::new();
+    let Issued { cert, key } = authority.issue(&["127.0.0.1"]);
+    let chain = vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()];
+    let tls = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(chain, PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap())
+        .unwrap();
+    let acceptor = TlsAcceptor::from(Arc::new(tls));
+    let api_server = Upstream::play(move |peer, _| {
+        let accepting = acceptor.accept(peer.stream);
+        async move {
+            let mut peer = Peer::new(accepting.await.unwrap());
+            let request = peer.head().await.unwrap();
+            let is_authorized = request.field("authorization").as_deref() == Some("Bearer own-token");
+            let status = match request
+                .field("accept")
+                .unwrap()
+                .contains("application/jwk-set+json")
+            {
+                true if is_authorized => 200,
+                true => 403,
+                false => 406,
+            };
+            answer(&mut peer, status, &json!({ "keys": [Key(1).jwk()] })).await;
+        }
+    })
+    .await;
+    let folder = authority.folder.path();
+    std::fs::write(folder.join("token"), "own-token\n").unwrap();
+    let issuer = format!(
+        "issuer: '{ISSUER}', jwks: 'https://{0}/openid/v1/jwks', ca: {1}/ca.pem, bearer_token_file: {1}/token, \
+         claims: {{kubernetes.io.namespace: shop}}",
+        api_server.address,
+        folder.display()
+    );
+    let upstream = Upstream::mirror().await;
+    let gateway = Gateway::start(upstream.address, &config("from: jwt", &issuer));
+    for (namespace, status) in [("shop", 200), ("other", 401)] {
+        let fields = Key(1).bearer(&json!({ "kubernetes.io": { "namespace": namespace } }));
+        assert_eq!(within(settled(&gateway, "/", &fields)).await, status);
+    }
+}
+
+#[tokio::test]
+async fn client_id_replaces_aud_only_as_a_required_claim() {
+    let keys = Arc::new(Mutex::new(vec![Key(1).jwk()]));
+    let (upstream, provider) = (Upstream::mirror().await, provider(ISSUER, &keys).await);
+    let issuer = format!(
+        "issuer: '{ISSUER}', jwks: 'http://{}/keys', claims: {{client_id: shop, token_use: access}}",
+        provider.address
+    );
+    let gateway = Gateway::start(upstream.address, &config("from: jwt", &issuer));
+    for (client, status) in [("shop", 200), ("other", 401)] {
+        let fields = Key(1).bearer(&json!({ "aud": null, "token_use": "access", "client_id": client }));
+        assert_eq!(within(settled(&gateway, "/", &fields)).await, status);
+    }
+}

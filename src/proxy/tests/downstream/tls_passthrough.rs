@@ -1,0 +1,75 @@
+//! TLS passthrough, with a second gateway as the backend that terminates TLS.
+
+use super::tls::{Authority, GET, secure, secure_at, secured, shown};
+use crate::tests::*;
+
+const OWN: &str = "certificates: [{cert: FOLDER/own.pem, key: FOLDER/own.key}]";
+
+/// A gateway that relays `a.test` to `backend`, denies `denied.test`, and serves other hosts from `app`.
+fn gateway(listener: &str, backend: SocketAddr, app: SocketAddr, more: &str) -> Gateway {
+    Gateway::run(
+        &format!(
+            "node_id: a\nlisten: [{{address: '127.0.0.1:0', {listener}}}]\n\
+             upstreams: [{{name: secure, targets: ['https://127.0.0.1:1', 'https://{backend}'], tls: {{insecure_accept_any_certificate: true}}}}, \
+               {{name: app, targets: 'http://{app}'}}]\n\
+             routes:\n\
+             - {{name: relayed, hosts: a.test, upstream: secure, tls_passthrough: true}}\n\
+             - {{name: denied, hosts: denied.test, upstream: secure, tls_passthrough: true, ip_restriction: {{allow: 10.0.0.0/8}}}}\n\
+             - {{name: other, upstream: app}}\n{more}"
+        ),
+        Arc::new(|| Box::pin(std::future::ready(()))),
+    )
+}
+
+#[tokio::test]
+async fn the_server_name_decides_who_terminates_tls() {
+    let authority = Authority::new();
+    let backend_certificate = authority.place("own", &["a.test", "denied.test"]);
+    let front_certificate = authority.place("front", &["b.test", "denied.test"]);
+    let (backend, app) = secured(&authority, OWN, "").await;
+    let folder = authority.folder.path().display().to_string();
+    let tls = OWN.replace("own", "front").replace("FOLDER", &folder);
+    let front = gateway(&format!("tls: {{{tls}}}"), backend.address(), app.address, "");
+    let connector = authority.client().connector();
+    // Twice, so that one connection starts at the endpoint that refuses it.
+    for (host, expected) in [
+        ("a.test", &backend_certificate),
+        ("a.test", &backend_certificate),
+        ("b.test", &front_certificate),
+    ] {
+        let mut client = within(secure(&connector, &front, host)).await.unwrap();
+        assert_eq!(shown(&client), *expected, "{host}");
+        client.send(&GET.replace("a.test", host)).await;
+        assert_eq!(within(client.receive()).await.status(), 200, "{host}");
+    }
+    assert!(within(secure(&connector, &front, "denied.test")).await.is_err());
+}
+
+#[tokio::test]
+async fn a_listener_without_certificates_relays_a_fragmented_hello_and_ends_idle_connections() {
+    let authority = Authority::new();
+    authority.place("own", &["a.test", "b.test"]);
+    let (backend, app) = secured(&authority, OWN, "").await;
+    let front = gateway("", backend.address(), app.address, "proxy: {tunnel_timeout: 1s}");
+    let address = front.address();
+    let dribbler = Upstream::play(move |mut client, _| async move {
+        let mut server = TcpStream::connect(address).await.unwrap();
+        server.set_nodelay(true).unwrap();
+        for length in [1, 3, 40] {
+            server.write_all(&client.exactly(length).await).await.unwrap();
+            tokio::task::yield_now().await;
+        }
+        server.write_all(&client.unread).await.unwrap();
+        let _ = tokio::io::copy_bidirectional(&mut client.stream, &mut server).await;
+    })
+    .await;
+    let connector = authority.client().connector();
+    let mut client = within(secure_at(&connector, dribbler.address, "a.test"))
+        .await
+        .unwrap();
+    client.send(GET).await;
+    assert_eq!(within(client.receive()).await.status(), 200);
+    assert!(within(client.is_at_end()).await);
+    assert!(within(secure(&connector, &front, "b.test")).await.is_err());
+    assert_eq!(front.ask(&GET.replace("a.test", "b.test")).await.status(), 200);
+}

@@ -1,0 +1,150 @@
+//! Clients that upload what is not wanted, and read the answer only once they have sent all.
+
+use bytes::Bytes;
+use http::Request;
+
+use crate::tests::*;
+
+/// More than the kernel keeps for a reader that takes nothing.
+const UPLOAD_BYTES: usize = 16 << 20;
+
+/// Sends `head` and a body of `UPLOAD_BYTES`, in a chunk where no length is declared, then reads the answer.
+async fn upload(gateway: &Gateway, head: &str) -> Message {
+    let mut client = gateway.connect().await;
+    client.send(head).await;
+    let is_chunked = head.contains("chunked");
+    if is_chunked {
+        client.send(&format!("{UPLOAD_BYTES:x}\r\n")).await;
+    }
+    let sent = client.stream.write_all(&vec![b'x'; UPLOAD_BYTES]).await;
+    sent.unwrap_or_else(|error| panic!("{head}: {error}"));
+    if is_chunked {
+        client.send("\r\n0\r\n\r\n").await;
+    }
+    client.receive().await
+}
+
+#[tokio::test]
+async fn whoever_reads_only_after_a_large_upload_gets_the_answer() {
+    let upstream = Upstream::play(|mut peer, _| async move {
+        // What comes for `/small` is too large before it is answered.
+        if peer
+            .head()
+            .await
+            .is_some_and(|head| !head.head.contains("/small"))
+        {
+            let refusal = "HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 2\r\n\r\nno";
+            peer.send(refusal).await;
+        }
+        while peer.fill().await {}
+    })
+    .await;
+    let gateway = Gateway::start(
+        upstream.address,
+        "rules: [{name: r, by: path, windows: 1/year}]\nroutes:\n\
+         - {name: small, path_prefix: /small, upstream: up, body_bytes_max: 1000}\n\
+         - {name: all, upstream: up}\n",
+    );
+    let length = format!("Content-Length: {UPLOAD_BYTES}");
+    within(async {
+        for (path, framing, status) in [
+            ("/", &*length, 403),
+            ("/", &length, 429),
+            ("/", "Transfer-Encoding: chunked", 429),
+            ("/small", &length, 413),
+            ("/small", "Transfer-Encoding: chunked", 413),
+            ("/", &format!("{length}\r\nExpect: other"), 417),
+        ] {
+            let head = format!("POST {path} HTTP/1.1\r\nHost: a\r\n{framing}\r\n\r\n");
+            assert_eq!(upload(&gateway, &head).await.status(), status, "{head}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn whoever_uploads_for_ever_is_cut_off() {
+    let upstream = Upstream::mirror().await;
+    let yaml = format!(
+        "proxy:\n  discard_timeout: 200ms\nupstreams: [{{name: up, targets: [http://{}]}}]\n",
+        upstream.address
+    );
+    let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    within(async {
+        let mut client = gateway.connect().await;
+        client
+            .send("POST / HTTP/1.1\r\nHost: a\r\nExpect: other\r\nContent-Length: 999999999999\r\n\r\n")
+            .await;
+        while client.stream.write_all(&[b'x'; 4096]).await.is_ok() {}
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_stop_does_not_wait_for_clients_that_were_refused() {
+    let upstream = Upstream::mirror().await;
+    let gateway = Gateway::start(upstream.address, "");
+    within(async {
+        let mut http1 = gateway.connect().await;
+        http1
+            .send("POST / HTTP/1.1\r\nHost: a\r\nExpect: other\r\nContent-Length: 999999999999\r\n\r\n")
+            .await;
+        assert_eq!(http1.receive().await.status(), 417);
+        let stream = TcpStream::connect(gateway.address()).await.unwrap();
+        let (client, connection) = h2::client::handshake(stream).await.unwrap();
+        tokio::spawn(connection);
+        let request = Request::post("http://a/")
+            .header("expect", "other")
+            .body(())
+            .unwrap();
+        let (response, mut body) = client
+            .ready()
+            .await
+            .unwrap()
+            .send_request(request, false)
+            .unwrap();
+        assert_eq!(response.await.unwrap().status(), 417);
+        let uploads = async {
+            loop {
+                let _ = http1.stream.write_all(b"x").await;
+                let _ = body.send_data(Bytes::from_static(b"x"), false);
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        tokio::select! {
+            cut_off = gateway.proxy.stop(PATIENCE / 2) => assert_eq!(cut_off, 0),
+            () = uploads => {}
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn who_ends_an_upload_short_of_its_length_for_a_refusal_gets_all_of_that() {
+    let upstream = Upstream::play(|mut peer, _| async move {
+        peer.head().await;
+        peer.send("HTTP/1.1 401 Unauthorized\r\nContent-Length: 2\r\n\r\n")
+            .await;
+        // So that the head is read alone. Without it, the test has less to find.
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        peer.send("no").await;
+        while peer.fill().await {}
+    })
+    .await;
+    let gateway = Gateway::start(upstream.address, "");
+    within(async {
+        let stream = TcpStream::connect(gateway.address()).await.unwrap();
+        let (client, connection) = h2::client::handshake(stream).await.unwrap();
+        tokio::spawn(connection);
+        let request = Request::post("http://a/").header("content-length", 1000);
+        let mut client = client.ready().await.unwrap();
+        let (response, mut body) = client.send_request(request.body(()).unwrap(), false).unwrap();
+        let response = response.await.unwrap();
+        assert_eq!(response.status(), 401);
+        // As curl does.
+        let _ = body.send_data(Bytes::new(), true);
+        let mut answer = response.into_body();
+        assert_eq!(answer.data().await.unwrap().unwrap(), "no");
+    })
+    .await;
+}

@@ -1,0 +1,394 @@
+//! Whom requests are from and what they count by: the examples of `docs/limits.md`, each run as it stands but for ports and
+//! periods, and what clients try.
+
+use crate::tests::*;
+
+const COUNT_BY: &str = include_str!("../../../../docs/examples/count-by.yaml");
+const CONSUMERS: &str = include_str!("../../../../docs/examples/consumers.yaml");
+const EXEMPTIONS: &str = include_str!("../../../../docs/examples/exemptions.yaml");
+const ONE_OF: &str = include_str!("../../../../docs/examples/one-of.yaml");
+const SHARED: &str = include_str!("../../../../docs/examples/shared.yaml");
+
+/// Runs `example` before `upstream`, with windows that do not end meanwhile.
+fn run(example: &str, upstream: &Upstream) -> Gateway {
+    let yaml = example
+        .replace("127.0.0.1:8000", "127.0.0.1:0")
+        .replace("127.0.0.1:9000", &upstream.address.to_string())
+        .replace("/day", "/year")
+        .replace("/hour", "/month")
+        .replace("/minute", "/month");
+    Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+}
+
+/// A GET of `path` with `fields`, lines joined by `|`.
+async fn get(gateway: &Gateway, path: &str, fields: &str) -> Message {
+    let lines = fields.split('|').filter(|line| !line.is_empty());
+    let lines: String = lines.map(|line| format!("{line}\r\n")).collect();
+    gateway
+        .ask(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n{lines}\r\n"))
+        .await
+}
+
+/// Asks once for each, and compares the statuses.
+async fn expect(gateway: &Gateway, asked: &[(&str, &str, u16)]) {
+    for (number, (path, fields, status)) in asked.iter().enumerate() {
+        let response = get(gateway, path, fields).await;
+        assert_eq!(
+            response.status(),
+            *status,
+            "{number}: {path} {fields}: {response:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn each_thing_of_a_request_is_counted_by_and_its_absence_is_what_the_rule_says() {
+    let upstream = Upstream::mirror().await;
+    let gateway = run(COUNT_BY, &upstream);
+    within(async {
+        let (one, two) = ("Cookie: x=1; session=one", "Cookie: session=two");
+        expect(
+            &gateway,
+            &[
+                // Three for each session on each path.
+                ("/a", one, 200),
+                ("/%61", one, 200),
+                ("/a", one, 200),
+                ("/a", one, 429),
+                ("/b", one, 200),
+                ("/a", two, 200),
+                // Who has none counts by address.
+                ("/a", "Cookie: xsession=one", 200),
+                ("/a", "", 200),
+                ("/a", "", 200),
+                ("/a", "", 429),
+                // Two for each tenant, however it is written; who names none is left alone.
+                ("/reports?tenant=a%62", "", 200),
+                ("/reports?x&t%65nant=ab&tenant=ab", "", 200),
+                ("/reports?tenant=ab", "", 429),
+                ("/reports?tenant=c", "", 200),
+                ("/reports", "", 200),
+                ("/reports", "", 200),
+                ("/reports", "", 200),
+                ("/devices", "X-Device-Id: 7", 200),
+                ("/devices", "X-Device-Id: 7", 200),
+                ("/devices", "X-Device-Id: 7", 429),
+                ("/devices", "", 403),
+            ],
+        )
+        .await;
+    })
+    .await;
+    assert_eq!(gateway.metrics().denied, 4);
+}
+
+#[tokio::test]
+async fn routes_upstreams_and_methods_are_counted_for_everybody_together() {
+    let upstream = Upstream::mirror().await;
+    let example = SHARED.replace("127.0.0.1:9001", &upstream.address.to_string());
+    let gateway = run(&example, &upstream);
+    let ask = async |method: &str, path: &str| {
+        let request = format!("{method} {path} HTTP/1.1\r\nHost: a\r\n\r\n");
+        gateway.ask(&request).await.status()
+    };
+    within(async {
+        // Five for each route, eight for the upstream of two.
+        for (path, passing) in [("/search", 5), ("/orders", 3)] {
+            for number in 0..=passing {
+                let expected = if number < passing { 200 } else { 429 };
+                assert_eq!(ask("GET", path).await, expected, "{number} of {path}");
+            }
+        }
+        // Another upstream; two of each method.
+        for method in ["GET", "DELETE"] {
+            assert_eq!(ask(method, "/reports").await, 200);
+            assert_eq!(ask(method, "/reports").await, 200);
+            assert_eq!(ask(method, "/reports").await, 429, "{method}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn each_key_of_a_consumer_has_a_limit_of_its_own_beside_that_of_the_consumer() {
+    let upstream = Upstream::mirror().await;
+    let gateway = run(&CONSUMERS.replace("50_000/day", "2/day"), &upstream);
+    let (one, other) = ("X-Api-Key: alice-paid-key", "X-Api-Key: alice-other-key");
+    within(expect(
+        &gateway,
+        &[
+            ("/", one, 200),
+            ("/", one, 200),
+            ("/", one, 429),
+            ("/", other, 200),
+        ],
+    ))
+    .await;
+}
+
+#[tokio::test]
+async fn consumers_have_the_limits_of_their_tier_and_upstreams_learn_who_they_are() {
+    let upstream = Upstream::mirror().await;
+    let gateway = run(CONSUMERS, &upstream);
+    within(async {
+        let limit = async |fields: &str| {
+            let response = get(&gateway, "/", fields).await;
+            let limit = response.field("ratelimit-limit").unwrap();
+            (limit, response.text().to_owned())
+        };
+        let forged = "X-Consumer-Username: root|X_Consumer_Username: root|x-consumer-groups: admin|\
+                      X-Anonymous-Consumer: true|Connection: x-consumer-username";
+        let (alice, seen) = limit(&format!("X-Api-Key: alice-paid-key|{forged}")).await;
+        assert_eq!(alice, "1000");
+        assert!(seen.contains("x-consumer-username: alice\r\n"), "{seen}");
+        assert!(seen.contains("x-consumer-groups: paid\r\n"), "{seen}");
+        for hidden in ["paid-key", "root", "admin", "anonymous"] {
+            assert!(!seen.contains(hidden), "{hidden}: {seen}");
+        }
+        assert_eq!(limit("Authorization: Bearer bob-free-key").await.0, "5");
+        let (carol, seen) = limit("Authorization: Basic Y2Fyb2w6Y2Fyb2wtcGFzc3dvcmQ=").await;
+        assert_eq!(carol, "2000");
+        assert!(seen.contains("x-credential-identifier: carol\r\n"), "{seen}");
+        let (guest, seen) = limit("X-Api-Key: wrong").await;
+        assert_eq!(guest, "2");
+        assert!(seen.contains("x-anonymous-consumer: true\r\n"), "{seen}");
+        expect(
+            &gateway,
+            &[
+                ("/", "", 200),
+                ("/", "", 429),
+                // All of his ways are one consumer.
+                ("/", "X-Api-Key: bob-free-key", 200),
+                ("/", "Authorization: bearer bob-free-key", 200),
+                ("/", "X-Api-Key: bob-free-key", 200),
+                ("/", "X-Api-Key: bob-free-key", 200),
+                ("/", "X-Api-Key: bob-free-key", 429),
+                ("/healthz", "", 200),
+            ],
+        )
+        .await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn no_odd_spelling_of_an_identity_gives_it_another_count() {
+    let upstream = Upstream::mirror().await;
+    for (by, path, fields, same, ambiguous) in [
+        (
+            "cookie:session",
+            "/",
+            "Cookie: session=real",
+            "Cookie: x=1; session=\"real\"",
+            ("/", "Cookie: session=N; session=real"),
+        ),
+        (
+            "header:x-tenant",
+            "/",
+            "X-Tenant: real",
+            "X-Tenant: real|X-Tenant: real",
+            ("/", "X-Tenant: N|X-Tenant: real"),
+        ),
+        (
+            "query:tenant",
+            "/?tenant=real",
+            "",
+            "X-Other: 1",
+            ("/?tenant=N&tenant=real", ""),
+        ),
+    ] {
+        let rule = format!("rules: [{{name: r, by: '{by}', missing: skip, windows: 2/year}}]\n");
+        let gateway = Gateway::start(upstream.address, &rule);
+        within(async {
+            expect(
+                &gateway,
+                &[(path, fields, 200), (path, same, 200), (path, fields, 429)],
+            )
+            .await;
+            // It might be anybody: what stays the same is the address.
+            for (number, status) in [200, 200, 429, 429].into_iter().enumerate() {
+                let [path, fields] =
+                    [ambiguous.0, ambiguous.1].map(|text| text.replace('N', &number.to_string()));
+                expect(&gateway, &[(&path, &fields, status)]).await;
+            }
+        })
+        .await;
+    }
+    let gateway = Gateway::start(
+        upstream.address,
+        "rules: [{name: r, by: 'header:host', windows: 3/year}]\n",
+    );
+    within(async {
+        for (host, status) in [
+            ("a.test", 200),
+            ("A.Test:80", 200),
+            ("a.test.", 200),
+            ("a.test", 429),
+            ("b.test", 200),
+        ] {
+            let response = gateway
+                .ask(&format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n"))
+                .await;
+            assert_eq!(response.status(), status, "{host}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn lists_hold_together_and_a_shadow_refuses_nobody() {
+    let upstream = Upstream::mirror().await;
+    let yaml = "proxy:\n  trusted_proxies: [127.0.0.0/8]\nlimits: {exempt: 10.0.0.0/8}\nrules:\n\
+        - {name: listed, deny: 10.9.9.9, windows: 9/year}\n\
+        - {name: first, one_of: s, exempt: 192.0.2.0/24, windows: 9/year, for: 192.0.0.0/8}\n\
+        - {name: second, one_of: s, deny: 192.0.2.9, windows: 9/year}\n\
+        - {name: shadow, by: 'header:x-dev', missing: deny, deny: 203.0.113.9, shadow: true, windows: 9/year}\n\
+        - name: tier\n  for: 198.51.100.0/24\n  windows: 9/year\n\
+        \x20 overrides: [{name: gold, for: 'header:x-plan=gold', windows: 1/year}]\n";
+    let upstreams = format!(
+        "upstreams: [{{name: up, targets: ['http://{}']}}]\n",
+        upstream.address
+    );
+    let gateway = Gateway::start_with(
+        &format!("{yaml}{upstreams}"),
+        Arc::new(|| Box::pin(std::future::ready(()))),
+    );
+    within(async {
+        expect(
+            &gateway,
+            &[
+                // Who is spared by one list and refused by another is refused.
+                ("/", "X-Forwarded-For: 10.1.1.1", 200),
+                ("/", "X-Forwarded-For: 10.9.9.9", 403),
+                ("/", "X-Forwarded-For: 192.0.2.1", 200),
+                ("/", "X-Forwarded-For: 192.0.2.9", 403),
+                // Neither a list nor the want of what it counts by makes a shadow refuse.
+                ("/", "X-Forwarded-For: 203.0.113.9", 200),
+                ("/", "X-Forwarded-For: 203.0.113.8", 200),
+                // An override is for some of those whom its rule is for.
+                ("/", "X-Forwarded-For: 198.51.100.1|X-Plan: gold", 200),
+                ("/", "X-Forwarded-For: 198.51.100.1|X-Plan: gold", 429),
+                ("/", "X-Forwarded-For: 198.18.0.1|X-Plan: gold", 200),
+                ("/", "X-Forwarded-For: 198.18.0.1|X-Plan: gold", 200),
+            ],
+        )
+        .await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn some_are_spared_some_refused_and_some_have_other_limits() {
+    let upstream = Upstream::mirror().await;
+    let gateway = run(EXEMPTIONS, &upstream);
+    let client = |address: &str| format!("X-Forwarded-For: {address}");
+    within(async {
+        let probe = format!("{}|X-Probe: 7Gv0mHq2XxJk", client("192.0.2.1"));
+        expect(
+            &gateway,
+            &[
+                ("/", &client("192.0.2.1"), 200),
+                ("/", &client("192.0.2.1"), 200),
+                ("/", &client("192.0.2.1"), 429),
+                ("/", &probe, 200),
+                ("/", &format!("{}|X-Probe: 7Gv0mHq2XxJ", client("192.0.2.1")), 429),
+                ("/", &client("203.0.113.9"), 403),
+                ("/", &client("2001:db8:bad:1::9"), 403),
+                ("/", &client("2001:db8:bae::9"), 200),
+            ],
+        )
+        .await;
+        for _ in 0..5 {
+            let response = get(&gateway, "/", &client("10.1.2.3")).await;
+            assert_eq!(
+                (response.status(), response.field("ratelimit-limit")),
+                (200, None)
+            );
+        }
+        let partner = get(&gateway, "/", &client("198.51.100.7")).await;
+        assert_eq!(partner.field("ratelimit-limit").as_deref(), Some("4"));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn of_rules_that_exclude_one_another_the_first_that_applies_counts() {
+    let upstream = Upstream::mirror().await;
+    let gateway = run(ONE_OF, &upstream);
+    within(async {
+        expect(
+            &gateway,
+            &[
+                ("/search", "X-Partner: acme", 200),
+                ("/search", "", 429),
+                ("/", "X-Partner: acme", 200),
+                ("/", "X-Partner: acme", 200),
+                ("/", "X-Partner: acme", 200),
+                ("/", "X-Partner: acme", 429),
+                ("/", "X-Partner: other", 200),
+                ("/", "", 200),
+                ("/", "", 429),
+            ],
+        )
+        .await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn who_proves_nothing_is_told_how_and_uses_up_no_limit() {
+    let upstream = Upstream::mirror().await;
+    let guest = "    anonymous: guest\n";
+    let gateway = run(&CONSUMERS.replace(guest, ""), &upstream);
+    within(async {
+        let response = get(&gateway, "/", "").await;
+        assert_eq!(response.status(), 401);
+        assert_eq!(response.json()["message"], "No API key found in request");
+        let challenges = response.field("www-authenticate").unwrap();
+        assert_eq!(
+            challenges,
+            "Basic realm=\"weir\", charset=\"UTF-8\"|Bearer realm=\"weir\"|Key realm=\"weir\""
+        );
+        assert_eq!(response.field("ratelimit-limit"), None);
+        let long = "k".repeat(9000);
+        let twice = "X-Api-Key: alice-paid-key|X-Api-Key: bob-free-key";
+        for fields in [
+            "X-Api-Key: wrong",
+            "X-Api-Key:",
+            twice,
+            &format!("Authorization: Bearer {long}"),
+        ] {
+            let response = get(&gateway, "/", fields).await;
+            assert_eq!(
+                (response.status(), &response.json()["message"]),
+                (401, &"Unauthorized".into())
+            );
+        }
+    })
+    .await;
+    assert_eq!(gateway.metrics().admitted, 0);
+}
+
+#[tokio::test]
+async fn a_key_in_the_query_reaches_neither_the_upstream_nor_the_rest_of_the_query() {
+    let upstream = Upstream::mirror().await;
+    let from = "from: [header:x-api-key, bearer, basic]";
+    let yaml = CONSUMERS.replace(from, "from: query:key");
+    let gateway = run(&yaml, &upstream);
+    within(async {
+        let response = get(&gateway, "/p?a=1&k%65y=alice-paid-key&b=%20", "").await;
+        assert!(
+            response.text().starts_with("GET /p?a=1&b=%20 HTTP/1.1\r\n"),
+            "{}",
+            response.text()
+        );
+        assert!(response.text().contains("x-consumer-username: alice\r\n"));
+        let response = get(&gateway, "/p?key=alice-paid-key", "").await;
+        assert!(
+            response.text().starts_with("GET /p HTTP/1.1\r\n"),
+            "{}",
+            response.text()
+        );
+    })
+    .await;
+}

@@ -1,0 +1,449 @@
+//! Routes with `llm`: what the provider receives, what the client receives, and what is charged.
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full, StreamBody};
+use hyper::body::Frame;
+use serde_json::{Value, json};
+use tokio::sync::Semaphore;
+
+use crate::tests::access_log::{logged, next};
+use crate::tests::*;
+
+const CHAT: &str = "/v1/chat/completions";
+const STREAM: &str = r#"{"model":"m","stream":true}"#;
+const TEXT: &str = "data: {\"model\":\"m\",\"choices\":[{\"delta\":{\"content\":\"1234\"}}]}\n\n";
+const STOP: &str = "data: {\"choices\":[{\"delta\":{},\"finish_reason\":\"stop\"}]}\n\n";
+/// Costs 3,020.
+const USAGE: &str = "data: {\"choices\":[],\"usage\":{\"prompt_tokens\":10,\"completion_tokens\":300}}\n\n";
+const DONE: &str = "data: [DONE]\n\n";
+const BUDGET: &str = "rules: [{name: budget, windows: $1/year, \
+    hits: {usage: cost, all: $0.00005, prices: {m: {input: 2, output: 10}, a: {input: 100, output: 100}}}}]\n";
+
+pub(crate) fn post(path: &str, body: &str) -> String {
+    format!(
+        "POST {path} HTTP/1.1\r\nHost: a\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    )
+}
+
+fn route(llm: &str) -> String {
+    format!("routes: [{{name: llm, upstream: up, llm: {llm}}}]\n")
+}
+
+fn chunk(text: &str) -> String {
+    format!("{:x}\r\n{text}\r\n", text.len())
+}
+
+/// Streams the `events` of each request, or a chat completion that has usage if the request asks for it.
+/// An empty event waits for a permit of the returned gate.
+async fn provider() -> (Upstream, Arc<Semaphore>) {
+    let gate = Arc::new(Semaphore::new(0));
+    let waiting = Arc::clone(&gate);
+    let upstream = Upstream::play(move |mut peer, _| {
+        let gate = Arc::clone(&waiting);
+        async move {
+            while !peer.is_at_end().await {
+                let request = peer.receive().await.json();
+                let has_usage = request["stream_options"]["include_usage"] == true;
+                let chat = [TEXT, STOP, USAGE, DONE]
+                    .into_iter()
+                    .filter(|event| has_usage || *event != USAGE);
+                let events: Vec<String> = serde_json::from_value(request["events"].clone())
+                    .unwrap_or_else(|_| chat.map(str::to_owned).collect());
+                if request["has_length"] == true {
+                    let body = events.concat();
+                    peer.send(&format!(
+                        "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}",
+                        body.len()
+                    ))
+                    .await;
+                    continue;
+                }
+                let mut unsent = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n".to_owned();
+                for event in events {
+                    if event.is_empty() {
+                        peer.send(&std::mem::take(&mut unsent)).await;
+                        gate.acquire().await.unwrap().forget();
+                    } else {
+                        unsent += &chunk(&event);
+                    }
+                }
+                peer.send(&(unsent + "0\r\n\r\n")).await;
+            }
+        }
+    });
+    (upstream.await, gate)
+}
+
+fn charge(line: &Value) -> (Option<u64>, Option<&str>) {
+    (line["cost"]["budget"].as_u64(), line["estimated"].as_str())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_chat_stream_is_charged_its_usage_and_has_only_the_events_that_its_client_asked_for() {
+    let (upstream, _) = provider().await;
+    let (gateway, lines) = logged(upstream.address, &(route("on") + BUDGET));
+    let (mut http1, mut http2) = (
+        gateway.connect().await,
+        gateway.connect_http2::<Full<Bytes>>().await,
+    );
+    let prompt = "word ".repeat(120_000);
+    for (more, expected) in [
+        (json!({}), vec![TEXT, STOP, DONE]),
+        (
+            json!({"has_length": true, "input": prompt}),
+            vec![TEXT, STOP, DONE],
+        ),
+        (
+            json!({"stream_options": {"include_usage": false}}),
+            vec![TEXT, STOP, DONE],
+        ),
+        (
+            json!({"stream_options": {"include_usage": true}}),
+            vec![TEXT, STOP, USAGE, DONE],
+        ),
+        (json!({"events": [TEXT, USAGE], "has_length": true}), vec![TEXT]),
+        (json!({"events": [TEXT, USAGE, ": cut"]}), vec![TEXT, ": cut"]),
+    ] {
+        let mut body = more;
+        (body["model"], body["stream"]) = ("m".into(), true.into());
+        http1.send(&post(CHAT, &body.to_string())).await;
+        assert_eq!(within(http1.receive()).await.text(), expected.concat());
+        assert_eq!(http1.exactly(2).await, b"\r\n");
+        let request = http::Request::post(format!("http://a{CHAT}")).body(Full::from(body.to_string()));
+        let response = within(http2.send_request(request.unwrap())).await.unwrap();
+        assert_eq!(
+            within(response.collect()).await.unwrap().to_bytes(),
+            expected.concat()
+        );
+        for line in [next(&lines), next(&lines)] {
+            assert_eq!(charge(&line), (Some(3020), None), "{expected:?}");
+        }
+    }
+    assert_eq!(gateway.shared.metrics().memory().waiting_bytes(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn only_metered_chat_streams_are_changed() {
+    let upstream = Upstream::mirror().await;
+    let changed = r#"{"stream_options":{"include_usage":true},"model":"m","stream":true}"#;
+    for (config, path, expected) in [
+        (route("on") + BUDGET, CHAT, changed),
+        (route("on") + BUDGET, "/v1/chat/%43ompletions/?a=b", changed),
+        (
+            route("on, rewrite: {path: /v1/completions}") + BUDGET,
+            "/ask",
+            changed,
+        ),
+        (route("on") + BUDGET, "/v1/messages", STREAM),
+        (route("on") + BUDGET, "/v1/responses", STREAM),
+        (route("{include_usage: false}") + BUDGET, CHAT, STREAM),
+        (route("off") + BUDGET, CHAT, STREAM),
+        (route("on"), CHAT, STREAM),
+    ] {
+        let gateway = Gateway::start(upstream.address, &config);
+        let response = within(gateway.ask(&post(path, STREAM))).await;
+        assert!(
+            response.text().ends_with(&format!("\r\n\r\n{expected}")),
+            "{config} {path}"
+        );
+    }
+    let (gateway, lines) = logged(upstream.address, &(route("on") + BUDGET));
+    let mut client = gateway.connect().await;
+    let head = "Host: a\r\nContent-Type: application/x-www-form-urlencoded\r\nExpect: 100-continue\r\nTransfer-Encoding: chunked";
+    client
+        .send(&format!("POST {CHAT} HTTP/1.1\r\n{head}\r\n\r\n"))
+        .await;
+    assert_eq!(within(client.receive()).await.status(), 100);
+    client
+        .send(&format!(
+            "{}{}0\r\n\r\n",
+            chunk(&STREAM[..5]),
+            chunk(&STREAM[5..])
+        ))
+        .await;
+    let response = within(client.receive()).await;
+    assert!(response.text().ends_with(changed) && response.text().contains("content-type: application/json"));
+    next(&lines);
+    let listed = within(gateway.ask("GET /v1/models HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+    assert_eq!((listed.status(), charge(&next(&lines))), (200, (Some(0), None)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_rejected_request_gets_the_error_of_a_provider_and_reaches_no_upstream() {
+    let upstream = Upstream::mirror().await;
+    let routes = "consumers: [{name: c}]\nroutes:\n- {name: a, path: /private, upstream: up, llm: on, auth: on}\n\
+                  - {name: b, llm: {models: {m: up}}, body_bytes_max: 100}\n";
+    let gateway = Gateway::start(upstream.address, &format!("{routes}{BUDGET}"));
+    let with = |header: &str| post(CHAT, STREAM).replace("Host: a", &format!("Host: a\r\n{header}"));
+    let long = format!(
+        "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n{}0\r\n\r\n",
+        chunk(&"x".repeat(101))
+    );
+    let websocket = "GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n";
+    for (request, status, message) in [
+        (
+            post(CHAT, r#"{"model":"m","background":true}"#),
+            400,
+            "`background: true`",
+        ),
+        (post(CHAT, r#"{"model":"m","model":"a"}"#), 400, "at most once"),
+        (
+            post(CHAT, r#"{"model":"m","fallbacks":[{"model":"a"}]}"#),
+            400,
+            "`fallbacks`",
+        ),
+        (post(CHAT, r#"{"messages":[]}"#), 400, "`model` is required"),
+        (post(CHAT, ""), 400, "`model` is required"),
+        (post(CHAT, "model=m"), 400, "JSON object"),
+        (with("Content-Encoding: br"), 400, "uncompressed"),
+        (websocket.to_owned(), 400, "WebSockets"),
+        (
+            post(CHAT, r#"{"model":"M"}"#),
+            403,
+            "the model `M` is not allowed",
+        ),
+        (long, 413, "exceeds 100 bytes"),
+        // Authentication does not wait for the body.
+        (
+            post("/private", &" ".repeat(100_000))
+                .trim_end_matches(' ')
+                .to_owned(),
+            401,
+            "No API key",
+        ),
+    ] {
+        let response = within(gateway.ask(&request)).await;
+        let json = response.json();
+        assert_eq!(
+            (response.status(), &json["type"]),
+            (status, &json!("error")),
+            "{json}"
+        );
+        assert!(
+            json["error"]["message"].as_str().unwrap().contains(message),
+            "{json}"
+        );
+    }
+    assert_eq!(upstream.connections(), 0);
+    assert_eq!(gateway.shared.metrics().costs.costs(), [("budget".to_owned(), 0)]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_denial_names_its_budget_unless_the_rule_has_its_own_message() {
+    let (upstream, _) = provider().await;
+    for (more, message) in [
+        ("", "API rate limit exceeded for `budget` ($0.003/year)"),
+        ("headers: none, ", "API rate limit exceeded for `budget` (year)"),
+        ("denied: {message: Ask Finance}, ", "Ask Finance"),
+    ] {
+        let rules = BUDGET.replace("windows: $1", &format!("{more}windows: $0.003"));
+        let gateway = Gateway::start(upstream.address, &(route("on") + &rules));
+        assert_eq!(within(gateway.ask(&post(CHAT, STREAM))).await.status(), 200);
+        let mut client = gateway.connect().await;
+        for _ in 0..2 {
+            client.send(&post(CHAT, STREAM)).await;
+            let error = within(client.receive()).await.json()["error"].take();
+            let expected = json!({"type": "rate_limit_error", "code": "insufficient_quota", "message": message, "param": null});
+            assert_eq!(error, expected);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_model_selects_the_upstream_the_rules_and_the_counter() {
+    let upstream = Upstream::mirror().await;
+    let config = format!(
+        "  - {{name: local, targets: ['http://{}/local']}}
+routes:
+  - name: llm
+    upstreams: [{{name: up, request_headers: {{set: {{authorization: secret}}}}}}]
+    llm: {{models: {{'big*': up, big-free: local, 'big-open*': local, 'BIG*': up}}}}
+rules:
+  - name: each
+    by: ip+model
+    windows: 1/year
+    exempt: model:big-free
+    deny: model:big-pro*
+    overrides: [{{name: open, for: 'model:Big-Open*', windows: 2/year}}]
+  - {{name: paid, upstream: up, windows: 2/year}}
+",
+        upstream.address
+    );
+    let gateway = Gateway::start(upstream.address, &config);
+    for (model, status, is_local) in [
+        ("big-1", 200, false),
+        ("big-1", 429, false),
+        ("BIG-1", 429, false),
+        ("big-2", 200, false),
+        ("big-3", 429, false),
+        ("big-free", 200, true),
+        ("big-free", 200, true),
+        ("big-open-1", 200, true),
+        ("big-open-1", 200, true),
+        ("big-open-1", 429, false),
+        ("BIG-PRO-1", 403, false),
+        ("small", 403, false),
+    ] {
+        let response = within(gateway.ask(&post(CHAT, &json!({"model": model}).to_string()))).await;
+        let found = (response.status(), response.text().starts_with("POST /local/"));
+        assert_eq!(found, (status, is_local), "{model}");
+        assert_eq!(
+            response.text().contains("secret"),
+            status == 200 && !is_local,
+            "{model}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_client_that_leaves_with_the_whole_answer_pays_its_usage() {
+    let (upstream, gate) = provider().await;
+    let (gateway, lines) = logged(upstream.address, &(route("on") + BUDGET));
+    for (events, awaited, estimated) in [
+        (vec![TEXT, STOP, "", USAGE, DONE], "stop", None),
+        (vec![TEXT, "", STOP, USAGE, DONE], "1234", None),
+        // The model is still running, and is canceled.
+        (
+            vec![TEXT, "", TEXT, STOP.split_at(9).0, "", USAGE],
+            "1234",
+            Some("disconnect"),
+        ),
+    ] {
+        let mut client = gateway.connect().await;
+        client
+            .send(&post(
+                CHAT,
+                &json!({"model": "m", "stream": true, "events": events}).to_string(),
+            ))
+            .await;
+        within(client.until(awaited)).await;
+        drop(client);
+        eventually("the client has left", async || gateway.metrics().in_flight == 0).await;
+        gate.add_permits(1);
+        let line = next(&lines);
+        assert_eq!(charge(&line).1, estimated, "{events:?}");
+        assert_eq!(charge(&line).0 == Some(3020), estimated.is_none(), "{events:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn errors_are_free_until_there_is_output_and_each_model_pays_its_own_price() {
+    let (upstream, _) = provider().await;
+    let (gateway, lines) = logged(upstream.address, &(route("on") + BUDGET));
+    let event = |data: Value| format!("data: {data}\n\n");
+    let error = || event(json!({"type": "error", "error": {"type": "overloaded_error"}}));
+    let start = || event(json!({"type": "message_start", "message": {"usage": {"input_tokens": 100}}}));
+    let usage = |model: &str| {
+        let iterations =
+            json!([{"input_tokens": 10}, {"model": model, "input_tokens": 1, "output_tokens": 2}]);
+        json!({"model": "m-2026", "usage": {"input_tokens": 10, "iterations": iterations}}).to_string()
+    };
+    for (events, expected, unpriced) in [
+        (vec![error()], (0, None), None),
+        (vec![start(), error()], (0, None), None),
+        (
+            vec![event(json!({"error": {"code": 500}})), DONE.to_owned()],
+            (0, None),
+            None,
+        ),
+        (
+            vec![event(
+                json!({"type": "response.failed", "response": {"usage": null}}),
+            )],
+            (0, None),
+            None,
+        ),
+        (vec![json!({"error": "busy"}).to_string()], (0, None), None),
+        (
+            vec![start(), TEXT.to_owned(), error()],
+            (210, Some("aborted")),
+            None,
+        ),
+        (vec![usage("a")], (320, None), None),
+        (vec![usage("m-pro")], (42, None), Some("m-pro")),
+    ] {
+        within(gateway.ask(&post(
+            "/v1/messages",
+            &json!({"model": "m", "events": events}).to_string(),
+        )))
+        .await;
+        assert_eq!(
+            charge(&next(&lines)),
+            (Some(expected.0), expected.1),
+            "{events:?}"
+        );
+        let metrics = gateway.shared.metrics();
+        assert_eq!(metrics.unpriced_models().first().map(String::as_str), unpriced);
+        assert_eq!(
+            metrics.costs.price_fallbacks()[0].1,
+            u64::from(unpriced.is_some())
+        );
+        assert!(metrics.rules_with_unreadable_costs().is_empty());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn counting_tokens_is_free_unless_the_response_has_usage_or_text() {
+    let (upstream, _) = provider().await;
+    let (gateway, lines) = logged(upstream.address, &(route("on") + BUDGET));
+    let count = r#"{"input_tokens":9}"#;
+    for (path, event, is_free) in [
+        ("/v1/messages/count_tokens?beta=true", count, true),
+        ("/v1/responses/input_tokens", count, true),
+        ("/v1/messages", count, false),
+        ("/v1/messages/count_tokens", TEXT, false),
+        ("/v1/messages/count_tokens", USAGE, false),
+    ] {
+        let body = json!({"model": "m", "events": [event]}).to_string();
+        within(gateway.ask(&post(path, &body))).await;
+        assert_eq!(
+            charge(&next(&lines)) == (Some(0), None),
+            is_free,
+            "{path} {event}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn buffered_bodies_stay_within_an_eighth_of_the_memory_budget() {
+    let upstream = Upstream::mirror().await;
+    let gateway = Gateway::start(upstream.address, &route("on"));
+    let memory = gateway.shared.metrics().memory();
+    let request = |bytes: usize| post(CHAT, &(STREAM.to_owned() + &" ".repeat(bytes - STREAM.len())));
+    assert_eq!(within(gateway.ask(&request(100))).await.status(), 200);
+    memory.simulated_bytes.store(1, SeqCst);
+    memory.configure(Some(8 * 400_000));
+    let status = async |request: &str| within(gateway.ask(request)).await.status();
+    assert_eq!(status(&request(400_000)).await, 200);
+    assert_eq!(status(request(400_001).trim_end_matches(' ')).await, 413);
+
+    let mut slow = gateway.connect().await;
+    slow.send(&request(400_000)[..350_000]).await;
+    eventually("the upload is buffered", async || {
+        memory.waiting_bytes() > 349_000
+    })
+    .await;
+    assert_eq!(status(&request(140_000)).await, 503);
+    assert_eq!(status(&request(128 << 10)).await, 200);
+    drop(slow);
+    eventually("the buffer is released", async || memory.waiting_bytes() == 0).await;
+    assert_eq!(status(&request(140_000)).await, 200);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_stalled_upload_times_out_in_both_protocols() {
+    let upstream = Upstream::mirror().await;
+    let gateway = Gateway::start(upstream.address, &route("on"));
+    let mut config = gateway.shared.config().clone();
+    config.proxy.body_timeout = Duration::from_millis(100);
+    let gateway = Gateway::serve(wired_by(config, Arc::new(|| Box::pin(std::future::ready(())))));
+    let pending = futures_util::stream::pending::<Result<Frame<Bytes>, std::io::Error>>();
+    let request = http::Request::post("http://a/")
+        .body(StreamBody::new(pending))
+        .unwrap();
+    let (mut client, cut) = (gateway.connect_http2().await, post(CHAT, STREAM).replace('}', ""));
+    let (http1, http2) =
+        within(async { tokio::join!(gateway.ask(&cut), client.send_request(request)) }).await;
+    assert_eq!((http1.status(), http2.unwrap().status().as_u16()), (408, 408));
+}

@@ -1,0 +1,279 @@
+//! Costs that responses report: every way in which an exchange can end, with the counters, the access log and the metrics.
+
+use std::sync::mpsc::Receiver;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use serde_json::{Value, json};
+
+use crate::tests::access_log::{logged, next};
+use crate::tests::*;
+
+const LIMIT: u64 = 1_000_000;
+const TEXT: &str = "data: {\"model\":\"m-1\",\"choices\":[{\"delta\":{\"content\":\"12345678\"}}]}\n\n";
+const USAGE: &str = r#"{"model":"m-1","usage":{"prompt_tokens":30,"completion_tokens":4,"prompt_tokens_details":{"cached_tokens":10}}}"#;
+
+fn chunked(text: &str) -> String {
+    format!(
+        "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n{:x}\r\n{text}\r\n",
+        text.len()
+    )
+}
+
+fn whole(status: u16, headers: &str, body: &str) -> String {
+    format!(
+        "HTTP/1.1 {status} X\r\n{headers}Content-Length: {}\r\n\r\n{body}",
+        body.len()
+    )
+}
+
+/// An upstream that behaves as the path of each request says, and the number of requests that it has read.
+async fn model() -> (Upstream, Arc<AtomicUsize>) {
+    let requests = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&requests);
+    let upstream = Upstream::play(move |mut peer, _| {
+        let counter = Arc::clone(&counter);
+        async move {
+            while let Some(request) = peer.head().await {
+                let length = request.field("content-length").unwrap();
+                peer.exactly(length.parse().unwrap()).await;
+                counter.fetch_add(1, SeqCst);
+                let path = request.head.split(' ').nth(1).unwrap();
+                let reply = match path {
+                    "/hang" => continue,
+                    "/reset" => return,
+                    "/stall" | "/abort" => chunked(TEXT),
+                    "/done" => chunked(&format!("{TEXT}data: {USAGE}\n\ndata: [DONE]\n\n")),
+                    "/uncounted" => chunked(&format!("{TEXT}data: [DONE]\n\n")),
+                    "/encoding" => whole(400, "", &request.field("accept-encoding").unwrap()),
+                    "/gzip" => whole(200, "Content-Encoding: gzip\r\n", USAGE),
+                    "/empty" => whole(200, "", ""),
+                    "/billed-error" => whole(500, "", USAGE),
+                    "/307" | "/429" | "/504" => whole(path[1..].parse().unwrap(), "", "{}"),
+                    "/7" | "/0.5" => whole(200, &format!("X-Cost: {}\r\n", &path[1..]), ""),
+                    _ => whole(200, "", USAGE),
+                };
+                peer.send(&reply).await;
+                if path == "/abort" {
+                    return;
+                }
+            }
+        }
+    });
+    (upstream.await, requests)
+}
+
+/// The body is worth 100 tokens.
+fn post(path: &str) -> String {
+    let body = "x".repeat(400);
+    format!("POST {path} HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip\r\nContent-Length: 400\r\n\r\n{body}")
+}
+
+fn rule(hits: &str) -> String {
+    format!("rules: [{{name: r, windows: {LIMIT}/year, hits: {hits}}}]\n")
+}
+
+/// Sends a request, disconnects once the response contains `awaited`, and returns the line of the access log.
+async fn exchange(gateway: &Gateway, lines: &Receiver<Vec<u8>>, path: &str, awaited: &str) -> Value {
+    let mut client = gateway.connect().await;
+    client.send(&post(path)).await;
+    within(client.until(awaited)).await;
+    drop(client);
+    next(lines)
+}
+
+fn estimates(gateway: &Gateway, reason: &str) -> u64 {
+    let all = gateway.shared.metrics().costs.estimates();
+    all.filter(|(_, label, _)| *label == reason)
+        .map(|(_, _, count)| count)
+        .sum()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn each_ending_is_charged_its_usage_an_estimate_or_nothing() {
+    let (upstream, _) = model().await;
+    let prices = "{m: {input: 2, cache_read: 0.1, output: 10}, n: {input: 3, output: 1}}";
+    let config = rule(&format!("{{usage: cost, all: 50, prices: {prices}}}"));
+    let (gateway, lines) = logged(upstream.address, &config);
+    let mut total = 0;
+    for (path, awaited, cost, estimated) in [
+        ("/whole", "}}}", 81, None),
+        ("/done", "[DONE]", 81, None),
+        ("/billed-error", "}}}", 81, None),
+        ("/429", "{}", 0, None),
+        ("/307", "{}", 0, None),
+        ("/reset", "\r\n\r\n", 300, Some("aborted")),
+        ("/504", "{}", 300, Some("timeout")),
+        ("/stall", "12345678", 220, Some("disconnect")),
+        ("/abort", "the end", 220, Some("aborted")),
+        ("/uncounted", "[DONE]", 220, Some("missing")),
+        ("/gzip", "}}}", 300, Some("compressed")),
+        ("/empty", "\r\n\r\n", 300, Some("missing")),
+    ] {
+        let before = estimated.map(|reason| estimates(&gateway, reason));
+        let line = exchange(&gateway, &lines, path, awaited).await;
+        assert_eq!(
+            (&line["cost"], &line["estimated"]),
+            (&json!({"r": cost}), &json!(estimated)),
+            "{path}"
+        );
+        assert_eq!(
+            estimated.map(|reason| estimates(&gateway, reason) - 1),
+            before,
+            "{path}"
+        );
+        total += cost;
+        let probe = within(gateway.ask(&post("/encoding"))).await;
+        assert_eq!(probe.text(), "identity");
+        assert_eq!(
+            probe.field("x-ratelimit-remaining-year"),
+            Some((LIMIT - total - 50).to_string()),
+            "{path}"
+        );
+        next(&lines);
+        let is_reported = gateway.shared.metrics().rules_with_unreadable_costs() == ["r"];
+        assert_eq!(
+            is_reported,
+            ["/uncounted", "/gzip", "/empty"].contains(&path),
+            "{path}"
+        );
+    }
+    assert_eq!(gateway.shared.metrics().costs.costs(), [("r".to_owned(), total)]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_timeout_costs_at_least_the_hold() {
+    let (upstream, _) = model().await;
+    let timeouts = "    response_timeout: 200ms\n    idle_timeout: 200ms\n";
+    let (gateway, lines) = logged(
+        upstream.address,
+        &(timeouts.to_owned() + &rule("{usage: tokens, all: 500}")),
+    );
+    for (path, awaited) in [("/hang", "\r\n\r\n"), ("/stall", "the end")] {
+        let line = exchange(&gateway, &lines, path, awaited).await;
+        assert_eq!(
+            (&line["cost"]["r"], &line["estimated"]),
+            (&json!(500), &json!("timeout")),
+            "{path}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_client_that_leaves_before_the_response_pays_under_each_rule() {
+    let (upstream, requests) = model().await;
+    let rules = "rules:\n- {name: a, rate: 1000/day, hits: {usage: tokens, all: 5}}\n\
+                 - {name: b, windows: 1000/year, hits: {response_header: x-cost, all: 3}}\n";
+    let (gateway, lines) = logged(upstream.address, rules);
+    let mut client = gateway.connect().await;
+    client.send(&post("/hang")).await;
+    eventually("the upstream has the request", async || {
+        requests.load(SeqCst) == 1
+    })
+    .await;
+    drop(client);
+    let line = next(&lines);
+    assert_eq!(
+        (&line["status"], &line["cost"]),
+        (&json!(499), &json!({"a": 100, "b": 3}))
+    );
+    assert_eq!(estimates(&gateway, "disconnect"), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn tiers_shadow_rules_and_fixed_costs_are_charged_together_over_http2() {
+    let (upstream, _) = model().await;
+    let rules = "rules:\n- {name: plain, windows: 9/year, hits: 2}\n\
+                 - {name: dry, shadow: true, windows: 30/year, hits: {usage: tokens, all: 10}}\n\
+                 - {name: r, windows: 9/year, hits: {usage: tokens, all: 5}, \
+                 overrides: [{name: big, for: 127.0.0.1, windows: 50/year}]}\n";
+    let (gateway, lines) = logged(upstream.address, rules);
+    let mut client = gateway.connect_http2::<Full<Bytes>>().await;
+    for (status, cost, shadowed) in [
+        (200, json!({"plain": 2, "dry": 24, "r/big": 24}), json!([])),
+        (200, json!({"plain": 2, "r/big": 24}), json!(["dry"])),
+        (429, json!({}), json!([])),
+    ] {
+        let request = http::Request::post("http://a/whole")
+            .body(Full::from("{}"))
+            .unwrap();
+        let response = within(client.send_request(request)).await.unwrap();
+        assert_eq!(response.status(), status);
+        let body = within(response.collect()).await.unwrap().to_bytes();
+        let line = next(&lines);
+        assert_eq!((&line["cost"], &line["shadowed"]), (&cost, &shadowed));
+        if status == 200 {
+            assert_eq!((&body[..], &line["model"]), (USAGE.as_bytes(), &json!("m-1")));
+            assert_eq!(
+                line["tokens"],
+                json!({"input": 20, "cache_read": 10, "cache_write": 0, "output": 4})
+            );
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_cost_header_that_cannot_be_read_is_reported() {
+    let (upstream, _) = model().await;
+    let (gateway, lines) = logged(upstream.address, &rule("{response_header: x-cost, all: 3}"));
+    for (path, cost, is_reported) in [
+        ("/429", 3, false),
+        ("/empty", 3, true),
+        ("/7", 7, false),
+        ("/empty", 3, false),
+        ("/0.5", 3, true),
+    ] {
+        assert_eq!(
+            exchange(&gateway, &lines, path, "\r\n\r\n").await["cost"]["r"],
+            cost
+        );
+        let rules = gateway.shared.metrics().rules_with_unreadable_costs();
+        assert_eq!(rules == ["r"], is_reported, "{path}");
+    }
+    assert_eq!(
+        ["missing", "invalid"].map(|reason| estimates(&gateway, reason)),
+        [3, 1]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_access_log_has_a_fixed_cost_and_that_of_a_failed_login() {
+    let (upstream, _) = model().await;
+    let (gateway, lines) = logged(upstream.address, &rule("4"));
+    let line = exchange(&gateway, &lines, "/whole", "}}}").await;
+    assert_eq!((&line["cost"], line.get("tokens")), (&json!({"r": 4}), None));
+    let (gateway, lines) = logged(
+        upstream.address,
+        &(rule("{all: 2, statuses: 401}") + "all_routes: {auth: on}\n"),
+    );
+    assert_eq!(
+        exchange(&gateway, &lines, "/whole", "\r\n\r\n").await["cost"],
+        json!({"r": 2})
+    );
+}
+
+#[tokio::test]
+async fn the_example_replaces_the_key_and_charges_the_team() {
+    let upstream = Upstream::mirror().await;
+    let target = format!("http://{}", upstream.address);
+    let yaml = include_str!("../../../../docs/examples/llm.yaml")
+        .replace("127.0.0.1:8000", "127.0.0.1:0")
+        .replace("https://api.openai.com", &target)
+        .replace("https://api.anthropic.com", &target);
+    let gateway = Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    for (path, key, remaining) in [
+        (
+            "/v1/chat/completions",
+            "Authorization: Bearer search-team-key",
+            "199950000",
+        ),
+        ("/v1/messages", "X-Api-Key: interns-team-key", "4950000"),
+    ] {
+        let request =
+            super::llm::post(path, r#"{"model":"large"}"#).replace("Host: a", &format!("Host: a\r\n{key}"));
+        let response = within(gateway.ask(&request)).await;
+        assert_eq!(response.field("x-ratelimit-remaining-month").unwrap(), remaining);
+        assert!(response.text().contains("replace-me") && !response.text().contains("team-key"));
+    }
+    assert_eq!(within(gateway.ask(&post("/v1/batches"))).await.status(), 404);
+}

@@ -1,0 +1,344 @@
+//! Path parameters, which servlet containers remove and other servers keep.
+
+use std::sync::LazyLock;
+
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+
+use crate::tests::auth::jwt::get;
+use crate::tests::*;
+
+const CLOSED: &str = "ip_restriction: {allow: 192.0.2.1}";
+
+/// Returns the upstream's request target, or Weir's status.
+async fn result(gateway: &Gateway, path: &str) -> String {
+    let outcome = within(gateway.outcome(path)).await;
+    outcome.unwrap_or_else(|(status, _)| status.to_string())
+}
+
+/// `=` expects the path unchanged.
+async fn assert_results(config: &str, expected: &[(&str, &str)]) {
+    let upstream = Upstream::mirror().await;
+    let gateway = Gateway::start(upstream.address, &config.replace("CLOSED", CLOSED));
+    for (path, expected) in expected {
+        let expected = if *expected == "=" { path } else { expected };
+        assert_eq!(result(&gateway, path).await, *expected, "{path} in {config}");
+    }
+}
+
+#[tokio::test]
+async fn parameters_skip_no_restriction_and_pass_on_open_paths() {
+    let config = "consumers: [{name: c, keys: sha256:afacab3575137afa4e00d9cbcafcb14c9ae25f779d964eb0ea5b2c4eb5dfd163}]\n\
+        routes:\n\
+        - {name: admin, path_prefix: /admin, upstream: up, auth: on}\n\
+        - {name: docs, path_prefix: /admin/docs, upstream: up}\n\
+        - {name: env, path: /env, respond: {status: 410, body: '{}'}}\n\
+        - {name: logs, path_regex: '/logs/[0-9]+', upstream: up, CLOSED}\n\
+        - {name: shop, path_prefix: /shop, upstream: up}\n\
+        - {name: hide, path_prefix: /hide, upstream: up, request_headers: {remove: [X-Admin]}}\n\
+        - {name: rest, upstream: up}\n";
+    let expected = [
+        ("/admin;x/users", "401"),
+        ("/admin%3bx/users", "401"),
+        ("/;x/admin", "401"),
+        ("//;/;x//admin;y", "401"),
+        ("/shop;x/../admin;y", "401"),
+        ("/admin;x%2F..", "400"),
+        ("/;%2Fshop/admin", "400"),
+        ("/.;/admin", "400"),
+        ("/shop/..%3B/admin", "400"),
+        ("/admin/docs;x/secret", "401"),
+        ("/env;x", "410"),
+        ("/logs/1;x", "403"),
+        ("/shop;jsessionid=1", "="),
+        ("/shop/cart;jsessionid=1?a=b;c", "="),
+        ("/admin/docs/a;jsessionid=1", "="),
+        ("/page;next=%2Fhome", "="),
+        ("/a%3Bb", "="),
+    ];
+    assert_results(config, &expected).await;
+    let upstream = Upstream::mirror().await;
+    let gateway = Gateway::start(upstream.address, &config.replace("CLOSED", CLOSED));
+    let response = get(&gateway, "/admin;jsessionid=1", "X-Api-Key: acme-key").await;
+    assert!(response.text().starts_with("GET /admin;jsessionid=1 "));
+    let response = get(&gateway, "/hide;x", "X-Admin: 1").await;
+    assert!(response.status() == 200 && !response.text().to_lowercase().contains("x-admin"));
+}
+
+#[tokio::test]
+async fn header_changes_for_another_upstream_are_no_restriction() {
+    let config = |keys: &str| {
+        format!(
+            "  - {{name: other, targets: 'http://127.0.0.1:9'}}\n\
+             routes: [{{name: app, path_prefix: /app, upstream: other, {keys}}}, {{name: rest, upstream: up}}]"
+        )
+    };
+    assert_results(
+        &config("request_headers: {set: {X-A: '1'}}"),
+        &[("/app;jsessionid=1", "=")],
+    )
+    .await;
+    assert_results(&config("CLOSED"), &[("/app;jsessionid=1", "400")]).await;
+}
+
+#[tokio::test]
+async fn parameters_reach_no_path_that_has_no_route() {
+    let config = "routes: [{name: png, path_regex: '/files/.*[.]png', upstream: up}]";
+    let expected = [
+        ("/files/key.pem;.png", "400"),
+        ("/files/a.png;x", "404"),
+        ("/files/a;x/b.png", "="),
+    ];
+    assert_results(config, &expected).await;
+}
+
+#[tokio::test]
+async fn a_changing_parameter_evades_no_limit() {
+    let routes = "routes: [{name: login, path: /login, upstream: up}, {name: rest, upstream: up}]";
+    for keys in ["route: login", "for: 'path:/login'", "by: path", "by: ip+path"] {
+        let config = format!("{routes}\nrules: [{{name: r, windows: 2/year, {keys}}}]");
+        let expected = [
+            ("/login;jsessionid=1", "="),
+            ("/login", "="),
+            ("/login;2", "429"),
+            ("/;3/login%3B4", "429"),
+            ("/other;5", "="),
+        ];
+        assert_results(&config, &expected).await;
+    }
+    let by_path = "rules: [{name: r, windows: 2/year, by: path}]";
+    assert_results(by_path, &[("/login;%2F1", "400")]).await;
+    let lists = "rules: [{name: r, windows: 1/year}]\nlimits: {exempt: 'path:/healthz', deny: 'path:/env'}";
+    let expected = [
+        ("/env;1", "403"),
+        ("/healthz;1", "="),
+        ("/healthz;2", "429"),
+        ("/healthz", "="),
+    ];
+    assert_results(lists, &expected).await;
+}
+
+#[tokio::test]
+async fn a_rewrite_leads_both_kinds_of_server_to_the_intended_path() {
+    let config = "rules: [{name: r, windows: 99/year, route: [shop, user]}]\nroutes:\n\
+        - {name: shop, path_prefix: /shop/v1, upstream: up, strip_prefix: true}\n\
+        - {name: user, path_regex: '/user/([0-9]+)', upstream: up, request_query: {set: {id: '$(uri_captures[1])'}}}\n\
+        - {name: kong, path_starts_with: /kong, upstream: up, rewrite: {prefix: /v2}}\n\
+        - {name: png, path_prefix: /img, upstream: up, rewrite: {regex: '/img/(.*)', replacement: '/files/$1.png'}}\n\
+        - {name: ver, path_prefix: /ver, upstream: up, rewrite: {regex: '/ver/a;v=(.)', replacement: '/v$1/a'}}\n\
+        - {name: old, path_regex: /old/a, redirect: {regex: '/old/(a)', replacement: '/new/$1'}}\n\
+        - {name: rest, upstream: up}\n";
+    let expected = [
+        ("/shop/v1/cart;jsessionid=1", "/cart;jsessionid=1"),
+        ("/shop/v1/cart;next=%2Fhome", "/cart;next=%2Fhome"),
+        ("/shop/v1;jsessionid=1", "/;jsessionid=1"),
+        ("/shop;x/v1/cart", "400"),
+        ("/user/7;x", "/user/7;x?id=7"),
+        ("/kong;jsessionid=1", "/v2/;jsessionid=1"),
+        ("/kong..;/admin", "400"),
+        ("/img/key.pem;", "400"),
+        ("/ver/a;v=2", "/v2/a"),
+        ("/old/a;x", "400"),
+    ];
+    assert_results(config, &expected).await;
+}
+
+#[tokio::test]
+async fn a_route_can_spell_out_a_parameter() {
+    let routes = "routes:\n\
+        - {name: v1, path_prefix: '/a;v=1', upstream: up}\n\
+        - {name: v1-admin, path_prefix: '/a;v=1/admin', upstream: up, CLOSED}\n\
+        - {name: v2, path_prefix: '/a;v=2', upstream: up, strip_prefix: true}\n\
+        - {name: v3, path_regex: '/a;v=[3-9]', upstream: up}\n\
+        - {name: secret, path_prefix: /a/secret, upstream: up, user_agents: {deny: bot}, CLOSED}\n";
+    let expected = [
+        ("/a;v=1", "="),
+        ("/a;v=1/b;jsessionid=1", "="),
+        ("/a;v=1/admin;x", "400"),
+        ("/a;v=1/secret", "403"),
+        ("/a;v=2/b", "/b"),
+        ("/a;v=3", "="),
+    ];
+    for rest in ["", "- {name: rest, upstream: up, CLOSED}"] {
+        assert_results(&format!("{routes}{rest}"), &expected).await;
+    }
+}
+
+#[tokio::test]
+async fn encoded_punctuation_skips_no_restriction() {
+    // Every character that a path can have in both spellings.
+    for character in "!$&'()*+,:=@;".chars() {
+        let encoded = format!("%{:02x}", u32::from(character));
+        let config = format!(
+            "routes:\n\
+             - {{name: closed, path_prefix: \"/a{character}b\", upstream: up, CLOSED}}\n\
+             - {{name: open, path_prefix: \"/c{character}d\", upstream: up}}\n\
+             - {{name: rest, upstream: up}}\n\
+             rules: [{{name: r, windows: 99/year, by: path}}]"
+        );
+        let expected = [
+            (format!("/a{character}b/x"), "403"),
+            (format!("/a{encoded}b/x"), "400"),
+            (format!("/a{encoded}b/x;jsessionid=1"), "400"),
+            (format!("/a{encoded}b%2Fx"), "400"),
+            (format!("/c{encoded}d"), "="),
+            (format!("/users/ann{encoded}example.org"), "="),
+        ];
+        let expected: Vec<_> = expected.iter().map(|(path, result)| (&**path, *result)).collect();
+        assert_results(&config, &expected).await;
+    }
+    let selected = "rules: [{name: r, windows: 9/year, for: 'path:/a:b'}]";
+    assert_results(selected, &[("/a%3Ab", "400"), ("/a:b", "="), ("/c%3Ad", "=")]).await;
+    let spelled =
+        "routes: [{name: open, path_prefix: /%40scope, upstream: up}, {name: rest, upstream: up, CLOSED}]";
+    assert_results(spelled, &[("/%40scope/a", "="), ("/@scope/a", "403")]).await;
+}
+
+/// Returns the path that a server serves for `target`. It performs `steps` in order: `;` removes parameters, and the others decode.
+fn served(target: &str, steps: &[&str]) -> String {
+    let mut path = target.to_owned();
+    for step in steps {
+        path = match *step {
+            ";" => PARAMETER.replace_all(&path, "").into_owned(),
+            "%3B" => path.replace(step, ";"),
+            _ => path.replace(step, "/"),
+        };
+    }
+    let mut segments = Vec::new();
+    for segment in path.split('/') {
+        match segment {
+            "" | "." => {}
+            ".." => drop(segments.pop()),
+            _ => segments.push(segment),
+        }
+    }
+    let is_directory = !segments.is_empty() && matches!(path.rsplit('/').next(), Some("" | "." | ".."));
+    format!("/{}{}", segments.join("/"), if is_directory { "/" } else { "" })
+}
+
+static PARAMETER: LazyLock<regex::Regex> = LazyLock::new(|| regex::Regex::new(";[^/]*").unwrap());
+
+/// A plain server, one that decodes slashes, a servlet container, and those behind a decoding proxy.
+const SERVERS: [&[&str]; 7] = [
+    &[],
+    &["%2F"],
+    &[";"],
+    &[";", "%2F"],
+    &["%2F", ";"],
+    &["%3B", ";"],
+    &["%3B", "%2F", ";"],
+];
+
+/// The path conditions of generated routes in the order of precedence, each with its meaning.
+type Condition = (&'static str, fn(&str) -> bool);
+const CONDITIONS: [Condition; 8] = [
+    ("path: /a", |path| path == "/a"),
+    ("path: /b/a", |path| path == "/b/a"),
+    ("path_regex: '/b/.*b'", |path| {
+        path.starts_with("/b/") && path.ends_with('b')
+    }),
+    ("path_prefix: /a/b", |path| {
+        path == "/a/b" || path.starts_with("/a/b/")
+    }),
+    ("path_starts_with: /a/a", |path| path.starts_with("/a/a")),
+    ("path_prefix: /a", |path| path == "/a" || path.starts_with("/a/")),
+    ("path_starts_with: /b", |path| path.starts_with("/b")),
+    ("path_prefix: /", |_| true),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Policy {
+    Open,
+    Closed,
+    Fixed,
+    /// Under the rule with a window of this name.
+    Limited(&'static str),
+}
+
+fn generated_config(routes: &[(Condition, Policy)]) -> String {
+    let (mut lines, mut rules) = (String::new(), Vec::new());
+    for (index, ((condition, _), policy)) in routes.iter().enumerate() {
+        let action = match policy {
+            Policy::Open | Policy::Limited(_) => "upstream: up".to_owned(),
+            Policy::Closed => format!("upstream: up, {CLOSED}"),
+            Policy::Fixed => "respond: {status: 410}".to_owned(),
+        };
+        lines += &format!("- {{name: r{index}, {condition}, {action}}}\n");
+    }
+    for period in ["month", "year"] {
+        let limited = (0..routes.len()).filter(|index| routes[*index].1 == Policy::Limited(period));
+        let names: Vec<_> = limited.map(|index| format!("r{index}")).collect();
+        if !names.is_empty() {
+            rules.push(format!(
+                "{{name: {period}, windows: 9999/{period}, route: [{}]}}",
+                names.join(", ")
+            ));
+        }
+    }
+    format!("routes:\n{lines}rules: [{}]\n", rules.join(", "))
+}
+
+#[tokio::test]
+async fn no_kind_of_server_serves_a_path_without_its_restrictions() {
+    use Policy::{Closed, Fixed, Limited, Open};
+    let upstream = Upstream::mirror().await;
+    let (mut forwarded, mut rejected) = (0, 0);
+    for seed in 0..60 {
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let policies = [Open, Open, Open, Closed, Fixed, Limited("month"), Limited("year")];
+        let mut routes = CONDITIONS
+            .map(|condition| (condition, *policies.choose(rng).unwrap()))
+            .to_vec();
+        routes.retain(|((text, _), _)| rng.random_bool(if *text == "path_prefix: /" { 0.8 } else { 0.5 }));
+        if routes.is_empty() {
+            continue;
+        }
+        let gateway = Gateway::start(upstream.address, &generated_config(&routes));
+        for _ in 0..80 {
+            let mut path = String::new();
+            for _ in 0..rng.random_range(1..4) {
+                path += ["/", "/", "/", "/", "/", "//", "%2F"][if path.is_empty() {
+                    0
+                } else {
+                    rng.random_range(0..7)
+                }];
+                path += ["a", "a", "a", "b", "b", "b", "", ".", ".."].choose(rng).unwrap();
+                path += ["", "", "", ";", ";x", ";b", "%3Bb"].choose(rng).unwrap();
+            }
+            let policy_of = |target: &str, steps: &[&str]| {
+                let served = served(target, steps);
+                routes
+                    .iter()
+                    .find(|((_, matches), _)| matches(&served))
+                    .map(|(_, policy)| *policy)
+            };
+            let response = within(get(&gateway, &path, "")).await;
+            if response.status() != 200 {
+                let has_other_ambiguity = path.contains("%2F") || path.contains("/.");
+                let is_open = SERVERS.iter().all(|steps| policy_of(&path, steps) == Some(Open));
+                assert!(
+                    has_other_ambiguity || !is_open,
+                    "seed {seed}: {path} is open to all servers"
+                );
+                rejected += 1;
+                continue;
+            }
+            let target = response.text().split(' ').nth(1).unwrap();
+            assert!(
+                path.contains("/.") || target == weir_settings::path::rooted(&path),
+                "seed {seed}: {path}"
+            );
+            for steps in SERVERS {
+                let is_enforced = match policy_of(target, steps) {
+                    Some(Open) => true,
+                    Some(Limited(period)) => response.field(&format!("x-ratelimit-limit-{period}")).is_some(),
+                    Some(Closed | Fixed) | None => false,
+                };
+                assert!(is_enforced, "seed {seed}: {path} as {}", served(target, steps));
+            }
+            forwarded += usize::from(target.contains(';'));
+        }
+    }
+    assert!(forwarded > 500 && rejected > 500, "{forwarded} {rejected}");
+}

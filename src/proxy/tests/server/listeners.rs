@@ -1,0 +1,202 @@
+//! Listeners that come and go while clients are served, each with its routes.
+
+use bytes::Bytes;
+use http::Request;
+use http_body_util::Empty;
+
+use super::shutdown::held_back;
+use crate::server::reload::ReloadError;
+use crate::tests::*;
+
+const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
+
+/// The listeners of a file, then what is the same in all files of these tests.
+fn yaml(listen: &str, upstream: SocketAddr, more: &str) -> String {
+    format!(
+        "node_id: n1\nlisten: [{listen}]\nupstreams: [{{name: up, targets: ['http://{upstream}']}}]\n{more}"
+    )
+}
+
+fn run(yaml: &str) -> Gateway {
+    Gateway::run(yaml, Arc::new(|| Box::pin(std::future::ready(()))))
+}
+
+async fn connect(address: SocketAddr) -> Peer {
+    Peer::new(TcpStream::connect(address).await.unwrap())
+}
+
+const TWO: &str = "127.0.0.1:0, {address: '127.0.0.1:0', name: second}";
+
+#[tokio::test]
+async fn a_listener_that_a_reload_adds_serves_and_one_that_it_removes_ends_as_at_a_stop() {
+    let (upstream, asked, go) = held_back().await;
+    let proxy = "proxy: {workers: 2}\n";
+    let mut gateway = run(&yaml("127.0.0.1:0", upstream.address, proxy));
+    let first = gateway.address();
+    within(async {
+        let mut kept = connect(first).await;
+        let both = yaml(TWO, upstream.address, proxy);
+        gateway.reload_whole(&both).await.unwrap();
+        let [stays, second] = gateway.proxy.addresses() else {
+            panic!("two listeners")
+        };
+        let second = *second;
+        assert_eq!(*stays, first);
+        let mut idle = connect(second).await;
+        let mut busy = connect(second).await;
+        busy.send(GET).await;
+        asked.notified().await;
+        let stream = TcpStream::connect(second).await.unwrap();
+        let shaken = http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await;
+        let (mut http2, connection) = shaken.unwrap();
+        let connection = tokio::spawn(connection);
+        let request = Request::get("http://a/").body(Empty::<Bytes>::new()).unwrap();
+        let over_http2 = http2.send_request(request);
+        asked.notified().await;
+
+        gateway
+            .reload_whole(&yaml("127.0.0.1:0", upstream.address, proxy))
+            .await
+            .unwrap();
+        assert_eq!(gateway.proxy.addresses(), [first]);
+        assert!(idle.is_at_end().await);
+        eventually("the listener is closed", async || {
+            TcpStream::connect(second).await.is_err()
+        })
+        .await;
+        // One permit at a time is kept.
+        go.notify_waiters();
+        let (last, over_http2) = tokio::join!(busy.receive(), over_http2);
+        assert_eq!(
+            (last.text(), last.field("connection").as_deref()),
+            ("ok", Some("close"))
+        );
+        assert!(busy.is_at_end().await);
+        assert_eq!(over_http2.unwrap().status(), 200);
+        connection.await.unwrap().unwrap();
+
+        kept.send(GET).await;
+        asked.notified().await;
+        go.notify_one();
+        assert_eq!(kept.receive().await.field("connection"), None);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn what_is_in_flight_on_a_removed_listener_is_cut_off_after_the_drain_timeout() {
+    let (upstream, asked, _go) = held_back().await;
+    let proxy = "proxy: {workers: 1, drain_timeout: 50ms}\n";
+    let mut gateway = run(&yaml(TWO, upstream.address, proxy));
+    let [first, second] = [0, 1].map(|place| gateway.proxy.addresses()[place]);
+    within(async {
+        let mut elsewhere = connect(first).await;
+        elsewhere.send(GET).await;
+        asked.notified().await;
+        let mut busy = connect(second).await;
+        busy.send(GET).await;
+        asked.notified().await;
+        let one = yaml("127.0.0.1:0", upstream.address, proxy);
+        gateway.reload_whole(&one).await.unwrap();
+        assert!(busy.is_at_end().await);
+        eventually("one connection is open", async || {
+            gateway.metrics().connections == 1
+        })
+        .await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_address_in_use_refuses_a_reload_as_a_whole_and_is_named() {
+    let upstream = Upstream::mirror().await;
+    let stranger = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let taken = stranger.local_addr().unwrap().to_string();
+    let mut gateway = run(&yaml("127.0.0.1:0", upstream.address, ""));
+    let listen = format!("'127.0.0.1:0', '127.0.0.1:0', '{taken}'");
+    let gone = "routes: [{name: gone, respond: {status: 410}}]\n";
+    let error = gateway
+        .reload_whole(&yaml(&listen, upstream.address, gone))
+        .await
+        .unwrap_err();
+    assert!(matches!(error, ReloadError::Listen { .. }), "{error}");
+    assert!(error.to_string().contains(&taken), "{error}");
+    assert_eq!(gateway.ask(GET).await.status(), 200);
+    assert_eq!(gateway.proxy.addresses().len(), 1);
+}
+
+#[tokio::test]
+async fn requests_go_by_the_routes_of_their_listener_whatever_it_is_called_by_then() {
+    let upstream = Upstream::mirror().await;
+    let routes = "routes:\n- {name: own, listeners: inner, respond: {body: inner}}\n\
+         - {name: all, path: /all, respond: {body: all}}\n";
+    let named = |names: [&str; 2]| {
+        let listen = names.map(|name| format!("{{address: '127.0.0.1:0', name: {name}}}"));
+        yaml(&listen.join(", "), upstream.address, routes)
+    };
+    let mut gateway = run(&named(["outer", "inner"]));
+    let addresses = gateway.proxy.addresses().to_vec();
+    within(async {
+        let mut clients = [connect(addresses[0]).await, connect(addresses[1]).await];
+        for (names, expected) in [
+            (["outer", "inner"], [404, 200]),
+            (["inner", "outer"], [200, 404]),
+            (["inner", "other"], [200, 404]),
+        ] {
+            gateway.reload_whole(&named(names)).await.unwrap();
+            for (client, expected) in clients.iter_mut().zip(expected) {
+                client.send(GET).await;
+                assert_eq!(client.receive().await.status(), expected, "{names:?}");
+                client.send("GET /all HTTP/1.1\r\nHost: a\r\n\r\n").await;
+                assert_eq!(client.receive().await.text(), "all");
+            }
+        }
+    })
+    .await;
+}
+
+/// Clients wait in the backlog until a node knows the counts of others.
+#[tokio::test]
+async fn who_waits_at_a_listener_that_is_removed_is_answered_by_its_last_routes() {
+    let upstream = Upstream::mirror().await;
+    let routes = "routes: [{name: own, listeners: second, respond: {body: own}}]\n";
+    let shared = wired(
+        &yaml(TWO, upstream.address, routes),
+        Arc::new(|| Box::pin(std::future::ready(()))),
+    );
+    let shared = Arc::new(shared);
+    let (_opening, open) = watch::channel(false);
+    let proxy = Proxy::start(&shared, &open).unwrap();
+    let mut gateway = Gateway { proxy, shared };
+    let second = gateway.proxy.addresses()[1];
+    within(async {
+        let mut client = connect(second).await;
+        client.send(GET).await;
+        let one = yaml("127.0.0.1:0", upstream.address, "");
+        gateway.reload_whole(&one).await.unwrap();
+        assert_eq!(client.receive().await.text(), "own");
+        assert!(client.is_at_end().await);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn there_may_be_no_listener_for_a_while() {
+    let upstream = Upstream::mirror().await;
+    let text = yaml("127.0.0.1:0", upstream.address, "");
+    let mut gateway = run(&text);
+    let mut none = Config::from_yaml("test", &text).unwrap();
+    none.listen.clear();
+    let former = gateway.address();
+    within(async {
+        gateway.proxy.reload(none).await.unwrap();
+        assert!(gateway.proxy.addresses().is_empty());
+        eventually("the listener is closed", async || {
+            TcpStream::connect(former).await.is_err()
+        })
+        .await;
+        gateway.reload_whole(&text).await.unwrap();
+        assert_eq!(gateway.ask(GET).await.status(), 200);
+    })
+    .await;
+}

@@ -1,0 +1,385 @@
+//! Upstreams that are names: what a name server says of them, and what is kept when it fails.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the name server of these tests notes when it was asked"
+)]
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Mutex;
+use std::time::Instant;
+
+use tokio::net::UdpSocket;
+
+use super::load_balancing::{Server, start};
+use crate::tests::*;
+
+const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
+
+/// What a name server says of the IPv4 and of the IPv6 addresses of its one name. `None`: it fails.
+type Records = [Option<Vec<IpAddr>>; 2];
+
+/// When IPv4 addresses were asked for. A query that is sent again has the same id.
+type Queries = Arc<Mutex<HashMap<[u8; 2], Instant>>>;
+
+/// A name server that gives what `answer` makes of a query; where that is nothing, it does not answer at all.
+async fn answering(answer: impl Fn(&[u8]) -> Option<Vec<u8>> + Send + 'static) -> SocketAddr {
+    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let address = socket.local_addr().unwrap();
+    tokio::spawn(async move {
+        let mut query = [0; 1500];
+        while let Ok((length, client)) = socket.recv_from(&mut query).await {
+            if let Some(answer) = answer(&query[..length]) {
+                socket.send_to(&answer, client).await.unwrap();
+            }
+        }
+    });
+    address
+}
+
+/// A name server of one name, which says what stands in `records`, for `ttl` seconds; without those it does not answer
+/// at all.
+async fn name_server(records: Arc<Mutex<Option<Records>>>, ttl: u8, queries: Queries) -> SocketAddr {
+    answering(move |query| {
+        if record_type(query) == A {
+            let id = [query[0], query[1]];
+            queries.lock().unwrap().entry(id).or_insert_with(Instant::now);
+        }
+        let records = records.lock().unwrap();
+        records.as_ref().map(|records| answer(query, records, ttl))
+    })
+    .await
+}
+
+const A: u8 = 1;
+const AAAA: u8 = 28;
+
+/// Where the type of a query's question is, behind twelve octets of header and the labels (RFC 1035 §4.1).
+fn at_type(query: &[u8]) -> usize {
+    12 + query[12..].iter().position(|&b| b == 0).unwrap() + 2
+}
+
+fn record_type(query: &[u8]) -> u8 {
+    query[at_type(query)]
+}
+
+fn answer(query: &[u8], records: &Records, ttl: u8) -> Vec<u8> {
+    let found = match record_type(query) {
+        A => records[0].clone(),
+        AAAA => records[1].clone(),
+        _ => Some(Vec::new()),
+    };
+    let failed = u8::from(found.is_none()) * 2;
+    let is_nothing = found.as_ref().is_some_and(Vec::is_empty);
+    let found = found.unwrap_or_default();
+    let mut answer = query[..2].to_vec();
+    answer.extend([
+        0x81,
+        0x80 | failed,
+        0,
+        1,
+        0,
+        u8::try_from(found.len()).unwrap(),
+        0,
+        u8::from(is_nothing),
+        0,
+        0,
+    ]);
+    answer.extend(&query[12..at_type(query) + 3]);
+    for ip in found {
+        // The name and the type as in the question; IN, the TTL.
+        answer.extend([0xc0, 12, 0, record_type(query), 0, 1, 0, 0, 0, ttl, 0]);
+        match ip {
+            IpAddr::V4(ip) => answer.extend([&[4], &ip.octets()[..]].concat()),
+            IpAddr::V6(ip) => answer.extend([&[16], &ip.octets()[..]].concat()),
+        }
+    }
+    if is_nothing {
+        answer.extend(start_of_authority(ttl));
+    }
+    answer
+}
+
+/// Says how long there is nothing (RFC 2308 §5): by its own TTL and the last of its numbers.
+fn start_of_authority(ttl: u8) -> Vec<u8> {
+    const SOA: u8 = 6;
+    let names_and_numbers = [0; 2 + 4 * 4];
+    let data = [&names_and_numbers[..], &[0, 0, 0, ttl]].concat();
+    let length = u8::try_from(data.len()).unwrap();
+    [&[0xc0, 12, 0, SOA, 0, 1, 0, 0, 0, ttl, 0, length], &data[..]].concat()
+}
+
+fn ips(texts: &[&str]) -> Option<Vec<IpAddr>> {
+    Some(texts.iter().map(|text| text.parse().unwrap()).collect())
+}
+
+/// A gateway whose only target is a name with these records, at `port`, which it looks up often whatever their `ttl` is.
+async fn resolving(records: &Arc<Mutex<Option<Records>>>, ttl: u8, port: u16) -> Gateway {
+    let dns = name_server(Arc::clone(records), ttl, Queries::default()).await;
+    start(&format!(
+        "dns: {{servers: ['{dns}'], ttl_min: 100ms, ttl_max: 200ms}}\nupstreams:\n  - name: up\n    \
+         targets: ['http://app.weir-test.net:{port}']\n    connect_timeout: 10s\n"
+    ))
+}
+
+/// The addresses that are in use.
+fn addresses(gateway: &Gateway) -> Vec<String> {
+    let endpoints = gateway.metrics().upstreams.remove(0).endpoints;
+    let address = |name: &str| name.split(['(', ')']).nth(1).unwrap().to_owned();
+    endpoints.iter().map(|endpoint| address(&endpoint.name)).collect()
+}
+
+#[tokio::test]
+async fn a_name_is_followed_to_all_of_its_addresses_and_kept_when_its_name_server_fails() {
+    let first = Server::start("first").await;
+    let port = first.upstream.address.port();
+    // The same port, since one target has one.
+    let second = Server::at(&format!("127.0.0.2:{port}"), "second").await;
+    let records = Arc::new(Mutex::new(Some([ips(&["127.0.0.1"]), ips(&[])])));
+    let gateway = resolving(&records, 0, port).await;
+    let says = |texts: &[&str]| *records.lock().unwrap() = Some([ips(texts), ips(&[])]);
+    within(async {
+        // The first request waits for the lookup.
+        assert_eq!(gateway.ask(GET).await.text(), "first");
+        says(&["127.0.0.2", "127.0.0.1"]);
+        eventually("both are asked", async || {
+            gateway.ask(GET).await;
+            second.asked() > 0
+        })
+        .await;
+        says(&["127.0.0.2"]);
+        eventually("the first is gone", async || {
+            gateway.metrics().upstreams[0].endpoints.len() == 1
+        })
+        .await;
+        let name = format!("app.weir-test.net:{port} (127.0.0.2)");
+        assert_eq!(gateway.metrics().upstreams[0].endpoints[0].name, name);
+        *records.lock().unwrap() = None;
+        for _ in 0..4 {
+            assert_eq!(gateway.ask(GET).await.text(), "second");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn addresses_of_a_family_that_cannot_be_looked_up_stay_and_go_when_there_are_none() {
+    let records = Arc::new(Mutex::new(None));
+    let gateway = resolving(&records, 0, 80).await;
+    let steps = [
+        (ips(&["127.0.0.1"]), ips(&["::1"]), &["127.0.0.1", "::1"][..]),
+        // What is new shows that the name was looked up again.
+        (None, ips(&["::2"]), &["127.0.0.1", "::2"]),
+        (ips(&[]), ips(&["::3"]), &["::3"]),
+        (ips(&["127.0.0.2"]), None, &["127.0.0.2", "::3"]),
+        (ips(&["127.0.0.3"]), ips(&[]), &["127.0.0.3"]),
+        // A family of which nothing was known takes nothing away by failing.
+        (ips(&["127.0.0.4"]), None, &["127.0.0.4"]),
+    ];
+    for (v4, v6, expected) in steps {
+        let what = format!("{v4:?} and {v6:?} make {expected:?}");
+        *records.lock().unwrap() = Some([v4, v6]);
+        eventually(&what, async || addresses(&gateway) == expected).await;
+    }
+}
+
+/// `dns.ttl_max` would else be in vain, and a name that did not exist at first be missing for as long as that held.
+#[tokio::test]
+async fn no_answer_outlives_the_next_lookup_however_long_it_holds() {
+    let records = Arc::new(Mutex::new(Some([ips(&[]), ips(&[])])));
+    let gateway = resolving(&records, u8::MAX, 80).await;
+    // It comes when the first lookup has ended.
+    assert_eq!(within(gateway.ask(GET)).await.status(), 503);
+    for address in ["127.0.0.1", "127.0.0.2"] {
+        *records.lock().unwrap() = Some([ips(&[address]), ips(&[])]);
+        eventually(address, async || addresses(&gateway) == [address]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_name_is_looked_up_again_when_its_ttl_is_over_and_not_before() {
+    let records = Arc::new(Mutex::new(Some([ips(&["127.0.0.1"]), ips(&[])])));
+    let queries = Queries::default();
+    let dns = name_server(records, 1, Arc::clone(&queries)).await;
+    let _gateway = start(&format!(
+        "dns: {{servers: ['{dns}'], ttl_min: 100ms}}\nupstreams:\n  - name: up\n    \
+         targets: ['http://app.weir-test.net']\n"
+    ));
+    eventually("it is looked up three times", async || {
+        queries.lock().unwrap().len() >= 3
+    })
+    .await;
+    let mut times: Vec<Instant> = queries.lock().unwrap().values().copied().collect();
+    times.sort_unstable();
+    for pair in times.windows(2) {
+        let apart = pair[1] - pair[0];
+        assert!(apart >= Duration::from_secs(1), "{apart:?}");
+    }
+}
+
+#[tokio::test]
+async fn servers_are_found_by_names_with_underscores_as_containers_have_them() {
+    let server = Server::start("app").await;
+    let port = server.upstream.address.port();
+    let records = Arc::new(Mutex::new(Some([ips(&["127.0.0.1"]), ips(&[])])));
+    let dns = name_server(records, 1, Queries::default()).await;
+    let gateway = start(&format!(
+        "dns: {{servers: ['{dns}']}}\nupstreams:\n  - name: up\n    targets: ['http://my_app.weir-test.net:{port}']\n"
+    ));
+    assert_eq!(within(gateway.ask(GET)).await.text(), "app");
+}
+
+/// A name server that says of its one name that it is a service at 127.0.0.1 and `port`.
+async fn service_server(port: Arc<Mutex<Option<u16>>>) -> SocketAddr {
+    const SRV: u8 = 33;
+    answering(move |query| {
+        let port = *port.lock().unwrap();
+        let Some(port) = port.filter(|_| record_type(query) == SRV) else {
+            return Some(answer(query, &[ips(&["127.0.0.1"]), ips(&[])], 0));
+        };
+        let mut answer = query[..2].to_vec();
+        answer.extend([0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 0]);
+        answer.extend(&query[12..at_type(query) + 3]);
+        // Priority, weight, port, and the name of the question (RFC 2782).
+        answer.extend([0xc0, 12, 0, SRV, 0, 1, 0, 0, 0, 0, 0, 8, 0, 0, 0, 0]);
+        answer.extend(port.to_be_bytes());
+        answer.extend([0xc0, 12]);
+        Some(answer)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn where_that_is_wished_the_records_of_a_service_say_at_which_port_its_servers_are() {
+    let (first, second) = (Server::start("first").await, Server::start("second").await);
+    let port = Arc::new(Mutex::new(Some(first.upstream.address.port())));
+    let dns = service_server(Arc::clone(&port)).await;
+    let gateway = start(&format!(
+        "dns: {{servers: ['{dns}'], ttl_min: 100ms, ttl_max: 200ms, srv: true}}\nupstreams:\n  - name: up\n    \
+         targets: ['http://app.weir-test.net:{}']\n    connect_timeout: 10s\n",
+        second.upstream.address.port()
+    ));
+    within(async {
+        assert_eq!(gateway.ask(GET).await.text(), "first");
+        *port.lock().unwrap() = None;
+        eventually("the target's port counts without", async || {
+            gateway.ask(GET).await.text() == "second"
+        })
+        .await;
+    })
+    .await;
+}
+
+/// The SRV records of `app.test` as port and target, and the addresses of the targets `a` and `b`. `None` is SERVFAIL.
+type Zone = (Option<Vec<(u16, &'static str)>>, [Records; 2]);
+
+/// Returns the name server, and its number of SRV queries. `app.test` itself has the address 127.0.0.9.
+async fn zone_server(zone: Arc<Mutex<Zone>>) -> (SocketAddr, Arc<AtomicUsize>) {
+    const SRV: u8 = 33;
+    let queries = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&queries);
+    let server = answering(move |query| {
+        let (records, targets) = zone.lock().unwrap().clone();
+        if record_type(query) != SRV {
+            let addresses = match &query[12..14] {
+                b"\x01a" => targets[0].clone(),
+                b"\x01b" => targets[1].clone(),
+                _ => [ips(&["127.0.0.9"]), ips(&[])],
+            };
+            return Some(answer(query, &addresses, 0));
+        }
+        counter.fetch_add(1, SeqCst);
+        let (code, records) = (
+            if records.is_some() { 0x80 } else { 0x82 },
+            records.unwrap_or_default(),
+        );
+        let mut answer = query[..2].to_vec();
+        answer.extend([0x81, code, 0, 1, 0, records.len() as u8, 0, 0, 0, 0]);
+        answer.extend(&query[12..at_type(query) + 3]);
+        for (port, target) in records {
+            let name = if target == "." {
+                "\0".to_owned()
+            } else {
+                format!("\x01{target}\x04test\0")
+            };
+            answer.extend([
+                0xc0,
+                12,
+                0,
+                SRV,
+                0,
+                1,
+                0,
+                0,
+                0,
+                0,
+                0,
+                6 + name.len() as u8,
+                0,
+                0,
+                0,
+                1,
+            ]);
+            answer.extend(port.to_be_bytes());
+            answer.extend(name.bytes());
+        }
+        Some(answer)
+    });
+    (server.await, queries)
+}
+
+#[tokio::test]
+async fn srv_targets_keep_their_addresses_while_their_lookups_fail() {
+    let v4 = |address| [ips(&[address]), ips(&[])];
+    let (failing, empty) = (|| [None, None], || [ips(&[]), ips(&[])]);
+    let both = || Some(vec![(81, "a"), (82, "b")]);
+    let steps: [(Zone, &[&str]); 12] = [
+        ((both(), [failing(), failing()]), &[]),
+        ((None, [failing(), failing()]), &[]),
+        (
+            (both(), [v4("127.0.0.1"), v4("127.0.0.2")]),
+            &["127.0.0.1", "127.0.0.2"],
+        ),
+        (
+            (both(), [failing(), v4("127.0.0.3")]),
+            &["127.0.0.1", "127.0.0.3"],
+        ),
+        ((both(), [empty(), failing()]), &["127.0.0.1", "127.0.0.3"]),
+        ((None, [empty(), empty()]), &["127.0.0.1", "127.0.0.3"]),
+        (
+            (both(), [[None, ips(&["::1"])], failing()]),
+            &["127.0.0.1", "127.0.0.3", "::1"],
+        ),
+        ((Some(vec![(82, "b")]), [failing(), failing()]), &["127.0.0.3"]),
+        ((Some(vec![(81, "a")]), [failing(), failing()]), &["127.0.0.3"]),
+        (
+            (both(), [v4("127.0.0.1"), v4("127.0.0.1")]),
+            &["127.0.0.1:81", "127.0.0.1:82"],
+        ),
+        ((Some(vec![(0, ".")]), [empty(), empty()]), &[]),
+        ((Some(Vec::new()), [empty(), empty()]), &["127.0.0.9"]),
+    ];
+    let zone = Arc::new(Mutex::new(steps[0].0.clone()));
+    let (dns, queries) = zone_server(Arc::clone(&zone)).await;
+    let config = |timeout: usize| {
+        format!(
+            "dns: {{servers: ['{dns}'], ttl_min: 100ms, ttl_max: 100ms, srv: true}}\n\
+             upstreams: [{{name: up, targets: ['http://app.test'], response_timeout: {timeout}s}}]\n"
+        )
+    };
+    let mut gateway = start(&config(9));
+    for (index, (next, expected)) in steps.into_iter().enumerate() {
+        *zone.lock().unwrap() = next;
+        // Without a reload, after one that changes nothing, and after one that replaces the upstream.
+        for timeout in [None, Some(9 + index), Some(10 + index)] {
+            if let Some(timeout) = timeout {
+                gateway.reload_whole(&with_head(&config(timeout))).await.unwrap();
+            }
+            // A lookup sends up to two SRV queries, and so may the one that a reload ends.
+            let before = queries.load(SeqCst);
+            eventually("it is looked up", async || queries.load(SeqCst) >= before + 6).await;
+            assert_eq!(addresses(&gateway), expected, "step {index}, timeout {timeout:?}");
+        }
+    }
+}

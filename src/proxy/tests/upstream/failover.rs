@@ -1,0 +1,98 @@
+//! If any endpoint can serve a request, one does.
+
+use tokio::net::TcpSocket;
+use tokio::task::JoinHandle;
+
+use super::load_balancing::start;
+use crate::tests::*;
+
+const POST: &str = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
+
+/// A server that can be stopped and started at one address.
+struct Restartable {
+    /// Reserves the port, and refuses connections.
+    reserved: TcpSocket,
+    task: Option<JoinHandle<()>>,
+}
+
+fn bound(address: SocketAddr) -> TcpSocket {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseport(true).unwrap();
+    socket.bind(address).unwrap();
+    socket
+}
+
+impl Restartable {
+    fn stopped() -> Self {
+        Self {
+            reserved: bound(([127, 0, 0, 1], 0).into()),
+            task: None,
+        }
+    }
+
+    async fn set_running(&mut self, is_running: bool) {
+        if let Some(task) = self.task.take() {
+            task.abort();
+            task.await.unwrap_err();
+        }
+        self.task = is_running.then(|| {
+            let listener = bound(self.reserved.local_addr().unwrap()).listen(16).unwrap();
+            tokio::spawn(async move {
+                loop {
+                    let mut peer = Peer::new(listener.accept().await.unwrap().0);
+                    peer.head().await;
+                    peer.send("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
+                        .await;
+                }
+            })
+        });
+    }
+}
+
+fn gateway(servers: &[Restartable], more: &str) -> Gateway {
+    let url = |server: &Restartable| format!("http://{}", server.reserved.local_addr().unwrap());
+    let targets: Vec<_> = servers.iter().map(url).collect();
+    start(&format!(
+        "upstreams: [{{name: up, targets: {targets:?}, {more}}}]\n"
+    ))
+}
+
+#[tokio::test]
+async fn no_request_fails_while_any_server_listens() {
+    for (count, balance) in [
+        (2, "round_robin"),
+        (6, "round_robin"),
+        (4, "least_request"),
+        (4, "hash:ip"),
+    ] {
+        let mut servers: Vec<_> = (0..count).map(|_| Restartable::stopped()).collect();
+        let gateway = gateway(
+            &servers,
+            &format!("balance: '{balance}', ejection: {{failures: 2}}"),
+        );
+        // Every set of running servers, so each server also runs while it is ejected.
+        for running in 1..1 << count {
+            for (index, server) in servers.iter_mut().enumerate() {
+                server.set_running(running >> index & 1 == 1).await;
+            }
+            for _ in 0..6 {
+                assert_eq!(
+                    within(gateway.ask(POST)).await.status(),
+                    200,
+                    "{balance} {running:b}"
+                );
+            }
+        }
+        assert!(gateway.metrics().upstreams[0].ejections > 1);
+    }
+}
+
+#[tokio::test]
+async fn one_try_means_one_connection_attempt() {
+    let mut servers = [Restartable::stopped(), Restartable::stopped()];
+    servers[1].set_running(true).await;
+    let gateway = gateway(&servers, "retries: {tries: 1}");
+    for expected in [502, 200] {
+        assert_eq!(within(gateway.ask(POST)).await.status(), expected);
+    }
+}

@@ -1,0 +1,175 @@
+//! Upstream connections that are near their end, or past it.
+
+use tokio::sync::mpsc;
+
+use crate::tests::*;
+
+const POST: &str = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nhi";
+
+fn start(upstream: &Upstream, more: &str) -> Gateway {
+    Gateway::start(upstream.address, more)
+}
+
+#[tokio::test]
+async fn a_connection_is_kept_no_longer_than_its_server_says_or_the_configuration_allows() {
+    for (keep_alive, more) in [
+        ("Keep-Alive: timeout=1\r\n", ""),
+        ("", "    idle_connection_timeout: 10ms\n"),
+        (
+            "Keep-Alive: timeout=60\r\n",
+            "    idle_connection_timeout: 10ms\n",
+        ),
+    ] {
+        let (closed, mut closes) = mpsc::unbounded_channel();
+        let upstream = Upstream::play(move |mut peer, _| {
+            let closed = closed.clone();
+            async move {
+                while peer.head().await.is_some() {
+                    peer.send(&format!(
+                        "HTTP/1.1 200 OK\r\n{keep_alive}Content-Length: 0\r\n\r\n"
+                    ))
+                    .await;
+                }
+                closed.send(()).unwrap();
+            }
+        })
+        .await;
+        let gateway = start(&upstream, more);
+        within(async {
+            assert_eq!(
+                gateway.ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.status(),
+                200
+            );
+            // Without either, it would take 50 s.
+            closes.recv().await.unwrap();
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn a_connection_that_its_server_is_about_to_end_carries_no_other_request() {
+    let upstream = Upstream::play(|mut peer, _| async move {
+        while peer.head().await.is_some() {
+            peer.exactly(2).await;
+            peer.send("HTTP/1.1 200 OK\r\nKeep-Alive: timeout=0\r\nContent-Length: 0\r\n\r\n")
+                .await;
+        }
+    })
+    .await;
+    let gateway = start(&upstream, "");
+    within(async {
+        for _ in 0..3 {
+            assert_eq!(gateway.ask(POST).await.status(), 200);
+        }
+    })
+    .await;
+    assert_eq!(upstream.connections(), 3);
+}
+
+const TIMEOUT: &str = "HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Length: 4\r\n\r\nlate";
+
+/// The server reads the head of the second request on a connection, and then ends it in each possible way.
+#[tokio::test]
+async fn a_request_that_reached_the_server_is_repeated_only_if_it_is_idempotent() {
+    // The last bytes; the status for the client; whether an idempotent request is repeated.
+    let endings = [
+        ("", 502, true),
+        (TIMEOUT, 408, true),
+        ("HTTP/1.1 100 Continue\r\n\r\n", 502, true),
+        ("HTTP/1.1 200 OK\r\nContent-", 502, true),
+        (
+            "HTTP/1.1 503 Busy\r\nConnection: close\r\nContent-Length: 0\r\n\r\n",
+            503,
+            true,
+        ),
+        ("no HTTP\r\n\r\n", 502, false),
+    ];
+    for (last, status, is_retried) in endings {
+        for (method, resets) in ["POST", "PATCH", "LOCK", "PUT"]
+            .into_iter()
+            .flat_map(|it| [(it, false), (it, true)])
+        {
+            let count = Arc::new(AtomicUsize::new(0));
+            let counter = Arc::clone(&count);
+            let upstream = Upstream::play(move |mut peer, _| {
+                let counter = Arc::clone(&counter);
+                async move {
+                    peer.stream.set_nodelay(true).unwrap();
+                    while peer.head().await.is_some() {
+                        peer.exactly(2).await;
+                        if counter.fetch_add(1, SeqCst) == 1 {
+                            let linger = resets.then_some(Duration::ZERO);
+                            socket2::SockRef::from(&peer.stream).set_linger(linger).unwrap();
+                            return peer.send(last).await;
+                        }
+                        peer.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
+                    }
+                }
+            })
+            .await;
+            let gateway = start(&upstream, "    retries: {on: [reset, 503]}\n");
+            assert_eq!(within(gateway.ask(POST)).await.status(), 200);
+            let response = within(gateway.ask(&POST.replace("POST", method))).await;
+            let expected = if method == "PUT" && is_retried {
+                (200, 2)
+            } else {
+                (status, 1)
+            };
+            let found = (response.status(), count.load(SeqCst) - 1);
+            assert_eq!(found, expected, "{method}, {last:?}, reset: {resets}");
+            assert!(response.status() != 408 || response.text() == "late");
+        }
+    }
+}
+
+/// The server's timeout for an idle connection crosses the next request (RFC 9110 §15.5.9). A socket filter that drops all
+/// incoming segments keeps that request in flight.
+#[tokio::test]
+async fn a_post_that_crosses_the_end_of_an_idle_connection_is_repeated_and_received_once() {
+    for last in [TIMEOUT, ""] {
+        let (idle, mut connections) = mpsc::unbounded_channel();
+        let upstream = Upstream::play(move |mut peer, _| {
+            let idle = idle.clone();
+            async move {
+                let request = peer.receive().await;
+                peer.send(&format!(
+                    "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}",
+                    request.text()
+                ))
+                .await;
+                idle.send(peer).unwrap();
+            }
+        })
+        .await;
+        let gateway = start(&upstream, "");
+        within(async {
+            assert_eq!(gateway.ask(POST).await.status(), 200);
+            let mut server = connections.recv().await.unwrap();
+            let drop_all = socket2::SockFilter::new((libc::BPF_RET | libc::BPF_K) as u16, 0, 0, 0);
+            socket2::SockRef::from(&server.stream)
+                .attach_filter(&[drop_all])
+                .unwrap();
+            let mut client = gateway.connect().await;
+            client.send(POST).await;
+            let port = server.stream.peer_addr().unwrap().port();
+            let ends = format!(":{port:04X} 0100007F:{:04X} 01 ", upstream.address.port());
+            eventually("the request is in flight", async || {
+                let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
+                sockets
+                    .split_once(&ends)
+                    .is_some_and(|(_, queues)| !queues.starts_with("00000000"))
+            })
+            .await;
+            server.send(last).await;
+            server.stream.shutdown().await.unwrap();
+            let response = client.receive().await;
+            assert_eq!((response.status(), response.text()), (200, "hi"), "{last:?}");
+        })
+        .await;
+        assert_eq!(
+            (upstream.connections(), gateway.metrics().upstreams[0].retries),
+            (2, 0)
+        );
+    }
+}

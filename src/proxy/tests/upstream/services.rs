@@ -1,0 +1,94 @@
+//! Targets whose addresses somebody else says, as pods come and go.
+
+use tokio::sync::Notify;
+
+use super::load_balancing::Server;
+use crate::tests::*;
+use crate::upstream::discovery::services::ServiceAddresses;
+use weir_settings::config::{Layer, Surroundings};
+
+const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
+const SERVICE: &str = "service:shop/cart:80";
+
+/// A gateway before the service, and what says where that is.
+fn before_service() -> (Gateway, watch::Sender<ServiceAddresses>) {
+    let yaml = format!("upstreams:\n  - {{name: cart, targets: '{SERVICE}', connect_timeout: 5m}}\n");
+    let layer = Layer::from_yaml("test", &with_head(&yaml)).unwrap();
+    let surroundings = Surroundings {
+        services: true,
+        ..Surroundings::default()
+    };
+    let config = Config::resolve(layer, &surroundings).unwrap_or_else(|errors| panic!("{errors}"));
+    let (said, addresses) = watch::channel(ServiceAddresses::new());
+    let shared = wired_by(config, Arc::new(|| Box::pin(std::future::ready(()))));
+    (Gateway::serve(shared.with_services(addresses)), said)
+}
+
+fn at(addresses: &[SocketAddr]) -> ServiceAddresses {
+    ServiceAddresses::from([(SERVICE.to_owned(), addresses.to_vec())])
+}
+
+#[tokio::test]
+async fn a_service_is_where_it_is_said_to_be_and_nowhere_is_a_503_at_once() {
+    let (first, second) = (Server::start("first").await, Server::start("second").await);
+    let (gateway, said) = before_service();
+    within(async {
+        assert_eq!(gateway.ask(GET).await.status(), 503);
+        for server in [&first, &second] {
+            let address = server.upstream.address;
+            said.send_replace(at(&[address]));
+            let name = format!("{SERVICE} ({address})");
+            eventually("it is known", async || {
+                let endpoints = gateway.metrics().upstreams.remove(0).endpoints;
+                endpoints.len() == 1 && endpoints[0].name == name
+            })
+            .await;
+            assert_eq!(gateway.ask(GET).await.status(), 200);
+            assert_eq!(server.asked(), 1);
+        }
+        said.send_replace(ServiceAddresses::new());
+        eventually("it is gone", async || {
+            gateway.metrics().upstreams[0].endpoints.is_empty()
+        })
+        .await;
+        assert_eq!(gateway.ask(GET).await.status(), 503);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn what_is_in_flight_to_a_pod_that_goes_finishes() {
+    let (asked, released) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+    let (tells, waits) = (Arc::clone(&asked), Arc::clone(&released));
+    let pod = Upstream::play(move |mut peer, _| {
+        let (tells, waits) = (Arc::clone(&tells), Arc::clone(&waits));
+        async move {
+            peer.head().await.unwrap();
+            tells.notify_one();
+            waits.notified().await;
+            peer.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlast")
+                .await;
+        }
+    })
+    .await;
+    let (gateway, said) = before_service();
+    said.send_replace(at(&[pod.address]));
+    within(async {
+        eventually("it is known", async || {
+            !gateway.metrics().upstreams[0].endpoints.is_empty()
+        })
+        .await;
+        let mut client = gateway.connect().await;
+        client.send(GET).await;
+        asked.notified().await;
+        said.send_replace(ServiceAddresses::new());
+        eventually("it is gone", async || {
+            gateway.metrics().upstreams[0].endpoints.is_empty()
+        })
+        .await;
+        assert_eq!(gateway.ask(GET).await.status(), 503);
+        released.notify_one();
+        assert_eq!(client.receive().await.text(), "last");
+    })
+    .await;
+}

@@ -1,0 +1,281 @@
+//! What is wrong with the files of TLS that a configuration names, setting by setting, before anything is started.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use super::certificate::{ServedCertificate, parse};
+use super::expiry::WARN_BEFORE;
+use super::pem::PemFile;
+use super::server::Terminator;
+use super::{TlsError, client};
+use crate::upstream::cluster::state::UpstreamState;
+use tokio_rustls::rustls::Error as RustlsError;
+use tokio_rustls::rustls::pki_types::UnixTime;
+use weir_core::limit::KeyPart;
+use weir_settings::config::{Config, Selector, TlsConfig, UpstreamConfig};
+use weir_tls::{Certificate, Purpose};
+
+/// Something about what a configuration names on this machine: a file, or an address.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FileFinding {
+    /// The setting that names it, such as `listen[0].tls.certificates[0].key`.
+    pub key: String,
+    /// Whether a node would refuse to start for it.
+    pub is_fault: bool,
+    /// What it is. Never holds key material.
+    pub problem: String,
+    /// What to do.
+    pub remedy: &'static str,
+}
+
+/// Reads all files of TLS that `config` names, and judges them as a start at `now` would; blocks.
+#[must_use]
+pub fn inspect_files(config: &Config, now: SystemTime) -> Vec<FileFinding> {
+    let mut inspection = Inspection {
+        now: now.duration_since(UNIX_EPOCH).unwrap_or_default(),
+        uses_client_names: uses_client_names(config),
+        findings: Vec::new(),
+    };
+    for (index, listener) in config.listen.iter().enumerate() {
+        if let Some(tls) = &listener.tls {
+            inspection.listener(&format!("listen[{index}].tls"), tls);
+        }
+    }
+    for (index, upstream) in config.upstreams.iter().enumerate() {
+        inspection.upstream(&format!("upstreams[{index}].tls"), upstream);
+    }
+    for (index, consumer) in config.consumers.iter().enumerate() {
+        for (place, issuer) in consumer.issuers.iter().enumerate() {
+            if let Some(ca) = issuer.fetch.ca() {
+                inspection.authorities(
+                    format!("consumers[{index}].tokens[{place}].ca"),
+                    ca.to_owned(),
+                    Purpose::Server,
+                );
+            }
+        }
+    }
+    inspection.findings
+}
+
+/// Whether a rule or an upstream relies on the names in client certificates.
+fn uses_client_names(config: &Config) -> bool {
+    let mut listeners = config
+        .listen
+        .iter()
+        .filter_map(|listener| listener.tls.as_ref()?.client_auth.as_ref());
+    listeners.any(|auth| auth.forward)
+        || config.limits.rules.iter().any(|rule| {
+            let mut selectors = rule.selectors();
+            rule.count_by.key_parts().contains(&KeyPart::ClientCert)
+                || selectors.any(|selector| matches!(selector, Selector::ClientCert(_)))
+        })
+}
+
+/// A setting that names a file, or holds PEM.
+struct Named {
+    key: String,
+    path: PathBuf,
+}
+
+struct Inspection {
+    /// Since 1970.
+    now: Duration,
+    uses_client_names: bool,
+    findings: Vec<FileFinding>,
+}
+
+impl Inspection {
+    fn listener(&mut self, section: &str, tls: &TlsConfig) {
+        let before = self.findings.len();
+        for (index, pair) in tls.certificates.iter().enumerate() {
+            let named = |setting: &str, path: &Path| Named {
+                key: format!("{section}.certificates[{index}].{setting}"),
+                path: path.to_owned(),
+            };
+            self.pair(&named("cert", &pair.cert), &named("key", &pair.key));
+        }
+        if let Some(auth) = &tls.client_auth {
+            self.authorities(format!("{section}.client_ca"), auth.ca.clone(), Purpose::Client);
+        }
+        let faults = self.findings.iter().skip(before).any(|finding| finding.is_fault);
+        // Each file by itself is fine: do they go together?
+        if !faults && let Err(error) = Terminator::load(tls, section) {
+            self.fault(section.to_owned(), &error);
+        }
+    }
+
+    fn upstream(&mut self, section: &str, upstream: &UpstreamConfig) {
+        let before = self.findings.len();
+        if !upstream.targets.iter().any(|target| target.tls) {
+            return;
+        }
+        let tls = &upstream.tls;
+        let key = |setting: &str| format!("{section}.{setting}");
+        match &tls.ca_file {
+            Some(file) => self.authorities(key("ca_file"), file.clone(), Purpose::Server),
+            None if tls.insecure_accept_any_certificate => {}
+            None => {
+                if let Err(error) = client::system_roots() {
+                    self.fault(section.to_owned(), &error);
+                }
+            }
+        }
+        if let (Some(certificate), Some(private)) = (&tls.certificate, &tls.key) {
+            let named = |setting, path: &PathBuf| Named {
+                key: key(setting),
+                path: path.clone(),
+            };
+            self.pair(&named("certificate", certificate), &named("key", private));
+        }
+        let faults = self.findings.iter().skip(before).any(|finding| finding.is_fault);
+        if !faults && let Err(error) = UpstreamState::new(upstream, 1).secure() {
+            self.fault(section.to_owned(), &error);
+        }
+    }
+
+    /// A certificate and its key: each by itself, then together.
+    fn pair(&mut self, cert: &Named, key: &Named) {
+        let cert_file = self.read(cert);
+        let key_file = self.read(key);
+        let certificate = cert_file.as_ref().and_then(|file| self.certificate(cert, file));
+        let private = key_file.as_ref().and_then(|file| {
+            let private = file.private_key();
+            private.map_err(|error| self.fault(key.key.clone(), &error)).ok()
+        });
+        if let (Some(cert_file), Some(key_file), Some(_), Some(_)) =
+            (&cert_file, &key_file, &certificate, &private)
+            && let Err(error) = ServedCertificate::new(cert_file, key_file, &[])
+        {
+            self.fault(key.key.clone(), &error);
+        }
+    }
+
+    /// The certificate that `file` begins with. One that has ended, or has not begun, starts all the same.
+    fn certificate(&mut self, named: &Named, file: &PemFile) -> Option<Certificate> {
+        let chain = file.chain().and_then(|chain| {
+            let first = chain.first().map(parse);
+            let first = first.unwrap_or_else(|| Err("no certificate found".to_owned()));
+            first.map_err(|why| file.unusable(why))
+        });
+        let certificate = chain
+            .map_err(|error| self.fault(named.key.clone(), &error))
+            .ok()?;
+        let validity = certificate.tbs_certificate().validity();
+        let begins = validity.not_before.to_unix_duration();
+        let ends = validity.not_after.to_unix_duration();
+        let of = format!("the certificate in `{}`", file.path.display());
+        if ends <= self.now {
+            let problem = format!("{of} expired on {}: clients reject it", validity.not_after);
+            self.warn(named, problem, "renew the certificate");
+        } else if begins > self.now {
+            let problem = format!("{of} is not valid before {}", validity.not_before);
+            self.warn(
+                named,
+                problem,
+                "check the system clock, or wait until the certificate is valid",
+            );
+        } else if ends.saturating_sub(self.now) < WARN_BEFORE {
+            let problem = format!("{of} expires on {}", validity.not_after);
+            self.warn(named, problem, "renew the certificate");
+        }
+        Some(certificate)
+    }
+
+    fn authorities(&mut self, key: String, path: PathBuf, purpose: Purpose) {
+        let named = Named { key, path };
+        let Some(file) = self.read(&named) else { return };
+        let certificates = match file.authorities() {
+            Ok(certificates) => certificates,
+            Err(error) => return self.fault(named.key, &error),
+        };
+        let path = file.path.display();
+        // Public bundles have a few such CAs among many others.
+        let kinds: Option<Vec<_>> = certificates.iter().map(weir_tls::unsupported_key).collect();
+        if let Some([kind, ..]) = kinds.as_deref() {
+            let problem = format!("`{path}` cannot verify any peer: {kind} keys are not supported");
+            self.warn(
+                &named,
+                problem,
+                "use a CA with an RSA, ECDSA P-256 or P-384, or Ed25519 key",
+            );
+        }
+        let [now, soon] = [self.now, self.now + WARN_BEFORE].map(UnixTime::since_unix_epoch);
+        let [current, upcoming] =
+            [now, soon].map(|time| weir_tls::unusable_issuers(&certificates, purpose, time));
+        let upcoming = upcoming
+            .into_iter()
+            .filter(|text| !current.contains(text))
+            .collect();
+        let days = WARN_BEFORE.as_secs() / (24 * 3600);
+        for (when, unusable) in [
+            (String::new(), current),
+            (format!(" within {days} days"), upcoming),
+        ] {
+            let problem = match &unusable[..] {
+                [] => continue,
+                [only] => format!("in `{path}`{when}, {only}"),
+                [first, more @ ..] => format!("in `{path}`{when}, {first} (and {} more)", more.len()),
+            };
+            let remedy = "renew, reissue or remove the certificate; an issuer needs CA:TRUE, and a pinned certificate must be self-signed \
+                          and should have CA:FALSE";
+            self.warn(&named, problem, remedy);
+        }
+        if purpose == Purpose::Client
+            && self.uses_client_names
+            && let Some([issuer, other]) = weir_tls::overlapping_issuer(&certificates, now)
+        {
+            let problem = format!(
+                "in `{path}`, `{issuer}` can issue a certificate with the same `client_cert` name as a client of `{other}`"
+            );
+            let remedy = "list only CAs that you trust with every name, and require CA:FALSE in the self-signed certificates of clients";
+            self.warn(&named, problem, remedy);
+        }
+    }
+
+    fn read(&mut self, named: &Named) -> Option<PemFile> {
+        let file = PemFile::open(&named.path, &named.key);
+        file.map_err(|error| self.fault(named.key.clone(), &error)).ok()
+    }
+
+    fn fault(&mut self, key: String, error: &TlsError) {
+        self.findings.push(FileFinding {
+            key,
+            is_fault: true,
+            problem: error.to_string(),
+            remedy: remedy(error),
+        });
+    }
+
+    fn warn(&mut self, named: &Named, problem: String, remedy: &'static str) {
+        self.findings.push(FileFinding {
+            key: named.key.clone(),
+            is_fault: false,
+            problem,
+            remedy,
+        });
+    }
+}
+
+fn remedy(error: &TlsError) -> &'static str {
+    match error {
+        TlsError::Read { source, .. } => match source.kind() {
+            io::ErrorKind::NotFound => "create the file, or correct the path",
+            io::ErrorKind::PermissionDenied => "grant read permission to the user that runs Weir",
+            _ => "",
+        },
+        TlsError::TooLarge { .. } => "remove the entries that this gateway does not need",
+        TlsError::Pem { .. } | TlsError::Lacking { .. } => {
+            "use a PEM file (`-----BEGIN …`); private keys must not have a passphrase; `openssl x509` converts DER and `TRUSTED CERTIFICATE`"
+        }
+        // The message has the remedy.
+        TlsError::Key {
+            source: RustlsError::InvalidCertificate(_),
+            ..
+        } => "",
+        TlsError::Key { .. } => "use the private key that matches the certificate",
+        TlsError::NoSystemRoots => "install the system CA certificates (ca-certificates), or set `ca_file`",
+        TlsError::Certificate { .. } | TlsError::Setup(_) => "",
+    }
+}

@@ -1,0 +1,94 @@
+//! TLS on both sides: listeners that clients connect to, and connections to upstreams.
+//!
+//! Owns certificates, keys and authorities: reads them from bounded files, checks them before they are used, and takes
+//! up changed ones without dropping a connection. Everything is rustls with ring and rustls' safe defaults: TLS 1.2 and
+//! 1.3, forward secrecy and authenticated encryption only, no renegotiation, no compression, no early data.
+//! Promises that key material appears in no error, no log and no `Debug`.
+
+mod certificate;
+mod client;
+pub(crate) mod client_cert;
+mod expiry;
+mod inspect;
+mod pem;
+pub(crate) mod reload_status;
+mod server;
+pub(crate) mod watcher;
+
+use std::io;
+use std::path::PathBuf;
+
+pub(crate) use client::{ClientIdentity, ClientTls, ClientTlsOptions, ServerCheck, speaks_http2};
+pub(crate) use reload_status::Renewal;
+pub(crate) use server::{Accepted, Terminator};
+use thiserror::Error;
+use tokio_rustls::rustls;
+pub(crate) use watcher::{Certificates, POLL_INTERVAL, Watch};
+pub(crate) use weir_tls::provider;
+
+pub use inspect::{FileFinding, inspect_files};
+
+/// ALPN names of HTTP/2 and HTTP/1.1 (RFC 7301 §6, RFC 9113 §3.1).
+pub(crate) const ALPN_HTTP2: &[u8] = b"h2";
+pub(crate) const ALPN_HTTP11: &[u8] = b"http/1.1";
+
+/// Why TLS could not be set up. What was in force before still is.
+#[derive(Debug, Error)]
+pub enum TlsError {
+    /// A file could not be read.
+    #[error("failed to read `{}`: {source}", path.display())]
+    Read {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        source: io::Error,
+    },
+    /// A file is larger than any that makes sense.
+    #[error("`{}` is larger than {max} bytes", path.display())]
+    TooLarge {
+        /// The file.
+        path: PathBuf,
+        /// The bound.
+        max: u64,
+    },
+    /// A file is not PEM.
+    #[error("`{}` is not valid PEM: {source}", path.display())]
+    Pem {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it; never its content.
+        source: rustls::pki_types::pem::Error,
+    },
+    /// A file lacks what it is for.
+    #[error("`{}` contains no {what}", path.display())]
+    Lacking {
+        /// The file.
+        path: PathBuf,
+        /// What it should hold.
+        what: &'static str,
+    },
+    /// A certificate or authority cannot be used.
+    #[error("`{}` contains an invalid certificate: {why}", path.display())]
+    Certificate {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        why: String,
+    },
+    /// A private key cannot be used, or belongs to another certificate.
+    #[error("the key in `{}` cannot be used with `{}`: {}", key.display(), cert.display(), weir_tls::explain(source))]
+    Key {
+        /// The file with the key.
+        key: PathBuf,
+        /// The file with the certificate.
+        cert: PathBuf,
+        /// Why.
+        source: rustls::Error,
+    },
+    /// The system's own authorities could not be loaded.
+    #[error("no system CA certificates found; set `ca_file` to a CA bundle")]
+    NoSystemRoots,
+    /// The parts do not go together.
+    #[error("failed to set up TLS: {0}")]
+    Setup(String),
+}

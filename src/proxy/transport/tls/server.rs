@@ -1,0 +1,222 @@
+//! TLS of one listener: what it offers to clients, and the handshake.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::certificate::{CertificatesByName, ServedCertificate};
+use super::client_cert::{ClientCertificate, client_name, header_value};
+use super::pem::{PemFile, digest};
+use super::{ALPN_HTTP2, ALPN_HTTP11, TlsError, provider};
+use crate::transport::socket::Socket;
+use arc_swap::ArcSwap;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::crypto::ring::Ticketer;
+use tokio_rustls::rustls::server::danger::ClientCertVerifier;
+use tokio_rustls::rustls::server::{self, NoServerSessionStorage};
+use tokio_rustls::rustls::version::{TLS12, TLS13};
+use tokio_rustls::rustls::{ServerConfig, SupportedProtocolVersion};
+use tokio_rustls::server::{StartHandshake, TlsStream};
+use weir_settings::config::{ClientAuth, PemSource, TlsConfig, TlsVersion};
+use weir_tls::{ClientVerifier, explain};
+
+const TLS13_ONLY: &[&SupportedProtocolVersion] = &[&TLS13];
+const TLS12_AND_13: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
+
+/// Ends TLS for one listener, on all workers. Connections keep what they began with while it changes.
+pub(crate) struct Terminator {
+    section: TlsConfig,
+    /// Where the section stands, such as `listen[0].tls`.
+    key: String,
+    loaded: ArcSwap<Loaded>,
+}
+
+/// A client that has finished its handshake.
+pub(crate) struct Accepted {
+    /// What it sends and receives.
+    pub(crate) stream: TlsStream<Socket>,
+    /// Empty if it has sent none.
+    pub(crate) certificate: ClientCertificate,
+}
+
+/// What the files of a listener hold, ready to be put in force.
+struct Loaded {
+    config: Arc<ServerConfig>,
+    /// The certificates, each by its name for operators, and when they end.
+    ends: Vec<(PathBuf, u64)>,
+    /// Tells whether a file has changed.
+    digest: [u8; 32],
+}
+
+impl Terminator {
+    /// Reads what `section` names, which stands at `key`; blocks.
+    ///
+    /// # Errors
+    /// A file cannot be read or used.
+    pub(super) fn load(section: &TlsConfig, key: &str) -> Result<Self, TlsError> {
+        let loaded = Files::read(section, key)?.load(section)?;
+        Ok(Self {
+            section: section.clone(),
+            key: key.to_owned(),
+            loaded: ArcSwap::from_pointee(loaded),
+        })
+    }
+
+    /// Whether it does what `section` asks for.
+    pub(super) fn serves(&self, section: &TlsConfig) -> bool {
+        self.section == *section
+    }
+
+    /// The certificates, each by its name for operators, and the second since 1970 (UTC) at which it ends.
+    pub(super) fn ends(&self) -> Vec<(PathBuf, u64)> {
+        self.loaded.load().ends.clone()
+    }
+
+    /// Takes up changed files, and returns whether there were any; blocks.
+    ///
+    /// # Errors
+    /// A file cannot be read or used. What is in force stays.
+    pub(super) fn reload(&self) -> Result<bool, TlsError> {
+        if !sources(&self.section).any(|path| matches!(PemSource::from(path), PemSource::File(_))) {
+            return Ok(false);
+        }
+        let files = Files::read(&self.section, &self.key)?;
+        if files.digest() == self.loaded.load().digest {
+            return Ok(false);
+        }
+        self.loaded.store(files.load(&self.section)?.into());
+        Ok(true)
+    }
+
+    /// Performs the handshake, whose `hello` may have been read already. A client that fails it is told why by an alert.
+    ///
+    /// # Errors
+    /// What the client sent is no TLS, or nothing that both can agree on, or the connection broke.
+    pub(crate) async fn accept(
+        &self,
+        stream: Socket,
+        hello: Option<server::Accepted>,
+    ) -> io::Result<Accepted> {
+        let config = Arc::clone(&self.loaded.load().config);
+        let stream = match hello {
+            Some(hello) => {
+                StartHandshake::from_parts(hello, stream)
+                    .into_stream(config)
+                    .await?
+            }
+            None => TlsAcceptor::from(config).accept(stream).await?,
+        };
+        let forwards = self.section.client_auth.as_ref().is_some_and(|auth| auth.forward);
+        let chain = stream.get_ref().1.peer_certificates();
+        let leaf = chain.and_then(<[_]>::first);
+        let certificate = ClientCertificate {
+            header: leaf.filter(|_| forwards).map(header_value),
+            name: leaf.and_then(client_name),
+        };
+        Ok(Accepted { stream, certificate })
+    }
+}
+
+/// Where all is that `section` needs.
+fn sources(section: &TlsConfig) -> impl Iterator<Item = &Path> {
+    let pairs = section
+        .certificates
+        .iter()
+        .flat_map(|pair| [&pair.cert, &pair.key]);
+    let paths = pairs.chain(section.client_auth.as_ref().map(|auth| &auth.ca));
+    paths.map(PathBuf::as_path)
+}
+
+/// The files of a listener as they are now.
+struct Files {
+    /// Each certificate with its key.
+    pairs: Vec<(PemFile, PemFile)>,
+    client_ca: Option<PemFile>,
+}
+
+impl Files {
+    fn read(section: &TlsConfig, key: &str) -> Result<Self, TlsError> {
+        let pairs = section.certificates.iter().enumerate().map(|(index, pair)| {
+            let open =
+                |path: &Path, name| PemFile::open(path, &format!("{key}.certificates[{index}].{name}"));
+            Ok((open(&pair.cert, "cert")?, open(&pair.key, "key")?))
+        });
+        let client_ca = section.client_auth.as_ref();
+        Ok(Self {
+            pairs: pairs.collect::<Result<_, TlsError>>()?,
+            client_ca: client_ca
+                .map(|auth| PemFile::open(&auth.ca, &format!("{key}.client_ca")))
+                .transpose()?,
+        })
+    }
+
+    fn digest(&self) -> [u8; 32] {
+        let pairs = self.pairs.iter().flat_map(|(cert, key)| [cert, key]);
+        digest(pairs.chain(&self.client_ca))
+    }
+
+    fn load(&self, section: &TlsConfig) -> Result<Loaded, TlsError> {
+        let pairs = self.pairs.iter().zip(&section.certificates);
+        let served = pairs.map(|((cert, key), config)| {
+            let served = ServedCertificate::new(cert, key, &config.hosts)?;
+            let name = match PemSource::from(&*config.cert) {
+                PemSource::File(path) => path.to_owned(),
+                // Its place in the configuration changes with the listeners before it.
+                PemSource::Text(_) => format!("PEM for {}", served.whose()).into(),
+            };
+            Ok((name, served))
+        });
+        let (names, served): (Vec<_>, Vec<_>) =
+            served.collect::<Result<Vec<_>, TlsError>>()?.into_iter().unzip();
+        let ends = served.iter().map(|one| one.not_after);
+        Ok(Loaded {
+            config: self.server_config(section, &served)?,
+            ends: names.into_iter().zip(ends).collect(),
+            digest: self.digest(),
+        })
+    }
+
+    fn server_config(
+        &self,
+        section: &TlsConfig,
+        served: &[ServedCertificate],
+    ) -> Result<Arc<ServerConfig>, TlsError> {
+        let setup = |error: &dyn std::fmt::Display| TlsError::Setup(error.to_string());
+        let versions = match section.min_version {
+            TlsVersion::Tls12 => TLS12_AND_13,
+            TlsVersion::Tls13 => TLS13_ONLY,
+        };
+        let builder = ServerConfig::builder_with_provider(provider())
+            .with_protocol_versions(versions)
+            .map_err(|error| setup(&error))?;
+        let builder = match self.client_verifier(section)? {
+            Some(verifier) => builder.with_client_cert_verifier(verifier),
+            None => builder.with_no_client_auth(),
+        };
+        let certificates = CertificatesByName::new(served);
+        let certificates = certificates.ok_or_else(|| setup(&"no certificate configured"))?;
+        let mut config = builder.with_cert_resolver(Arc::new(certificates));
+        config.alpn_protocols = vec![ALPN_HTTP2.to_vec(), ALPN_HTTP11.to_vec()];
+        if self.client_ca.is_none() {
+            // Tickets carry a session to whichever worker the client meets next, and no state is kept for them.
+            config.ticketer = Ticketer::new().map_err(|error| setup(&error))?;
+        } else {
+            // A resumed session would let a client in whose certificate has ended meanwhile.
+            config.session_storage = Arc::new(NoServerSessionStorage {});
+            config.send_tls13_tickets = 0;
+        }
+        Ok(Arc::new(config))
+    }
+
+    fn client_verifier(&self, section: &TlsConfig) -> Result<Option<Arc<dyn ClientCertVerifier>>, TlsError> {
+        let (Some(file), Some(auth)) = (&self.client_ca, &section.client_auth) else {
+            return Ok(None);
+        };
+        let verifier =
+            ClientVerifier::new(&file.authorities()?).map_err(|error| file.unusable(explain(&error)))?;
+        Ok(Some(Arc::new(match auth.mode {
+            ClientAuth::Required => verifier,
+            ClientAuth::Optional => verifier.optional(),
+        })))
+    }
+}

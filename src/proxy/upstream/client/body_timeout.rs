@@ -1,0 +1,80 @@
+//! How long the body of a response may take. Costs nothing while the body keeps coming.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "a shell: bodies are timed by a real clock"
+)]
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
+
+use thiserror::Error;
+use tokio::time::Sleep;
+
+/// A response took longer than it may.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub(crate) enum Overdue {
+    #[error("timed out reading the upstream response body")]
+    Idle,
+    #[error("total request timeout exceeded")]
+    Total,
+}
+
+/// Watches over one body. The timer is made when the body is waited for, and set no oftener than once per idle
+/// timeout: a pause is noticed after one to two of them. It is none while the request's body still moves.
+pub(crate) struct Watch {
+    idle: Duration,
+    deadline: Option<Instant>,
+    timer: Option<Pin<Box<Sleep>>>,
+    has_moved: bool,
+    /// Frames of the request's body that had gone upstream when the timer was set.
+    uploaded: u64,
+}
+
+impl Watch {
+    /// `idle` is the longest pause, `deadline` the end of all.
+    pub(crate) fn new(idle: Duration, deadline: Option<Instant>) -> Self {
+        Self {
+            idle,
+            deadline,
+            timer: None,
+            has_moved: false,
+            uploaded: 0,
+        }
+    }
+
+    /// Something came.
+    pub(crate) fn moved(&mut self) {
+        self.has_moved = true;
+    }
+
+    /// Call when nothing has come; `uploaded` is how many frames of the request's body have gone upstream. Ready when
+    /// neither has moved for too long.
+    pub(crate) fn poll_overdue(&mut self, uploaded: u64, cx: &mut Context<'_>) -> Poll<Overdue> {
+        let next = |now: Instant| {
+            let idle = now + self.idle;
+            self.deadline.map_or(idle, |deadline| deadline.min(idle)).into()
+        };
+        let timer = match &mut self.timer {
+            Some(timer) => timer,
+            slot @ None => {
+                self.has_moved = false;
+                self.uploaded = uploaded;
+                slot.insert(Box::pin(tokio::time::sleep_until(next(Instant::now()))))
+            }
+        };
+        loop {
+            ready!(timer.as_mut().poll(cx));
+            let now = Instant::now();
+            if self.deadline.is_some_and(|deadline| deadline <= now) {
+                return Poll::Ready(Overdue::Total);
+            }
+            let before = std::mem::replace(&mut self.uploaded, uploaded);
+            if !std::mem::take(&mut self.has_moved) && before == uploaded {
+                return Poll::Ready(Overdue::Idle);
+            }
+            timer.as_mut().reset(next(now));
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! Heads of requests and responses, as HTTP/1 writes them.
+
+use bytes::BytesMut;
+use http::header::{CONNECTION, Entry};
+use http::{HeaderMap, HeaderName, Request, Response, Version};
+use hyper::ext::ReasonPhrase;
+
+use crate::protocol::headers::writer::{ADDED_BYTES, Lines, is_looked_at};
+use crate::protocol::http1::buffer::spare::take_lines;
+use crate::protocol::http1::parsed_head::{TakenHead, Way, has_no_content, write_field};
+use crate::protocol::http1::{BodyReader, HeadScanner, Violation};
+use crate::upstream::pool::connect::RESPONSE_LIMITS;
+
+/// Fields that a response gets on its way to the client, so that its map need not grow.
+const ADDED_FIELDS: usize = 12;
+/// Bytes of a status line before the reason phrase: `HTTP/1.1 200 `.
+const REASON_OFFSET: usize = 13;
+
+/// Writes the head of `request`, but for its last line and fields of the name `unfit`.
+pub(super) fn write<B>(request: &Request<B>, unfit: &HeaderName, text: &mut Vec<u8>) {
+    let (method, target) = (request.method().as_str(), request.uri());
+    text.extend_from_slice(method.as_bytes());
+    text.push(b' ');
+    text.extend_from_slice(target.path().as_bytes());
+    if let Some(query) = target.query() {
+        text.push(b'?');
+        text.extend_from_slice(query.as_bytes());
+    }
+    text.extend_from_slice(b" HTTP/1.1\r\n");
+    for (name, value) in request.headers() {
+        if name != unfit {
+            write_field(name, value.as_bytes(), text);
+        }
+    }
+}
+
+/// Takes the head of a response off `unread`, and says how its body is delimited; `None` when it has not come to its end. It
+/// answers a HEAD if `is_head`. Where there are `lines`, fields that nobody looks at go there.
+///
+/// # Errors
+/// The head is invalid or too large.
+pub(super) fn take(
+    scanner: &mut HeadScanner,
+    unread: &mut BytesMut,
+    is_head: bool,
+    lines: Option<&mut Lines>,
+) -> Result<Option<(Response<()>, BodyReader)>, Violation> {
+    let Some(head) = scanner.take(unread, &RESPONSE_LIMITS)? else {
+        return Ok(None);
+    };
+    let mut response = Response::new(());
+    if head.is_http10() {
+        *response.version_mut() = Version::HTTP_10;
+    }
+    let status = head.status()?;
+    *response.status_mut() = status;
+    keep_reason(
+        &mut response,
+        head.first_line().get(REASON_OFFSET..).unwrap_or_default(),
+    );
+    let is_bodiless = is_head || has_no_content(status);
+    match lines.filter(|_| !status.is_informational()) {
+        Some(lines) => sort(&head, is_bodiless, response.headers_mut(), lines)?,
+        None => {
+            head.fill(response.headers_mut(), ADDED_FIELDS)?;
+            remove_keep_alive(response.headers_mut());
+        }
+    }
+    let body = head.response_body(is_head, &RESPONSE_LIMITS);
+    scanner.release();
+    Ok(Some((response, body)))
+}
+
+/// Shares the fields of `head` out to `map` and `lines`. Of most responses, none is left for the map.
+fn sort(
+    head: &TakenHead<'_>,
+    is_bodiless: bool,
+    map: &mut HeaderMap,
+    lines: &mut Lines,
+) -> Result<(), Violation> {
+    *lines = take_lines(head.bytes() + ADDED_BYTES);
+    let is_sorted = head.sort(map, lines, |name, value| match name {
+        // The client's connection delimits the body anew.
+        b"content-length" | b"transfer-encoding" if !is_bodiless => Some(Way::Nowhere),
+        // Any other word may name a field, which is to be removed then.
+        b"connection" => value.eq_ignore_ascii_case(b"keep-alive").then_some(Way::Nowhere),
+        _ if is_looked_at(name) => Some(Way::Map),
+        _ => Some(Way::Line),
+    })?;
+    if is_sorted {
+        return Ok(());
+    }
+    lines.clear();
+    map.clear();
+    head.fill(map, 0)
+}
+
+/// Removes the usual `Connection: keep-alive`, so that later steps find no hop-by-hop header to examine.
+fn remove_keep_alive(headers: &mut HeaderMap) {
+    if let Entry::Occupied(lines) = headers.entry(CONNECTION)
+        && lines
+            .iter()
+            .all(|line| line.as_bytes().eq_ignore_ascii_case(b"keep-alive"))
+    {
+        lines.remove();
+    }
+}
+
+/// Has the client told the `reason` as the server wrote it, where it is not that of the status.
+fn keep_reason(response: &mut Response<()>, reason: &[u8]) {
+    let usual = response.status().canonical_reason().map(str::as_bytes);
+    if usual != Some(reason)
+        && let Ok(reason) = ReasonPhrase::try_from(if reason.is_ascii() { reason } else { b"" })
+    {
+        response.extensions_mut().insert(reason);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::protocol::headers::hop_by_hop::remove_hop_by_hop;
+    use crate::protocol::headers::writer::Fields;
+    use weir_core::limit::headers::FieldSink as _;
+
+    #[test]
+    fn a_head_is_taken_once_it_has_ended_and_what_follows_stays() {
+        let head =
+            b"HTTP/1.1 404 Gone Fishing\r\nServer: a\r\nSet-Cookie:b=1\r\nX-Odd : \t c \r\nset-cookie: b=2\n\
+            X-Folded:\r\n one;\r\n\t two \r\n \r\nX-Empty:\r\n\r\n";
+        for cut in 0..head.len() {
+            let mut unread = BytesMut::from(&head[..cut]);
+            assert!(
+                take(&mut HeadScanner::for_responses(), &mut unread, false, None)
+                    .unwrap()
+                    .is_none(),
+                "{cut}"
+            );
+            assert_eq!(unread.len(), cut);
+        }
+        let mut unread = BytesMut::from(&[head, &b"body"[..]].concat()[..]);
+        let (response, _) = take(&mut HeadScanner::for_responses(), &mut unread, false, None)
+            .unwrap()
+            .unwrap();
+        assert_eq!(unread, "body");
+        assert_eq!(
+            (response.status().as_u16(), response.version()),
+            (404, Version::HTTP_11)
+        );
+        let reason = response.extensions().get::<ReasonPhrase>().unwrap();
+        assert_eq!(reason.as_bytes(), b"Gone Fishing");
+        let headers = response.headers();
+        let cookies: Vec<_> = headers.get_all("set-cookie").iter().collect();
+        assert_eq!(cookies, ["b=1", "b=2"]);
+        for (name, value) in [
+            ("server", "a"),
+            ("x-odd", "c"),
+            ("x-folded", "one; two"),
+            ("x-empty", ""),
+        ] {
+            assert_eq!(headers[name], value, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_status_without_a_reason_is_one() {
+        for (line, version, has_reason) in [
+            ("HTTP/1.0 200 OK", Version::HTTP_10, false),
+            ("HTTP/1.1 200", Version::HTTP_11, true),
+            ("HTTP/1.1 200 ", Version::HTTP_11, true),
+        ] {
+            let mut unread = BytesMut::from(format!("{line}\r\n\r\n").as_str());
+            let (response, _) = take(&mut HeadScanner::for_responses(), &mut unread, false, None)
+                .unwrap()
+                .unwrap();
+            assert_eq!(
+                (response.status().as_u16(), response.version()),
+                (200, version),
+                "{line}"
+            );
+            let reason = response.extensions().get::<ReasonPhrase>();
+            assert_eq!(reason.is_some(), has_reason, "{line}");
+        }
+    }
+
+    const FIELDS: [&str; 14] = [
+        "Server: a",
+        "Set-Cookie:b=1",
+        "set-cookie : b=2 ",
+        "X-Folded: a\r\n b",
+        "Via: 1.1 far",
+        "Connection: Keep-Alive",
+        "Connection: server",
+        "Keep-Alive: timeout=5",
+        "Upgrade: x",
+        "X-Request-Id: theirs",
+        "RateLimit-Limit: 1",
+        "X-RateLimit-Limit-10: 1",
+        "X-Weir-Node: far",
+        "Retry-After: 1",
+    ];
+
+    /// The fields that a client gets of `head`, by name.
+    fn passed(head: &str, mut lines: Option<Lines>) -> Vec<String> {
+        let (mut response, _) = take(
+            &mut HeadScanner::for_responses(),
+            &mut head.into(),
+            false,
+            lines.as_mut(),
+        )
+        .unwrap()
+        .unwrap();
+        remove_hop_by_hop(response.headers_mut());
+        let mut fields = Fields::new(response.headers_mut(), lines.as_mut());
+        fields.append(
+            &http::header::VIA,
+            &crate::protocol::headers::hop_by_hop::via(Version::HTTP_11),
+        );
+        for own in "x-request-id ratelimit-limit x-ratelimit-limit-10 x-weir-node retry-after".split(' ') {
+            fields.set_number(&own.parse().unwrap(), 7);
+        }
+        let mut text = Vec::new();
+        for (name, value) in response.headers() {
+            write_field(name, value.as_bytes(), &mut text);
+        }
+        text.extend(lines.unwrap_or_default());
+        let mut passed: Vec<_> = str::from_utf8(&text)
+            .unwrap()
+            .lines()
+            .map(str::to_owned)
+            .collect();
+        passed.sort_by_key(|line| line.split(':').next().map(str::to_owned));
+        passed
+    }
+
+    proptest! {
+        #[test]
+        fn a_client_gets_the_same_fields_by_lines_as_by_a_map(fields in prop::collection::vec(prop::sample::select(&FIELDS[..]), 1..8)) {
+            let head = format!("HTTP/1.1 200 OK\r\n{}\r\n\r\n", fields.join("\r\n"));
+            prop_assert_eq!(passed(&head, Some(Lines::new())), passed(&head, None));
+        }
+    }
+}

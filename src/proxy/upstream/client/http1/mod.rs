@@ -1,0 +1,230 @@
+//! HTTP/1 to an upstream: one exchange at a time over one connection, on the task of whoever waits for the response.
+//!
+//! That task writes the request and reads the answer, so nothing is handed from one task to another (docs/internals/adr/0030). Only a
+//! body that still goes up when its response has begun gets a task of its own: a client may read nothing before it has sent
+//! all. An invalid response is an error, and its connection is not used again.
+
+mod body;
+mod head;
+mod io;
+mod upload;
+
+use std::cell::RefCell;
+use std::future::{Future, poll_fn};
+use std::io;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker, ready};
+
+use bytes::Bytes;
+use http::{Method, Request, Response, StatusCode};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::late_upload::LateUpload;
+use crate::protocol::body::RequestBody;
+use crate::protocol::headers::writer::Lines;
+use crate::protocol::http2::responder::Reply;
+use crate::upstream::error::Fault;
+use crate::upstream::pool::connect::UpstreamStream;
+use crate::upstream::pool::endpoint_pool::Open;
+use crate::upstream::request::attempt;
+use crate::upstream::request::attempt::{Manner, Sent, Unanswered};
+use io::Wires;
+use upload::Upload;
+
+pub(crate) use body::Content;
+
+/// A connection that carries one request at a time. Dropping it closes it, whoever still reads from it.
+pub(crate) struct Line(Rc<RefCell<Wires>>);
+
+impl Line {
+    /// Over `stream`, which counts as `open` for as long as it is.
+    pub(crate) fn new(stream: UpstreamStream, open: Option<Open>) -> Self {
+        Self(Rc::new(RefCell::new(Wires::new(stream, open))))
+    }
+
+    /// Whether the last exchange is over in both directions.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.0.borrow().uploading.is_none()
+    }
+
+    /// Whether the server has said that it takes no further requests.
+    pub(crate) fn is_last(&self) -> bool {
+        self.0.borrow().is_last
+    }
+
+    /// Whether it is of no further use: the server has ended it, or has said something that nobody asked for.
+    pub(crate) fn is_over(&self) -> bool {
+        let mut wires = self.0.borrow_mut();
+        wires.is_last
+            || !wires.unread.bytes.is_empty()
+            || wires
+                .poll_response(&mut Context::from_waker(Waker::noop()))
+                .is_ready()
+    }
+
+    /// Waits until the last exchange is over; false when the connection is.
+    pub(crate) async fn settled(&self) -> bool {
+        let uploading = self.0.borrow_mut().uploading.take();
+        if let Some(uploading) = uploading {
+            // Whatever came of it, the next look tells.
+            let _ = uploading.await;
+        }
+        !self.is_over()
+    }
+
+    /// Waits for the rest of the request body, and closes the connection if that stalls. Returns whether the body ended.
+    pub(crate) fn supervise(&self, upload: LateUpload) -> impl Future<Output = bool> + use<> {
+        let wires = Rc::clone(&self.0);
+        async move {
+            let ended = poll_fn(|cx| wires.borrow_mut().poll_uploaded(cx));
+            let has_ended = upload.supervise(ended).await;
+            if !has_ended {
+                let closed = wires.borrow_mut().close();
+                drop(closed);
+            }
+            has_ended
+        }
+    }
+
+    /// Sends a request with this head and `body`. What this gives waits for the head of the response.
+    pub(crate) fn exchange<B>(&self, head: &Request<B>, body: RequestBody, manner: &Manner) -> Exchange {
+        let mut wires = self.0.borrow_mut();
+        wires.ask();
+        Exchange {
+            upload: Some(Upload::begin(head, &manner.lines, body, &mut wires.unsent)),
+            is_head: head.method() == Method::HEAD,
+            hints: manner.hints.clone(),
+            lines: manner.takes_lines.then(Lines::new),
+            wires: Rc::clone(&self.0),
+        }
+    }
+
+    /// Closes the connection.
+    pub(crate) fn close(&self) {
+        let closed = self.0.borrow_mut().close();
+        // With nothing borrowed: whoever waits for room may be woken by this.
+        drop(closed);
+    }
+
+    /// What the server sends and takes, once it has switched protocols; `None` when the connection is closed.
+    pub(crate) fn into_tunnel(self) -> Option<FarEnd> {
+        let mut wires = self.0.borrow_mut();
+        // A tunnel does not count toward `connections_max`, which limits requests. Its client connection is limited instead.
+        let (stream, _open) = wires.take()?;
+        let unread = Bytes::copy_from_slice(&wires.unread.bytes);
+        Some(FarEnd { unread, stream })
+    }
+
+    /// Whether the server has acknowledged no byte of the last request.
+    pub(crate) fn is_undelivered(&self) -> bool {
+        self.0.borrow_mut().is_undelivered()
+    }
+}
+
+impl Drop for Line {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+/// One request, until the head of its response has come.
+pub(crate) struct Exchange {
+    wires: Rc<RefCell<Wires>>,
+    /// `None` once all of the request is sent.
+    upload: Option<Upload>,
+    is_head: bool,
+    hints: Option<Arc<Reply>>,
+    lines: Option<Lines>,
+}
+
+impl Future for Exchange {
+    type Output = Sent;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Sent> {
+        let answered = ready!(self.get_mut().poll_response(cx));
+        let answered = answered.map(|response| response.map(attempt::Content::Http1));
+        Poll::Ready(answered.map_err(Unanswered::Failed))
+    }
+}
+
+impl Exchange {
+    fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<Content>, Fault>> {
+        let wires = &mut *self.wires.borrow_mut();
+        if let Some(upload) = &mut self.upload
+            && upload.poll(wires, cx)?.is_ready()
+        {
+            self.upload = None;
+        }
+        loop {
+            if wires.unread.bytes.is_empty() && ready!(wires.poll_response(cx))? == 0 {
+                return Poll::Ready(Err(Fault::Ended));
+            }
+            let taken = head::take(
+                &mut wires.heads,
+                &mut wires.unread.bytes,
+                self.is_head,
+                self.lines.as_mut(),
+            );
+            let Some((response, body)) = taken.map_err(io::Error::from)? else {
+                if ready!(wires.poll_fill(cx))? == 0 {
+                    return Poll::Ready(Err(Fault::Ended));
+                }
+                continue;
+            };
+            let status = response.status();
+            if status.is_informational() && status != StatusCode::SWITCHING_PROTOCOLS {
+                if let Some(hints) = &self.hints {
+                    hints.hint(status, response.headers());
+                }
+                continue;
+            }
+            wires.heard(&response, &body);
+            if body.is_over() {
+                wires.unread.end_message();
+            }
+            if let Some(upload) = self.upload.take() {
+                wires.uploading = Some(tokio::task::spawn_local(upload::finish(
+                    upload,
+                    Rc::clone(&self.wires),
+                )));
+            }
+            let content = Content::new(&self.wires, body, self.lines.take());
+            return Poll::Ready(Ok(response.map(|()| content)));
+        }
+    }
+}
+
+/// The server's end of a connection that has switched protocols.
+pub(crate) struct FarEnd {
+    /// What came with the switch.
+    unread: Bytes,
+    stream: UpstreamStream,
+}
+
+impl AsyncRead for FarEnd {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        if this.unread.is_empty() {
+            return Pin::new(&mut this.stream).poll_read(cx, buf);
+        }
+        let taken = this.unread.split_to(this.unread.len().min(buf.remaining()));
+        buf.put_slice(&taken);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for FarEnd {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.get_mut().stream).poll_write(cx, buf)
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().stream).poll_shutdown(cx)
+    }
+}

@@ -1,0 +1,189 @@
+//! Runs an HTTP/2 connection to an upstream: its settings, its I/O and its keepalive pings.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "a shell: pings are timed by a real clock"
+)]
+
+use std::future::{Future, poll_fn};
+use std::pin::{Pin, pin};
+use std::rc::{Rc, Weak};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use h2::client::{Builder, Connection};
+use h2::{Ping, PingPong};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::{Instant, Sleep, sleep};
+
+use super::Sender;
+use crate::protocol::http2::read_budget::TurnLimited;
+use crate::protocol::http2::recv_body::Inflows;
+use crate::protocol::http2::{DATA_FRAME_BUDGET, RESET_STREAMS_MAX, SEND_BUFFER_BYTES};
+use crate::upstream::pool::connect::RESPONSE_HEAD_BYTES_MAX;
+use crate::upstream::pool::endpoint_pool::{Multiplexed, Open, STREAMS_MAX};
+
+/// Receive window of a stream: 256 MB/s at a round-trip time of 0.5 ms. A slow client makes Weir buffer this much.
+const STREAM_WINDOW: u32 = 128 << 10;
+/// Covers all streams, so that slow clients cannot block the others.
+const CONNECTION_WINDOW: u32 = STREAM_WINDOW * STREAMS_MAX as u32;
+
+/// A server that has not raised the stream limit within this time is assumed to allow one stream.
+const SETTINGS_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// Silence after which a PING checks the connection. gRPC servers close connections that send them more often
+/// (`too_many_pings`).
+const PING_INTERVAL: Duration = Duration::from_secs(300);
+/// Any usable path answers sooner, even after a few lost packets.
+const PING_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The I/O side of a connection.
+pub(in crate::upstream) struct Driver<T> {
+    connection: Connection<TurnLimited<T>, Bytes>,
+    inflows: Rc<Inflows>,
+    keepalive: Option<Keepalive>,
+}
+
+struct Keepalive {
+    pings: PingPong,
+    timer: Pin<Box<Sleep>>,
+    last_read: Instant,
+}
+
+/// Starts HTTP/2 over `io`.
+///
+/// # Errors
+/// The preface could not be written.
+pub(in crate::upstream) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
+    io: T,
+) -> Result<(Sender, Driver<T>), h2::Error> {
+    let inflows = Rc::<Inflows>::default();
+    let (requests, mut connection) = Builder::new()
+        .enable_push(false)
+        .initial_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_header_list_size(RESPONSE_HEAD_BYTES_MAX)
+        .max_send_buffer_size(SEND_BUFFER_BYTES)
+        .data_frame_budget(DATA_FRAME_BUDGET)
+        .max_concurrent_reset_streams(RESET_STREAMS_MAX)
+        // h2 counts late frames of canceled streams as errors, so any limit would let clients close a shared connection.
+        .max_local_error_reset_streams(None)
+        // Until the server's SETTINGS arrive.
+        .initial_max_send_streams(1)
+        .handshake(TurnLimited::new(io, &inflows))
+        .await?;
+    let keepalive = connection.ping_pong().map(|pings| Keepalive {
+        pings,
+        timer: Box::pin(sleep(PING_INTERVAL)),
+        last_read: Instant::now(),
+    });
+    let driver = Driver {
+        connection,
+        inflows: Rc::clone(&inflows),
+        keepalive,
+    };
+    Ok((Sender { requests, inflows }, driver))
+}
+
+impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
+    /// Runs the connection to its end, and tells the pool how many streams the server allows.
+    pub(in crate::upstream) async fn run(mut self, shared: Weak<Multiplexed>, mut open: Option<Open>) {
+        let mut settings_timeout = pin!(sleep(SETTINGS_TIMEOUT));
+        let ended = poll_fn(|cx| {
+            let polled = self.poll(cx);
+            match (shared.upgrade().filter(|shared| !shared.is_closed()), &open) {
+                (Some(shared), Some(open)) => {
+                    open.allow_streams(&shared, self.connection.max_concurrent_send_streams());
+                    if !shared.is_settled() && settings_timeout.as_mut().poll(cx).is_ready() {
+                        open.settle(&shared);
+                    }
+                }
+                // A connection that only finishes its streams must not prevent its replacement.
+                _ => open = None,
+            }
+            polled
+        });
+        if let Err(error) = ended.await {
+            weir_io::log::debug!(%error, "upstream connection closed");
+        }
+    }
+
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
+        let polled = Pin::new(&mut self.connection).poll(cx);
+        let has_read = self.inflows.end_turn() > 0;
+        match &mut self.keepalive {
+            Some(keepalive) if polled.is_pending() => {
+                ready!(keepalive.poll_expired(has_read, cx));
+                weir_io::log::debug!("upstream connection did not answer a PING");
+                Poll::Ready(Ok(()))
+            }
+            _ => polled,
+        }
+    }
+}
+
+impl Keepalive {
+    /// Ready when the server has been silent through a PING and its timeout.
+    fn poll_expired(&mut self, has_read: bool, cx: &mut Context<'_>) -> Poll<()> {
+        if has_read {
+            self.last_read = Instant::now();
+        }
+        loop {
+            ready!(self.timer.as_mut().poll(cx));
+            let (fired, ping_at) = (self.timer.deadline(), self.last_read + PING_INTERVAL);
+            if fired < ping_at {
+                self.timer.as_mut().reset(ping_at);
+            } else if fired < ping_at + PING_TIMEOUT {
+                // h2 sends no PING until the previous acknowledgment was taken.
+                let _ = self.pings.poll_pong(cx);
+                let _ = self.pings.send_ping(Ping::opaque());
+                self.timer.set(sleep(PING_TIMEOUT));
+            } else {
+                return Poll::Ready(());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http::Request;
+    use tokio::io::{DuplexStream, duplex};
+    use tokio::task::{LocalSet, spawn_local};
+
+    use super::super::Upload;
+    use super::*;
+    use crate::protocol::body::RequestBody;
+    use crate::upstream::error::{Loss, UpstreamError};
+    use crate::upstream::request::attempt::Unanswered;
+
+    /// Sends a request that gets no response. Returns how it was lost, and after how many seconds.
+    async fn lose_request(io: DuplexStream) -> (Option<Loss>, u64) {
+        let (sender, driver) = handshake(io).await.unwrap();
+        spawn_local(driver.run(Weak::new(), None));
+        let request = Request::get("http://a/").body(RequestBody::Empty).unwrap();
+        let sent = Instant::now();
+        let Err(Unanswered::Failed(fault)) = sender.send(request, None, &Upload::default()).await else {
+            panic!("the request did not fail");
+        };
+        (Loss::of(&UpstreamError::Broken(fault)), sent.elapsed().as_secs())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_closes_when_a_ping_after_five_silent_minutes_is_not_answered() {
+        for (answers_for, closed_after) in [(1, 320), (1000, 1220)] {
+            let (near, far) = duplex(1 << 16);
+            let server = async {
+                let mut connection = h2::server::handshake(far).await.unwrap();
+                let request = connection.accept().await;
+                let _ = tokio::time::timeout(Duration::from_secs(answers_for), connection.accept()).await;
+                // Kept open, and never read again.
+                (connection, request)
+            };
+            let both = async { tokio::join!(server, lose_request(near)) };
+            let (_server, lost) = LocalSet::new().run_until(both).await;
+            assert_eq!(lost, (Some(Loss::Unknown), closed_after));
+        }
+    }
+}

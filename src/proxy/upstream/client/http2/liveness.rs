@@ -1,0 +1,62 @@
+//! How long an HTTP/2 server has said nothing though it was asked. Its connection may have died without a sign, and
+//! every request that still joins it is lost.
+
+use std::cell::Cell;
+use std::io;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use crate::transport::write_through::write_through;
+
+/// Since when a server has owed a sign of life.
+#[derive(Default)]
+pub(crate) struct Silence(Cell<Option<Instant>>);
+
+impl Silence {
+    /// The server is sent a request at `now`.
+    pub(crate) fn ask(&self, now: Instant) {
+        if self.0.get().is_none() {
+            self.0.set(Some(now));
+        }
+    }
+
+    /// Whether it has said nothing for `longest` after it was asked.
+    pub(crate) fn lasts(&self, longest: Duration) -> bool {
+        self.0.get().is_some_and(|since| since.elapsed() >= longest)
+    }
+}
+
+/// Ends a silence with whatever is read.
+pub(crate) struct Heard<T> {
+    io: T,
+    silence: Rc<Silence>,
+}
+
+impl<T> Heard<T> {
+    /// Around `io`, with the silence that it ends.
+    pub(crate) fn new(io: T) -> (Self, Rc<Silence>) {
+        let silence = Rc::<Silence>::default();
+        let heard = Self {
+            io,
+            silence: Rc::clone(&silence),
+        };
+        (heard, silence)
+    }
+}
+
+impl<T: AsyncRead + Unpin> AsyncRead for Heard<T> {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        let polled = Pin::new(&mut this.io).poll_read(cx, buf);
+        if polled.is_ready() {
+            this.silence.0.set(None);
+        }
+        polled
+    }
+}
+
+write_through!(impl[T: AsyncWrite + Unpin] for Heard<T>, to io);

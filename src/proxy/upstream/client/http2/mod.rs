@@ -1,0 +1,143 @@
+//! HTTP/2 to an upstream, with the h2 crate (docs/internals/adr/0026). `driver` runs the connection.
+
+mod driver;
+pub(crate) mod liveness;
+
+use std::cell::RefCell;
+use std::future::{Future, poll_fn};
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker, ready};
+
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use h2::client::{ResponseFuture, SendRequest};
+use h2::{Reason, SendStream};
+use http::{Request, Response};
+use hyper::body::{Body as _, Frame};
+use tokio::task::JoinHandle;
+
+use crate::protocol::body::RequestBody;
+use crate::protocol::headers::hop_by_hop::content_length;
+use crate::protocol::http2::recv_body::{Inflow, Inflows};
+use crate::protocol::http2::responder::Reply;
+use crate::protocol::http2::send_body::Outflow;
+use crate::upstream::error::Fault;
+use crate::upstream::request::attempt::{Content, Sent, Unanswered};
+
+pub(crate) use driver::handshake;
+
+/// Opens streams on one connection. The connection closes after this and all its streams are dropped.
+pub(crate) struct Sender {
+    requests: SendRequest<Bytes>,
+    inflows: Rc<Inflows>,
+}
+
+/// The task that sends the rest of a request body. Dropping this cancels it.
+#[derive(Default)]
+pub(crate) struct Upload(RefCell<Option<JoinHandle<()>>>);
+
+impl Sender {
+    /// Whether the connection has failed, received GOAWAY or used up its stream IDs.
+    pub(crate) fn is_closed(&self) -> bool {
+        let mut cx = Context::from_waker(Waker::noop());
+        matches!(self.requests.clone().poll_ready(&mut cx), Poll::Ready(Err(_)))
+    }
+
+    /// Sends `request`, and returns a future for the response headers. Interim responses go to `hints`.
+    pub(crate) fn send(
+        &self,
+        request: Request<RequestBody>,
+        hints: Option<Arc<Reply>>,
+        upload: &Upload,
+    ) -> impl Future<Output = Sent> + use<> {
+        let response = self.open(request, upload);
+        let inflows = Rc::clone(&self.inflows);
+        async move {
+            let mut response = response?;
+            let response = poll_fn(|cx| poll_response(&mut response, hints.as_deref(), cx)).await;
+            let (head, body) = response.map_err(failed)?.into_parts();
+            let length = content_length(&head.headers);
+            let body = Content::Http2(inflows.receive(body, length));
+            Ok(Response::from_parts(head, body))
+        }
+    }
+
+    fn open(&self, request: Request<RequestBody>, upload: &Upload) -> Result<ResponseFuture, Unanswered> {
+        if self.is_closed() {
+            return Err(Unanswered::Unsent(request.into_body()));
+        }
+        let (head, body) = request.into_parts();
+        let is_empty = body.is_end_stream();
+        // A clone has no stream waiting to open, so h2 queues this one if the server has lowered its limit.
+        let mut requests = self.requests.clone();
+        let opened = requests.send_request(Request::from_parts(head, ()), is_empty);
+        let (response, stream) = opened.map_err(failed)?;
+        if !is_empty {
+            upload.start(stream, body);
+        }
+        Ok(response)
+    }
+}
+
+impl Upload {
+    pub(crate) fn is_running(&self) -> bool {
+        self.0.borrow().as_ref().is_some_and(|task| !task.is_finished())
+    }
+
+    /// Waits until the body is sent or has failed.
+    pub(crate) async fn ended(&self) {
+        poll_fn(|cx| match self.0.borrow_mut().as_mut() {
+            Some(task) => task.poll_unpin(cx).map(drop),
+            None => Poll::Ready(()),
+        })
+        .await;
+    }
+
+    fn start(&self, stream: SendStream<Bytes>, body: RequestBody) {
+        let mut sending = Box::pin(async move {
+            // A failure resets the stream, which the reader of the response reports.
+            let _ = Outflow::new(stream, ()).send_body(pin!(body)).await;
+        });
+        // A body that has already arrived needs no task, and leaves in one write with its headers.
+        if sending.as_mut().now_or_never().is_none() {
+            self.0.replace(Some(tokio::task::spawn_local(sending)));
+        }
+    }
+}
+
+impl Drop for Upload {
+    fn drop(&mut self) {
+        self.0.take().iter().for_each(JoinHandle::abort);
+    }
+}
+
+fn failed(error: h2::Error) -> Unanswered {
+    Unanswered::Failed(error.into())
+}
+
+fn poll_response(
+    response: &mut ResponseFuture,
+    hints: Option<&Reply>,
+    cx: &mut Context<'_>,
+) -> Poll<Result<Response<h2::RecvStream>, h2::Error>> {
+    while let Some(hints) = hints
+        && let Some(hint) = ready!(response.poll_informational(cx)).transpose()?
+    {
+        hints.hint(hint.status(), hint.headers());
+    }
+    response.poll_unpin(cx)
+}
+
+/// Returns the next frame of a response body.
+pub(crate) fn poll_body(
+    body: &mut Inflow,
+    cx: &mut Context<'_>,
+) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
+    body.poll_frame(cx).map_err(|error| match error.reason() {
+        // Passing this reason on would tell the client that the truncated response is complete (RFC 9113 §8.1).
+        Some(Reason::NO_ERROR) => Fault::Ended,
+        _ => error.into(),
+    })
+}

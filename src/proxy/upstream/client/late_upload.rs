@@ -1,0 +1,98 @@
+//! Supervises a request body that is still being sent after its response has ended.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "a shell: uploads are timed by a real clock"
+)]
+
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use tokio::time::timeout;
+
+use crate::protocol::body::Progress;
+
+/// How long a server that has rejected a request may leave its body unread. Many never read it, and a client that reads
+/// only after sending is blocked until Weir discards the rest.
+const REJECTED_STALL_MAX: Duration = Duration::from_secs(2);
+
+/// The limits of such an upload.
+pub(crate) struct LateUpload {
+    pub(crate) progress: Rc<Progress>,
+    pub(crate) is_rejected: bool,
+    pub(crate) idle_timeout: Duration,
+    pub(crate) deadline: Option<Instant>,
+}
+
+impl LateUpload {
+    /// Waits until the upload has `ended`. Returns false if it stalled or exceeded the deadline first.
+    pub(crate) async fn supervise(self, ended: impl Future<Output = ()>) -> bool {
+        let mut ended = pin!(ended);
+        let interval = self.idle_timeout.min(REJECTED_STALL_MAX);
+        let mut stalled_for = Duration::ZERO;
+        loop {
+            let frames = self.progress.frames();
+            let left = self
+                .deadline
+                .map(|deadline| deadline.saturating_duration_since(Instant::now()));
+            if timeout(left.unwrap_or(interval).min(interval), ended.as_mut())
+                .await
+                .is_ok()
+            {
+                return true;
+            }
+            stalled_for = if self.progress.frames() == frames {
+                stalled_for + interval
+            } else {
+                Duration::ZERO
+            };
+            let is_ignored = self.is_rejected && !self.progress.waits_for_client();
+            let stall_max = if is_ignored { interval } else { self.idle_timeout };
+            if stalled_for >= stall_max || left.is_some_and(|left| left <= interval) {
+                return false;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Poll;
+
+    use bytes::Bytes;
+    use hyper::body::Frame;
+    use tokio::time::sleep;
+
+    use super::*;
+
+    /// Seconds until an upload is given up that moves for 100 s and then stalls.
+    async fn given_up_after(is_rejected: bool, waits_for_client: bool) -> u64 {
+        let (progress, started) = (Rc::<Progress>::default(), tokio::time::Instant::now());
+        let upload = LateUpload {
+            progress: Rc::clone(&progress),
+            is_rejected,
+            idle_timeout: Duration::from_secs(60),
+            deadline: None,
+        };
+        let moving = async {
+            for _ in 0..100 {
+                progress.note(&Poll::Ready(Some(Ok(Frame::data(Bytes::from("x"))))));
+                if waits_for_client {
+                    progress.note(&Poll::Pending);
+                }
+                sleep(Duration::from_secs(1)).await;
+            }
+            std::future::pending::<()>().await;
+        };
+        assert!(!upload.supervise(moving).await);
+        started.elapsed().as_secs()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stall_may_last_for_the_idle_timeout_unless_the_server_ignores_a_rejected_body() {
+        assert_eq!(given_up_after(false, false).await, 160);
+        assert_eq!(given_up_after(true, true).await, 160);
+        assert_eq!(given_up_after(true, false).await, 102);
+    }
+}

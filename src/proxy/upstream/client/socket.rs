@@ -1,0 +1,146 @@
+//! The TCP connection to an upstream, and whether the last request has reached it.
+//!
+//! A server may end an idle connection while a request is on its way. Its FIN or its 408 response acknowledges all bytes that
+//! had arrived by then (RFC 9293 §3.4). If these include none of the request, the server has not processed it, and it may be
+//! sent again whatever its method (RFC 9110 §9.2.2).
+
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use crate::transport::socket::Socket;
+
+/// A connection below HTTP and TLS.
+pub(crate) struct Wire {
+    pub(crate) socket: Socket,
+    /// The bytes written since the last request began.
+    request_bytes: u64,
+    /// Whether a write has reported an end without a FIN. Reads then return zero bytes, as they do after a FIN.
+    is_aborted: bool,
+    /// A Unix socket has no acknowledgments. A write to a closed one fails at once instead.
+    is_tcp: bool,
+}
+
+impl Wire {
+    pub(crate) fn new(socket: Socket, is_tcp: bool) -> Self {
+        Self {
+            socket,
+            request_bytes: 0,
+            is_aborted: false,
+            is_tcp,
+        }
+    }
+
+    pub(crate) fn begin_request(&mut self) {
+        self.request_bytes = 0;
+    }
+
+    /// Whether the server has acknowledged no byte of the last request. That is conclusive only after a FIN or a response:
+    /// acknowledgments are delayed, and the kernel ignores the one in a reset.
+    pub(crate) fn is_undelivered(&self) -> bool {
+        let untaken = if self.is_tcp {
+            self.socket.untaken()
+        } else {
+            Some(0)
+        };
+        !self.is_aborted && untaken.is_some_and(|untaken| untaken >= self.request_bytes)
+    }
+
+    fn wrote(&mut self, polled: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        match &polled {
+            Poll::Ready(Ok(bytes)) => self.request_bytes = self.request_bytes.saturating_add(*bytes as u64),
+            // Linux reports a reset that follows a FIN as EPIPE.
+            Poll::Ready(Err(error)) => self.is_aborted |= error.kind() != io::ErrorKind::BrokenPipe,
+            Poll::Pending => {}
+        }
+        polled
+    }
+}
+
+impl AsyncRead for Wire {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.socket).poll_read(cx, buf)
+    }
+}
+
+impl AsyncWrite for Wire {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        let polled = Pin::new(&mut self.socket).poll_write(cx, buf);
+        self.wrote(polled)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.socket).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.socket).poll_shutdown(cx)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.socket.is_write_vectored()
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let polled = Pin::new(&mut self.socket).poll_write_vectored(cx, parts);
+        self.wrote(polled)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    async fn connected() -> (Wire, TcpStream) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        (
+            Wire::new(Socket(client), true),
+            listener.accept().await.unwrap().0,
+        )
+    }
+
+    /// Whether a second request counts as undelivered if the server ends the connection before or after reading its start.
+    async fn is_undelivered(closes_first: bool, resets: bool) -> bool {
+        let (mut wire, mut server) = connected().await;
+        wire.write_all(b"first").await.unwrap();
+        server.read_exact(&mut [0; 5]).await.unwrap();
+        // After a prompt response, the server delays its acknowledgments.
+        server.write_all(b"ok").await.unwrap();
+        wire.read_exact(&mut [0; 2]).await.unwrap();
+        wire.begin_request();
+        if resets {
+            socket2::SockRef::from(&server)
+                .set_linger(Some(std::time::Duration::ZERO))
+                .unwrap();
+        }
+        if !closes_first {
+            wire.write_all(b"second").await.unwrap();
+            server.read_exact(&mut [0; 6]).await.unwrap();
+        }
+        drop(server);
+        while wire.write_all(b"more").await.is_ok() {}
+        assert_eq!(wire.read(&mut [0; 9]).await.unwrap(), 0);
+        wire.is_undelivered()
+    }
+
+    #[tokio::test]
+    async fn a_request_is_undelivered_only_if_a_fin_preceded_it() {
+        assert!(is_undelivered(true, false).await);
+        assert!(!is_undelivered(false, false).await);
+        assert!(!is_undelivered(false, true).await);
+    }
+}

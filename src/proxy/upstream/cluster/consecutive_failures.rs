@@ -1,0 +1,64 @@
+//! Whether the last requests to an upstream have all failed, for operators. Pure: the time comes in.
+
+use std::fmt::Display;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// Fewer failures in a row are a server that restarts.
+const FAILURES_MIN: u64 = 3;
+/// So long after the last of them, nobody knows how the upstream is.
+const KNOWN_FOR: Duration = Duration::from_secs(60);
+
+/// Failures in a row, of all workers.
+#[derive(Default)]
+pub(crate) struct Streak {
+    failures: AtomicU64,
+    /// When the last one was, and why an early one: the reason stays the same while they last.
+    told: Mutex<Option<(Instant, String)>>,
+}
+
+impl Streak {
+    /// As a rule this writes nothing, so that workers share the line of the cache.
+    pub(crate) fn answered(&self) {
+        if self.failures.load(Relaxed) > 0 {
+            self.failures.store(0, Relaxed);
+        }
+    }
+
+    pub(crate) fn failed(&self, why: &impl Display, now: Instant) {
+        let failures = self.failures.fetch_add(1, Relaxed) + 1;
+        match &mut *self.told.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some((last, _)) if failures > FAILURES_MIN => *last = now,
+            told => *told = Some((now, why.to_string())),
+        }
+    }
+
+    /// Why requests fail, if they do.
+    pub(crate) fn reason(&self, now: Instant) -> Option<String> {
+        if self.failures.load(Relaxed) < FAILURES_MIN {
+            return None;
+        }
+        let (last, why) = self.told.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        (now < last + KNOWN_FOR).then_some(why)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "any instant serves")]
+    fn three_failures_in_a_row_are_told_until_an_answer_or_for_a_minute() {
+        let (streak, now) = (Streak::default(), Instant::now());
+        for (why, told) in [("a", None), ("b", None), ("c", Some("c")), ("d", Some("c"))] {
+            streak.failed(&why, now);
+            assert_eq!(streak.reason(now).as_deref(), told);
+        }
+        assert_eq!(streak.reason(now + KNOWN_FOR), None);
+        streak.answered();
+        streak.failed(&"e", now);
+        assert_eq!(streak.reason(now), None);
+    }
+}

@@ -1,0 +1,250 @@
+//! What all workers share of one upstream: its endpoints, its retry budget, and what each worker counts.
+//!
+//! Workers look at one number per request, the generation; only when it has changed do they look at the
+//! endpoints again. Whoever changes the endpoints holds a lock, workers that read do not.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering::Acquire, Ordering::Relaxed, Ordering::Release};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+use tokio::sync::watch;
+
+use super::consecutive_failures::Streak;
+use super::endpoint::Endpoint;
+use super::endpoint_set::Endpoints;
+use super::retry_budget::RetryBudget;
+use super::snapshot::{Place, Snapshot, Standing};
+use super::stats::{EndpointReading, UpstreamReading};
+use super::target::TargetInfo;
+use crate::telemetry::metrics::counter::{Count, add_all};
+use crate::telemetry::metrics::registry::UpstreamFailure;
+use crate::transport::tls::{ClientIdentity, ClientTls, ClientTlsOptions, ServerCheck, TlsError};
+use crate::upstream::discovery::dns;
+use crate::upstream::discovery::dns::Resolution;
+use weir_settings::config::{UpstreamConfig, UpstreamProtocol};
+
+/// One upstream, as the node sees it.
+pub(crate) struct UpstreamState {
+    pub(crate) config: Arc<UpstreamConfig>,
+    /// What is known of each target beforehand, in the order of the configuration.
+    pub(crate) targets: Vec<TargetInfo>,
+    pub(crate) budget: RetryBudget,
+    pub(crate) streak: Streak,
+    endpoints: Mutex<Endpoints>,
+    /// By the index of the target.
+    resolutions: Mutex<HashMap<usize, Resolution>>,
+    snapshot: ArcSwap<Snapshot>,
+    generation: AtomicU64,
+    changes: watch::Sender<()>,
+    ejections: Arc<AtomicU64>,
+    /// What secures connections to `https` targets, once it was read.
+    tls: ArcSwapOption<ClientTls>,
+    slots: Arc<[Slot]>,
+}
+
+/// What one worker counts of one upstream, alone on its cache lines.
+#[derive(Default)]
+#[repr(align(128))]
+pub(crate) struct Slot {
+    /// Requests in flight: from their first try to the end of their response.
+    pub(crate) in_flight: Count,
+    pub(crate) retries: Count,
+    /// Retries that the budget did not allow.
+    pub(crate) retries_refused: Count,
+    /// Requests that found too many waiting for a connection.
+    pub(crate) pending_refused: Count,
+    /// Requests that waited too long for one.
+    pub(crate) pending_timed_out: Count,
+    failures: [Count; UpstreamFailure::ALL.len()],
+}
+
+impl Slot {
+    /// Counts a request without a whole response.
+    pub(crate) fn failed(&self, failure: UpstreamFailure) {
+        self.failures[failure as usize].add(1);
+    }
+}
+
+impl UpstreamState {
+    pub(crate) fn new(config: &UpstreamConfig, workers: usize) -> Self {
+        let config = Arc::new(config.clone());
+        let endpoints = Endpoints::new(&config);
+        Self {
+            targets: config
+                .targets
+                .iter()
+                .map(|target| TargetInfo::new(target, &config))
+                .collect(),
+            budget: RetryBudget::new(config.retries.budget_permille, config.retries.budget_min),
+            snapshot: ArcSwap::from_pointee(endpoints.snapshot()),
+            endpoints: Mutex::new(endpoints),
+            resolutions: Mutex::default(),
+            streak: Streak::default(),
+            generation: AtomicU64::new(0),
+            changes: watch::channel(()).0,
+            ejections: Arc::default(),
+            tls: ArcSwapOption::empty(),
+            slots: (0..workers.max(1)).map(|_| Slot::default()).collect(),
+            config,
+        }
+    }
+
+    /// Continues the counters and the DNS answers of `former`, the upstream of the same name before a reload.
+    pub(crate) fn continuing(mut self, former: Option<&Arc<Self>>, now: Instant) -> Self {
+        let Some(former) = former else { return self };
+        self.ejections = Arc::clone(&former.ejections);
+        self.slots = Arc::clone(&former.slots);
+        let former_names: HashMap<_, _> = dns::names(&former.config)
+            .map(|(target, host)| ((host, former.config.targets[target].port), target))
+            .collect();
+        for (target, host) in dns::names(&self.config) {
+            let Some(same) = former_names.get(&(host, self.config.targets[target].port)) else {
+                continue;
+            };
+            let resolution = former.resolution(*same);
+            if let Some(addresses) = &resolution.addresses {
+                self.change(|endpoints| endpoints.resolved(target, addresses, now));
+            }
+            self.set_resolution(target, resolution);
+        }
+        self
+    }
+
+    pub(crate) fn resolution(&self, target: usize) -> Resolution {
+        let resolutions = self.resolutions.lock().unwrap_or_else(PoisonError::into_inner);
+        resolutions.get(&target).cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn set_resolution(&self, target: usize, resolution: Resolution) {
+        let mut resolutions = self.resolutions.lock().unwrap_or_else(PoisonError::into_inner);
+        resolutions.insert(target, resolution);
+    }
+
+    /// Whether the configuration names files for TLS, which may change.
+    pub(crate) fn has_files(&self) -> bool {
+        self.config.tls.ca_file.is_some() || self.config.tls.certificate.is_some()
+    }
+
+    /// Reads what TLS to `https` targets takes, if there are any; blocks. Returns whether that is new.
+    ///
+    /// # Errors
+    /// A file cannot be read or used, or the system has no authorities. What is known stays.
+    pub(crate) fn secure(&self) -> Result<bool, TlsError> {
+        if !self.config.targets.iter().any(|target| target.tls) {
+            return Ok(false);
+        }
+        let tls = &self.config.tls;
+        let check = match (&tls.ca_file, tls.insecure_accept_any_certificate) {
+            (_, true) => ServerCheck::None,
+            (Some(file), false) => ServerCheck::Authorities(file),
+            (None, false) => ServerCheck::System,
+        };
+        let identity = tls.certificate.as_ref().zip(tls.key.as_ref());
+        let options = ClientTlsOptions {
+            check,
+            identity: identity.map(|(cert, key)| ClientIdentity { cert, key }),
+            http2: self.config.protocol != UpstreamProtocol::Http1,
+        };
+        let known = self.tls.load();
+        let loaded = ClientTls::load(&options, known.as_deref())?;
+        let is_new = loaded.is_some();
+        if is_new {
+            self.tls.store(loaded.map(Arc::new));
+        }
+        Ok(is_new)
+    }
+
+    /// What secures connections to `https` targets.
+    pub(crate) fn tls(&self) -> Option<Arc<ClientTls>> {
+        self.tls.load_full()
+    }
+
+    /// Changes with the endpoints, and how they stand.
+    pub(crate) fn generation(&self) -> u64 {
+        self.generation.load(Acquire)
+    }
+
+    pub(crate) fn snapshot(&self) -> Arc<Snapshot> {
+        self.snapshot.load_full()
+    }
+
+    /// Tells of every change from now on.
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    /// Changes the endpoints, and tells everybody if `change` says that it did.
+    pub(crate) fn change(&self, change: impl FnOnce(&mut Endpoints) -> bool) -> bool {
+        let mut endpoints = self.endpoints.lock().unwrap_or_else(PoisonError::into_inner);
+        let changed = change(&mut endpoints);
+        if changed {
+            self.snapshot.store(Arc::new(endpoints.snapshot()));
+            self.generation.fetch_add(1, Release);
+            self.changes.send_replace(());
+        }
+        changed
+    }
+
+    /// Notes that a request to `endpoint` failed, and leaves it out when it was one too many.
+    pub(crate) fn failed(&self, endpoint: &Arc<Endpoint>, now: impl FnOnce() -> Instant) {
+        let allowed = self.config.ejection.failures;
+        if allowed == 0 || endpoint.failed() < allowed {
+            return;
+        }
+        if self.change(|endpoints| endpoints.eject(endpoint, now())) {
+            self.ejections.fetch_add(1, Relaxed);
+            weir_io::log::warn!(
+                upstream = self.config.name,
+                endpoint = endpoint.name,
+                "endpoint ejected after consecutive failures"
+            );
+        }
+    }
+
+    /// Ends the ejection of `endpoint`, which has served a request that others could not.
+    #[cold]
+    pub(crate) fn recovered(&self, endpoint: &Arc<Endpoint>, now: Instant) {
+        if self.snapshot.load().next_return.is_some() {
+            self.change(|endpoints| endpoints.readmit(endpoint, now));
+        }
+    }
+
+    /// What one worker counts. Only that worker writes to it.
+    pub(crate) fn slot(&self, worker: usize) -> &Slot {
+        &self.slots[worker % self.slots.len()]
+    }
+
+    /// Requests in flight from all workers.
+    pub(crate) fn in_flight(&self) -> u64 {
+        self.slots.iter().map(|slot| slot.in_flight.get()).sum()
+    }
+
+    /// What there is to see from outside.
+    pub(crate) fn reading(&self) -> UpstreamReading {
+        let snapshot = self.snapshot.load();
+        let sum = |count: fn(&Slot) -> &Count| self.slots.iter().map(|slot| count(slot).get()).sum();
+        let endpoint = |place: &Place| EndpointReading {
+            name: place.endpoint.name.clone(),
+            is_healthy: place.standing != Standing::Unhealthy,
+            is_ejected: place.standing == Standing::Ejected,
+        };
+        let mut failures = [0; UpstreamFailure::ALL.len()];
+        self.slots
+            .iter()
+            .for_each(|slot| add_all(&mut failures, &slot.failures));
+        UpstreamReading {
+            name: self.config.name.clone(),
+            endpoints: snapshot.places.iter().map(endpoint).collect(),
+            is_panic: snapshot.is_panic(),
+            in_flight: self.in_flight(),
+            ejections: self.ejections.load(Relaxed),
+            retries: sum(|slot| &slot.retries),
+            retries_refused: sum(|slot| &slot.retries_refused),
+            pending_refused: sum(|slot| &slot.pending_refused),
+            pending_timed_out: sum(|slot| &slot.pending_timed_out),
+            failures,
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! What is known of a target beforehand, and how a request is addressed to it.
+
+use std::net::{IpAddr, SocketAddr};
+
+use http::uri::{Authority, PathAndQuery, Scheme};
+use http::{HeaderValue, Method, Request, Uri, header};
+use hyper::body::Body;
+
+use crate::protocol::headers::hop_by_hop::has;
+use weir_settings::config::{Target, UpstreamConfig, UpstreamProtocol};
+use weir_settings::path::below;
+
+/// A target, ready to be addressed.
+pub(crate) struct TargetInfo {
+    /// Path put before the request's path.
+    base_path: String,
+    /// `host`, and `:port` where the scheme does not imply it; for requests that name no host.
+    authority: HeaderValue,
+    scheme: Scheme,
+    /// Which HTTP it speaks, unless that is found out by TLS.
+    pub(crate) speaks: Option<Speaks>,
+}
+
+/// Which HTTP a connection carries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Speaks {
+    Http1,
+    Http2,
+}
+
+impl TargetInfo {
+    pub(crate) fn new(target: &Target, config: &UpstreamConfig) -> Self {
+        let is_implied = target.port == if target.tls { 443 } else { 80 };
+        let authority = match (target.host.parse::<IpAddr>(), is_implied) {
+            (Ok(IpAddr::V6(ip)), true) => format!("[{ip}]"),
+            (Ok(ip), false) => SocketAddr::new(ip, target.port).to_string(),
+            (Err(_), false) => format!("{}:{}", target.host, target.port),
+            (_, true) => target.host.clone(),
+        };
+        Self {
+            base_path: target.base_path.clone(),
+            authority: HeaderValue::try_from(authority).expect("a checked host is visible ASCII"),
+            scheme: if target.tls { Scheme::HTTPS } else { Scheme::HTTP },
+            speaks: match config.protocol {
+                UpstreamProtocol::Http1 => Some(Speaks::Http1),
+                UpstreamProtocol::Http2 => Some(Speaks::Http2),
+                UpstreamProtocol::Auto => None,
+            },
+        }
+    }
+
+    /// Puts the request in the form that goes over a connection that carries `speaks`, with `path` below the target's own.
+    pub(crate) fn address<B: Body>(&self, request: &mut Request<B>, path: &PathAndQuery, speaks: Speaks) {
+        self.address_whole(request, below(&self.base_path, path), speaks);
+    }
+
+    /// The same, with `path` as it stands.
+    pub(crate) fn address_whole<B: Body>(
+        &self,
+        request: &mut Request<B>,
+        path: PathAndQuery,
+        speaks: Speaks,
+    ) {
+        match speaks {
+            Speaks::Http1 => self.address_http1(request, path),
+            Speaks::Http2 => self.address_http2(request, path),
+        }
+    }
+
+    /// Origin form (RFC 9112 §3.2.1), a Host, and a framing for a body of unknown length.
+    /// Where a method wants content, that there is none has to be said, too (RFC 9110 §8.6).
+    fn address_http1<B: Body>(&self, request: &mut Request<B>, path: PathAndQuery) {
+        *request.uri_mut() = Uri::from(path);
+        if request.body().is_end_stream() && wants_content(request.method()) {
+            let none = HeaderValue::from_static("0");
+            request.headers_mut().insert(header::CONTENT_LENGTH, none);
+        }
+        let is_open = !request.body().is_end_stream() && request.body().size_hint().exact().is_none();
+        if is_open && !has(request.headers(), &header::CONTENT_LENGTH) {
+            let chunked = HeaderValue::from_static("chunked");
+            request.headers_mut().insert(header::TRANSFER_ENCODING, chunked);
+        }
+        if !has(request.headers(), &header::HOST) {
+            request.headers_mut().insert(header::HOST, self.authority.clone());
+        }
+    }
+
+    /// The Host becomes `:authority`, and nothing is left of what concerns one connection (RFC 9113 §8.2.2,
+    /// §8.3.1). `TE: trailers` stays: it is allowed, and gRPC asks for it.
+    fn address_http2<B: Body>(&self, request: &mut Request<B>, path: PathAndQuery) {
+        let length = request.body().size_hint().exact();
+        let length = length.filter(|length| *length > 0 || wants_content(request.method()));
+        let headers = request.headers_mut();
+        if let Some(length) = length {
+            headers
+                .entry(header::CONTENT_LENGTH)
+                .or_insert_with(|| length.into());
+        }
+        headers.remove(header::CONNECTION);
+        headers.remove(header::UPGRADE);
+        // Of a try over HTTP/1.
+        headers.remove(header::TRANSFER_ENCODING);
+        let host = headers.remove(header::HOST);
+        let authority = |value: &HeaderValue| Authority::try_from(value.as_bytes()).ok();
+        let named = host
+            .as_ref()
+            .and_then(authority)
+            .or_else(|| authority(&self.authority));
+        let mut parts = http::uri::Parts::default();
+        parts.scheme = Some(self.scheme.clone());
+        parts.authority = named;
+        parts.path_and_query = Some(path);
+        if let Ok(uri) = Uri::from_parts(parts) {
+            *request.uri_mut() = uri;
+        }
+    }
+}
+
+/// Whether `method` gives content a meaning (RFC 9110 §9.3), or is none that is known to give it none.
+fn wants_content(method: &Method) -> bool {
+    let others = [Method::GET, Method::HEAD, Method::DELETE, Method::OPTIONS];
+    !others.contains(method)
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use http_body_util::Empty;
+
+    use super::*;
+    use weir_settings::config::Config;
+
+    fn target(url: &str) -> TargetInfo {
+        let yaml = format!("node_id: a\nupstreams: [{{name: u, targets: ['{url}']}}]\n");
+        let config = Config::from_yaml("test", &yaml).unwrap();
+        let upstream = &config.upstreams[0];
+        TargetInfo::new(&upstream.targets[0], upstream)
+    }
+
+    fn addressed(url: &str, host: Option<&str>, speaks: Speaks) -> Request<Empty<Bytes>> {
+        let mut request = Request::new(Empty::new());
+        let headers = request.headers_mut();
+        if let Some(host) = host {
+            headers.insert(header::HOST, host.parse().unwrap());
+        }
+        headers.insert(header::TE, HeaderValue::from_static("trailers"));
+        headers.insert(header::CONNECTION, HeaderValue::from_static("te"));
+        target(url).address(&mut request, &PathAndQuery::from_static("/x?y"), speaks);
+        request
+    }
+
+    #[test]
+    fn http1_gets_origin_form_and_a_host() {
+        let request = addressed("http://app.test:81/base", None, Speaks::Http1);
+        assert_eq!(request.uri(), "/base/x?y");
+        assert_eq!(request.headers()[header::HOST], "app.test:81");
+        for (url, host) in [
+            ("http://app.test", "app.test"),
+            ("https://app.test", "app.test"),
+            ("https://app.test:80", "app.test:80"),
+            ("http://[::1]", "[::1]"),
+        ] {
+            assert_eq!(addressed(url, None, Speaks::Http1).headers()[header::HOST], host);
+        }
+        let request = addressed("http://app.test:81", Some("shop.test"), Speaks::Http1);
+        assert_eq!(
+            (
+                request.uri().to_string().as_str(),
+                &request.headers()[header::HOST]
+            ),
+            ("/x?y", &HeaderValue::from_static("shop.test"))
+        );
+    }
+
+    #[test]
+    fn http2_gets_an_authority_and_nothing_that_concerns_one_connection() {
+        let request = addressed("https://app.test/base", Some("shop.test:8443"), Speaks::Http2);
+        assert_eq!(request.uri(), "https://shop.test:8443/base/x?y");
+        assert!(
+            !request.headers().contains_key(header::HOST)
+                && !request.headers().contains_key(header::CONNECTION)
+        );
+        assert_eq!(request.headers()[header::TE], "trailers");
+        // What no URI can hold falls back to the target.
+        let request = addressed("http://[::1]:81", Some("a:b:c"), Speaks::Http2);
+        assert_eq!(request.uri(), "http://[::1]:81/x?y");
+    }
+}

@@ -1,0 +1,218 @@
+//! Names become addresses, again and again, as often as their TTLs say.
+//!
+//! What a name server last said stays in force when it fails, or says that there is nothing: an upstream that
+//! worked is rather kept than given up for a mistake in DNS. So it is for the IPv4 and the IPv6 addresses of a name,
+//! each by itself: when one of both lookups fails, its addresses stay. They go when the name server says that the
+//! name has others only. The targets of SRV records follow the same rules.
+
+#![expect(clippy::disallowed_methods, reason = "a shell: answers age by a real clock")]
+
+use std::cell::RefCell;
+use std::net::{IpAddr, SocketAddr};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rand::rngs::SmallRng;
+use rand::{Rng as _, RngCore, SeedableRng};
+
+use super::address;
+use super::address::Address;
+use crate::upstream::cluster::endpoint_set::ADDRESSES_MAX;
+use crate::upstream::cluster::state::UpstreamState;
+use weir_io::resolver::{NameServers, Target, look_up, look_up_targets};
+use weir_io::sockets::is_routable;
+use weir_settings::config::{DnsConfig, UpstreamConfig};
+
+/// When to look up a name next. Pure.
+#[derive(Clone, Copy, Debug)]
+struct Schedule {
+    ttl_min: Duration,
+    ttl_max: Duration,
+    failures: u32,
+}
+
+impl Schedule {
+    fn new(dns: &DnsConfig) -> Self {
+        Self {
+            ttl_min: dns.ttl_min,
+            ttl_max: dns.ttl_max,
+            failures: 0,
+        }
+    }
+
+    /// After an answer that holds for `ttl`.
+    fn after_answer(&mut self, ttl: Duration) -> Duration {
+        self.failures = 0;
+        ttl.clamp(self.ttl_min, self.ttl_max)
+    }
+
+    /// After an answer that holds for `ttl`, with one family that could not be looked up.
+    fn after_part(&mut self, ttl: Duration, rng: &mut impl RngCore) -> Duration {
+        self.after_failure(rng).min(ttl.max(self.ttl_min))
+    }
+
+    /// After a failure: soon, and later each time, so that a name server that is down is not kept down.
+    fn after_failure(&mut self, rng: &mut impl RngCore) -> Duration {
+        let pause = self.ttl_min.saturating_mul(1 << self.failures.min(16));
+        self.failures = self.failures.saturating_add(1);
+        let pause = pause.min(self.ttl_max);
+        // Names that fail together are not asked for together for ever.
+        pause.mul_f64(rng.random_range(0.75..=1.0))
+    }
+}
+
+/// The last usable answers for one target. They outlive reloads, because the next lookup can fail.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Resolution {
+    /// The addresses of the name itself.
+    ips: Vec<IpAddr>,
+    /// Set while SRV records define the endpoints.
+    targets: Option<Vec<Target>>,
+    /// The endpoints that result, once there has been an answer.
+    pub(crate) addresses: Option<Vec<Address>>,
+}
+
+/// The targets of an upstream that are names, with their index.
+pub(crate) fn names(config: &UpstreamConfig) -> impl Iterator<Item = (usize, &str)> {
+    let targets = config.targets.iter().enumerate();
+    targets
+        .filter(|(_, target)| target.service.is_none())
+        .map(|(index, target)| (index, target.host.as_str()))
+        .filter(|(_, host)| host.parse::<IpAddr>().is_err())
+}
+
+/// Looks up `name` for as long as it is polled, and tells `state` the addresses of its target.
+pub(crate) async fn keep_up(
+    servers: Rc<RefCell<NameServers>>,
+    state: Arc<UpstreamState>,
+    target: usize,
+    name: String,
+    dns: DnsConfig,
+) {
+    let mut schedule = Schedule::new(&dns);
+    let mut rng = SmallRng::from_os_rng();
+    let port = state.config.targets[target].port;
+    let Resolution {
+        ips: mut known,
+        mut targets,
+        addresses: mut last,
+    } = state.resolution(target);
+    loop {
+        let resolver = servers.borrow_mut().resolver();
+        let service = match dns.srv {
+            true => {
+                look_up_targets(
+                    &resolver,
+                    &name,
+                    ADDRESSES_MAX,
+                    targets.as_deref().unwrap_or_default(),
+                )
+                .await
+            }
+            false => Ok(None),
+        };
+        // The new addresses with their TTL, and the reason if there are none or some are old.
+        let (found, failed) = match service {
+            Ok(Some(found)) if found.targets.is_empty() && found.failed.is_some() => {
+                targets.get_or_insert_default();
+                (None, found.failed.map(|error| error.to_string()))
+            }
+            Ok(Some(found)) => {
+                let addresses = address::of_srv(targets.insert(found.targets), is_routable);
+                (
+                    Some((addresses, found.ttl)),
+                    found.failed.map(|error| error.to_string()),
+                )
+            }
+            // The name's own addresses at the configured port may belong to another service.
+            Err(error) if targets.is_some() => (None, Some(error.to_string())),
+            // Some name servers never answer SRV queries, so a name without known records falls back (RFC 2782, "Usage rules").
+            absent => match look_up(&resolver, &name, &known).await {
+                Ok(found) => {
+                    (known, targets) = (found.addresses, None);
+                    let address = |ip: &IpAddr| Address::new(SocketAddr::new(*ip, port), 0, is_routable);
+                    let failed = found
+                        .failed
+                        .or(absent.err().map(|error| format!("SRV query: {error}")));
+                    (Some((known.iter().map(address).collect(), found.ttl)), failed)
+                }
+                Err(error) => (None, Some(error.to_string())),
+            },
+        };
+        if let Some(error) = failed.as_deref().filter(|_| schedule.failures == 0) {
+            weir_io::log::warn!(
+                upstream = state.config.name,
+                name,
+                error,
+                "DNS resolution failed or is incomplete"
+            );
+        }
+        let pause = match found {
+            Some((addresses, ttl)) => {
+                update(&state, target, &name, last.insert(addresses));
+                match failed {
+                    None => schedule.after_answer(ttl),
+                    Some(_) => schedule.after_part(ttl, &mut rng),
+                }
+            }
+            None => {
+                state.change(|endpoints| endpoints.unresolved(target));
+                schedule.after_failure(&mut rng)
+            }
+        };
+        state.set_resolution(
+            target,
+            Resolution {
+                ips: known.clone(),
+                targets: targets.clone(),
+                addresses: last.clone(),
+            },
+        );
+        tokio::time::sleep(pause).await;
+    }
+}
+
+/// Replaces the addresses of `target`, and logs a change.
+fn update(state: &UpstreamState, target: usize, name: &str, addresses: &[Address]) {
+    if state.change(|endpoints| endpoints.resolved(target, addresses, Instant::now())) {
+        let addresses: Vec<_> = addresses.iter().map(|address| address.socket).collect();
+        weir_io::log::info!(
+            upstream = state.config.name,
+            name,
+            ?addresses,
+            "resolved upstream addresses"
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn answers_hold_for_their_ttl_within_bounds_and_failures_back_off_up_to_the_longest() {
+        let second = Duration::from_secs(1);
+        let mut schedule = Schedule {
+            ttl_min: 2 * second,
+            ttl_max: 30 * second,
+            failures: 0,
+        };
+        let ttls = [0, 2, 17, 3600].map(|ttl| schedule.after_answer(ttl * second).as_secs());
+        assert_eq!(ttls, [2, 2, 17, 30]);
+        let mut rng = SmallRng::seed_from_u64(3);
+        for longest in [2, 4, 8, 16, 30, 30] {
+            let pause = schedule.after_failure(&mut rng);
+            assert!(
+                pause <= longest * second && pause >= longest * second * 3 / 4,
+                "{pause:?}"
+            );
+        }
+        schedule.after_answer(second);
+        assert!(schedule.after_failure(&mut rng) <= 2 * second);
+        // What was found of a part does not outlast its TTL for the other part's failing.
+        for longest in [4, 8, 9, 9] {
+            assert!(schedule.after_part(9 * second, &mut rng) <= longest * second);
+        }
+    }
+}

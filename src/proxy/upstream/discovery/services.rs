@@ -1,0 +1,87 @@
+//! The servers of `service:` targets, where others say the addresses: what watches a cluster knows of each pod that comes and
+//! goes, and no configuration changes by it.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "a shell: what comes is given its share by a real clock"
+)]
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+
+use tokio::sync::watch;
+
+use crate::upstream::cluster::state::UpstreamState;
+use weir_settings::config::UpstreamConfig;
+
+/// The addresses of services, by the texts that name them as targets: `service:NAMESPACE/NAME:PORT`. One that is missing has
+/// none.
+pub type ServiceAddresses = BTreeMap<String, Vec<SocketAddr>>;
+
+/// The targets of an upstream that are services, with their index.
+pub(crate) fn services(config: &UpstreamConfig) -> impl Iterator<Item = (usize, &str)> {
+    let targets = config.targets.iter().enumerate();
+    let targets = targets.filter(|(_, target)| target.unix_path().is_none());
+    targets.filter_map(|(index, target)| Some((index, target.service.as_deref()?)))
+}
+
+/// One target that is a service, and what was said of it last.
+struct Followed {
+    state: Arc<UpstreamState>,
+    target: usize,
+    service: String,
+    /// `None` before the first look.
+    addresses: Option<Vec<SocketAddr>>,
+}
+
+impl Followed {
+    fn look(&mut self, known: &ServiceAddresses) {
+        let addresses = known.get(&self.service).map_or(&[][..], Vec::as_slice);
+        if self.addresses.as_deref() == Some(addresses) {
+            return;
+        }
+        let (state, target) = (&self.state, self.target);
+        if state.change(|endpoints| endpoints.resolved(target, addresses, Instant::now())) {
+            weir_io::log::debug!(
+                upstream = state.config.name,
+                service = self.service,
+                ?addresses,
+                "resolved Service endpoints"
+            );
+        }
+        self.addresses = Some(addresses.to_vec());
+    }
+}
+
+/// Tells `states` the addresses of their services, for as long as it is polled. Without anybody who says them there are none.
+pub(crate) async fn follow(
+    states: Vec<Arc<UpstreamState>>,
+    known: Option<watch::Receiver<ServiceAddresses>>,
+) {
+    let mut followed = Vec::new();
+    for state in &states {
+        followed.extend(services(&state.config).map(|(target, service)| Followed {
+            state: Arc::clone(state),
+            target,
+            service: service.to_owned(),
+            addresses: None,
+        }));
+    }
+    let Some(mut known) = known else {
+        return followed
+            .iter_mut()
+            .for_each(|one| one.look(&ServiceAddresses::new()));
+    };
+    loop {
+        {
+            let now = known.borrow_and_update();
+            followed.iter_mut().for_each(|one| one.look(&now));
+        }
+        // What was said last stays, should nobody say more.
+        if known.changed().await.is_err() {
+            return;
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! Why no response came from an upstream: what failed, and whether the request was lost with its connection.
+
+use std::io;
+use std::net::SocketAddr;
+
+use thiserror::Error;
+
+use crate::protocol::body::BodyError;
+use crate::protocol::http1::Violation;
+use crate::telemetry::metrics::registry::UpstreamFailure;
+use weir_io::sockets::{is_of_this_machine, is_routable};
+
+/// Why no response came from an upstream. Nothing has been sent to the client.
+#[derive(Debug, Error)]
+pub(crate) enum UpstreamError {
+    #[error("DNS resolution failed: {0}")]
+    Unresolved(#[source] io::Error),
+    #[error("connection failed: {0}")]
+    Connect(#[source] io::Error),
+    #[error("TLS handshake failed: {0}")]
+    TlsHandshake(#[source] io::Error),
+    #[error("insufficient local resources to open a connection: {0}")]
+    Exhausted(#[source] io::Error),
+    #[error("connect timeout")]
+    ConnectTimeout,
+    #[error("no connection available: the pending request queue is full or the wait timed out")]
+    Overloaded,
+    #[error("response timeout")]
+    ResponseTimeout,
+    #[error("total request timeout exceeded")]
+    TotalTimeout,
+    #[error("connection error or invalid HTTP: {0}")]
+    Broken(#[source] Fault),
+    #[error("invalid response")]
+    Unusable,
+    #[error("timed out waiting for the request body")]
+    ClientStalled,
+    #[error("client aborted the request")]
+    ClientGone,
+    #[error("request body too large")]
+    BodyTooLarge,
+}
+
+/// How a connection failed that carried a request.
+#[derive(Debug, Error)]
+pub(crate) enum Fault {
+    #[error("connection closed before the response was complete")]
+    Ended,
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("failed to read the request body: {0}")]
+    Body(#[from] BodyError),
+    #[error("request body is shorter than its Content-Length")]
+    Cut,
+    #[error("{0}")]
+    Http2(#[from] h2::Error),
+}
+
+impl UpstreamError {
+    /// Returns whether the upstream ended the exchange, possibly after it had processed the request.
+    pub(crate) fn may_follow_processing(&self) -> bool {
+        matches!(
+            self,
+            Self::Unusable | Self::Broken(Fault::Ended | Fault::Io(_) | Fault::Http2(_))
+        )
+    }
+
+    /// The kind of failure, unless it was the client's.
+    pub(crate) fn failure(&self) -> Option<UpstreamFailure> {
+        match self {
+            Self::Unresolved(_) => Some(UpstreamFailure::Unresolved),
+            Self::Connect(_) => Some(UpstreamFailure::Connect),
+            Self::TlsHandshake(_) => Some(UpstreamFailure::TlsHandshake),
+            Self::ConnectTimeout => Some(UpstreamFailure::ConnectTimeout),
+            Self::Overloaded | Self::Exhausted(_) => Some(UpstreamFailure::Overloaded),
+            Self::ResponseTimeout => Some(UpstreamFailure::ResponseTimeout),
+            Self::TotalTimeout => Some(UpstreamFailure::TotalTimeout),
+            Self::Broken(_) | Self::Unusable => Some(UpstreamFailure::Broken),
+            Self::ClientStalled | Self::ClientGone | Self::BodyTooLarge => None,
+        }
+    }
+
+    /// Classifies a failure to connect to `address`.
+    pub(super) fn of_dialling(error: io::Error, address: SocketAddr) -> Self {
+        // EADDRNOTAVAIL means either that no local port is free or that the address family is disabled.
+        if is_of_this_machine(&error) && is_routable(address) {
+            Self::Exhausted(error)
+        } else {
+            Self::Connect(io::Error::new(error.kind(), format!("{address}: {error}")))
+        }
+    }
+
+    /// Whether nothing was sent, and another endpoint may accept a connection.
+    pub(super) fn is_of_connecting(&self) -> bool {
+        match self {
+            Self::Connect(_) | Self::TlsHandshake(_) | Self::ConnectTimeout => true,
+            // Local ports run out per destination.
+            Self::Exhausted(error) => error.kind() == io::ErrorKind::AddrNotAvailable,
+            _ => false,
+        }
+    }
+}
+
+/// What became of a request that was lost without a response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Loss {
+    /// The server began neither with it nor with any after it: it said GOAWAY (RFC 9113 §6.8).
+    Unbegun,
+    /// The server did not begin with it, and takes others (RFC 9113 §8.7).
+    Refused,
+    /// The server ended the connection before a byte of it had come.
+    Undelivered,
+    /// Nobody knows: the connection ended, as one does that the upstream closed while idle.
+    Unknown,
+}
+
+impl Loss {
+    /// `None` when the request was not lost, but failed.
+    pub(super) fn of(error: &UpstreamError) -> Option<Self> {
+        match error {
+            UpstreamError::Broken(Fault::Ended) => Some(Self::Unknown),
+            UpstreamError::Broken(Fault::Io(error)) => is_reset(error).then_some(Self::Unknown),
+            UpstreamError::Broken(Fault::Http2(error)) => Self::of_stream(error),
+            _ => None,
+        }
+    }
+
+    fn of_stream(error: &h2::Error) -> Option<Self> {
+        // Streams that the server began with go on after its GOAWAY: h2 ends only the others by it.
+        if error.is_go_away() && error.is_remote() {
+            return Some(Self::Unbegun);
+        }
+        if error.is_reset() && error.is_remote() && error.reason() == Some(h2::Reason::REFUSED_STREAM) {
+            return Some(Self::Refused);
+        }
+        error.get_io().is_some_and(is_reset).then_some(Self::Unknown)
+    }
+}
+
+fn is_reset(error: &io::Error) -> bool {
+    let reset = [
+        io::ErrorKind::ConnectionReset,
+        io::ErrorKind::BrokenPipe,
+        io::ErrorKind::ConnectionAborted,
+        io::ErrorKind::UnexpectedEof,
+    ];
+    reset.contains(&error.kind())
+}
+
+impl Fault {
+    /// Whether the server has ended the connection, and not reset it: then what it said last has come. Over TLS, many do so
+    /// without a close_notify.
+    pub(super) fn is_end(&self) -> bool {
+        match self {
+            Self::Ended => true,
+            Self::Io(error) => error.kind() == io::ErrorKind::UnexpectedEof,
+            Self::Body(_) | Self::Cut | Self::Http2(_) => false,
+        }
+    }
+
+    /// Whether a response breaks a rule of HTTP/1.
+    pub(super) fn is_violation(&self) -> bool {
+        let Self::Io(error) = self else { return false };
+        error.get_ref().is_some_and(|source| source.is::<Violation>())
+    }
+}

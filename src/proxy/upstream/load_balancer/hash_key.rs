@@ -1,0 +1,74 @@
+//! What sorts the requests to an upstream whose endpoints each have their own: the hash of a key. Pure.
+
+use std::net::IpAddr;
+
+use http::{HeaderMap, Uri, header};
+
+use super::ring_hash::hash_of;
+use weir_core::limit::FormText;
+use weir_settings::config::HashBy;
+use weir_settings::path::{EscapedSlashes, normalize};
+
+/// What requests may be sorted by.
+pub(crate) struct Sorted<'r> {
+    pub(crate) headers: &'r HeaderMap,
+    pub(crate) uri: &'r Uri,
+    pub(crate) client: IpAddr,
+    /// Whom it is from, if somebody asked.
+    pub(crate) consumer: Option<&'r str>,
+}
+
+impl Sorted<'_> {
+    /// The hash of what `by` names; `None` where the request does not have it.
+    pub(crate) fn hash(&self, by: &HashBy) -> Option<u64> {
+        match by {
+            HashBy::Ip => Some(match self.client {
+                IpAddr::V4(ip) => hash_of(&ip.octets()),
+                IpAddr::V6(ip) => hash_of(&ip.octets()),
+            }),
+            HashBy::Header(name) => self.headers.get(name).map(|value| hash_of(value.as_bytes())),
+            HashBy::Cookie(name) => cookie(self.headers, name.as_bytes()).map(hash_of),
+            HashBy::Path => {
+                let path = normalize(self.uri.path(), EscapedSlashes::Pass).ok()?;
+                Some(hash_of(path.as_bytes()))
+            }
+            HashBy::Query(name) => {
+                let values =
+                    FormText::parameters(self.uri.query()?, name).map(|value| value.bytes().collect());
+                let mut values: Vec<Vec<u8>> = values.collect();
+                // Their order says nothing.
+                values.sort_unstable();
+                (!values.is_empty()).then(|| hash_of(&values.join(&b',')))
+            }
+            HashBy::Consumer => self.consumer.map(|name| hash_of(name.as_bytes())),
+            HashBy::FirstOf(keys) => keys.iter().find_map(|key| self.hash(key)),
+        }
+    }
+}
+
+/// The value of the cookie `name` (RFC 6265 §5.4). HTTP/2 may send each cookie in a field of its own.
+pub(crate) fn cookie<'h>(headers: &'h HeaderMap, name: &[u8]) -> Option<&'h [u8]> {
+    let fields = headers.get_all(header::COOKIE).iter();
+    let mut pairs = fields.flat_map(|field| field.as_bytes().split(|&b| b == b';'));
+    pairs.find_map(|pair| {
+        let pair = pair.trim_ascii();
+        let at = pair.iter().position(|&b| b == b'=')?;
+        let (key, value) = pair.split_at(at);
+        (key == name).then(|| value.get(1..)).flatten()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cookie_is_found_by_its_whole_name_in_any_field() {
+        let mut headers = HeaderMap::new();
+        headers.append(header::COOKIE, "xid=1; id=a=b".parse().unwrap());
+        headers.append(header::COOKIE, "other=; id=c".parse().unwrap());
+        assert_eq!(cookie(&headers, b"id"), Some(&b"a=b"[..]));
+        assert_eq!(cookie(&headers, b"other"), Some(&b""[..]));
+        assert_eq!(cookie(&headers, b"i"), None);
+    }
+}

@@ -1,0 +1,131 @@
+//! Asks every endpoint of an upstream whether it is healthy, once per interval and node.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "a shell: checks are timed by a real clock"
+)]
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use http::uri::PathAndQuery;
+use http::{HeaderValue, Request, StatusCode, header};
+use http_body_util::Empty;
+use hyper::client::conn::{http1, http2};
+use hyper_util::rt::TokioIo;
+use rand::rngs::SmallRng;
+use rand::{Rng as _, SeedableRng};
+use thiserror::Error;
+use tokio::task::JoinSet;
+
+use crate::runtime::executor::LocalExecutor;
+use crate::upstream::cluster::endpoint::Endpoint;
+use crate::upstream::cluster::state::UpstreamState;
+use crate::upstream::cluster::target::Speaks;
+use crate::upstream::error::UpstreamError;
+use crate::upstream::pool::connect::dial;
+use weir_settings::config::HealthConfig;
+
+/// What checks send as User-Agent, so that servers can tell them from requests.
+const USER_AGENT: HeaderValue = HeaderValue::from_static("weir-health-check");
+
+/// Why a check did not pass.
+#[derive(Debug, Error)]
+enum CheckError {
+    #[error(transparent)]
+    Connect(#[from] UpstreamError),
+    #[error("invalid response: {0}")]
+    Http(#[from] hyper::Error),
+    #[error("unexpected status {0}")]
+    Status(StatusCode),
+    #[error("health check timed out")]
+    Timeout,
+}
+
+/// Checks the endpoints of `state` for as long as it is polled.
+pub(crate) async fn keep_up(state: Arc<UpstreamState>) {
+    let mut changes = state.changes();
+    // By where an endpoint is in memory, which it keeps while it is here.
+    let mut watched: HashMap<*const Endpoint, (Arc<Endpoint>, JoinSet<()>)> = HashMap::new();
+    loop {
+        let snapshot = state.snapshot();
+        let endpoints = snapshot.places.iter().map(|place| &place.endpoint);
+        let exist: HashSet<_> = endpoints.clone().map(Arc::as_ptr).collect();
+        // A set that is dropped ends its checks.
+        watched.retain(|endpoint, _| exist.contains(endpoint));
+        for endpoint in endpoints {
+            watched.entry(Arc::as_ptr(endpoint)).or_insert_with(|| {
+                let mut checks = JoinSet::new();
+                checks.spawn_local(watch(Arc::clone(&state), Arc::clone(endpoint)));
+                (Arc::clone(endpoint), checks)
+            });
+        }
+        if changes.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn watch(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) {
+    let Some(config) = &state.config.health else {
+        return;
+    };
+    let mut rng = SmallRng::from_os_rng();
+    loop {
+        let checked = tokio::time::timeout(config.timeout, check(&state, &endpoint, config)).await;
+        let outcome = checked.unwrap_or(Err(CheckError::Timeout));
+        // That says nothing of the server.
+        let is_ours = matches!(outcome, Err(CheckError::Connect(UpstreamError::Exhausted(_))));
+        let passed = outcome.is_ok();
+        if !is_ours && state.change(|endpoints| endpoints.checked(&endpoint, passed, Instant::now())) {
+            let (upstream, endpoint) = (&state.config.name, &endpoint.name);
+            match outcome {
+                Ok(()) => weir_io::log::info!(upstream, endpoint, "endpoint is healthy"),
+                Err(error) => weir_io::log::warn!(upstream, endpoint, %error, "endpoint is unhealthy"),
+            }
+        }
+        // So that nodes that started together do not check together.
+        tokio::time::sleep(config.interval.mul_f64(rng.random_range(0.9..=1.1))).await;
+    }
+}
+
+async fn check(state: &UpstreamState, endpoint: &Endpoint, config: &HealthConfig) -> Result<(), CheckError> {
+    let (stream, speaks) = dial(state, endpoint.target, endpoint.address, None).await?;
+    let stream = TokioIo::new(stream);
+    let mut request = Request::new(Empty::<Bytes>::new());
+    request.headers_mut().insert(header::USER_AGENT, USER_AGENT);
+    let host = config.host.as_deref().and_then(|host| host.parse().ok());
+    if let Some(host) = host {
+        request.headers_mut().insert(header::HOST, host);
+    }
+    let path: PathAndQuery = config.path.parse().unwrap_or(PathAndQuery::from_static("/"));
+    state.targets[endpoint.target].address_whole(&mut request, path, speaks);
+    // Ends the connection when the check does.
+    let mut connections = JoinSet::new();
+    let response = match speaks {
+        Speaks::Http1 => {
+            // As servers speak it: a space before a colon and a folded field are mended (RFC 9112 §5.1, §5.2).
+            let mut builder = http1::Builder::new();
+            builder
+                .allow_spaces_after_header_name_in_responses(true)
+                .allow_obsolete_multiline_headers_in_responses(true);
+            let (mut sender, connection) = builder.handshake(stream).await?;
+            connections.spawn_local(connection);
+            sender.send_request(request).await?
+        }
+        Speaks::Http2 => {
+            let (mut sender, connection) = http2::handshake(LocalExecutor, stream).await?;
+            connections.spawn_local(connection);
+            sender.send_request(request).await?
+        }
+    };
+    let status = response.status();
+    let passes = config.statuses.iter().any(|range| range.contains(status));
+    if passes {
+        Ok(())
+    } else {
+        Err(CheckError::Status(status))
+    }
+}

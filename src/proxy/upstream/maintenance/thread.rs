@@ -1,0 +1,87 @@
+//! The thread that learns where the servers of upstreams are, checks their health and follows the files of their TLS, one for the node: workers find what
+//! it learns, and wait for nothing.
+
+use std::cell::RefCell;
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use tokio::runtime::{Builder, LocalOptions};
+use tokio::sync::oneshot;
+
+use super::{health_check, tls_reload};
+use crate::telemetry::metrics::registry::ProxyMetrics;
+use crate::upstream::Upstreams;
+use crate::upstream::cluster::state::UpstreamState;
+use crate::upstream::discovery::dns;
+use crate::upstream::discovery::services::{follow, services};
+use weir_io::resolver::NameServers;
+
+/// A running thread, which ends when this is dropped.
+pub(crate) struct Attendance {
+    _stop: oneshot::Sender<()>,
+}
+
+impl Attendance {
+    /// Starts to attend to `upstreams`; `None` when there is nothing to do.
+    ///
+    /// # Errors
+    /// When a thread cannot be made.
+    pub(crate) fn start(upstreams: &Arc<Upstreams>, metrics: &Arc<ProxyMetrics>) -> io::Result<Option<Self>> {
+        let needs_it = |state: &Arc<UpstreamState>| {
+            let has_names = dns::names(&state.config).next().is_some();
+            let has_services = services(&state.config).next().is_some();
+            has_names || has_services || state.config.health.is_some() || state.has_files()
+        };
+        if !upstreams.states().iter().any(needs_it) {
+            return Ok(None);
+        }
+        let (stop, stopped) = oneshot::channel();
+        let (upstreams, metrics) = (Arc::clone(upstreams), Arc::clone(metrics));
+        std::thread::Builder::new()
+            .name("weir-upstreams".to_owned())
+            .spawn(move || attend(&upstreams, &metrics, stopped))?;
+        Ok(Some(Self { _stop: stop }))
+    }
+}
+
+fn attend(upstreams: &Upstreams, metrics: &Arc<ProxyMetrics>, stopped: oneshot::Receiver<()>) {
+    let runtime = Builder::new_current_thread()
+        .enable_all()
+        .build_local(LocalOptions::default());
+    let runtime = match runtime {
+        Ok(runtime) => runtime,
+        Err(error) => {
+            weir_io::log::error!(%error, "failed to start upstream maintenance: DNS resolution, health checks and certificate reloads \
+             are disabled");
+            return;
+        }
+    };
+    runtime.block_on(async {
+        let servers = NameServers::new(&upstreams.dns.servers, None);
+        let servers = Rc::new(RefCell::new(servers));
+        let said = upstreams.services.get().cloned();
+        tokio::task::spawn_local(follow(upstreams.states().to_vec(), said));
+        for state in upstreams.states() {
+            for (target, name) in dns::names(&state.config) {
+                let keep_up = dns::keep_up(
+                    Rc::clone(&servers),
+                    Arc::clone(state),
+                    target,
+                    name.to_owned(),
+                    upstreams.dns.clone(),
+                );
+                tokio::task::spawn_local(keep_up);
+            }
+            if state.config.health.is_some() {
+                tokio::task::spawn_local(health_check::keep_up(Arc::clone(state)));
+            }
+            if state.has_files() {
+                tokio::task::spawn_local(tls_reload::follow(Arc::clone(state), Arc::clone(metrics)));
+            }
+        }
+        // Ends with an error when the sender is dropped, which is all that it does.
+        let _ = stopped.await;
+    });
+    runtime.shutdown_background();
+}

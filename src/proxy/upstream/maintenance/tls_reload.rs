@@ -1,0 +1,21 @@
+//! Takes up changed certificates, keys and authorities of TLS to upstreams.
+
+use std::sync::Arc;
+
+use crate::telemetry::metrics::registry::ProxyMetrics;
+use crate::transport::tls::reload_status::Renewal;
+use crate::transport::tls::watcher::POLL_INTERVAL;
+use crate::upstream::cluster::state::UpstreamState;
+
+/// Follows the files of the upstream for as long as it is polled. What they hold is for connections that are made from then
+/// on. What cannot be used changes nothing.
+pub(crate) async fn follow(state: Arc<UpstreamState>, metrics: Arc<ProxyMetrics>) {
+    let mut renewal = Renewal::new(&metrics, Some(state.config.name.clone()));
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let reading = Arc::clone(&state);
+        if let Ok(secured) = tokio::task::spawn_blocking(move || reading.secure()).await {
+            renewal.note(secured);
+        }
+    }
+}

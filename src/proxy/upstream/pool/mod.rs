@@ -1,0 +1,6 @@
+//! TODO: the job of this folder, and its modules in reading order.
+
+pub(super) mod connect;
+pub(crate) mod endpoint_pool;
+pub(super) mod pending_queue;
+pub(crate) mod pinned;

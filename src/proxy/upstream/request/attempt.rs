@@ -1,0 +1,223 @@
+//! One request over one connection, and how that ends.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use http::{Response, Version};
+use hyper::body::{Body, Frame, SizeHint};
+
+use crate::protocol::body::{Progress, RequestBody};
+use crate::protocol::headers::hop_by_hop::keep_alive_timeout;
+use crate::protocol::headers::writer::Lines;
+use crate::protocol::http2::recv_body::Inflow;
+use crate::protocol::http2::responder::Reply;
+use crate::upstream::client::{http1, http2};
+use crate::upstream::error::{Fault, Loss, UpstreamError};
+use crate::upstream::pool::endpoint_pool::Lease;
+
+/// An upstream's response, and the connection that still carries its body.
+pub(crate) struct Answer {
+    pub(crate) response: Response<Content>,
+    pub(crate) lease: Lease,
+}
+
+/// The body of an upstream's response, by the HTTP that it comes over.
+pub(crate) enum Content {
+    Http1(http1::Content),
+    Http2(Inflow),
+}
+
+impl Content {
+    /// The fields of its head that are not in the map, where [`Manner::takes_lines`].
+    pub(crate) fn take_lines(&mut self) -> Option<Lines> {
+        match self {
+            Self::Http1(content) => content.lines.take(),
+            Self::Http2(_) => None,
+        }
+    }
+}
+
+/// What goes with each sending of a request, beside its head and its body.
+#[derive(Default)]
+pub(crate) struct Manner {
+    /// More fields; only for an upstream that speaks nothing but HTTP/1.
+    pub(crate) lines: Lines,
+    /// Fields of the response that nobody looks at may stay out of its map.
+    pub(crate) takes_lines: bool,
+    /// Where to tell what the server says before its response, if the client can hear it.
+    pub(crate) hints: Option<Arc<Reply>>,
+    /// The request body is not kept for retries.
+    pub(crate) is_memory_short: bool,
+}
+
+/// What a connection makes of a request.
+pub(crate) type Sent = Result<Response<Content>, Unanswered>;
+
+/// A request that has no response.
+pub(crate) enum Unanswered {
+    /// Not a byte of it was written.
+    Unsent(RequestBody),
+    Failed(Fault),
+}
+
+/// How one exchange over one connection ended.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a box would cost the common case an allocation"
+)]
+pub(crate) enum Exchanged {
+    Answered(Answer),
+    /// Not a byte of it was written.
+    Unsent(RequestBody),
+    /// There is no response; whether the request was lost.
+    Failed(UpstreamError, Option<Loss>),
+}
+
+/// How long to wait for the head of a response.
+pub(crate) struct Patience {
+    /// `None`: for ever.
+    pub(crate) timeout: Option<Duration>,
+    pub(crate) started: Instant,
+}
+
+impl Patience {
+    /// Waits for what comes of a request that is being `sent`, whose body has come as far as `progress` says.
+    ///
+    /// # Errors
+    /// Nothing comes in time.
+    pub(crate) async fn wait(
+        &self,
+        mut sent: Pin<&mut impl Future<Output = Sent>>,
+        progress: Option<&Progress>,
+    ) -> Result<Sent, UpstreamError> {
+        let Some(timeout) = self.timeout else {
+            return Ok(sent.await);
+        };
+        let mut deadline = tokio::time::Instant::from(self.started) + timeout;
+        loop {
+            if let Ok(sent) = tokio::time::timeout_at(deadline, sent.as_mut()).await {
+                return Ok(sent);
+            }
+            // The upstream's time starts when it has the whole request; until then, it must only move.
+            let moved_at = progress.and_then(Progress::moved_at);
+            match moved_at.map(|at| at + timeout) {
+                Some(later) if later > deadline => deadline = later,
+                _ if progress.is_some_and(Progress::waits_for_client) => {
+                    return Err(UpstreamError::ClientStalled);
+                }
+                _ => return Err(UpstreamError::ResponseTimeout),
+            }
+        }
+    }
+}
+
+impl Body for Content {
+    type Data = Bytes;
+    type Error = Fault;
+
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
+        match self.get_mut() {
+            Self::Http1(content) => Pin::new(content).poll_frame(cx),
+            Self::Http2(inflow) => http2::poll_body(inflow, cx),
+        }
+    }
+
+    fn is_end_stream(&self) -> bool {
+        match self {
+            Self::Http1(content) => content.is_end_stream(),
+            Self::Http2(inflow) => inflow.is_end_stream(),
+        }
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match self {
+            Self::Http1(content) => content.size_hint(),
+            Self::Http2(inflow) => inflow.size_hint(),
+        }
+    }
+}
+
+impl Exchanged {
+    /// What came over `lease` of a request whose body has come as far as `progress` says.
+    pub(crate) fn new(
+        waited: Result<Sent, UpstreamError>,
+        mut lease: Lease,
+        progress: Option<Rc<Progress>>,
+    ) -> Self {
+        match waited {
+            Ok(Ok(response)) => {
+                lease.request = progress;
+                lease.is_last = response.version() < Version::HTTP_11;
+                lease.is_rejected = response.status().as_u16() >= 300;
+                lease.keep_alive = keep_alive_timeout(response.headers());
+                Self::Answered(Answer { response, lease })
+            }
+            Ok(Err(error)) => Self::of_failure(error, &lease, progress.as_deref()),
+            Err(error) => Self::Failed(error, None),
+        }
+    }
+
+    #[cold]
+    fn of_failure(unanswered: Unanswered, lease: &Lease, progress: Option<&Progress>) -> Self {
+        let fault = match unanswered {
+            Unanswered::Unsent(unsent) => return Self::Unsent(unsent),
+            Unanswered::Failed(fault) => fault,
+        };
+        let is_undelivered = fault.is_end() && lease.is_undelivered();
+        let error = if progress.is_some_and(Progress::exceeded) {
+            UpstreamError::BodyTooLarge
+        } else if progress.is_some_and(Progress::failed) {
+            UpstreamError::ClientGone
+        } else if fault.is_violation() {
+            UpstreamError::Unusable
+        } else {
+            UpstreamError::Broken(fault)
+        };
+        let loss = Loss::of(&error);
+        if loss == Some(Loss::Unbegun) {
+            lease.leave();
+        }
+        let loss = loss.map(|loss| if is_undelivered { Loss::Undelivered } else { loss });
+        Self::Failed(error, loss)
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "the clock is the test's own")]
+mod tests {
+    use std::pin::pin;
+
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    /// How many seconds a server has that never answers, when the only frame of the request's body goes out after
+    /// `frame_at` seconds.
+    async fn patience(frame_at: u64) -> u64 {
+        let begun = Instant::now();
+        let progress = Progress::default();
+        let patience = Patience {
+            timeout: Some(Duration::from_secs(3)),
+            started: begun.into_std(),
+        };
+        let upload = async {
+            sleep(Duration::from_secs(frame_at)).await;
+            progress.note(&Poll::Ready(Some(Ok(Frame::data(Bytes::from("hi"))))));
+        };
+        let sent = pin!(std::future::pending());
+        let (waited, ()) = tokio::join!(patience.wait(sent, Some(&progress)), upload);
+        assert!(matches!(waited, Err(UpstreamError::ResponseTimeout)));
+        begun.elapsed().as_secs()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_server_has_its_time_from_the_last_of_the_request_and_no_more() {
+        assert_eq!(patience(0).await, 3);
+        assert_eq!(patience(2).await, 5);
+    }
+}

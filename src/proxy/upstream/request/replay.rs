@@ -1,0 +1,49 @@
+//! The parts of a request that allow it to be sent again, and the methods for which that is safe.
+
+use std::rc::Rc;
+
+use http::{Method, Request};
+
+use crate::protocol::body::upload::ClientBody;
+use crate::protocol::body::{Kept, Progress, RequestBody};
+
+/// A handle on a request body that is being sent.
+pub(crate) struct KeptBody(Option<(Rc<Kept<ClientBody>>, Rc<Progress>)>);
+
+impl KeptBody {
+    /// Returns `None` if `body` is not kept.
+    pub(crate) fn of(body: &RequestBody) -> Option<Self> {
+        match body {
+            RequestBody::Empty => Some(Self(None)),
+            RequestBody::Replayed(replay, progress) => Some(Self(Some((replay.kept(), Rc::clone(progress))))),
+            RequestBody::Streamed(..) => None,
+        }
+    }
+
+    /// Returns the body from its beginning, or `None` if it was too large to keep.
+    pub(crate) fn into_body(self) -> Option<RequestBody> {
+        match self.0 {
+            Some((kept, progress)) => Some(RequestBody::Replayed(kept.again()?, progress)),
+            None => Some(RequestBody::Empty),
+        }
+    }
+}
+
+/// Copies `request` without its body.
+pub(crate) fn copy_of(request: &Request<RequestBody>) -> Request<RequestBody> {
+    let mut head = Request::new(RequestBody::Empty);
+    *head.method_mut() = request.method().clone();
+    *head.uri_mut() = request.uri().clone();
+    *head.version_mut() = request.version();
+    *head.headers_mut() = request.headers().clone();
+    head
+}
+
+/// Whether sending a request twice has the effect of sending it once (RFC 9110 §9.2.2). The last four are read-only like
+/// GET, with the query in the body.
+pub(crate) fn is_idempotent(method: &Method) -> bool {
+    matches!(
+        method.as_str(),
+        "GET" | "HEAD" | "OPTIONS" | "PUT" | "DELETE" | "PROPFIND" | "REPORT" | "SEARCH" | "QUERY"
+    )
+}
