@@ -28,7 +28,8 @@ use crate::runtime::memory_budget::{MemoryBudget, Pressure};
 use crate::runtime::ticks::Ticks;
 use crate::state::connection_limit::ClientSlots;
 use crate::state::generation::{InForce, Plan};
-use crate::telemetry::metrics::registry::{ProxyMetrics, Shard};
+use crate::telemetry::metrics::counter::Shard;
+use crate::telemetry::metrics::registry::ProxyMetrics;
 use weir_io::clock::wall_clock;
 use weir_settings::config::IdGenerator;
 

@@ -17,7 +17,7 @@ use super::{proxy_protocol, tls_passthrough};
 use crate::connection::{Connection, Signal};
 use crate::protocol::headers::forwarded::Peer;
 use crate::state::generation::Terms;
-use crate::telemetry::metrics::registry::TransportFailure;
+use crate::telemetry::metrics::labels::TransportFailure;
 use crate::transport::socket::Socket;
 use crate::transport::stream::Stream;
 use crate::transport::tls::client_cert::ClientCertificate;

@@ -16,7 +16,7 @@ use super::preface::read_preface;
 use super::tls_passthrough::relay;
 use crate::connection::worker::Registered;
 use crate::connection::{Connection, Signal};
-use crate::protocol::http1::scanner::Limits;
+use crate::protocol::http1::Limits;
 use crate::runtime::deferred::boxed;
 use crate::state::connection_limit::ClientSlot;
 use crate::state::generation::Terms;

@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 
 use crate::connection::{Connection, InFlight, Signal, Tunnel};
 use crate::route::matching::candidate::Wanted;
-use crate::telemetry::metrics::registry::Outcome;
+use crate::telemetry::metrics::labels::Outcome;
 use crate::upstream::load_balancer::hash_key::Sorted;
 use crate::upstream::load_balancer::worker::Upstream;
 use http::{HeaderMap, Method, Uri};

@@ -7,10 +7,10 @@ use http::{Request, StatusCode};
 
 use super::admission::state::Bill;
 use super::request::context::Received;
-use super::response::build::Said;
+use super::response::reply::Said;
 use crate::local_reply::refusal::Refusal;
 use crate::protocol::body::Inbound;
-use crate::route::RouteState;
+use crate::route::state::RouteState;
 use crate::telemetry::access_log::Verdict;
 use weir_core::limit::Outcome;
 use weir_io::log::{REQUEST_TARGET, debug, if_debug, truncated};

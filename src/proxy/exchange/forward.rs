@@ -20,19 +20,20 @@ use super::llm::admit;
 use super::mirror::mirror;
 use super::report::Report;
 use super::request::context::Received;
-use super::response::build::OwnReply;
+use super::response::reply::{OwnReply, Passed, Times};
 use crate::local_reply::refusal::Refusal;
+use crate::protocol::body::Inbound;
+use crate::protocol::body::request::RequestBody;
 use crate::protocol::body::upload::Motion;
-use crate::protocol::body::{Inbound, RequestBody};
 use crate::protocol::headers::forwarded::X_FORWARDED_PREFIX;
 use crate::protocol::headers::hop_by_hop;
 use crate::protocol::headers::writer::{ADDED_BYTES, Lines};
 use crate::protocol::http1::Violation;
 use crate::route::policy::authentication;
 use crate::runtime::memory_budget::Pressure;
+use crate::upstream::client::message::Manner;
 use crate::upstream::error::UpstreamError;
 use crate::upstream::load_balancer::hash_key::Sorted;
-use crate::upstream::request::attempt::{Answer, Manner};
 use crate::upstream::request::retry::{Journey, Tries};
 use weir_io::grpc::is_grpc;
 
@@ -43,21 +44,6 @@ pub(super) struct Outbound<'r> {
     switch: Option<HeaderValue>,
     /// How its body moves, over HTTP/2.
     motion: Option<Rc<Motion>>,
-}
-
-/// What came back from an upstream.
-pub(super) struct Passed {
-    pub(super) answer: Answer,
-    /// The protocols that the client wants a tunnel for, where the upstream has agreed to one.
-    pub(super) switch: Option<HeaderValue>,
-    pub(super) times: Times,
-}
-
-/// When an upstream was asked, and when it answered.
-#[derive(Clone, Copy)]
-pub(super) struct Times {
-    pub(super) asked: Instant,
-    pub(super) answered: Instant,
 }
 
 impl<'r> Outbound<'r> {

@@ -19,11 +19,11 @@ use rand::Rng as _;
 use super::request::context::Received;
 use super::response::body::discard;
 use crate::connection::worker::Worker;
-use crate::protocol::body::RequestBody;
+use crate::protocol::body::request::RequestBody;
 use crate::route::Forwarding;
+use crate::upstream::client::message::Manner;
 use crate::upstream::load_balancer::hash_key::Sorted;
 use crate::upstream::pool::pinned::Personal;
-use crate::upstream::request::attempt::Manner;
 use crate::upstream::request::mirror_permit::Copying;
 use crate::upstream::request::retry::{Journey, Tries};
 

@@ -39,7 +39,7 @@ mod debug_events;
 mod forward;
 pub(crate) mod llm;
 mod mirror;
-mod pipeline;
+pub(crate) mod pipeline;
 mod report;
 mod request;
 pub(crate) mod response;
@@ -50,6 +50,7 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use http::{Request, Response};
+use pipeline::serve;
 
 use super::connection::{Connection, InFlight};
 use crate::protocol::body::Inbound;
@@ -57,89 +58,13 @@ use crate::protocol::body::discard::discard;
 #[cfg(doc)]
 use crate::runtime::deferred::Deferred;
 use crate::runtime::deferred::{Boxed, boxed};
-use forward::{Outbound, Passed};
+use forward::Outbound;
 use pipeline::decide;
 use report::Report;
 use request::context::Received;
-use response::build::{Answered, OwnReply};
+use response::reply::{Answered, OwnReply, Passed};
 
 pub(super) use response::body::{ResponseBody, ResponseError};
-
-/// The result of a request. Every failure becomes a response, except for a malformed HTTP/2 request, whose stream is reset.
-pub(super) type Served = Result<Response<ResponseBody>, h2::Error>;
-
-/// Answers one request.
-#[expect(
-    clippy::manual_async_fn,
-    reason = "an async function would hold the request twice, and copy both"
-)]
-pub(super) fn serve(
-    connection: Rc<Connection>,
-    mut request: Request<Inbound>,
-) -> impl Future<Output = Served> {
-    async move {
-        if request::validate::is_malformed(&request) {
-            return Err(h2::Reason::PROTOCOL_ERROR.into());
-        }
-        let in_flight = InFlight::new(&connection);
-        let plan = connection.plan();
-        let received = Received::new(&connection, &plan, &mut request);
-        debug_events::received(&received, &request);
-        let mut report = Report::new(&received, &request);
-        // The block keeps the reply, which is large, out of the future.
-        let announcing = {
-            let decided = request
-                .body()
-                .unless_evicted(pin!(decide(&received, &request, &mut report)))
-                .await;
-            let mut is_read = false;
-            let reply = match decided.unwrap_or_else(|| Err(received.reject_for_memory().into())) {
-                Ok(target) => Outbound::new(&target, request, &report).send(&received).await,
-                Err(own) => {
-                    is_read = discard(request, connection.uploads()).await;
-                    Err(own)
-                }
-            };
-            match conclude(reply, is_read, in_flight, &mut report) {
-                ControlFlow::Break(response) => return Ok(response),
-                ControlFlow::Continue(announcing) => announcing,
-            }
-        };
-        Ok(announcing.await)
-    }
-}
-
-/// Turns `reply` into the response, or into a future that waits until the request's count is sent. `is_read` states that the
-/// body of a rejected request has been discarded.
-fn conclude<'r>(
-    reply: Result<Passed, OwnReply>,
-    is_read: bool,
-    mut in_flight: InFlight,
-    report: &'r mut Report<'_>,
-) -> ControlFlow<Response<ResponseBody>, Boxed<'r, Response<ResponseBody>>> {
-    let received = report.received();
-    // An unread body would be taken for the next request.
-    let is_last = received.has_body && reply.is_err() && !is_read;
-    in_flight.slots = std::mem::take(&mut report.bill.slots);
-    let mut answered = Answered::new(reply, report, in_flight);
-    report.bill.settle(received, &answered);
-    if received.is_forward_auth
-        && let Some(decision) = &mut report.bill.decision
-    {
-        received.shared().decider().omit_concurrency(decision);
-    }
-    let Some(announcement) = report.bill.take_announcement() else {
-        answered.finish(received, report, is_last);
-        report.log(&mut answered);
-        return ControlFlow::Break(answered.response);
-    };
-    ControlFlow::Continue(boxed(async move {
-        announcement.sent().await;
-        answered.finish(received, report, is_last);
-        report.log(&mut answered);
-        answered.response
-    }))
-}
 
 #[cfg(test)]
 mod tests {

@@ -1,19 +1,29 @@
 //! Decides whether a request goes to an upstream, and to which: routing, authentication and admission in sequence.
 
-use http::Request;
+use http::{Request, Response};
+use std::ops::ControlFlow;
+use std::pin::pin;
+use std::rc::Rc;
 
-use super::admission::admit::{Admission, admit};
+use super::admission::admit::{Admission, admit, dispatch};
 use super::admission::target::Target;
 use super::auth::consumer::{Identified, identify, try_identify};
 use super::auth::{basic, external, failed_logins};
 use super::llm::admit;
 use super::report::Report;
 use super::request::context::Received;
-use super::response::build::OwnReply;
+use super::response::reply::OwnReply;
 use super::routing::{Routed, route};
+use crate::connection::{Connection, InFlight};
+use crate::exchange::forward::Outbound;
+use crate::exchange::response::body::ResponseBody;
+use crate::exchange::response::reply::{Answered, Passed};
+use crate::exchange::{debug_events, request};
 use crate::protocol::body::Inbound;
-use crate::route::Destination;
-use crate::runtime::deferred::{done, later};
+use crate::protocol::body::discard::discard;
+#[cfg(doc)]
+use crate::runtime::deferred::Deferred;
+use crate::runtime::deferred::{Boxed, boxed, done, later};
 
 /// Returns the target of `request`, or the reply that Weir sends instead.
 pub(super) fn decide<'r, 'c>(
@@ -92,21 +102,78 @@ async fn authenticate<'c>(routed: Routed<'_, 'c>, report: &mut Report<'c>) -> Re
     dispatch(identified, destination, report).await
 }
 
-/// Admits an authenticated request for `destination`.
-#[inline]
-pub(super) fn dispatch<'r, 'c>(
-    identified: Identified<'r, 'c>,
-    destination: &'c Destination,
-    report: &'r mut Report<'c>,
-) -> Admission<'r, 'c> {
-    report.bound_for(destination);
-    if destination.plan.identity_headers().is_empty() {
-        return admit(identified, destination, &mut report.bill);
+/// The result of a request. Every failure becomes a response, except for a malformed HTTP/2 request, whose stream is reset.
+pub(crate) type Served = Result<Response<ResponseBody>, h2::Error>;
+
+/// Answers one request.
+#[expect(
+    clippy::manual_async_fn,
+    reason = "an async function would hold the request twice, and copy both"
+)]
+pub(crate) fn serve(
+    connection: Rc<Connection>,
+    mut request: Request<Inbound>,
+) -> impl Future<Output = Served> {
+    async move {
+        if request::validate::is_malformed(&request) {
+            return Err(h2::Reason::PROTOCOL_ERROR.into());
+        }
+        let in_flight = InFlight::new(&connection);
+        let plan = connection.plan();
+        let received = Received::new(&connection, &plan, &mut request);
+        debug_events::received(&received, &request);
+        let mut report = Report::new(&received, &request);
+        // The block keeps the reply, which is large, out of the future.
+        let announcing = {
+            let decided = request
+                .body()
+                .unless_evicted(pin!(decide(&received, &request, &mut report)))
+                .await;
+            let mut is_read = false;
+            let reply = match decided.unwrap_or_else(|| Err(received.reject_for_memory().into())) {
+                Ok(target) => Outbound::new(&target, request, &report).send(&received).await,
+                Err(own) => {
+                    is_read = discard(request, connection.uploads()).await;
+                    Err(own)
+                }
+            };
+            match conclude(reply, is_read, in_flight, &mut report) {
+                ControlFlow::Break(response) => return Ok(response),
+                ControlFlow::Continue(announcing) => announcing,
+            }
+        };
+        Ok(announcing.await)
     }
-    later(async move {
-        let request = identified.with_identity_headers(destination);
-        let mut identified = identified;
-        identified.routed.request = &request;
-        admit(identified, destination, &mut report.bill).await
-    })
+}
+
+/// Turns `reply` into the response, or into a future that waits until the request's count is sent. `is_read` states that the
+/// body of a rejected request has been discarded.
+fn conclude<'r>(
+    reply: Result<Passed, OwnReply>,
+    is_read: bool,
+    mut in_flight: InFlight,
+    report: &'r mut Report<'_>,
+) -> ControlFlow<Response<ResponseBody>, Boxed<'r, Response<ResponseBody>>> {
+    let received = report.received();
+    // An unread body would be taken for the next request.
+    let is_last = received.has_body && reply.is_err() && !is_read;
+    in_flight.slots = std::mem::take(&mut report.bill.slots);
+    let mut answered = Answered::new(reply, report, in_flight);
+    report.bill.settle(received, &answered);
+    if received.is_forward_auth
+        && let Some(decision) = &mut report.bill.decision
+    {
+        received.shared().decider().omit_concurrency(decision);
+    }
+    let Some(announcement) = report.bill.take_announcement() else {
+        answered.finish(received, report, is_last);
+        report.log(&mut answered);
+        return ControlFlow::Break(answered.response);
+    };
+    ControlFlow::Continue(boxed(async move {
+        announcement.sent().await;
+        answered.finish(received, report, is_last);
+        report.log(&mut answered);
+        answered.response
+    }))
 }

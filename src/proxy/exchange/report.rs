@@ -4,18 +4,19 @@ use http::header::CONTENT_LENGTH;
 use http::{Request, StatusCode};
 
 use super::admission::state::Bill;
-use super::auth::external::AuthHeaders;
+use super::auth::headers::AuthHeaders;
 use super::debug_events;
 use super::request::context::Received;
-use super::response::build::{Answered, Said};
+use super::response::reply::{Answered, Said};
 use crate::local_reply::refusal::Refusal;
 use crate::protocol::body::Inbound;
+use crate::route::Destination;
 use crate::route::policy::authentication::without_credentials;
 use crate::route::policy::checks::Marks;
-use crate::route::{Destination, RouteState};
+use crate::route::state::RouteState;
 use crate::telemetry::access_log::{Entry, Outcome};
 use crate::telemetry::metrics::counter::Responses;
-use crate::telemetry::metrics::registry::RefusalReason;
+use crate::telemetry::metrics::labels::RefusalReason;
 use crate::telemetry::trace::RequestSpan;
 use weir_settings::consumers::{Caller, TokenRejection};
 

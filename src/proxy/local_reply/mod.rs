@@ -1,3 +1,4 @@
 //! TODO: the job of this folder, and its modules in reading order.
 
 pub(crate) mod refusal;
+pub(crate) mod render;

@@ -9,10 +9,11 @@ use http::uri::{PathAndQuery, Uri};
 
 use super::destination::NOWHERE;
 use super::direct_response::{OwnAnswer, Prepared};
-use super::rewrite::headers::{apply, changed_path, removed_prefix};
+use super::matching::host::without_port;
+use super::rewrite::headers::apply;
+use super::rewrite::path::{changed_path, removed_prefix};
 use super::rewrite::query::changed_query;
 use super::rewrite::template::{Said, WorkedOut};
-use super::without_port;
 use crate::upstream::Timeouts;
 use weir_settings::config::{
     Forward, HeaderChanges, Mirror, PathChange, PathMatch, QueryChanges, Redirect, RouteAction, RouteConfig,

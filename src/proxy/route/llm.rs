@@ -2,7 +2,8 @@
 
 use std::cmp::Reverse;
 
-use super::{Destination, RouteState, UpstreamsByName};
+use super::state::RouteState;
+use super::{Destination, UpstreamsByName};
 use weir_core::limit::is_model_match;
 use weir_settings::config::LlmConfig;
 

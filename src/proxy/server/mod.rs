@@ -2,5 +2,6 @@
 
 mod accept;
 mod listener_manager;
+pub(crate) mod proxy;
 pub(crate) mod reload;
 pub(crate) mod worker_thread;

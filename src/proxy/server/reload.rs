@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use thiserror::Error;
 
+use super::proxy::addresses;
+use crate::Proxy;
 use crate::state::generation::{Edition, InForce};
 use crate::state::jwks::IssuerWatch;
 use crate::state::listeners::{Listening, NotBound};
@@ -17,9 +19,8 @@ use crate::state::shared::{ProxyShared, Tables};
 use crate::telemetry::access_log::AccessLog;
 use crate::transport::tls::TlsError;
 use crate::transport::tls::watcher::{Certificates, Watch};
-use crate::upstream::Upstreams;
+use crate::upstream::cluster::manager::Upstreams;
 use crate::upstream::maintenance::thread::Attendance;
-use crate::{Proxy, addresses};
 use weir_io::clock::wall_clock;
 use weir_settings::config::{AccessLogPath, Config};
 

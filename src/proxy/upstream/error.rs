@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 
 use thiserror::Error;
 
-use crate::protocol::body::BodyError;
+use crate::protocol::body::error::BodyError;
 use crate::protocol::http1::Violation;
-use crate::telemetry::metrics::registry::UpstreamFailure;
+use crate::telemetry::metrics::labels::UpstreamFailure;
 use weir_io::sockets::{is_of_this_machine, is_routable};
 
 /// Why no response came from an upstream. Nothing has been sent to the client.

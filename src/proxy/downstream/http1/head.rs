@@ -117,8 +117,7 @@ mod tests {
     use hyper::body::{Frame, SizeHint};
 
     use super::*;
-    use crate::protocol::http1::RequestReader;
-    use crate::protocol::http1::scanner::Limits;
+    use crate::protocol::http1::{Limits, RequestReader};
 
     /// A body of so many bytes, if that is known.
     struct Of(Option<u64>);

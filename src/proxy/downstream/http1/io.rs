@@ -19,8 +19,7 @@ use crate::protocol::body::discard::DISCARDED_BYTES_MAX;
 use crate::protocol::headers::expect::waits_for_leave;
 use crate::protocol::http1::buffer::read::Unread;
 use crate::protocol::http1::buffer::write::Unsent;
-use crate::protocol::http1::scanner::Limits;
-use crate::protocol::http1::{BodyReader, RequestReader};
+use crate::protocol::http1::{BodyReader, Limits, RequestReader};
 
 /// No more of a body is read before somebody asks for it.
 const AHEAD_BYTES_MAX: usize = 8 * 1024;

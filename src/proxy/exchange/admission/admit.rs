@@ -9,12 +9,15 @@ use super::state::{Bill, wait};
 use super::target::Target;
 use crate::exchange::auth::consumer::Identified;
 use crate::exchange::debug_events;
-use crate::exchange::response::build::OwnReply;
+use crate::exchange::report::Report;
+use crate::exchange::response::reply::OwnReply;
 use crate::local_reply::refusal::Refusal;
-use crate::rate_limit::charge::{Charges, Subject};
+use crate::rate_limit::charge::plan::Charges;
+use crate::rate_limit::charge::subject::Subject;
 use crate::route::direct_response::OwnAnswer;
+use crate::route::matching::host::host_name;
 use crate::route::policy::authentication;
-use crate::route::{Destination, Step, host_name};
+use crate::route::{Destination, Step};
 use crate::runtime::deferred::{Deferred, done, later};
 use weir_io::clock::wall_clock;
 use weir_node::{Attempt, Pending};
@@ -145,4 +148,23 @@ fn target<'c>(identified: &Identified<'_, 'c>, step: Step<'c>) -> Result<Target<
         Step::Answer(own) => Err(OwnReply::Route(own)),
         Step::Refuse(status) => Err(Refusal::NoUpstream(status).into()),
     }
+}
+
+/// Admits an authenticated request for `destination`.
+#[inline]
+pub(crate) fn dispatch<'r, 'c>(
+    identified: Identified<'r, 'c>,
+    destination: &'c Destination,
+    report: &'r mut Report<'c>,
+) -> Admission<'r, 'c> {
+    report.bound_for(destination);
+    if destination.plan.identity_headers().is_empty() {
+        return admit(identified, destination, &mut report.bill);
+    }
+    later(async move {
+        let request = identified.with_identity_headers(destination);
+        let mut identified = identified;
+        identified.routed.request = &request;
+        admit(identified, destination, &mut report.bill).await
+    })
 }

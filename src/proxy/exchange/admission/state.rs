@@ -11,11 +11,13 @@ use smallvec::SmallVec;
 
 use super::deferred_cost::Unheld;
 use crate::exchange::request::context::Received;
-use crate::exchange::response::build::{Answered, Said};
-use crate::local_reply::refusal::{LlmError, Refusal};
+use crate::exchange::response::reply::{Answered, Said};
+use crate::local_reply::refusal::Refusal;
+use crate::local_reply::render::LlmError;
 use crate::protocol::body::Inbound;
 use crate::protocol::headers::writer::Fields;
-use crate::rate_limit::charge::{ChargePlan, Charges, Subject};
+use crate::rate_limit::charge::plan::{ChargePlan, Charges};
+use crate::rate_limit::charge::subject::Subject;
 use crate::rate_limit::metering::metrics::Estimate;
 use crate::rate_limit::metering::{Ending, Meter};
 use crate::state::shared::ProxyShared;

@@ -13,21 +13,23 @@ use http::header::{self, HeaderMap, HeaderValue};
 use http::{Request, StatusCode};
 
 use super::consumer::Identified;
+use super::headers::AuthHeaders;
 use crate::exchange::report::Report;
 use crate::exchange::response::body::discard;
-use crate::exchange::response::build::OwnReply;
+use crate::exchange::response::reply::OwnReply;
 use crate::exchange::routing::Routed;
 use crate::local_reply::refusal::Refusal;
-use crate::protocol::body::{Inbound, RequestBody};
+use crate::protocol::body::Inbound;
+use crate::protocol::body::request::RequestBody;
 use crate::protocol::headers::hop_by_hop::{prepare_request, remove_all};
 use crate::protocol::headers::sanitize::drop_with_twins;
 use crate::route::direct_response::OwnAnswer;
 use crate::route::policy::authentication;
-use crate::telemetry::metrics::registry::Outcome;
+use crate::telemetry::metrics::labels::Outcome;
+use crate::upstream::client::message::Manner;
 use crate::upstream::error::UpstreamError;
 use crate::upstream::load_balancer::hash_key::Sorted;
 use crate::upstream::pool::pinned::Personal;
-use crate::upstream::request::attempt::Manner;
 use crate::upstream::request::retry::{Journey, Tries};
 use weir_io::log::{REQUEST_TARGET, debug};
 use weir_settings::config::ExternalAuth;
@@ -35,31 +37,6 @@ use weir_settings::path::{Written, rooted};
 
 /// How long the unused response body is read so that the connection can be reused. It usually arrives with the headers.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(50);
-
-/// What the authentication service contributes to a request and its response.
-#[derive(Default)]
-pub(crate) struct AuthHeaders {
-    /// The `copy_headers` that it returned.
-    copied: HeaderMap,
-    /// Its `Set-Cookie` values, which refresh or clear the client's session.
-    cookies: Vec<HeaderValue>,
-}
-
-impl AuthHeaders {
-    /// Replaces the `copy_headers` of a request. Those that the service did not return are removed.
-    pub(crate) fn apply_to_request(&self, config: &ExternalAuth, headers: &mut HeaderMap) {
-        for name in &config.copy_headers {
-            drop_with_twins(headers, name.as_str());
-        }
-        headers.extend(self.copied.clone());
-    }
-
-    pub(crate) fn apply_to_response(&self, headers: &mut HeaderMap) {
-        for cookie in &self.cookies {
-            headers.append(header::SET_COOKIE, cookie.clone());
-        }
-    }
-}
 
 /// Asks the service of `config`, whose upstream is at `index`. Returns the request head as rate limits must see it.
 ///

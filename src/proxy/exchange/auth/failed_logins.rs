@@ -10,13 +10,15 @@ use http::{HeaderMap, StatusCode};
 
 use crate::exchange::admission::deferred_cost::Unheld;
 use crate::exchange::admission::state::{Bill, check};
-use crate::exchange::response::build::OwnReply;
+use crate::exchange::response::reply::OwnReply;
 use crate::exchange::routing::Routed;
 use crate::local_reply::refusal::Refusal;
 use crate::protocol::headers::sanitize::drop_with_twins;
 use crate::rate_limit::charge::login::FAILURES as LOGIN_FAILURES;
-use crate::rate_limit::charge::{Charges, Subject};
-use crate::route::{Destination, host_name};
+use crate::rate_limit::charge::plan::Charges;
+use crate::rate_limit::charge::subject::Subject;
+use crate::route::Destination;
+use crate::route::matching::host::host_name;
 use crate::state::shared::ProxyShared;
 use weir_core::limit::{Charge, Decision, Due, Outcome, Reservation, WindowState};
 use weir_io::clock::wall_clock;

@@ -4,3 +4,4 @@ pub(super) mod basic;
 pub(super) mod consumer;
 pub(super) mod external;
 pub(super) mod failed_logins;
+pub(super) mod headers;

@@ -9,14 +9,15 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use hyper::body::Body as _;
 
 use super::buffered_body::Buffered;
+use crate::exchange::admission::admit::dispatch;
 use crate::exchange::admission::target::Target;
 use crate::exchange::auth::consumer::Identified;
-use crate::exchange::pipeline::dispatch;
 use crate::exchange::report::Report;
-use crate::exchange::response::build::OwnReply;
+use crate::exchange::response::reply::OwnReply;
 use crate::exchange::routing::Routed;
 use crate::local_reply::refusal::Refusal;
-use crate::protocol::body::{BodyError, BodySource as _, Inbound, MessageBody};
+use crate::protocol::body::error::BodyError;
+use crate::protocol::body::{BodySource as _, Inbound, MessageBody};
 use crate::protocol::headers::hop_by_hop::{is_websocket, wanted_tunnel};
 use crate::protocol::http1::Violation;
 use crate::rate_limit::metering::Ending;

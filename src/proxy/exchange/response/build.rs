@@ -12,11 +12,12 @@ use http::header::{self, HeaderMap, HeaderValue};
 use http::{Response, StatusCode, Version};
 
 use super::body::ResponseBody;
+use super::reply::{Answered, OwnReply, Passed, Said};
 use crate::connection::{InFlight, Tunnel};
-use crate::exchange::forward::{Passed, Times};
 use crate::exchange::report::Report;
 use crate::exchange::request::context::Received;
-use crate::local_reply::refusal::{Refusal, refuse};
+use crate::local_reply::refusal::Refusal;
+use crate::local_reply::render::refuse;
 use crate::protocol::headers::hop_by_hop;
 use crate::protocol::headers::hop_by_hop::{
     X_REQUEST_ID, X_WEIR_NODE, X_WEIR_PROXY_LATENCY, X_WEIR_UPSTREAM_LATENCY, X_WEIR_UPSTREAM_REQUEST_ID,
@@ -24,40 +25,9 @@ use crate::protocol::headers::hop_by_hop::{
 };
 use crate::protocol::headers::writer::{ADDED_BYTES, Fields, has_date};
 use crate::protocol::http1::buffer::spare::take_lines;
-use crate::route::direct_response::OwnAnswer;
 use crate::upstream::request::attempt::Answer;
 use weir_core::limit::headers::FieldSink as _;
 use weir_settings::config::HeaderCase;
-
-/// What Weir answers itself.
-pub(crate) enum OwnReply {
-    /// A redirect, a fixed response or what a browser asks about a route. Boxed, since most requests get none.
-    Route(Box<OwnAnswer>),
-    Refusal(Refusal),
-}
-
-impl From<Refusal> for OwnReply {
-    fn from(refusal: Refusal) -> Self {
-        Self::Refusal(refusal)
-    }
-}
-
-/// A request with its response.
-pub(crate) struct Answered {
-    pub(crate) response: Response<ResponseBody>,
-    pub(crate) said: Said,
-    /// When there was something to answer.
-    pub(crate) at: Instant,
-}
-
-/// Whose words a response are.
-pub(crate) enum Said {
-    Upstream(Times),
-    /// A redirect or a fixed response.
-    Route,
-    /// gRPC tells it by a 200.
-    Weir(Refusal),
-}
 
 impl Answered {
     /// Makes a response of `reply`, which is in flight until its body has gone.
@@ -88,18 +58,6 @@ impl Answered {
                 }
             }
         }
-    }
-
-    /// What the response says in HTTP, also where it is told in another way.
-    pub(crate) fn status(&self) -> StatusCode {
-        match &self.said {
-            Said::Weir(refusal) => refusal.status(),
-            Said::Upstream(_) | Said::Route => self.response.status(),
-        }
-    }
-
-    pub(crate) fn headers(&self) -> &HeaderMap {
-        self.response.headers()
     }
 
     /// Has the response say what its route, the limits and the connection add to it. `is_last` ends the connection over

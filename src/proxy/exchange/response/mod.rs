@@ -2,4 +2,5 @@
 
 pub(crate) mod body;
 pub(super) mod build;
+pub(super) mod reply;
 mod usage_drain;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use hyper::body::{Body, Frame, SizeHint};
 
-use super::BodyError;
+use super::error::BodyError;
 use crate::protocol::http2::recv_body::Inflow;
 use crate::protocol::http2::responder::Reply;
 

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use http::HeaderMap;
 use hyper::body::{Body, Frame, SizeHint};
 
-use super::BodyError;
 use super::copy::{Gathered, retain};
+use super::error::BodyError;
 
 /// One sending of a body that may be sent again. Only the last one that was begun goes on.
 pub(crate) struct Replay<B> {

@@ -13,8 +13,9 @@ use tokio::sync::{Notify, oneshot};
 
 use super::copy::{Copier, Gathered};
 use super::discard::discard_stream;
+use super::error::BodyError;
 use super::min_rate::Rate;
-use super::{BodyError, Inbound, Replay};
+use super::{Inbound, Replay};
 use crate::protocol::headers::sanitize::drop_with_twins;
 
 /// Passes a body on, and breaks it off where it exceeds its bound. One whose length is declared is refused before it is

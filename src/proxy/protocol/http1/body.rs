@@ -5,7 +5,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use hyper::body::{Frame, SizeHint};
 
 use super::chunk::{ChunkScanner, Part};
-use super::scanner::Limits;
+use super::limits::Limits;
 use super::violation::Violation;
 
 /// The unread part of a body (RFC 9112 §6.3).

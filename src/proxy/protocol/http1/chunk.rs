@@ -1,7 +1,7 @@
 //! Chunked bodies (RFC 9112 §7.1), byte by byte as they arrive. Pure.
 
 use super::fields::TOKEN;
-use super::scanner::Limits;
+use super::limits::Limits;
 use super::violation::Violation;
 
 /// Most bytes of chunk extensions in one body. Nobody is known to use any; RFC 9112 §7.1.1 asks for a

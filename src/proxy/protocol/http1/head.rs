@@ -4,8 +4,8 @@ use bytes::BytesMut;
 
 use super::buffer::spare::PLACES;
 use super::fields::{Fields, Framing};
+use super::limits::Limits;
 use super::parsed_head::{Place, TakenHead};
-use super::scanner::Limits;
 use super::target;
 use super::violation::Violation;
 

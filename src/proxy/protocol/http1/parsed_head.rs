@@ -9,7 +9,7 @@ use super::chunk::ChunkScanner;
 use super::decoder::Decoder;
 use super::fields::Framing;
 use super::head::{Head, HeadScanner};
-use super::scanner::Limits;
+use super::limits::Limits;
 use super::{Violation, names};
 
 /// Storage for the field positions of [`TakenHead::take`].

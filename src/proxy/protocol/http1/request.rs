@@ -6,7 +6,7 @@ use http::{Method, Request, Uri, Version};
 
 use super::body::BodyReader;
 use super::head::HeadScanner;
-use super::scanner::Limits;
+use super::limits::Limits;
 use super::target;
 use super::violation::Violation;
 

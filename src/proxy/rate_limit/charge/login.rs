@@ -2,8 +2,9 @@
 
 use http::{HeaderMap, StatusCode};
 
+use super::Subject;
+use super::plan::{ChargePlan, Charges};
 use super::selector::Gate;
-use super::{ChargePlan, Charges, Subject};
 use weir_core::limit::{IdentityHasher, Rule};
 use weir_settings::config::{Lacking, RuleMatch, select};
 

@@ -2,8 +2,9 @@
 
 use serde::Serialize;
 
+use super::Subject;
+use super::plan::{ChargePlan, Charges};
 use super::selector::Gate;
-use super::{ChargePlan, Charges, Subject};
 use weir_core::limit::clients::family_name;
 use weir_core::limit::{Charge, HeaderStyle, Hits, IdentityHasher, Limiter, Rule, UnixMillis, WindowState};
 use weir_settings::config::{Lacking, QuotaRule, select};

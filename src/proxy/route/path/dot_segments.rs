@@ -3,9 +3,9 @@
 //! Servers resolve all, some or none of them. They are harmless if every reading stays in one directory, and no route or rule
 //! distinguishes the paths in that directory.
 
-use crate::route::RouteState;
 use crate::route::matching::candidate::Wanted;
 use crate::route::matching::router::Router;
+use crate::route::state::RouteState;
 
 /// Whether no reading of the path that was `sent` can bypass a route or a rule. `route` takes its normal form.
 #[cold]

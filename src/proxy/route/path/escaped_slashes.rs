@@ -1,8 +1,8 @@
 //! Whether it makes a difference that encoded slashes are separators to some servers and data to others. Pure.
 
-use crate::route::RouteState;
 use crate::route::matching::candidate::Wanted;
 use crate::route::matching::router::Hit;
+use crate::route::state::RouteState;
 use weir_settings::path::RequestPath;
 
 /// Whether the request that is `wanted`, for `path`, comes to the same however its upstream reads that: to the same route, under

@@ -3,10 +3,10 @@
 //! Weir does not know the kind of its upstream, and forwards parameters unchanged. It therefore routes the path literally or without
 //! its parameters, whichever applies the restrictions of all readings.
 
-use crate::route::RouteState;
 use crate::route::matching::candidate::Wanted;
 use crate::route::matching::router::Hit;
-use crate::route::rewrite::headers::changed_path;
+use crate::route::rewrite::path::changed_path;
+use crate::route::state::RouteState;
 use weir_settings::config::{Forward, PathChange, PathMatch, RouteAction, RouteConfig, literal_prefix};
 use weir_settings::path::{
     EscapedSlashes, RequestPath, Written, last_parameter, normalize, parameter_readings, rooted,

@@ -15,7 +15,7 @@ use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName, Method};
 
 use super::*;
-use crate::rate_limit::charge::{ChargePlan, RuleBook};
+use crate::rate_limit::charge::plan::{ChargePlan, RuleBook};
 use weir_core::limit::{IdentityHasher, Rules};
 use weir_settings::config::{Config, PathMatch, UrlScheme};
 use weir_settings::consumers::Directory;

@@ -4,7 +4,9 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use http::StatusCode;
+use weir_settings::consumers::TokenRejection;
 
+use super::labels::{Outcome, RefusalReason, TransportFailure};
 use weir_io::metrics::{LATENCY_BUCKETS, bucket_of, micros};
 
 pub(crate) use weir_node::{Tallies, Tally};
@@ -54,5 +56,54 @@ impl Count {
 pub(crate) fn add_all<const N: usize>(sums: &mut [u64; N], counts: &[Count; N]) {
     for (sum, count) in sums.iter_mut().zip(counts) {
         *sum += count.0.load(Relaxed);
+    }
+}
+
+/// One worker's counters, alone on their cache lines.
+#[derive(Default)]
+#[repr(align(128))]
+pub(crate) struct Shard {
+    refused: [Count; RefusalReason::ALL.len()],
+    external_auth: [Count; Outcome::LABELS.len()],
+    tls_passthrough: [Count; Outcome::LABELS.len()],
+    tokens_rejected: [Count; TokenRejection::ALL.len()],
+    pub(crate) in_flight: Count,
+    pub(crate) connections: Count,
+    pub(crate) accepted: Count,
+    pub(crate) connections_refused: Count,
+    /// Requests rejected and connections closed because of the memory budget.
+    pub(crate) memory_rejected: Count,
+    pub(crate) memory_closed: Count,
+    /// The totals of [`Traffic`].
+    pub(crate) forwarded_untrusted: Count,
+    pub(crate) direct_connections: Count,
+    pub(crate) upstream_connections: Count,
+    pub(crate) tls_handshakes: Count,
+    /// Copies of requests that were sent, and that were not.
+    pub(crate) mirrored: Count,
+    pub(crate) mirrored_refused: Count,
+    transport_failures: [Count; TransportFailure::ALL.len()],
+}
+
+impl Shard {
+    /// Counts a request that is refused, beside its response.
+    pub(crate) fn refused(&self, reason: RefusalReason) {
+        self.refused[reason as usize].add(1);
+    }
+
+    pub(crate) fn token_rejected(&self, reason: TokenRejection) {
+        self.tokens_rejected[reason as usize].add(1);
+    }
+
+    pub(crate) fn tls_passthrough(&self, outcome: Outcome) {
+        self.tls_passthrough[outcome as usize].add(1);
+    }
+
+    pub(crate) fn external_auth(&self, outcome: Outcome) {
+        self.external_auth[outcome as usize].add(1);
+    }
+
+    pub(crate) fn transport_failed(&self, failure: TransportFailure) {
+        self.transport_failures[failure as usize].add(1);
     }
 }

@@ -1,7 +1,7 @@
 //! Listeners behind a balancer that says whose connection it passes on.
 
 use super::tls::{Authority, ONE};
-use crate::telemetry::metrics::registry::TransportFailure;
+use crate::telemetry::metrics::labels::TransportFailure;
 use crate::tests::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";

@@ -16,7 +16,7 @@ use tokio_rustls::rustls::{
 };
 
 use crate::server::reload::ReloadError;
-use crate::telemetry::metrics::registry::{ReloadOutcome, TransportFailure};
+use crate::telemetry::metrics::labels::{ReloadOutcome, TransportFailure};
 use crate::tests::*;
 
 static NEWEST: &[&SupportedProtocolVersion] = &[&TLS13];

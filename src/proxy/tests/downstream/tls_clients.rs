@@ -8,7 +8,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio_rustls::rustls::HandshakeKind;
 
 use super::tls::{Authority, GET, ONE, replace, secure, secured};
-use crate::telemetry::metrics::registry::{ReloadOutcome, TransportFailure};
+use crate::telemetry::metrics::labels::{ReloadOutcome, TransportFailure};
 use crate::tests::*;
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! What does not pass, and what the client hears of it.
 
-use crate::telemetry::metrics::registry::RefusalReason;
+use crate::telemetry::metrics::labels::RefusalReason;
 use crate::tests::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
@@ -242,7 +242,7 @@ async fn a_response_that_breaks_off_breaks_off_for_the_client_too() {
     .await;
     let failures = gateway.metrics().upstreams[0].failures;
     assert_eq!(
-        failures[crate::telemetry::metrics::registry::UpstreamFailure::Body as usize],
+        failures[crate::telemetry::metrics::labels::UpstreamFailure::Body as usize],
         1
     );
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use http::{HeaderMap, Request};
 use http_body_util::{BodyExt, Full};
 
-use crate::telemetry::metrics::registry::RefusalReason;
+use crate::telemetry::metrics::labels::RefusalReason;
 use crate::tests::access_log::{logged, next};
 use crate::tests::*;
 

@@ -1,6 +1,6 @@
 //! Who is to blame for a response that breaks off, or stands still: only servers are left out for it.
 
-use crate::telemetry::metrics::registry::UpstreamFailure;
+use crate::telemetry::metrics::labels::UpstreamFailure;
 use crate::tests::*;
 
 /// Begins its response before it has the request, and breaks it off if asked for `/breaks`.

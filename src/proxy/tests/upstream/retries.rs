@@ -353,11 +353,11 @@ async fn a_request_that_takes_too_long_in_all_is_given_up_before_and_after_its_r
     .await;
     let failures = gateway.metrics().upstreams[0].failures;
     assert_eq!(
-        failures[crate::telemetry::metrics::registry::UpstreamFailure::TotalTimeout as usize],
+        failures[crate::telemetry::metrics::labels::UpstreamFailure::TotalTimeout as usize],
         1
     );
     assert_eq!(
-        failures[crate::telemetry::metrics::registry::UpstreamFailure::BodyTimeout as usize],
+        failures[crate::telemetry::metrics::labels::UpstreamFailure::BodyTimeout as usize],
         1
     );
 }
@@ -388,7 +388,7 @@ async fn a_response_that_stands_still_is_broken_off_and_its_connection_closed() 
     .await;
     let failures = gateway.metrics().upstreams[0].failures;
     assert_eq!(
-        failures[crate::telemetry::metrics::registry::UpstreamFailure::BodyTimeout as usize],
+        failures[crate::telemetry::metrics::labels::UpstreamFailure::BodyTimeout as usize],
         1
     );
 }

@@ -6,7 +6,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
-use crate::telemetry::metrics::registry::{ReloadOutcome, UpstreamFailure};
+use crate::telemetry::metrics::labels::{ReloadOutcome, UpstreamFailure};
 use crate::tests::downstream::tls::{Authority, Issued, ONE, replace, secured};
 use crate::tests::*;
 

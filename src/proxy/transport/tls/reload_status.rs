@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::TlsError;
-use crate::telemetry::metrics::registry::{ProxyMetrics, ReloadOutcome};
+use crate::telemetry::metrics::labels::ReloadOutcome;
+use crate::telemetry::metrics::registry::ProxyMetrics;
 
 /// How the files of one listener or upstream stand.
 pub(crate) struct Renewal {

@@ -9,8 +9,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_rustls::client::TlsStream;
 
 use crate::transport::socket::Socket;
+use crate::transport::stream::Stream;
 
 /// A connection below HTTP and TLS.
 pub(crate) struct Wire {
@@ -94,6 +96,18 @@ impl AsyncWrite for Wire {
     ) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.socket).poll_write_vectored(cx, parts);
         self.wrote(polled)
+    }
+}
+
+/// A connection to an endpoint, ready for HTTP.
+pub(crate) type UpstreamStream = Stream<TlsStream<Wire>, Wire>;
+
+impl UpstreamStream {
+    pub(crate) fn wire(&mut self) -> &mut Wire {
+        match self {
+            Self::Plain(wire) => wire,
+            Self::Tls(stream) => stream.get_mut().0,
+        }
     }
 }
 

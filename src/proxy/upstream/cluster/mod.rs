@@ -4,6 +4,7 @@ mod consecutive_failures;
 pub(super) mod endpoint;
 pub(super) mod endpoint_set;
 mod health;
+pub(crate) mod manager;
 mod outlier_detection;
 pub(super) mod retry_budget;
 pub(super) mod snapshot;

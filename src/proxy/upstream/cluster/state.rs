@@ -19,7 +19,7 @@ use super::snapshot::{Place, Snapshot, Standing};
 use super::stats::{EndpointReading, UpstreamReading};
 use super::target::TargetInfo;
 use crate::telemetry::metrics::counter::{Count, add_all};
-use crate::telemetry::metrics::registry::UpstreamFailure;
+use crate::telemetry::metrics::labels::UpstreamFailure;
 use crate::transport::tls::{ClientIdentity, ClientTls, ClientTlsOptions, ServerCheck, TlsError};
 use crate::upstream::discovery::dns;
 use crate::upstream::discovery::dns::Resolution;

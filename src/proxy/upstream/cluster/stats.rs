@@ -1,6 +1,6 @@
 //! What operators see of upstreams.
 
-use crate::telemetry::metrics::registry::UpstreamFailure;
+use crate::telemetry::metrics::labels::UpstreamFailure;
 
 /// One upstream at about one time; counts are totals since it was configured.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -20,6 +20,7 @@ use super::algorithms::{RoundRobin, lesser_load};
 use super::hash_key::Sorted;
 use super::tried::Tried;
 use crate::runtime::ticks::Ticks;
+use crate::upstream::client::pending_queue::Queue;
 use crate::upstream::cluster::endpoint::Endpoint;
 use crate::upstream::cluster::snapshot::Snapshot;
 use crate::upstream::cluster::state::{Slot, UpstreamState};
@@ -27,7 +28,6 @@ use crate::upstream::cluster::target::Speaks;
 use crate::upstream::error::UpstreamError;
 use crate::upstream::pool::connect::connect;
 use crate::upstream::pool::endpoint_pool::{Pool, Reserved};
-use crate::upstream::pool::pending_queue::Queue;
 use crate::upstream::timeouts::Timeouts;
 use weir_settings::config::{Balance, UpstreamProtocol};
 

@@ -6,44 +6,21 @@ use std::os::fd::OwnedFd;
 use std::rc::Rc;
 
 use tokio::net::{TcpStream, UnixStream};
-use tokio_rustls::client::TlsStream;
 
-use super::endpoint_pool::{Lease, Ticket};
-use crate::protocol::http1::scanner::Limits;
+use super::endpoint_pool::Ticket;
+use super::lease::Lease;
 use crate::transport::socket::Socket;
 use crate::transport::stream::Stream;
 use crate::transport::tls::speaks_http2;
 use crate::upstream::client::http1::Line;
 use crate::upstream::client::http2;
 use crate::upstream::client::http2::liveness::Heard;
-use crate::upstream::client::socket::Wire;
+use crate::upstream::client::socket::{UpstreamStream, Wire};
 use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::cluster::target::Speaks;
 use crate::upstream::error::UpstreamError;
 use weir_io::sockets::is_of_this_machine;
 use weir_settings::config::Target;
-
-/// Largest response head: four times what browsers accept of cookies per site.
-pub(crate) const RESPONSE_HEAD_BYTES_MAX: u32 = 64 * 1024;
-/// What is let pass of a response's head. Anything goes as a body.
-pub(crate) const RESPONSE_LIMITS: Limits = Limits {
-    request_line_bytes_max: 0,
-    head_bytes_max: RESPONSE_HEAD_BYTES_MAX as usize,
-    fields_max: 100,
-    body_bytes_max: u64::MAX,
-};
-
-/// A connection to an endpoint, ready for HTTP.
-pub(crate) type UpstreamStream = Stream<TlsStream<Wire>, Wire>;
-
-impl UpstreamStream {
-    pub(crate) fn wire(&mut self) -> &mut Wire {
-        match self {
-            Self::Plain(wire) => wire,
-            Self::Tls(stream) => stream.get_mut().0,
-        }
-    }
-}
 
 impl Ticket {
     /// Opens a connection, for as long as the configuration allows.

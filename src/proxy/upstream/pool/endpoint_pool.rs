@@ -16,30 +16,19 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use http::Request;
-use tokio::task::spawn_local;
-
-use super::pending_queue::Queue;
-use super::pinned::Personal;
-use crate::protocol::body::{Progress, RequestBody};
-use crate::protocol::http2::responder::Reply;
+use super::lease::{Connection, Lease};
 use crate::runtime::ticks::Ticks;
-use crate::telemetry::metrics::registry::UpstreamFailure;
-use crate::upstream::client::body_timeout::Watch;
-use crate::upstream::client::http1::{FarEnd, Line};
+use crate::upstream::client::connection_count::Open;
+use crate::upstream::client::http1::Line;
 use crate::upstream::client::http2;
 use crate::upstream::client::http2::liveness::Silence;
-use crate::upstream::client::late_upload::LateUpload;
+use crate::upstream::client::http2::multiplexed::{Multiplexed, is_past};
+use crate::upstream::client::pending_queue::Queue;
 use crate::upstream::cluster::endpoint::Endpoint;
 use crate::upstream::cluster::state::{Slot, UpstreamState};
 use crate::upstream::cluster::target::{Speaks, TargetInfo};
 use crate::upstream::load_balancer::worker::Upstream;
-use crate::upstream::request::attempt::Sent;
 use weir_settings::config::Balance;
-
-/// Most requests that share one HTTP/2 connection, if the server allows as many: the least that RFC 9113 §6.5.2
-/// recommends. More would share one window, and one processor of the server.
-pub(crate) const STREAMS_MAX: usize = 100;
 
 /// A connection is not used in the last second before its server would end it, or in the last half of less: a request may be
 /// on its way for so long.
@@ -77,31 +66,9 @@ impl Idle {
     }
 }
 
-fn is_past(until: Option<Instant>) -> bool {
-    until.is_some_and(|until| until <= Instant::now())
-}
-
 /// How long a connection may be idle whose server ends it after `said`.
 fn before_end(said: Duration) -> Duration {
     said - END_MARGIN.min(said / 2)
-}
-
-/// An HTTP/2 connection.
-pub(crate) struct Multiplexed {
-    sender: http2::Sender,
-    in_use: Cell<usize>,
-    /// Streams that the server allows; one until it has said.
-    streams_max: Cell<usize>,
-    /// The server has said how many, or took too long to.
-    is_settled: Cell<bool>,
-    /// The server has said GOAWAY.
-    is_leaving: Cell<bool>,
-    /// A server that is silent for as long as a response may take gets no further requests, until it says anything.
-    silence: Rc<Silence>,
-    silence_max: Duration,
-    idle_since: Cell<u32>,
-    /// When it is over, once it is idle, before that is too long ago.
-    idle_until: Cell<Option<Instant>>,
 }
 
 /// A connection, or leave to make one.
@@ -255,40 +222,6 @@ impl Pool {
     }
 }
 
-impl Multiplexed {
-    /// Whether it is known how many streams the server allows.
-    pub(crate) fn is_settled(&self) -> bool {
-        self.is_settled.get()
-    }
-
-    /// Whether h2 opens no further streams.
-    pub(crate) fn is_closed(&self) -> bool {
-        self.sender.is_closed()
-    }
-
-    fn has_room(&self) -> bool {
-        self.in_use.get() < self.streams_max.get() && !self.is_closing()
-    }
-
-    /// Whether it takes no further requests, as far as is known.
-    fn is_closing(&self) -> bool {
-        self.sender.is_closed()
-            || self.is_leaving.get()
-            || self.silence.lasts(self.silence_max)
-            || self.is_past()
-    }
-
-    /// Whether it has been idle for as long as the configuration allows.
-    fn is_past(&self) -> bool {
-        self.in_use.get() == 0 && is_past(self.idle_until.get())
-    }
-
-    /// Whether it is of no use to anybody.
-    fn is_over(&self) -> bool {
-        self.sender.is_closed() || self.in_use.get() == 0 && self.is_closing()
-    }
-}
-
 /// Leave to open a connection. Counts as one until it is dropped.
 pub(crate) struct Ticket {
     pub(crate) pool: Rc<Pool>,
@@ -354,252 +287,6 @@ impl Drop for Ticket {
         if self.is_shared {
             self.pool.opens_shared.set(false);
             self.pool.queue.room_for_many();
-        }
-    }
-}
-
-/// One connection, counted for as long as it is open.
-pub(crate) struct Open(Rc<Pool>);
-
-impl Open {
-    /// The server allows this many streams on `connection`.
-    pub(crate) fn allow_streams(&self, connection: &Multiplexed, streams: usize) {
-        let former = connection.streams_max.replace(streams.min(STREAMS_MAX));
-        if connection.streams_max.get() != former {
-            self.settle(connection);
-        }
-    }
-
-    /// What is known of `connection` now is all that will be.
-    pub(crate) fn settle(&self, connection: &Multiplexed) {
-        connection.is_settled.set(true);
-        self.0.queue.room_for_many();
-    }
-}
-
-impl Drop for Open {
-    fn drop(&mut self) {
-        self.0.open.set(self.0.open.get() - 1);
-        self.0.queue.room_for_one();
-    }
-}
-
-/// A connection lent to one request. Dropping it closes the connection, unless others share it.
-pub(crate) struct Lease {
-    /// `None` once it was given back.
-    connection: Option<Connection>,
-    pool: Rc<Pool>,
-    /// It has carried a request before, and may have died since.
-    pub(crate) is_reused: bool,
-    /// When the response has to have ended.
-    pub(crate) deadline: Option<Instant>,
-    /// The longest pause in the body of the response.
-    pub(crate) idle_timeout: Duration,
-    /// The request is in flight until this is dropped.
-    pub(crate) carries_request: bool,
-    /// How far the body of the request has come, if it has one.
-    pub(crate) request: Option<Rc<Progress>>,
-    /// The server has answered in HTTP/1.0, which has no way to send a body whose
-    /// length is not known.
-    pub(crate) is_last: bool,
-    /// The response is a redirect or an error, so the server may not want the rest of the request.
-    pub(crate) is_rejected: bool,
-    /// How long the server keeps the connection without a request, if it says so.
-    pub(crate) keep_alive: Option<Duration>,
-    /// Whose it is from now on: somebody has signed in on it.
-    pub(crate) owner: Option<Rc<Personal>>,
-}
-
-enum Connection {
-    Http1(Line),
-    Http2(Rc<Multiplexed>, http2::Upload),
-}
-
-impl Lease {
-    fn new(pool: &Rc<Pool>, connection: Connection, is_reused: bool) -> Self {
-        if pool.counts_load() {
-            pool.endpoint.in_flight.fetch_add(1, Relaxed);
-        }
-        Self {
-            connection: Some(connection),
-            is_reused,
-            deadline: None,
-            idle_timeout: pool.state.config.idle_timeout,
-            carries_request: false,
-            request: None,
-            is_last: false,
-            is_rejected: false,
-            keep_alive: None,
-            owner: None,
-            pool: Rc::clone(pool),
-        }
-    }
-
-    /// A connection on which `owner` has signed in before.
-    pub(crate) fn personal(pool: &Rc<Pool>, line: Line, owner: &Rc<Personal>) -> Self {
-        let mut lease = Self::new(pool, Connection::Http1(line), true);
-        lease.owner = Some(Rc::clone(owner));
-        lease
-    }
-
-    fn shared(pool: &Rc<Pool>, connection: &Rc<Multiplexed>, is_reused: bool) -> Self {
-        connection.in_use.set(connection.in_use.get() + 1);
-        let connection = Connection::Http2(Rc::clone(connection), http2::Upload::default());
-        Self::new(pool, connection, is_reused)
-    }
-
-    pub(crate) fn pool(&self) -> &Rc<Pool> {
-        &self.pool
-    }
-
-    pub(crate) fn speaks(&self) -> Speaks {
-        match self.connection {
-            Some(Connection::Http2(..)) => Speaks::Http2,
-            _ => Speaks::Http1,
-        }
-    }
-
-    /// By which requests are sent.
-    pub(crate) fn by(&self) -> By<'_> {
-        match self
-            .connection
-            .as_ref()
-            .expect("only giving it back takes it away")
-        {
-            Connection::Http1(line) => By::Http1(line),
-            Connection::Http2(connection, upload) => By::Http2(connection, upload),
-        }
-    }
-
-    /// Whether the request body is still being sent.
-    pub(crate) fn is_uploading(&self) -> bool {
-        match self.by() {
-            By::Http1(line) => !line.is_ready(),
-            By::Http2(_, upload) => upload.is_running(),
-        }
-    }
-
-    /// Reports that the response has been read to its end. The connection is returned once the request has ended too.
-    pub(crate) fn release(mut self) {
-        let Some(progress) = self.request.take().filter(|_| self.is_uploading()) else {
-            return self.give_back();
-        };
-        let upload = LateUpload {
-            progress,
-            is_rejected: self.is_rejected,
-            idle_timeout: self.pool.state.config.idle_timeout,
-            deadline: self.deadline,
-        };
-        if self.owner.is_some()
-            && let By::Http1(line) = self.by()
-        {
-            // The client's next request must find its pinned connection, and waits for the upload there.
-            spawn_local(line.supervise(upload));
-            return self.give_back();
-        }
-        spawn_local(async move {
-            let has_ended = match self.by() {
-                By::Http1(line) => line.supervise(upload).await,
-                By::Http2(_, task) => upload.supervise(task.ended()).await,
-            };
-            if has_ended {
-                self.give_back();
-            }
-        });
-    }
-
-    fn give_back(mut self) {
-        let is_last = self.is_last;
-        if let Some(Connection::Http1(line)) = self.connection.take_if(|it| it.is_http1() && !is_last) {
-            match self.owner.take() {
-                Some(owner) => owner.keep(&self.pool, line),
-                None => self.pool.release(line, self.keep_alive),
-            }
-        }
-    }
-
-    /// The server's end of the connection, which has switched protocols; `None` where it cannot have, or is closed.
-    pub(crate) fn into_tunnel(mut self) -> Option<FarEnd> {
-        match self.connection.take_if(|it| it.is_http1()) {
-            Some(Connection::Http1(line)) => line.into_tunnel(),
-            _ => None,
-        }
-    }
-
-    /// How far the body of the request has come, if it has one.
-    pub(crate) fn request(&self) -> Option<&Progress> {
-        self.request.as_deref()
-    }
-
-    /// Whether no byte of the request had reached the server when it responded or ended the connection.
-    pub(crate) fn is_undelivered(&self) -> bool {
-        matches!(&self.connection, Some(Connection::Http1(line)) if line.is_undelivered())
-    }
-
-    /// Notes that the server takes no further requests over this connection.
-    pub(crate) fn leave(&self) {
-        if let Some(Connection::Http2(connection, _)) = &self.connection {
-            connection.is_leaving.set(true);
-        }
-    }
-
-    /// Notes that the server broke off a response.
-    pub(crate) fn failed(&self) {
-        self.pool.failed();
-    }
-
-    /// Counts a response that did not come to its end, whoever is to blame.
-    pub(crate) fn count(&self, failure: UpstreamFailure) {
-        self.pool.slot().failed(failure);
-    }
-
-    /// Watches over the body of the response.
-    pub(crate) fn watch(&self) -> Watch {
-        Watch::new(self.idle_timeout, self.deadline)
-    }
-}
-
-/// By which requests are sent.
-pub(crate) enum By<'l> {
-    Http1(&'l Line),
-    Http2(&'l Multiplexed, &'l http2::Upload),
-}
-
-impl Multiplexed {
-    /// Sends `request` at `now`, and returns a future for the response headers.
-    pub(crate) fn send(
-        &self,
-        request: Request<RequestBody>,
-        hints: Option<Arc<Reply>>,
-        upload: &http2::Upload,
-        now: Instant,
-    ) -> impl Future<Output = Sent> + use<> {
-        self.silence.ask(now);
-        self.sender.send(request, hints, upload)
-    }
-}
-
-impl Connection {
-    fn is_http1(&self) -> bool {
-        matches!(self, Self::Http1(_))
-    }
-}
-
-impl Drop for Lease {
-    fn drop(&mut self) {
-        let pool = &self.pool;
-        pool.slot().in_flight.sub(u64::from(self.carries_request));
-        if pool.counts_load() {
-            pool.endpoint.in_flight.fetch_sub(1, Relaxed);
-        }
-        if let Some(Connection::Http2(connection, _)) = self.connection.take() {
-            connection.in_use.set(connection.in_use.get() - 1);
-            connection.idle_since.set(pool.ticks.now());
-            let longest = pool.state.config.idle_connection_timeout;
-            connection
-                .idle_until
-                .set(longest.map(|longest| Instant::now() + longest));
-            pool.queue.room_for_one();
         }
     }
 }

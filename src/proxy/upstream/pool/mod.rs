@@ -2,5 +2,5 @@
 
 pub(super) mod connect;
 pub(crate) mod endpoint_pool;
-pub(super) mod pending_queue;
+pub(super) mod lease;
 pub(crate) mod pinned;

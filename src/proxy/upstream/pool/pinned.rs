@@ -8,7 +8,8 @@ use std::rc::Rc;
 
 use http::{HeaderMap, HeaderName, header};
 
-use super::endpoint_pool::{Lease, Pool};
+use super::endpoint_pool::Pool;
+use super::lease::Lease;
 use crate::protocol::headers::hop_by_hop::has;
 use crate::upstream::client::http1::Line;
 use crate::upstream::load_balancer::worker::Upstream;

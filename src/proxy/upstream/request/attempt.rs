@@ -9,60 +9,18 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::{Response, Version};
-use hyper::body::{Body, Frame, SizeHint};
+use hyper::body::Frame;
 
-use crate::protocol::body::{Progress, RequestBody};
+use crate::protocol::body::request::{Progress, RequestBody};
 use crate::protocol::headers::hop_by_hop::keep_alive_timeout;
-use crate::protocol::headers::writer::Lines;
-use crate::protocol::http2::recv_body::Inflow;
-use crate::protocol::http2::responder::Reply;
-use crate::upstream::client::{http1, http2};
-use crate::upstream::error::{Fault, Loss, UpstreamError};
-use crate::upstream::pool::endpoint_pool::Lease;
+use crate::upstream::client::message::{Content, Sent, Unanswered};
+use crate::upstream::error::{Loss, UpstreamError};
+use crate::upstream::pool::lease::Lease;
 
 /// An upstream's response, and the connection that still carries its body.
 pub(crate) struct Answer {
     pub(crate) response: Response<Content>,
     pub(crate) lease: Lease,
-}
-
-/// The body of an upstream's response, by the HTTP that it comes over.
-pub(crate) enum Content {
-    Http1(http1::Content),
-    Http2(Inflow),
-}
-
-impl Content {
-    /// The fields of its head that are not in the map, where [`Manner::takes_lines`].
-    pub(crate) fn take_lines(&mut self) -> Option<Lines> {
-        match self {
-            Self::Http1(content) => content.lines.take(),
-            Self::Http2(_) => None,
-        }
-    }
-}
-
-/// What goes with each sending of a request, beside its head and its body.
-#[derive(Default)]
-pub(crate) struct Manner {
-    /// More fields; only for an upstream that speaks nothing but HTTP/1.
-    pub(crate) lines: Lines,
-    /// Fields of the response that nobody looks at may stay out of its map.
-    pub(crate) takes_lines: bool,
-    /// Where to tell what the server says before its response, if the client can hear it.
-    pub(crate) hints: Option<Arc<Reply>>,
-    /// The request body is not kept for retries.
-    pub(crate) is_memory_short: bool,
-}
-
-/// What a connection makes of a request.
-pub(crate) type Sent = Result<Response<Content>, Unanswered>;
-
-/// A request that has no response.
-pub(crate) enum Unanswered {
-    /// Not a byte of it was written.
-    Unsent(RequestBody),
-    Failed(Fault),
 }
 
 /// How one exchange over one connection ended.
@@ -112,32 +70,6 @@ impl Patience {
                 }
                 _ => return Err(UpstreamError::ResponseTimeout),
             }
-        }
-    }
-}
-
-impl Body for Content {
-    type Data = Bytes;
-    type Error = Fault;
-
-    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
-        match self.get_mut() {
-            Self::Http1(content) => Pin::new(content).poll_frame(cx),
-            Self::Http2(inflow) => http2::poll_body(inflow, cx),
-        }
-    }
-
-    fn is_end_stream(&self) -> bool {
-        match self {
-            Self::Http1(content) => content.is_end_stream(),
-            Self::Http2(inflow) => inflow.is_end_stream(),
-        }
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        match self {
-            Self::Http1(content) => content.size_hint(),
-            Self::Http2(inflow) => inflow.size_hint(),
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::protocol::headers::writer::{ADDED_BYTES, Lines, is_looked_at};
 use crate::protocol::http1::buffer::spare::take_lines;
 use crate::protocol::http1::parsed_head::{TakenHead, Way, has_no_content, write_field};
 use crate::protocol::http1::{BodyReader, HeadScanner, Violation};
-use crate::upstream::pool::connect::RESPONSE_LIMITS;
+use crate::upstream::client::message::RESPONSE_LIMITS;
 
 /// Fields that a response gets on its way to the client, so that its map need not grow.
 const ADDED_FIELDS: usize = 12;

@@ -12,8 +12,8 @@ use crate::protocol::headers::hop_by_hop::says_close;
 use crate::protocol::http1::buffer::read::Unread;
 use crate::protocol::http1::buffer::write::Unsent;
 use crate::protocol::http1::{BodyReader, HeadScanner};
-use crate::upstream::pool::connect::UpstreamStream;
-use crate::upstream::pool::endpoint_pool::Open;
+use crate::upstream::client::connection_count::Open;
+use crate::upstream::client::socket::UpstreamStream;
 
 /// A connection that is open, and counted as long as it is.
 pub(super) type Opened = (UpstreamStream, Option<Open>);

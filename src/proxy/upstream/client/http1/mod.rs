@@ -21,15 +21,15 @@ use bytes::Bytes;
 use http::{Method, Request, Response, StatusCode};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::connection_count::Open;
 use super::late_upload::LateUpload;
-use crate::protocol::body::RequestBody;
+use super::message::{Manner, Sent, Unanswered};
+use super::socket::UpstreamStream;
+use crate::protocol::body::request::RequestBody;
 use crate::protocol::headers::writer::Lines;
 use crate::protocol::http2::responder::Reply;
 use crate::upstream::error::Fault;
-use crate::upstream::pool::connect::UpstreamStream;
-use crate::upstream::pool::endpoint_pool::Open;
 use crate::upstream::request::attempt;
-use crate::upstream::request::attempt::{Manner, Sent, Unanswered};
 use io::Wires;
 use upload::Upload;
 
@@ -144,7 +144,7 @@ impl Future for Exchange {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Sent> {
         let answered = ready!(self.get_mut().poll_response(cx));
-        let answered = answered.map(|response| response.map(attempt::Content::Http1));
+        let answered = answered.map(|response| response.map(super::message::Content::Http1));
         Poll::Ready(answered.map_err(Unanswered::Failed))
     }
 }

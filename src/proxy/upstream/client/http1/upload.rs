@@ -12,7 +12,7 @@ use hyper::body::Body as _;
 
 use super::head;
 use super::io::Wires;
-use crate::protocol::body::RequestBody;
+use crate::protocol::body::request::RequestBody;
 use crate::protocol::headers::hop_by_hop::content_length;
 use crate::protocol::http1::buffer::write::Unsent;
 use crate::protocol::http1::encoder::Encoder;

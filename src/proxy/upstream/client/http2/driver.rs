@@ -18,11 +18,12 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::Sender;
+use super::multiplexed::{Multiplexed, STREAMS_MAX};
 use crate::protocol::http2::read_budget::TurnLimited;
 use crate::protocol::http2::recv_body::Inflows;
 use crate::protocol::http2::{DATA_FRAME_BUDGET, RESET_STREAMS_MAX, SEND_BUFFER_BYTES};
-use crate::upstream::pool::connect::RESPONSE_HEAD_BYTES_MAX;
-use crate::upstream::pool::endpoint_pool::{Multiplexed, Open, STREAMS_MAX};
+use crate::upstream::client::connection_count::Open;
+use crate::upstream::client::message::RESPONSE_HEAD_BYTES_MAX;
 
 /// Receive window of a stream: 256 MB/s at a round-trip time of 0.5 ms. A slow client makes Weir buffer this much.
 const STREAM_WINDOW: u32 = 128 << 10;
@@ -154,9 +155,9 @@ mod tests {
 
     use super::super::Upload;
     use super::*;
-    use crate::protocol::body::RequestBody;
+    use crate::protocol::body::request::RequestBody;
+    use crate::upstream::client::message::Unanswered;
     use crate::upstream::error::{Loss, UpstreamError};
-    use crate::upstream::request::attempt::Unanswered;
 
     /// Sends a request that gets no response. Returns how it was lost, and after how many seconds.
     async fn lose_request(io: DuplexStream) -> (Option<Loss>, u64) {

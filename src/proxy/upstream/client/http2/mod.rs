@@ -2,6 +2,7 @@
 
 mod driver;
 pub(crate) mod liveness;
+pub(crate) mod multiplexed;
 
 use std::cell::RefCell;
 use std::future::{Future, poll_fn};
@@ -18,13 +19,13 @@ use http::{Request, Response};
 use hyper::body::{Body as _, Frame};
 use tokio::task::JoinHandle;
 
-use crate::protocol::body::RequestBody;
+use super::message::{Content, Sent, Unanswered};
+use crate::protocol::body::request::RequestBody;
 use crate::protocol::headers::hop_by_hop::content_length;
 use crate::protocol::http2::recv_body::{Inflow, Inflows};
 use crate::protocol::http2::responder::Reply;
 use crate::protocol::http2::send_body::Outflow;
 use crate::upstream::error::Fault;
-use crate::upstream::request::attempt::{Content, Sent, Unanswered};
 
 pub(crate) use driver::handshake;
 
@@ -128,16 +129,4 @@ fn poll_response(
         hints.hint(hint.status(), hint.headers());
     }
     response.poll_unpin(cx)
-}
-
-/// Returns the next frame of a response body.
-pub(crate) fn poll_body(
-    body: &mut Inflow,
-    cx: &mut Context<'_>,
-) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
-    body.poll_frame(cx).map_err(|error| match error.reason() {
-        // Passing this reason on would tell the client that the truncated response is complete (RFC 9113 §8.1).
-        Some(Reason::NO_ERROR) => Fault::Ended,
-        _ => error.into(),
-    })
 }

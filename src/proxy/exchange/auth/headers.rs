@@ -1,0 +1,31 @@
+//! TODO: the job of this module.
+
+use crate::protocol::headers::sanitize::drop_with_twins;
+use http::header;
+use http::header::{HeaderMap, HeaderValue};
+use weir_settings::config::ExternalAuth;
+
+/// What the authentication service contributes to a request and its response.
+#[derive(Default)]
+pub(crate) struct AuthHeaders {
+    /// The `copy_headers` that it returned.
+    copied: HeaderMap,
+    /// Its `Set-Cookie` values, which refresh or clear the client's session.
+    cookies: Vec<HeaderValue>,
+}
+
+impl AuthHeaders {
+    /// Replaces the `copy_headers` of a request. Those that the service did not return are removed.
+    pub(crate) fn apply_to_request(&self, config: &ExternalAuth, headers: &mut HeaderMap) {
+        for name in &config.copy_headers {
+            drop_with_twins(headers, name.as_str());
+        }
+        headers.extend(self.copied.clone());
+    }
+
+    pub(crate) fn apply_to_response(&self, headers: &mut HeaderMap) {
+        for cookie in &self.cookies {
+            headers.append(header::SET_COOKIE, cookie.clone());
+        }
+    }
+}

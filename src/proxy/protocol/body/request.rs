@@ -1,0 +1,197 @@
+//! TODO: the job of this module.
+
+use super::error::BodyError;
+use crate::protocol::body::inbound::Inbound;
+use crate::protocol::body::replay::Replay;
+use crate::protocol::body::upload::{ClientBody, Motion, Uploads};
+use crate::protocol::headers::sanitize::drop_untrusted_trailers;
+use bytes::Bytes;
+use hyper::body::{Body, Frame, SizeHint};
+use std::cell::Cell;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+use thiserror::Error;
+use tokio::time::Instant;
+
+/// The body of a request as it goes upstream.
+#[derive(Default)]
+pub(crate) enum RequestBody {
+    /// No body: the request may be sent again.
+    #[default]
+    Empty,
+    /// The client's body, and how far it has been passed on.
+    Streamed(Box<ClientBody>, Rc<Progress>),
+    /// The same, kept so that it can be sent again.
+    Replayed(Replay<ClientBody>, Rc<Progress>),
+}
+
+/// How far a streamed request body has come.
+#[derive(Default)]
+pub(crate) struct Progress {
+    frames: Cell<u64>,
+    moved_at: Cell<Option<Instant>>,
+    waiting: Cell<bool>,
+    failed: Cell<bool>,
+    exceeded: Cell<bool>,
+}
+
+impl Progress {
+    /// Frames passed on so far.
+    pub(crate) fn frames(&self) -> u64 {
+        self.frames.get()
+    }
+
+    /// When the last frame was passed on, or the body ended.
+    pub(crate) fn moved_at(&self) -> Option<Instant> {
+        self.moved_at.get()
+    }
+
+    /// The upstream would take more, but the client has not sent it.
+    pub(crate) fn waits_for_client(&self) -> bool {
+        self.waiting.get()
+    }
+
+    /// The client broke its body off.
+    pub(crate) fn failed(&self) -> bool {
+        self.failed.get()
+    }
+
+    /// The request ended before its body did, by the client's doing.
+    pub(crate) fn is_broken(&self) -> bool {
+        self.failed() || self.exceeded()
+    }
+
+    /// The client sent more than it may.
+    pub(crate) fn exceeded(&self) -> bool {
+        self.exceeded.get()
+    }
+
+    /// Takes note of what came of asking for a frame.
+    pub(crate) fn note(&self, polled: &Poll<Option<Result<Frame<Bytes>, BodyError>>>) {
+        match polled {
+            // The request goes on, in another sending.
+            Poll::Ready(Some(Err(BodyError::Superseded))) => return,
+            Poll::Ready(Some(Err(BodyError::TooLarge))) => self.exceeded.set(true),
+            Poll::Ready(Some(Ok(_))) => self.frames.set(self.frames.get() + 1),
+            Poll::Ready(Some(Err(_))) => self.failed.set(true),
+            Poll::Ready(None) | Poll::Pending => {}
+        }
+        self.waiting.set(polled.is_pending());
+        if polled.is_ready() {
+            self.moved_at.set(Some(Instant::now()));
+        }
+    }
+}
+
+impl RequestBody {
+    /// The body of a client's request, which may have so many bytes; `uploads` are those of its connection.
+    pub(crate) fn new(inbound: Inbound, uploads: &Rc<Uploads>, bytes_max: u64) -> Self {
+        if inbound.is_end_stream() {
+            return Self::Empty;
+        }
+        let body = ClientBody::new(inbound, uploads, bytes_max);
+        Self::Streamed(Box::new(body), Rc::default())
+    }
+
+    /// Removes `names` and their underscore variants from the trailers. Must be called before [`Self::keep`].
+    pub(crate) fn forbid_trailers(&mut self, names: &[http::HeaderName]) {
+        if let Self::Streamed(body, _) = self {
+            body.forbid_trailers(names);
+        }
+    }
+
+    /// Adds the size of each part to `counter`, once even if it is retried. Must be called before [`Self::keep`].
+    pub(crate) fn count_bytes(&mut self, counter: &Rc<Cell<u64>>) {
+        if let Self::Streamed(body, _) = self {
+            body.count_bytes(counter);
+        }
+    }
+
+    /// Has up to `bytes_max` of it kept while it goes upstream; with none, it is as it was.
+    pub(crate) fn keep(&mut self, bytes_max: usize) {
+        if bytes_max == 0 || !matches!(self, Self::Streamed(..)) {
+            return;
+        }
+        *self = match std::mem::take(self) {
+            Self::Streamed(body, progress) => Self::Replayed(Replay::new(*body, bytes_max), progress),
+            other => other,
+        };
+    }
+
+    /// A copy of it, once it has gone by whole; none where it has more than `bytes_max`, or breaks off. To be asked for before it is
+    /// read or kept.
+    pub(crate) fn copied(&mut self, bytes_max: usize) -> impl Future<Output = Option<Self>> + use<> {
+        let copy = match self {
+            Self::Streamed(body, _) => Some(body.copied(bytes_max)),
+            Self::Empty | Self::Replayed(..) => None,
+        };
+        async move {
+            let Some(copy) = copy else {
+                return Some(Self::Empty);
+            };
+            let gathered = copy.await.ok()?;
+            Some(Self::Replayed(ClientBody::replay(gathered), Rc::default()))
+        }
+    }
+
+    /// How the client sends it, if it has a stream of HTTP/2 and is not kept yet.
+    pub(crate) fn motion(&self) -> Option<Rc<Motion>> {
+        match self {
+            Self::Streamed(body, _) => body.motion(),
+            Self::Empty | Self::Replayed(..) => None,
+        }
+    }
+
+    /// How far it has come; `None` when there is none.
+    pub(crate) fn progress(&self) -> Option<Rc<Progress>> {
+        match self {
+            Self::Empty => None,
+            Self::Streamed(_, progress) | Self::Replayed(_, progress) => Some(Rc::clone(progress)),
+        }
+    }
+}
+
+impl Body for RequestBody {
+    type Data = Bytes;
+    type Error = BodyError;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+        let (mut polled, progress) = match &mut *self {
+            Self::Empty => return Poll::Ready(None),
+            Self::Streamed(body, progress) => (Pin::new(&mut **body).poll_frame(cx), progress),
+            Self::Replayed(replay, progress) => (Pin::new(replay).poll_frame(cx), progress),
+        };
+        drop_untrusted(&mut polled);
+        progress.note(&polled);
+        polled
+    }
+
+    fn is_end_stream(&self) -> bool {
+        match self {
+            Self::Empty => true,
+            Self::Streamed(body, _) => body.is_end_stream(),
+            Self::Replayed(replay, _) => replay.is_end_stream(),
+        }
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match self {
+            Self::Empty => SizeHint::with_exact(0),
+            Self::Streamed(body, _) => body.size_hint(),
+            Self::Replayed(replay, _) => replay.size_hint(),
+        }
+    }
+}
+
+/// Trailers say nothing that Weir vouches for in the head.
+fn drop_untrusted<E>(polled: &mut Poll<Option<Result<Frame<Bytes>, E>>>) {
+    if let Poll::Ready(Some(Ok(frame))) = polled
+        && let Some(trailers) = frame.trailers_mut()
+    {
+        drop_untrusted_trailers(trailers);
+    }
+}

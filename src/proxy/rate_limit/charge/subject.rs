@@ -1,0 +1,33 @@
+//! TODO: the job of this module.
+
+use crate::transport::tls::client_cert::ClientCertificate;
+use http::{HeaderMap, Method};
+use std::net::IpAddr;
+use weir_settings::consumers::Caller;
+
+/// The identities that a request can be counted under.
+pub(crate) struct Subject<'r> {
+    /// The client's address.
+    pub(crate) client: IpAddr,
+    /// Whom it is from, where the route asks.
+    pub(crate) caller: Option<Caller<'r>>,
+    /// The verified certificate of its connection.
+    pub(crate) certificate: &'r ClientCertificate,
+    /// The model of an LLM request, in lowercase.
+    pub(crate) model: Option<&'r str>,
+    pub(crate) method: &'r Method,
+    /// The request's header fields, as the client sent them.
+    pub(crate) headers: &'r HeaderMap,
+    /// The host that the request is for, as routes match it.
+    pub(crate) host: &'r str,
+    /// The path that selectors match.
+    pub(crate) path: &'r str,
+    /// The path as it is counted.
+    pub(crate) counted_path: &'r str,
+    /// As it was sent, without the question mark; may be empty.
+    pub(crate) query: &'r str,
+    /// The name of the route that takes the request.
+    pub(crate) route: &'r str,
+    /// The name of the upstream that it goes to, if it goes to one.
+    pub(crate) upstream: Option<&'r str>,
+}

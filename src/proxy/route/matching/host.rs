@@ -1,0 +1,26 @@
+//! TODO: the job of this module.
+
+use std::borrow::Cow;
+
+/// The name in `host`, which may have a port, a dot at its end and any case.
+pub(crate) fn host_name(host: &str) -> Cow<'_, str> {
+    let host = without_port(host);
+    let host = host.strip_suffix('.').unwrap_or(host);
+    // Without an early exit, so that it is done in vectors.
+    let has_capitals = host
+        .bytes()
+        .fold(false, |has, byte| has | byte.is_ascii_uppercase());
+    if has_capitals {
+        Cow::Owned(host.to_ascii_lowercase())
+    } else {
+        Cow::Borrowed(host)
+    }
+}
+
+/// `host` of `host`, `host:port`, `[v6]` and `[v6]:port`.
+pub(crate) fn without_port(host: &str) -> &str {
+    match memchr::memrchr2(b':', b']', host.as_bytes()) {
+        Some(at) if host.as_bytes().get(at) == Some(&b':') => host.get(..at).unwrap_or(host),
+        _ => host,
+    }
+}

@@ -1,0 +1,164 @@
+//! TODO: the job of this module.
+
+use crate::local_reply::refusal::Refusal;
+use crate::protocol::headers::title_case::Capitals;
+use crate::route::action::{Action, UpstreamsByName};
+use crate::route::destination::{Counted, Destination, Split};
+use crate::route::direct_response::OwnAnswer;
+use crate::route::llm::LlmRoute;
+use crate::route::policy::authentication::Authentication;
+use crate::route::policy::checks::{Marks, Terms, Visitor};
+use crate::route::rewrite;
+use http::{HeaderMap, Method};
+use std::borrow::Cow;
+use std::iter;
+use std::net::IpAddr;
+use weir_settings::config::{BasicAuth, ExternalAuth, ResponseChanges, RouteAction, RouteConfig};
+
+/// One route, with what is known of its requests beforehand.
+pub(crate) struct RouteState {
+    pub(crate) name: String,
+    /// What it changes of responses, if anything.
+    response_changes: Option<Box<ResponseChanges>>,
+    /// How the names of their fields are spelt, where that is in capitals.
+    pub(crate) capitals: Capitals,
+    /// How its requests prove whom they are from.
+    pub(crate) authentication: Option<Authentication>,
+    /// Its external authentication, with the index of that service's upstream.
+    pub(crate) external_auth: Option<Box<(usize, ExternalAuth)>>,
+    pub(crate) basic_auth: Option<Box<BasicAuth>>,
+    pub(crate) tls_passthrough: bool,
+    pub(crate) llm: Option<Box<LlmRoute>>,
+    /// Where its requests go; of those that several share, where they are before one of these takes them, and where none does.
+    pub(crate) destination: Destination,
+    split: Option<Box<Split>>,
+    terms: Option<Box<Terms>>,
+}
+
+impl RouteState {
+    /// Its requests are `counted` by the name of their upstream, if they have one.
+    ///
+    /// # Panics
+    /// If the route names none of `upstreams`; a checked configuration has it.
+    pub(crate) fn new(
+        config: &RouteConfig,
+        upstreams: &UpstreamsByName<'_>,
+        authentication: Option<Authentication>,
+        counted: impl Fn(Option<&str>) -> Counted,
+    ) -> Self {
+        let action = Action::new(config, upstreams);
+        let split = match &config.action {
+            RouteAction::Split(parts) => Some(Split::new(config, parts, upstreams, &counted)),
+            _ => None,
+        };
+        let changes = Some(&config.response_headers).filter(|changes| !changes.headers.is_empty());
+        let with_upstream = |auth: &ExternalAuth| {
+            let upstream = upstreams.get(auth.upstream.as_str());
+            let (index, _) = upstream.expect("a validated configuration has the upstream of `external_auth`");
+            Box::new((*index, auth.clone()))
+        };
+        Self {
+            external_auth: config.terms.external_auth.as_ref().map(with_upstream),
+            basic_auth: config.terms.basic_auth.clone().map(Box::new),
+            tls_passthrough: config.terms.tls_passthrough,
+            llm: None,
+            destination: Destination::new(counted(config.upstream()), action),
+            split: split.map(Box::new),
+            terms: Terms::new(&config.terms),
+            name: config.name.clone(),
+            capitals: Capitals::new(&config.response_headers.headers.spellings),
+            response_changes: changes.cloned().map(Box::new),
+            authentication,
+        }
+    }
+
+    /// Overrides the `idle_timeout` of its upstreams, if the route has a `timeout` of its own.
+    pub(crate) fn with_idle_timeout(mut self, timeout: Option<std::time::Duration>) -> Self {
+        if let Some(timeout) = timeout {
+            let among = self.split.iter_mut().flat_map(|split| &mut split.among);
+            for destination in among.chain([&mut self.destination]) {
+                destination.set_idle_timeout(timeout);
+            }
+        }
+        self
+    }
+
+    /// Where the next request goes. Where several share them, `turn` says which of these gets it.
+    pub(crate) fn next_destination(&self, turn: impl FnOnce(&Split) -> Option<usize>) -> &Destination {
+        let Some(split) = &self.split else {
+            return &self.destination;
+        };
+        let next = turn(split).and_then(|place| split.among.get(place));
+        next.unwrap_or(&self.destination)
+    }
+
+    /// Every place that its requests may go to.
+    pub(crate) fn destinations(&self) -> impl Iterator<Item = &Destination> {
+        let among = self.split.iter().flat_map(|split| &split.among);
+        iter::once(&self.destination).chain(among)
+    }
+
+    /// Whether the request meets the route's terms; an answer if it was only asked about them.
+    ///
+    /// # Errors
+    /// When it does not.
+    pub(crate) fn admit(
+        &self,
+        request: (&Method, &HeaderMap),
+        visitor: &impl Visitor,
+        marks: &mut Marks,
+    ) -> Result<Option<OwnAnswer>, Refusal> {
+        match &self.terms {
+            Some(terms) => terms.admit(request, visitor, marks),
+            None => Ok(None),
+        }
+    }
+
+    /// Whether its `ip_restriction` admits `client`.
+    pub(crate) fn admits_address(&self, client: IpAddr) -> bool {
+        self.terms
+            .as_ref()
+            .is_none_or(|terms| terms.admits_address(client))
+    }
+
+    /// Whether its `user_agents` admits a request with `headers`.
+    pub(crate) fn admits_agent(&self, headers: &HeaderMap) -> bool {
+        self.terms
+            .as_ref()
+            .is_none_or(|terms| terms.admits_agent(headers))
+    }
+
+    /// The most bytes that the route allows the body of a request.
+    pub(crate) fn body_bytes_max(&self) -> Option<u64> {
+        self.terms.as_ref()?.body_bytes_max()
+    }
+
+    /// Whether it may look at any field of a request on its way upstream.
+    pub(crate) fn looks_at_requests(&self) -> bool {
+        self.terms.is_some() || self.authentication.is_some()
+    }
+
+    /// Whether it may look at any field of a response.
+    pub(crate) fn looks_at_responses(&self) -> bool {
+        self.terms.is_some() || self.response_changes.is_some()
+    }
+
+    /// Adds to a request that goes upstream what it was marked with.
+    pub(crate) fn mark_request(&self, marks: &Marks, headers: &mut HeaderMap) {
+        if let Some(terms) = &self.terms {
+            terms.mark_request(marks, headers);
+        }
+    }
+
+    /// Makes the changes that the route makes to responses; `is_refusal` tells an error of Weir's own.
+    pub(crate) fn change_response(&self, marks: &Marks, headers: &mut HeaderMap, is_refusal: bool) {
+        if let Some(terms) = &self.terms {
+            terms.mark_response(marks, headers);
+        }
+        if let Some(changes) = &self.response_changes
+            && (changes.always || !is_refusal)
+        {
+            rewrite::headers::apply(&changes.headers, headers);
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! TODO: the job of this module.
+
+use crate::protocol::body::request::RequestBody;
+use crate::protocol::http2::responder::Reply;
+use crate::upstream::client::http2;
+use crate::upstream::client::http2::liveness::Silence;
+use crate::upstream::client::message::Sent;
+use http::Request;
+use std::cell::Cell;
+use std::future::Future;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// Most requests that share one HTTP/2 connection, if the server allows as many: the least that RFC 9113 §6.5.2
+/// recommends. More would share one window, and one processor of the server.
+pub(crate) const STREAMS_MAX: usize = 100;
+
+pub(crate) fn is_past(until: Option<Instant>) -> bool {
+    until.is_some_and(|until| until <= Instant::now())
+}
+
+/// An HTTP/2 connection.
+pub(crate) struct Multiplexed {
+    sender: http2::Sender,
+    in_use: Cell<usize>,
+    /// Streams that the server allows; one until it has said.
+    streams_max: Cell<usize>,
+    /// The server has said how many, or took too long to.
+    is_settled: Cell<bool>,
+    /// The server has said GOAWAY.
+    is_leaving: Cell<bool>,
+    /// A server that is silent for as long as a response may take gets no further requests, until it says anything.
+    silence: Rc<Silence>,
+    silence_max: Duration,
+    idle_since: Cell<u32>,
+    /// When it is over, once it is idle, before that is too long ago.
+    idle_until: Cell<Option<Instant>>,
+}
+
+impl Multiplexed {
+    /// Whether it is known how many streams the server allows.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.is_settled.get()
+    }
+
+    /// Whether h2 opens no further streams.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.sender.is_closed()
+    }
+
+    fn has_room(&self) -> bool {
+        self.in_use.get() < self.streams_max.get() && !self.is_closing()
+    }
+
+    /// Whether it takes no further requests, as far as is known.
+    fn is_closing(&self) -> bool {
+        self.sender.is_closed()
+            || self.is_leaving.get()
+            || self.silence.lasts(self.silence_max)
+            || self.is_past()
+    }
+
+    /// Whether it has been idle for as long as the configuration allows.
+    fn is_past(&self) -> bool {
+        self.in_use.get() == 0 && is_past(self.idle_until.get())
+    }
+
+    /// Whether it is of no use to anybody.
+    fn is_over(&self) -> bool {
+        self.sender.is_closed() || self.in_use.get() == 0 && self.is_closing()
+    }
+}
+
+impl Multiplexed {
+    /// Sends `request` at `now`, and returns a future for the response headers.
+    pub(crate) fn send(
+        &self,
+        request: Request<RequestBody>,
+        hints: Option<Arc<Reply>>,
+        upload: &http2::Upload,
+        now: Instant,
+    ) -> impl Future<Output = Sent> + use<> {
+        self.silence.ask(now);
+        self.sender.send(request, hints, upload)
+    }
+}

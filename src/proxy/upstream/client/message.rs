@@ -1,0 +1,105 @@
+//! TODO: the job of this module.
+
+use crate::protocol::body::request::RequestBody;
+use crate::protocol::headers::writer::Lines;
+use crate::protocol::http1::Limits;
+use crate::protocol::http2::recv_body::Inflow;
+use crate::protocol::http2::responder::Reply;
+use crate::upstream::client::{http1, http2};
+use crate::upstream::error::Fault;
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use h2::Reason;
+use http::Response;
+use hyper::body::{Body as _, Body, Frame, SizeHint};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+/// The body of an upstream's response, by the HTTP that it comes over.
+pub(crate) enum Content {
+    Http1(http1::Content),
+    Http2(Inflow),
+}
+
+impl Content {
+    /// The fields of its head that are not in the map, where [`Manner::takes_lines`].
+    pub(crate) fn take_lines(&mut self) -> Option<Lines> {
+        match self {
+            Self::Http1(content) => content.lines.take(),
+            Self::Http2(_) => None,
+        }
+    }
+}
+
+/// What goes with each sending of a request, beside its head and its body.
+#[derive(Default)]
+pub(crate) struct Manner {
+    /// More fields; only for an upstream that speaks nothing but HTTP/1.
+    pub(crate) lines: Lines,
+    /// Fields of the response that nobody looks at may stay out of its map.
+    pub(crate) takes_lines: bool,
+    /// Where to tell what the server says before its response, if the client can hear it.
+    pub(crate) hints: Option<Arc<Reply>>,
+    /// The request body is not kept for retries.
+    pub(crate) is_memory_short: bool,
+}
+
+/// What a connection makes of a request.
+pub(crate) type Sent = Result<Response<Content>, Unanswered>;
+
+/// A request that has no response.
+pub(crate) enum Unanswered {
+    /// Not a byte of it was written.
+    Unsent(RequestBody),
+    Failed(Fault),
+}
+
+impl Body for Content {
+    type Data = Bytes;
+    type Error = Fault;
+
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
+        match self.get_mut() {
+            Self::Http1(content) => Pin::new(content).poll_frame(cx),
+            Self::Http2(inflow) => poll_body(inflow, cx),
+        }
+    }
+
+    fn is_end_stream(&self) -> bool {
+        match self {
+            Self::Http1(content) => content.is_end_stream(),
+            Self::Http2(inflow) => inflow.is_end_stream(),
+        }
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match self {
+            Self::Http1(content) => content.size_hint(),
+            Self::Http2(inflow) => inflow.size_hint(),
+        }
+    }
+}
+
+/// Returns the next frame of a response body.
+pub(crate) fn poll_body(
+    body: &mut Inflow,
+    cx: &mut Context<'_>,
+) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
+    body.poll_frame(cx).map_err(|error| match error.reason() {
+        // Passing this reason on would tell the client that the truncated response is complete (RFC 9113 §8.1).
+        Some(Reason::NO_ERROR) => Fault::Ended,
+        _ => error.into(),
+    })
+}
+
+/// Largest response head: four times what browsers accept of cookies per site.
+pub(crate) const RESPONSE_HEAD_BYTES_MAX: u32 = 64 * 1024;
+
+/// What is let pass of a response's head. Anything goes as a body.
+pub(crate) const RESPONSE_LIMITS: Limits = Limits {
+    request_line_bytes_max: 0,
+    head_bytes_max: RESPONSE_HEAD_BYTES_MAX as usize,
+    fields_max: 100,
+    body_bytes_max: u64::MAX,
+};
