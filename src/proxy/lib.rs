@@ -32,12 +32,6 @@ mod upstream;
 #[cfg(test)]
 mod tests;
 
-use std::io;
-use std::net::SocketAddr;
-use std::sync::{Arc, mpsc};
-use std::thread::JoinHandle;
-use std::time::Duration;
-
 pub use downstream::proxy_protocol;
 pub use protocol::http1;
 pub use rate_limit::usage;
@@ -48,7 +42,6 @@ pub use telemetry::access_log::AccessLog;
 pub use telemetry::metrics::labels::{RefusalReason, ReloadOutcome, TransportFailure, UpstreamFailure};
 pub use telemetry::metrics::registry::{CertificateReading, ProxyMetrics, ProxySnapshot, RouteReading};
 pub use telemetry::trace::RequestTracer;
-use tokio::sync::{oneshot, watch};
 pub use transport::tls::{FileFinding, TlsError, inspect_files};
 pub use upstream::cluster::stats::{EndpointReading, UpstreamReading};
 pub use upstream::discovery::services::ServiceAddresses;
@@ -56,9 +49,3 @@ pub use weir_io::metrics::LATENCY_BUCKETS;
 pub use weir_node::DenialReading;
 pub use weir_node::admission::{Announced, OnDue, WaitEnd};
 pub use weir_settings::client_ip;
-
-use state::generation::{Edition, InForce};
-use state::jwks::IssuerWatch;
-use state::listeners::{Bound, Listening};
-use transport::tls::watcher::{Certificates, Watch};
-use upstream::maintenance::thread::Attendance;

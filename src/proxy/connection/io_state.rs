@@ -6,10 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering::Re
 
 use crate::protocol::http1::Violation;
 
-/// No violation.
-const NONE: u8 = u8::MAX;
-
 /// Shared by a connection and its transport.
+#[derive(Default)]
 pub(crate) struct ConnectionIo {
     /// Reads and writes that moved bytes.
     reads: AtomicU32,
@@ -20,7 +18,7 @@ pub(crate) struct ConnectionIo {
     is_blocked: AtomicBool,
     /// Bytes of what was written that the client had not taken when a write last moved none.
     untaken: AtomicU64,
-    /// Why a body broke off.
+    /// One more than the index of the first violation in [`Violation::ALL`]; zero for none.
     broken: AtomicU8,
     /// A request body is in progress, and the client has sent nothing more of it.
     is_starving: AtomicBool,
@@ -35,27 +33,6 @@ pub(crate) struct ConnectionIo {
     data_frames: AtomicU32,
     /// HTTP/2 streams that the client opened and that got no response, less those forgiven.
     unanswered: AtomicU32,
-}
-
-impl Default for ConnectionIo {
-    fn default() -> Self {
-        Self {
-            reads: AtomicU32::new(0),
-            writes: AtomicU32::new(0),
-            written: AtomicU64::new(0),
-            is_blocked: AtomicBool::new(false),
-            untaken: AtomicU64::new(0),
-            broken: AtomicU8::new(NONE),
-            is_starving: AtomicBool::new(false),
-            is_in_body: AtomicBool::new(false),
-            body_bytes: AtomicU64::new(0),
-            is_lingering: AtomicBool::new(false),
-            is_cut: AtomicBool::new(false),
-            spent: AtomicU32::new(0),
-            data_frames: AtomicU32::new(0),
-            unanswered: AtomicU32::new(0),
-        }
-    }
 }
 
 impl ConnectionIo {
@@ -112,15 +89,14 @@ impl ConnectionIo {
 
     /// Why the body in progress breaks off, if it does.
     pub(crate) fn broken(&self) -> Option<Violation> {
-        Violation::ALL
-            .get(usize::from(self.broken.load(Relaxed)))
-            .copied()
+        let index = self.broken.load(Relaxed).checked_sub(1)?;
+        Violation::ALL.get(usize::from(index)).copied()
     }
 
     /// Has the body in progress break off, if it has not yet.
     pub(crate) fn break_off(&self, violation: Violation) {
         if self.broken().is_none() {
-            self.broken.store(violation as u8, Relaxed);
+            self.broken.store(violation as u8 + 1, Relaxed);
         }
     }
 

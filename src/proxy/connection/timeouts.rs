@@ -89,6 +89,7 @@ pub(crate) enum Finding {
 }
 
 /// What is known of how a connection moves. Begins with a connection that has sent nothing.
+#[derive(Default)]
 pub(crate) struct Pace {
     /// The tick at which the last request ended, or the connection began.
     quiet_since: Cell<u32>,
@@ -120,19 +121,8 @@ impl Pace {
     pub(crate) fn new(now: u32) -> Self {
         Self {
             quiet_since: Cell::new(now),
-            has_served: Cell::new(false),
-            reads_when_quiet: Cell::new(0),
-            head_since: Cell::new(None),
-            is_http2: Cell::new(false),
-            is_tunnel: Cell::new(false),
-            has_response: Cell::new(false),
-            receiving: Rate::default(),
-            told: Cell::new(0),
-            waiting: Cell::new(0),
-            sending: Rate::default(),
-            was_blocked: Cell::new(false),
-            lingers_since: Cell::new(None),
             moved: Cell::new((now, 0)),
+            ..Self::default()
         }
     }
 

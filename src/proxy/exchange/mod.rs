@@ -39,46 +39,11 @@ mod debug_events;
 mod forward;
 pub(crate) mod llm;
 mod mirror;
-pub(crate) mod pipeline;
+mod pipeline;
 mod report;
 mod request;
 pub(crate) mod response;
 mod routing;
 
-use std::ops::ControlFlow;
-use std::pin::pin;
-use std::rc::Rc;
-
-use http::{Request, Response};
-use pipeline::serve;
-
-use super::connection::{Connection, InFlight};
-use crate::protocol::body::Inbound;
-use crate::protocol::body::discard::discard;
-#[cfg(doc)]
-use crate::runtime::deferred::Deferred;
-use crate::runtime::deferred::{Boxed, boxed};
-use forward::Outbound;
-use pipeline::decide;
-use report::Report;
-use request::context::Received;
-use response::reply::{Answered, OwnReply, Passed};
-
-pub(super) use response::body::{ResponseBody, ResponseError};
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_waiting_request_holds_little_state() {
-        fn size_of_future<F>(_: fn(Rc<Connection>, Request<Inbound>) -> F) -> usize {
-            size_of::<F>()
-        }
-        let bytes = size_of_future(serve);
-        assert!(
-            bytes <= 2560,
-            "{bytes} bytes: keep large values out of the future"
-        );
-    }
-}
+pub(crate) use pipeline::{Served, serve};
+pub(crate) use response::body::{ResponseBody, ResponseError};

@@ -177,3 +177,20 @@ fn conclude<'r>(
         answered.response
     }))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_waiting_request_holds_little_state() {
+        fn size_of_future<F>(_: fn(Rc<Connection>, Request<Inbound>) -> F) -> usize {
+            size_of::<F>()
+        }
+        let bytes = size_of_future(serve);
+        assert!(
+            bytes <= 2560,
+            "{bytes} bytes: keep large values out of the future"
+        );
+    }
+}

@@ -35,6 +35,7 @@ impl Prepared {
 }
 
 /// What a route answers by itself.
+#[derive(Default)]
 pub(crate) struct OwnAnswer {
     status: StatusCode,
     content_type: Option<HeaderValue>,
@@ -48,11 +49,8 @@ impl OwnAnswer {
     /// An answer that says all in its head.
     pub(crate) fn fields(fields: HeaderMap) -> Self {
         Self {
-            status: StatusCode::OK,
-            content_type: None,
-            location: None,
             fields,
-            body: Bytes::new(),
+            ..Self::default()
         }
     }
 
@@ -69,10 +67,8 @@ impl OwnAnswer {
     pub(crate) fn redirect(status: StatusCode, location: HeaderValue) -> Self {
         Self {
             status,
-            content_type: None,
             location: Some(location),
-            fields: HeaderMap::new(),
-            body: Bytes::new(),
+            ..Self::default()
         }
     }
 

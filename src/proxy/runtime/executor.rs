@@ -6,11 +6,7 @@ use std::future::Future;
 #[derive(Clone, Copy)]
 pub(crate) struct LocalExecutor;
 
-impl<F> hyper::rt::Executor<F> for LocalExecutor
-where
-    F: Future + 'static,
-    F::Output: 'static,
-{
+impl<F: Future + 'static> hyper::rt::Executor<F> for LocalExecutor {
     fn execute(&self, future: F) {
         tokio::task::spawn_local(future);
     }

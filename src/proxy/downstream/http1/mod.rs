@@ -18,7 +18,7 @@ use super::linger::{await_delivery, linger};
 use super::preface::Prefixed;
 use crate::connection::{Connection, InFlight, Tunnel};
 use crate::exchange;
-use crate::exchange::pipeline::Served;
+use crate::exchange::Served;
 use crate::exchange::response::body::ResponseBody;
 use crate::protocol::body::{Inbound, MessageBody};
 use crate::protocol::headers::title_case::Capitals;
@@ -85,7 +85,7 @@ impl Client {
         // Boxed, so that an idle connection does not hold the state of a request. Allocating first avoids a copy of that state.
         let serving = Box::write(
             Box::new_uninit(),
-            crate::exchange::pipeline::serve(Rc::clone(&self.connection), request),
+            crate::exchange::serve(Rc::clone(&self.connection), request),
         );
         Poll::Ready(Some((Box::into_pin(serving), form)))
     }

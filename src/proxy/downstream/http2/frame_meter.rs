@@ -56,7 +56,7 @@ pub(crate) enum Fault {
 }
 
 /// Weighs the frames of one connection (RFC 9113 §4.1). Pure.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct FrameMeter {
     /// Bytes before the next frame's head.
     skip: usize,
@@ -82,16 +82,7 @@ impl FrameMeter {
     pub(crate) fn new() -> Self {
         Self {
             skip: PREFACE_BYTES,
-            head: [0; HEAD_BYTES],
-            filled: 0,
-            setting: [0; SETTING_BYTES],
-            setting_filled: 0,
-            streams: ClientStreams::default(),
-            is_in_block: false,
-            opened: 0,
-            credit: 0,
-            data_bytes: 0,
-            answers: 0,
+            ..Self::default()
         }
     }
 
@@ -238,9 +229,7 @@ impl FrameMeter {
         }
         Ok(())
     }
-}
 
-impl FrameMeter {
     /// Keeps track of the streams that a client has yet to end.
     fn follow(&mut self, kind: u8, ends: bool, stream: u32) -> Result<(), Fault> {
         let followed = match kind {

@@ -16,7 +16,7 @@ use hyper::body::{Body as _, Frame};
 use super::send_timeout::SendTimeout;
 use crate::connection::{Connection, Signal};
 use crate::exchange;
-use crate::exchange::pipeline::Served;
+use crate::exchange::Served;
 use crate::exchange::response::body::{ResponseBody, ResponseError};
 use crate::protocol::body::{Inbound, StreamBody};
 use crate::protocol::headers::expect::waits_for_leave;
@@ -58,7 +58,7 @@ pub(crate) fn begin(
     // Boxed, because tokio moves the future of a task several times. Allocating first avoids another copy.
     let serving = Box::into_pin(Box::write(
         Box::new_uninit(),
-        crate::exchange::pipeline::serve(Rc::clone(connection), request),
+        crate::exchange::serve(Rc::clone(connection), request),
     ));
     let connection = Rc::clone(connection);
     tokio::task::spawn_local(async move {

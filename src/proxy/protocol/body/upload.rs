@@ -23,6 +23,7 @@ use crate::protocol::headers::sanitize::drop_with_twins;
 ///
 /// A connection of HTTP/1 knows how its bodies move. Over HTTP/2 this tells, and leaves what its reader does
 /// not want to be discarded.
+#[derive(Default)]
 pub(crate) struct ClientBody {
     /// `None` once it has ended.
     inbound: Option<Inbound>,
@@ -194,15 +195,7 @@ impl ClientBody {
 
     /// What was `gathered` of one, as if it came anew.
     pub(crate) fn replay(gathered: Gathered) -> Replay<Self> {
-        let ended = Self {
-            inbound: None,
-            left: 0,
-            stream: None,
-            copiers: Vec::new(),
-            forbidden_trailers: Box::default(),
-            received: None,
-        };
-        Replay::of(ended, gathered)
+        Replay::of(Self::default(), gathered)
     }
 
     /// Shows those who take copies what goes by; nothing: the end.

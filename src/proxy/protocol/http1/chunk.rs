@@ -11,7 +11,7 @@ const EXTENSION_BYTES_MAX: usize = 4096;
 const SIZE_DIGITS_MAX: u8 = 16;
 
 /// Checks the framing of one chunked body.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct ChunkScanner {
     /// A size may have whitespace after it.
     is_padded: bool,
@@ -34,8 +34,9 @@ pub(super) enum Part {
     Trailers,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
+    #[default]
     Size,
     /// Whitespace that only an extension may follow.
     BeforeSemicolon,
@@ -60,24 +61,11 @@ enum State {
 }
 
 impl ChunkScanner {
-    pub(super) fn new() -> Self {
-        Self {
-            is_padded: false,
-            state: State::Size,
-            size: 0,
-            digits: 0,
-            total: 0,
-            extension_bytes: 0,
-            trailer_bytes: 0,
-            trailer_fields: 0,
-        }
-    }
-
     /// For the body of a response. Some servers write all sizes in the same width, padded with spaces.
     pub(super) fn of_response() -> Self {
         Self {
             is_padded: true,
-            ..Self::new()
+            ..Self::default()
         }
     }
 
@@ -263,7 +251,7 @@ mod tests {
             "5\r\nhello\r\n0\r\n\r\n",
             "005;a\r\nhello\r\nA ; b = c;d=\"x\\\"y\"\r\n0123456789\r\n0;e\r\nx: 1\r\ny:\r\n\r\n",
         ] {
-            let mut scanner = ChunkScanner::new();
+            let mut scanner = ChunkScanner::default();
             let more = format!("{valid}GET");
             assert_eq!(
                 scanner.scan(more.as_bytes(), &limits()),
@@ -307,7 +295,7 @@ mod tests {
             ("0\r\nx: 1", "\n", Violation::Trailer),
             ("0\r\na:\r\nb:\r\n", "c:\r\n", Violation::Trailer),
         ] {
-            let mut scanner = ChunkScanner::new();
+            let mut scanner = ChunkScanner::default();
             let (at, result) = scanner.scan(format!("{good}{bad}").as_bytes(), &limits());
             assert_eq!((at, result), (good.len(), Err(expected)), "{good:?} {bad:?}");
         }
@@ -322,12 +310,12 @@ mod tests {
         };
         let scan = |mut scanner: ChunkScanner| scanner.scan(body.as_bytes(), &limits);
         assert_eq!(scan(ChunkScanner::of_response()), (body.len(), Ok(())));
-        assert_eq!(scan(ChunkScanner::new()), (3, Err(Violation::Chunk)));
+        assert_eq!(scan(ChunkScanner::default()), (3, Err(Violation::Chunk)));
     }
 
     #[test]
     fn extensions_are_bounded_over_the_whole_body() {
-        let mut scanner = ChunkScanner::new();
+        let mut scanner = ChunkScanner::default();
         let limits = Limits {
             body_bytes_max: u64::MAX,
             ..limits()

@@ -119,7 +119,7 @@ impl<'p> TakenHead<'p> {
         match self.head.framing {
             Framing::None => BodyReader::Over,
             Framing::Length(bytes) => BodyReader::of_length(bytes),
-            Framing::Chunked => BodyReader::chunked(ChunkScanner::new(), limits),
+            Framing::Chunked => BodyReader::chunked(ChunkScanner::default(), limits),
         }
     }
 

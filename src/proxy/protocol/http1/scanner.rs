@@ -153,7 +153,7 @@ impl RequestScanner {
         match head.framing {
             Framing::None | Framing::Length(0) => self.end_body(),
             Framing::Length(length) => self.state = State::Length(length),
-            Framing::Chunked => self.state = State::Chunked(ChunkScanner::new()),
+            Framing::Chunked => self.state = State::Chunked(ChunkScanner::default()),
         }
     }
 

@@ -1,5 +1,6 @@
 //! The metrics of reported and estimated costs, and the rules whose costs cannot be read.
 
+use crate::telemetry::metrics::labels::label_enum;
 use std::collections::{BTreeSet, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,34 +13,19 @@ use weir_io::clock::wall_clock;
 use weir_io::problem::NOTICE;
 use weir_node::{Tallies, Tally};
 
-/// Why a request was charged an estimate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Estimate {
-    /// The client disconnected, or the node shut down.
-    Disconnect,
-    Timeout,
-    /// The upstream ended its response early.
-    Aborted,
-    /// The response has no usage, or no cost header.
-    Missing,
-    /// The cost header is not a whole number.
-    Invalid,
-    Compressed,
-}
-
-impl Estimate {
-    /// In declaration order.
-    const LABELS: [&str; 6] = [
-        "disconnect",
-        "timeout",
-        "aborted",
-        "missing",
-        "invalid",
-        "compressed",
-    ];
-
-    pub(crate) fn label(self) -> &'static str {
-        Self::LABELS[self as usize]
+label_enum! {
+    /// Why a request was charged an estimate.
+    pub(crate) enum Estimate {
+        /// The client disconnected, or the node shut down.
+        Disconnect => "disconnect",
+        Timeout => "timeout",
+        /// The upstream ended its response early.
+        Aborted => "aborted",
+        /// The response has no usage, or no cost header.
+        Missing => "missing",
+        /// The cost header is not a whole number.
+        Invalid => "invalid",
+        Compressed => "compressed",
     }
 }
 
@@ -50,7 +36,7 @@ pub(crate) struct CostCounts(Tallies<String, RuleCounts>);
 #[derive(Default)]
 pub(crate) struct RuleCounts {
     cost: Count,
-    estimates: [Count; Estimate::LABELS.len()],
+    estimates: [Count; Estimate::ALL.len()],
     /// The time of the last response whose cost could not be read.
     unreadable_at: AtomicU64,
     /// The time of the last successful response without the cost header.
@@ -160,9 +146,9 @@ impl CostCounts {
 
     /// Returns the number of estimates for each rule and reason.
     pub(crate) fn estimates(&self) -> impl Iterator<Item = (String, &'static str, u64)> {
-        Estimate::LABELS.into_iter().enumerate().flat_map(|(at, reason)| {
+        Estimate::ALL.into_iter().enumerate().flat_map(|(at, reason)| {
             let sums = self.sums(|shard| &shard.estimates[at]).into_iter();
-            sums.map(move |(rule, count)| (rule, reason, count))
+            sums.map(move |(rule, count)| (rule, reason.label(), count))
         })
     }
 

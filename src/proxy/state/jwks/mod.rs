@@ -9,6 +9,7 @@
 
 mod fetch;
 
+use crate::runtime::background::BackgroundThread;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -38,7 +39,7 @@ const WAITERS_MAX: usize = 1024;
 
 /// A running thread, which ends when this is dropped.
 pub(crate) struct IssuerWatch {
-    _stop: oneshot::Sender<()>,
+    _thread: BackgroundThread,
 }
 
 /// Connects requests that need a key with the thread that fetches keys.
@@ -108,40 +109,19 @@ impl IssuerWatch {
         if keys.is_empty() {
             return Ok(None);
         }
-        let (stop, stopped) = oneshot::channel();
-        let (connector, signals) = (Connector::new(&dns.servers), Arc::clone(signals));
-        std::thread::Builder::new()
-            .name("weir-issuers".to_owned())
-            .spawn(move || run(keys, connector, &signals, stopped))?;
-        Ok(Some(Self { _stop: stop }))
-    }
-}
 
-fn run(
-    keys: Vec<Arc<PublishedKeys>>,
-    connector: Connector,
-    signals: &Arc<KeySignals>,
-    stopped: oneshot::Receiver<()>,
-) {
-    let runtime = Builder::new_current_thread()
-        .enable_all()
-        .build_local(LocalOptions::default());
-    let runtime = match runtime {
-        Ok(runtime) => runtime,
-        Err(error) => {
+        let (connector, signals) = (Connector::new(&dns.servers), Arc::clone(signals));
+        let run = move || {
+            let connector = Rc::new(connector);
+            for keys in keys {
+                tokio::task::spawn_local(keep_fresh(keys, Rc::clone(&connector), Arc::clone(&signals)));
+            }
+        };
+        let thread = BackgroundThread::spawn("weir-issuers", run, |error| {
             weir_io::log::error!(%error, "failed to start JWKS fetching; tokens that need these keys are rejected");
-            return;
-        }
-    };
-    runtime.block_on(async {
-        let connector = Rc::new(connector);
-        for keys in keys {
-            tokio::task::spawn_local(keep_fresh(keys, Rc::clone(&connector), Arc::clone(signals)));
-        }
-        // Completes when the sender is dropped.
-        let _ = stopped.await;
-    });
-    runtime.shutdown_background();
+        })?;
+        Ok(Some(Self { _thread: thread }))
+    }
 }
 
 /// Refreshes `keys` until the task is dropped.

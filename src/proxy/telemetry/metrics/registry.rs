@@ -181,41 +181,31 @@ impl ProxyMetrics {
             "memory_budget_bytes",
             &[],
             "Memory budget (`proxy.memory_bytes_max`)",
-            |it, to| {
-                to.one(it.memory.bytes_max());
-            },
+            |it, to| to.one(it.memory.bytes_max()),
         ),
         gauge(
             "memory_used_bytes",
             &[],
             "Resident anonymous memory, which counts toward the budget",
-            |it, to| {
-                to.one(it.memory.used_bytes());
-            },
+            |it, to| to.one(it.memory.used_bytes()),
         ),
         gauge(
             "memory_upload_bytes",
             &[],
             "HTTP/2 request body bytes waiting for upstreams",
-            |it, to| {
-                to.one(it.memory.upload_bytes());
-            },
+            |it, to| to.one(it.memory.upload_bytes()),
         ),
         counter(
             "memory_rejected_requests",
             &[],
             "Requests rejected with 503 near the memory budget",
-            |it, to| {
-                to.one(it.sum(|shard| &shard.memory_rejected));
-            },
+            |it, to| to.one(it.sum(|shard| &shard.memory_rejected)),
         ),
         counter(
             "memory_closed_connections",
             &[],
             "Client connections closed because the memory budget was exceeded",
-            |it, to| {
-                to.one(it.sum(|shard| &shard.memory_closed));
-            },
+            |it, to| to.one(it.sum(|shard| &shard.memory_closed)),
         ),
         counter(
             "tokens_rejected",

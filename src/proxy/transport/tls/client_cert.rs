@@ -93,10 +93,7 @@ fn escape_uri(uri: &str) -> String {
     let mut escaped = String::with_capacity(uri.len());
     for byte in uri.bytes() {
         match byte {
-            b'"' | b',' | b';' | b'\\' => {
-                write!(escaped, "%{byte:02X}").expect("a String takes every text");
-            }
-            b'!'..=b'~' => escaped.push(char::from(byte)),
+            b'!'..=b'~' if !b"\",;\\".contains(&byte) => escaped.push(char::from(byte)),
             _ => write!(escaped, "%{byte:02X}").expect("a String takes every text"),
         }
     }

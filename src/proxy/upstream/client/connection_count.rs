@@ -1,33 +1,29 @@
-//! TODO: the job of this module.
+//! Counts one worker's open connections to one endpoint, and wakes pending requests when one closes.
 
-use crate::upstream::client::http2::multiplexed::{Multiplexed, STREAMS_MAX};
-use crate::upstream::pool::endpoint_pool::Pool;
-use std::future::Future;
+use std::cell::Cell;
 use std::rc::Rc;
-use std::sync::atomic::Ordering::Relaxed;
+
+use super::pending_queue::Queue;
 
 /// One connection, counted for as long as it is open.
-pub(crate) struct Open(Rc<Pool>);
+pub(crate) struct Open {
+    count: Rc<Cell<usize>>,
+    /// The requests that wait for a connection.
+    pub(super) queue: Rc<Queue>,
+}
 
 impl Open {
-    /// The server allows this many streams on `connection`.
-    pub(crate) fn allow_streams(&self, connection: &Multiplexed, streams: usize) {
-        let former = connection.streams_max.replace(streams.min(STREAMS_MAX));
-        if connection.streams_max.get() != former {
-            self.settle(connection);
-        }
-    }
-
-    /// What is known of `connection` now is all that will be.
-    pub(crate) fn settle(&self, connection: &Multiplexed) {
-        connection.is_settled.set(true);
-        self.0.queue.room_for_many();
+    /// Adds a connection to `count`.
+    pub(crate) fn new(count: &Rc<Cell<usize>>, queue: &Rc<Queue>) -> Self {
+        count.set(count.get() + 1);
+        let (count, queue) = (Rc::clone(count), Rc::clone(queue));
+        Self { count, queue }
     }
 }
 
 impl Drop for Open {
     fn drop(&mut self) {
-        self.0.open.set(self.0.open.get() - 1);
-        self.0.queue.room_for_one();
+        self.count.set(self.count.get() - 1);
+        self.queue.room_for_one();
     }
 }

@@ -4,6 +4,7 @@
 //! had arrived by then (RFC 9293 §3.4). If these include none of the request, the server has not processed it, and it may be
 //! sent again whatever its method (RFC 9110 §9.2.2).
 
+use crate::transport::write_through::write_through;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -50,14 +51,13 @@ impl Wire {
         !self.is_aborted && untaken.is_some_and(|untaken| untaken >= self.request_bytes)
     }
 
-    fn wrote(&mut self, polled: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        match &polled {
+    fn wrote(&mut self, polled: &Poll<io::Result<usize>>) {
+        match polled {
             Poll::Ready(Ok(bytes)) => self.request_bytes = self.request_bytes.saturating_add(*bytes as u64),
             // Linux reports a reset that follows a FIN as EPIPE.
             Poll::Ready(Err(error)) => self.is_aborted |= error.kind() != io::ErrorKind::BrokenPipe,
             Poll::Pending => {}
         }
-        polled
     }
 }
 
@@ -71,33 +71,7 @@ impl AsyncRead for Wire {
     }
 }
 
-impl AsyncWrite for Wire {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        let polled = Pin::new(&mut self.socket).poll_write(cx, buf);
-        self.wrote(polled)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_shutdown(cx)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.socket.is_write_vectored()
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        parts: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let polled = Pin::new(&mut self.socket).poll_write_vectored(cx, parts);
-        self.wrote(polled)
-    }
-}
+write_through!(impl[] for Wire, to socket, telling wrote);
 
 /// A connection to an endpoint, ready for HTTP.
 pub(crate) type UpstreamStream = Stream<TlsStream<Wire>, Wire>;

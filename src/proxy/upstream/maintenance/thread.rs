@@ -1,6 +1,7 @@
 //! The thread that learns where the servers of upstreams are, checks their health and follows the files of their TLS, one for the node: workers find what
 //! it learns, and wait for nothing.
 
+use crate::runtime::background::BackgroundThread;
 use std::cell::RefCell;
 use std::io;
 use std::rc::Rc;
@@ -19,7 +20,7 @@ use weir_io::resolver::NameServers;
 
 /// A running thread, which ends when this is dropped.
 pub(crate) struct Attendance {
-    _stop: oneshot::Sender<()>,
+    _thread: BackgroundThread,
 }
 
 impl Attendance {
@@ -36,52 +37,39 @@ impl Attendance {
         if !upstreams.states().iter().any(needs_it) {
             return Ok(None);
         }
-        let (stop, stopped) = oneshot::channel();
+
         let (upstreams, metrics) = (Arc::clone(upstreams), Arc::clone(metrics));
-        std::thread::Builder::new()
-            .name("weir-upstreams".to_owned())
-            .spawn(move || attend(&upstreams, &metrics, stopped))?;
-        Ok(Some(Self { _stop: stop }))
+        let run = move || spawn_tasks(&upstreams, &metrics);
+        let thread = BackgroundThread::spawn("weir-upstreams", run, |error| {
+            weir_io::log::error!(%error, "failed to start upstream maintenance: DNS resolution, health checks and certificate reloads \
+             are disabled");
+        })?;
+        Ok(Some(Self { _thread: thread }))
     }
 }
 
-fn attend(upstreams: &Upstreams, metrics: &Arc<ProxyMetrics>, stopped: oneshot::Receiver<()>) {
-    let runtime = Builder::new_current_thread()
-        .enable_all()
-        .build_local(LocalOptions::default());
-    let runtime = match runtime {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            weir_io::log::error!(%error, "failed to start upstream maintenance: DNS resolution, health checks and certificate reloads \
-             are disabled");
-            return;
+fn spawn_tasks(upstreams: &Upstreams, metrics: &Arc<ProxyMetrics>) {
+    let servers = NameServers::new(&upstreams.dns.servers, None);
+    let servers = Rc::new(RefCell::new(servers));
+    let said = upstreams.services.get().cloned();
+    tokio::task::spawn_local(follow(upstreams.states().to_vec(), said));
+    for state in upstreams.states() {
+        for (target, name) in dns::names(&state.config) {
+            let keep_up = dns::keep_up(
+                Rc::clone(&servers),
+                Arc::clone(state),
+                target,
+                name.to_owned(),
+                upstreams.dns.clone(),
+            );
+            tokio::task::spawn_local(keep_up);
         }
-    };
-    runtime.block_on(async {
-        let servers = NameServers::new(&upstreams.dns.servers, None);
-        let servers = Rc::new(RefCell::new(servers));
-        let said = upstreams.services.get().cloned();
-        tokio::task::spawn_local(follow(upstreams.states().to_vec(), said));
-        for state in upstreams.states() {
-            for (target, name) in dns::names(&state.config) {
-                let keep_up = dns::keep_up(
-                    Rc::clone(&servers),
-                    Arc::clone(state),
-                    target,
-                    name.to_owned(),
-                    upstreams.dns.clone(),
-                );
-                tokio::task::spawn_local(keep_up);
-            }
-            if state.config.health.is_some() {
-                tokio::task::spawn_local(health_check::keep_up(Arc::clone(state)));
-            }
-            if state.has_files() {
-                tokio::task::spawn_local(tls_reload::follow(Arc::clone(state), Arc::clone(metrics)));
-            }
+        if state.config.health.is_some() {
+            tokio::task::spawn_local(health_check::keep_up(Arc::clone(state)));
         }
-        // Ends with an error when the sender is dropped, which is all that it does.
-        let _ = stopped.await;
-    });
-    runtime.shutdown_background();
+        if state.has_files() {
+            tokio::task::spawn_local(tls_reload::follow(Arc::clone(state), Arc::clone(metrics)));
+        }
+    }
+    // Ends with an error when the sender is dropped, which is all that it does.
 }

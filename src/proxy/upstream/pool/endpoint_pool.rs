@@ -27,7 +27,6 @@ use crate::upstream::client::pending_queue::Queue;
 use crate::upstream::cluster::endpoint::Endpoint;
 use crate::upstream::cluster::state::{Slot, UpstreamState};
 use crate::upstream::cluster::target::{Speaks, TargetInfo};
-use crate::upstream::load_balancer::worker::Upstream;
 use weir_settings::config::Balance;
 
 /// A connection is not used in the last second before its server would end it, or in the last half of less: a request may be
@@ -43,7 +42,7 @@ pub(crate) struct Pool {
     idle: RefCell<Vec<Idle>>,
     shared: RefCell<Vec<Rc<Multiplexed>>>,
     /// Connections that are open or being opened.
-    open: Cell<usize>,
+    open: Rc<Cell<usize>>,
     open_max: usize,
     /// One is being opened that others may share.
     opens_shared: Cell<bool>,
@@ -93,7 +92,7 @@ impl Pool {
             worker,
             idle: RefCell::default(),
             shared: RefCell::default(),
-            open: Cell::new(0),
+            open: Rc::default(),
             open_max: share.max(1),
             opens_shared: Cell::new(false),
             speaks: Cell::new(None),
@@ -109,9 +108,9 @@ impl Pool {
         &self.state.targets[self.endpoint.target]
     }
 
-    /// Whether it is of `upstream`, and still in use.
-    pub(crate) fn serves(&self, upstream: &Upstream) -> bool {
-        !self.is_retired.get() && Arc::ptr_eq(&self.state, &upstream.state)
+    /// Whether it is of the upstream of `state`, and still in use.
+    pub(crate) fn serves(&self, state: &Arc<UpstreamState>) -> bool {
+        !self.is_retired.get() && Arc::ptr_eq(&self.state, state)
     }
 
     /// Notes that a request to the endpoint failed.
@@ -238,12 +237,12 @@ impl Ticket {
         if is_shared {
             pool.opens_shared.set(true);
         }
-        pool.open.set(pool.open.get() + 1);
+
         Self {
             pool: Rc::clone(pool),
             speaks,
             is_shared,
-            open: Some(Open(Rc::clone(pool))),
+            open: Some(Open::new(&pool.open, &pool.queue)),
         }
     }
 

@@ -42,6 +42,7 @@ pub(crate) struct Lease {
     pub(crate) owner: Option<Rc<Personal>>,
 }
 
+/// The leased connection, by protocol.
 pub(crate) enum Connection {
     Http1(Line),
     Http2(Rc<Multiplexed>, http2::Upload),
@@ -92,22 +93,17 @@ impl Lease {
     }
 
     /// By which requests are sent.
-    pub(crate) fn by(&self) -> By<'_> {
-        match self
-            .connection
+    pub(crate) fn by(&self) -> &Connection {
+        self.connection
             .as_ref()
             .expect("only giving it back takes it away")
-        {
-            Connection::Http1(line) => By::Http1(line),
-            Connection::Http2(connection, upload) => By::Http2(connection, upload),
-        }
     }
 
     /// Whether the request body is still being sent.
     pub(crate) fn is_uploading(&self) -> bool {
         match self.by() {
-            By::Http1(line) => !line.is_ready(),
-            By::Http2(_, upload) => upload.is_running(),
+            Connection::Http1(line) => !line.is_ready(),
+            Connection::Http2(_, upload) => upload.is_running(),
         }
     }
 
@@ -123,7 +119,7 @@ impl Lease {
             deadline: self.deadline,
         };
         if self.owner.is_some()
-            && let By::Http1(line) = self.by()
+            && let Connection::Http1(line) = self.by()
         {
             // The client's next request must find its pinned connection, and waits for the upload there.
             spawn_local(line.supervise(upload));
@@ -131,8 +127,8 @@ impl Lease {
         }
         spawn_local(async move {
             let has_ended = match self.by() {
-                By::Http1(line) => line.supervise(upload).await,
-                By::Http2(_, task) => upload.supervise(task.ended()).await,
+                Connection::Http1(line) => line.supervise(upload).await,
+                Connection::Http2(_, task) => upload.supervise(task.ended()).await,
             };
             if has_ended {
                 self.give_back();
@@ -189,12 +185,6 @@ impl Lease {
     pub(crate) fn watch(&self) -> Watch {
         Watch::new(self.idle_timeout, self.deadline)
     }
-}
-
-/// By which requests are sent.
-pub(crate) enum By<'l> {
-    Http1(&'l Line),
-    Http2(&'l Multiplexed, &'l http2::Upload),
 }
 
 impl Connection {

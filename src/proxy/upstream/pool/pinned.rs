@@ -5,6 +5,7 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, header};
 
@@ -12,7 +13,7 @@ use super::endpoint_pool::Pool;
 use super::lease::Lease;
 use crate::protocol::headers::hop_by_hop::has;
 use crate::upstream::client::http1::Line;
-use crate::upstream::load_balancer::worker::Upstream;
+use crate::upstream::cluster::state::UpstreamState;
 
 /// The schemes that authenticate connections.
 const SCHEMES: [&str; 2] = ["NTLM", "Negotiate"];
@@ -29,10 +30,10 @@ impl Personal {
         self.kept.replace(Some((Rc::clone(pool), line)));
     }
 
-    /// The connection that the client has to `upstream`, once its last exchange is over; `None` where there is none, or its
+    /// The connection that the client has to the upstream of `state`, once its last exchange is over; `None` where there is none, or its
     /// server has closed it.
-    pub(crate) async fn lease(self: &Rc<Self>, upstream: &Upstream) -> Option<Lease> {
-        let is_there = |(pool, _): &mut (Rc<Pool>, Line)| pool.serves(upstream);
+    pub(crate) async fn lease(self: &Rc<Self>, state: &Arc<UpstreamState>) -> Option<Lease> {
+        let is_there = |(pool, _): &mut (Rc<Pool>, Line)| pool.serves(state);
         let (pool, line) = self.kept.borrow_mut().take_if(is_there)?;
         let is_open = line.settled().await;
         is_open.then(|| Lease::personal(&pool, line, self))

@@ -39,7 +39,7 @@ use crate::upstream::error::{Loss, UpstreamError};
 use crate::upstream::load_balancer::tried::Tried;
 use crate::upstream::load_balancer::worker::{Upstream, Wish};
 use crate::upstream::pool::endpoint_pool::{Pool, Reserved, Ticket};
-use crate::upstream::pool::lease::{By, Lease};
+use crate::upstream::pool::lease::{Connection, Lease};
 use crate::upstream::pool::pinned::{Personal, asks_to_sign_in, signs_in};
 use crate::upstream::timeouts::Timeouts;
 use weir_settings::config::{UpstreamConfig, UpstreamProtocol};
@@ -234,7 +234,7 @@ impl<'r> Tries<'r> {
         is_pinned: bool,
         now: &mut Instant,
     ) -> Result<Option<Lease>, UpstreamError> {
-        if is_pinned && let Some(lease) = self.journey.personal.lease(self.upstream).await {
+        if is_pinned && let Some(lease) = self.journey.personal.lease(&self.upstream.state).await {
             return Ok(Some(self.selected(lease)));
         }
         let reserved = self.upstream.reserve(&self.wish(), now).await?;
@@ -291,12 +291,12 @@ impl<'r> Tries<'r> {
         self.kept = kept.flatten();
         let (target, path, manner) = (lease.pool().target(), &self.journey.path, &self.journey.manner);
         match lease.by() {
-            By::Http1(line) => {
+            Connection::Http1(line) => {
                 target.address(&mut self.request, path, Speaks::Http1);
                 let body = std::mem::take(self.request.body_mut());
                 Either::Left(line.exchange(&self.request, body, manner))
             }
-            By::Http2(connection, upload) => {
+            Connection::Http2(connection, upload) => {
                 let mut request = copy_of(&self.request);
                 *request.body_mut() = std::mem::take(self.request.body_mut());
                 target.address(&mut request, path, Speaks::Http2);

@@ -8,7 +8,7 @@ use std::cell::Cell;
 
 use bytes::BytesMut;
 
-use crate::protocol::http1::parsed_head::Place;
+use super::super::parsed_head::Place;
 
 thread_local! {
     /// The unused remainder of a buffer whose beginning may belong to requests in flight.

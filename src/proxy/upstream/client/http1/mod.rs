@@ -9,6 +9,7 @@ mod head;
 mod io;
 mod upload;
 
+use crate::transport::write_through::write_through;
 use std::cell::RefCell;
 use std::future::{Future, poll_fn};
 use std::io;
@@ -215,16 +216,4 @@ impl AsyncRead for FarEnd {
     }
 }
 
-impl AsyncWrite for FarEnd {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().stream).poll_write(cx, buf)
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_shutdown(cx)
-    }
-}
+write_through!(impl[] for FarEnd, to stream);

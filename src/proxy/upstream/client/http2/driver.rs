@@ -95,9 +95,9 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
             let polled = self.poll(cx);
             match (shared.upgrade().filter(|shared| !shared.is_closed()), &open) {
                 (Some(shared), Some(open)) => {
-                    open.allow_streams(&shared, self.connection.max_concurrent_send_streams());
+                    shared.allow_streams(self.connection.max_concurrent_send_streams(), &open.queue);
                     if !shared.is_settled() && settings_timeout.as_mut().poll(cx).is_ready() {
-                        open.settle(&shared);
+                        shared.settle(&open.queue);
                     }
                 }
                 // A connection that only finishes its streams must not prevent its replacement.

@@ -5,6 +5,7 @@ use crate::protocol::http2::responder::Reply;
 use crate::upstream::client::http2;
 use crate::upstream::client::http2::liveness::Silence;
 use crate::upstream::client::message::Sent;
+use crate::upstream::client::pending_queue::Queue;
 use http::Request;
 use std::cell::Cell;
 use std::future::Future;
@@ -70,9 +71,21 @@ impl Multiplexed {
     fn is_over(&self) -> bool {
         self.sender.is_closed() || self.in_use.get() == 0 && self.is_closing()
     }
-}
 
-impl Multiplexed {
+    /// Records that the server allows this many streams, and wakes `pending` if that is new.
+    pub(super) fn allow_streams(&self, streams: usize, pending: &Queue) {
+        let former = self.streams_max.replace(streams.min(STREAMS_MAX));
+        if self.streams_max.get() != former {
+            self.settle(pending);
+        }
+    }
+
+    /// Stops waiting for the server's settings, and wakes `pending`.
+    pub(super) fn settle(&self, pending: &Queue) {
+        self.is_settled.set(true);
+        pending.room_for_many();
+    }
+
     /// Sends `request` at `now`, and returns a future for the response headers.
     pub(crate) fn send(
         &self,
