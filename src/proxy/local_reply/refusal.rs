@@ -113,7 +113,7 @@ impl Refusal {
 
     /// Who can mend it, `client` or `upstream`. Where a rule of the operator is only kept, nobody is at fault, and the body
     /// is Kong's.
-    fn fault(&self) -> Option<&'static str> {
+    pub(super) fn fault(&self) -> Option<&'static str> {
         match self.reason()? {
             RefusalReason::RateLimit | RefusalReason::Address | RefusalReason::Barred => None,
             RefusalReason::Upstream => Some("upstream"),

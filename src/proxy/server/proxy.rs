@@ -18,7 +18,7 @@ use tokio::sync::{oneshot, watch};
 pub struct Proxy {
     addresses: Vec<SocketAddr>,
     workers: Vec<WorkerThread>,
-    in_force: Arc<InForce>,
+    pub(super) in_force: Arc<InForce>,
 }
 
 struct WorkerThread {

@@ -1,7 +1,7 @@
 //! A client's HTTP/1 connection. Its task reads, forwards and answers one request at a time (docs/internals/adr/0030).
 
 mod head;
-mod io;
+mod shared_io;
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -28,7 +28,7 @@ use crate::protocol::http1::encoder::Encoder;
 use crate::runtime::deferred::{Boxed, boxed};
 use crate::upstream::pool::pinned::asks_to_sign_in;
 use head::Form;
-use io::Wires;
+use shared_io::Wires;
 
 /// About the initial congestion window (RFC 6928). If more of a response is undelivered, it may stay in the kernel after the
 /// connection is closed, and a late byte from the client would cause it to be discarded.

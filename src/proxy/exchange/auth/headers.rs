@@ -9,7 +9,7 @@ use weir_settings::config::ExternalAuth;
 #[derive(Default)]
 pub(crate) struct AuthHeaders {
     /// The `copy_headers` that it returned.
-    copied: HeaderMap,
+    pub(super) copied: HeaderMap,
     /// Its `Set-Cookie` values, which refresh or clear the client's session.
     cookies: Vec<HeaderValue>,
 }

@@ -185,8 +185,8 @@ impl<'c> RuleBook<'c> {
 
 /// The rules that apply to the requests of one route.
 pub(crate) struct ChargePlan {
-    entries: Vec<Planned>,
-    everywhere: Option<Arc<Gate>>,
+    pub(super) entries: Vec<Planned>,
+    pub(super) everywhere: Option<Arc<Gate>>,
     /// No rule has a way of its own to count or to deny.
     decides_plainly: bool,
     /// Fields of responses that speak to Weir alone.
@@ -197,20 +197,20 @@ pub(crate) struct ChargePlan {
     tracks_clients: bool,
     reads_model: bool,
     /// On a quota route, the rules to report.
-    quota: Option<Box<[QuotaRule]>>,
+    pub(super) quota: Option<Box<[QuotaRule]>>,
 }
 
 struct Planned {
-    rule: usize,
+    pub(super) rule: usize,
     hits: Hits,
     /// `hits` is the cost of this route.
     has_route_cost: bool,
-    key: PlannedKey,
+    pub(super) key: PlannedKey,
     gate: Option<Arc<Gate>>,
     /// It refuses nobody.
     is_shadow: bool,
     /// It counts requests that fail authentication.
-    counts_failed_logins: bool,
+    pub(super) counts_failed_logins: bool,
     /// Equal for the rules that exclude one another.
     set: usize,
 }
@@ -227,11 +227,11 @@ impl Candidate for Planned {
 
 impl Planned {
     #[inline]
-    fn matches(&self, subject: &Subject<'_>) -> RuleMatch {
+    pub(super) fn matches(&self, subject: &Subject<'_>) -> RuleMatch {
         Gate::matches(self.gate.as_deref(), subject)
     }
 
-    fn charge(&self, key: KeyHash) -> Charge {
+    pub(super) fn charge(&self, key: KeyHash) -> Charge {
         Charge {
             rule: self.rule,
             hits: self.hits,
@@ -399,7 +399,7 @@ impl ChargePlan {
 
     /// Returns whether any denylist selects the request, even that of a rule which another one excludes. `everywhere` is the
     /// result of the lists for all rules.
-    fn is_listed(&self, everywhere: RuleMatch, subject: &Subject<'_>) -> bool {
+    pub(super) fn is_listed(&self, everywhere: RuleMatch, subject: &Subject<'_>) -> bool {
         let denies = |planned: &Planned| !planned.is_shadow && planned.matches(subject) == RuleMatch::Denied;
         everywhere == RuleMatch::Denied || self.entries.iter().any(denies)
     }

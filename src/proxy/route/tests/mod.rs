@@ -14,6 +14,7 @@ use std::sync::Arc;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName, Method};
 
+use super::state::RouteState;
 use super::*;
 use crate::rate_limit::charge::plan::{ChargePlan, RuleBook};
 use weir_core::limit::{IdentityHasher, Rules};

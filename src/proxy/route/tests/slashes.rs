@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 
+use crate::route::state::RouteState;
 use super::random::{by_the_book, route};
 use super::*;
 use weir_settings::path::{RequestPath, Written};

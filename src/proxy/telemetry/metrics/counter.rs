@@ -63,10 +63,10 @@ pub(crate) fn add_all<const N: usize>(sums: &mut [u64; N], counts: &[Count; N]) 
 #[derive(Default)]
 #[repr(align(128))]
 pub(crate) struct Shard {
-    refused: [Count; RefusalReason::ALL.len()],
-    external_auth: [Count; Outcome::LABELS.len()],
-    tls_passthrough: [Count; Outcome::LABELS.len()],
-    tokens_rejected: [Count; TokenRejection::ALL.len()],
+    pub(super) refused: [Count; RefusalReason::ALL.len()],
+    pub(super) external_auth: [Count; Outcome::LABELS.len()],
+    pub(super) tls_passthrough: [Count; Outcome::LABELS.len()],
+    pub(super) tokens_rejected: [Count; TokenRejection::ALL.len()],
     pub(crate) in_flight: Count,
     pub(crate) connections: Count,
     pub(crate) accepted: Count,
@@ -82,7 +82,7 @@ pub(crate) struct Shard {
     /// Copies of requests that were sent, and that were not.
     pub(crate) mirrored: Count,
     pub(crate) mirrored_refused: Count,
-    transport_failures: [Count; TransportFailure::ALL.len()],
+    pub(super) transport_failures: [Count; TransportFailure::ALL.len()],
 }
 
 impl Shard {

@@ -95,7 +95,7 @@ pub(crate) enum Outcome {
 
 impl Outcome {
     /// In declaration order.
-    const LABELS: [&str; 3] = ["allowed", "denied", "failed"];
+    pub(super) const LABELS: [&str; 3] = ["allowed", "denied", "failed"];
 }
 
 label_enum! {

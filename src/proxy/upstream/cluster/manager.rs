@@ -15,9 +15,9 @@ pub(crate) const READINGS_MAX: usize = 1000;
 /// All upstreams of a configuration, as the node sees them.
 pub(crate) struct Upstreams {
     states: Vec<Arc<UpstreamState>>,
-    dns: DnsConfig,
+    pub(crate) dns: DnsConfig,
     /// The addresses of `service:` targets, if somebody says them.
-    services: OnceLock<watch::Receiver<ServiceAddresses>>,
+    pub(crate) services: OnceLock<watch::Receiver<ServiceAddresses>>,
 }
 
 impl Upstreams {

@@ -49,7 +49,7 @@ pub(crate) struct Pool {
     speaks: Cell<Option<Speaks>>,
     /// The endpoint is gone: nothing is kept any more.
     is_retired: Cell<bool>,
-    ticks: Rc<Ticks>,
+    pub(super) ticks: Rc<Ticks>,
 }
 
 struct Idle {
@@ -119,7 +119,7 @@ impl Pool {
     }
 
     /// Whether the choice goes by requests in flight.
-    fn counts_load(&self) -> bool {
+    pub(super) fn counts_load(&self) -> bool {
         self.state.config.balance == Balance::LeastRequest
     }
 
@@ -184,7 +184,7 @@ impl Pool {
     }
 
     /// Takes back a connection whose server ends it after `keep_alive` without a request, if it says so.
-    fn release(&self, line: Line, keep_alive: Option<Duration>) {
+    pub(super) fn release(&self, line: Line, keep_alive: Option<Duration>) {
         let mut idle = self.idle.borrow_mut();
         let config = &self.state.config;
         let is_wanted = !self.is_retired.get() && idle.len() < config.idle_connections;

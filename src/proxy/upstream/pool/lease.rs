@@ -49,7 +49,7 @@ pub(crate) enum Connection {
 }
 
 impl Lease {
-    fn new(pool: &Rc<Pool>, connection: Connection, is_reused: bool) -> Self {
+    pub(super) fn new(pool: &Rc<Pool>, connection: Connection, is_reused: bool) -> Self {
         if pool.counts_load() {
             pool.endpoint.in_flight.fetch_add(1, Relaxed);
         }
@@ -75,7 +75,7 @@ impl Lease {
         lease
     }
 
-    fn shared(pool: &Rc<Pool>, connection: &Rc<Multiplexed>, is_reused: bool) -> Self {
+    pub(super) fn shared(pool: &Rc<Pool>, connection: &Rc<Multiplexed>, is_reused: bool) -> Self {
         connection.in_use.set(connection.in_use.get() + 1);
         let connection = Connection::Http2(Rc::clone(connection), http2::Upload::default());
         Self::new(pool, connection, is_reused)

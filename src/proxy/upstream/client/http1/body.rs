@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 
-use super::io::Wires;
+use super::shared_io::Wires;
 use crate::protocol::headers::writer::Lines;
 use crate::protocol::http1::BodyReader;
 use crate::upstream::error::Fault;

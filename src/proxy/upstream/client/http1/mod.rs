@@ -6,7 +6,7 @@
 
 mod body;
 mod head;
-mod io;
+mod shared_io;
 mod upload;
 
 use crate::transport::write_through::write_through;
@@ -31,7 +31,7 @@ use crate::protocol::headers::writer::Lines;
 use crate::protocol::http2::responder::Reply;
 use crate::upstream::error::Fault;
 use crate::upstream::request::attempt;
-use io::Wires;
+use shared_io::Wires;
 use upload::Upload;
 
 pub(crate) use body::Content;

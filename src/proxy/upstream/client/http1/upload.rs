@@ -11,7 +11,7 @@ use http::{Request, header};
 use hyper::body::Body as _;
 
 use super::head;
-use super::io::Wires;
+use super::shared_io::Wires;
 use crate::protocol::body::request::RequestBody;
 use crate::protocol::headers::hop_by_hop::content_length;
 use crate::protocol::http1::buffer::write::Unsent;

@@ -40,7 +40,7 @@ const PING_INTERVAL: Duration = Duration::from_secs(300);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The I/O side of a connection.
-pub(in crate::upstream) struct Driver<T> {
+pub(crate) struct Driver<T> {
     connection: Connection<TurnLimited<T>, Bytes>,
     inflows: Rc<Inflows>,
     keepalive: Option<Keepalive>,
@@ -56,7 +56,7 @@ struct Keepalive {
 ///
 /// # Errors
 /// The preface could not be written.
-pub(in crate::upstream) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
+pub(crate) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
     io: T,
 ) -> Result<(Sender, Driver<T>), h2::Error> {
     let inflows = Rc::<Inflows>::default();
@@ -89,7 +89,7 @@ pub(in crate::upstream) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
     /// Runs the connection to its end, and tells the pool how many streams the server allows.
-    pub(in crate::upstream) async fn run(mut self, shared: Weak<Multiplexed>, mut open: Option<Open>) {
+    pub(crate) async fn run(mut self, shared: Weak<Multiplexed>, mut open: Option<Open>) {
         let mut settings_timeout = pin!(sleep(SETTINGS_TIMEOUT));
         let ended = poll_fn(|cx| {
             let polled = self.poll(cx);

@@ -23,20 +23,20 @@ pub(crate) fn is_past(until: Option<Instant>) -> bool {
 
 /// An HTTP/2 connection.
 pub(crate) struct Multiplexed {
-    sender: http2::Sender,
-    in_use: Cell<usize>,
+    pub(crate) sender: http2::Sender,
+    pub(crate) in_use: Cell<usize>,
     /// Streams that the server allows; one until it has said.
     streams_max: Cell<usize>,
     /// The server has said how many, or took too long to.
-    is_settled: Cell<bool>,
+    pub(crate) is_settled: Cell<bool>,
     /// The server has said GOAWAY.
-    is_leaving: Cell<bool>,
+    pub(crate) is_leaving: Cell<bool>,
     /// A server that is silent for as long as a response may take gets no further requests, until it says anything.
     silence: Rc<Silence>,
     silence_max: Duration,
-    idle_since: Cell<u32>,
+    pub(crate) idle_since: Cell<u32>,
     /// When it is over, once it is idle, before that is too long ago.
-    idle_until: Cell<Option<Instant>>,
+    pub(crate) idle_until: Cell<Option<Instant>>,
 }
 
 impl Multiplexed {
@@ -50,7 +50,7 @@ impl Multiplexed {
         self.sender.is_closed()
     }
 
-    fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         self.in_use.get() < self.streams_max.get() && !self.is_closing()
     }
 
@@ -63,12 +63,12 @@ impl Multiplexed {
     }
 
     /// Whether it has been idle for as long as the configuration allows.
-    fn is_past(&self) -> bool {
+    pub(crate) fn is_past(&self) -> bool {
         self.in_use.get() == 0 && is_past(self.idle_until.get())
     }
 
     /// Whether it is of no use to anybody.
-    fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self) -> bool {
         self.sender.is_closed() || self.in_use.get() == 0 && self.is_closing()
     }
 
