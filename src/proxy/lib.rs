@@ -1,19 +1,30 @@
 //! The reverse proxy: listeners, TLS, routing, authentication and upstream connections.
 //!
-//! It accepts HTTP/1.1 and HTTP/2, asks the node layer for a decision, and forwards admitted requests with both bodies streamed. Each
-//! worker has one thread, and workers share no lock. A denied request never reaches an upstream, and buffers stay within the configured
-//! bounds.
+//! It accepts HTTP/1.1 and HTTP/2, asks the node layer for a decision, and forwards admitted requests with both bodies
+//! streamed. Each worker has one thread, and workers share no lock. A denied request never reaches an upstream, and buffers
+//! stay within the configured bounds.
 //!
-//! Start at `exchange`, which has the steps of a request in order.
+//! The path of a request, from the outside in (`exchange` has its steps in order):
 //!
-//! - `downstream` accepts connections and reads requests. [`http1`] has the parsers, which do no I/O.
-//! - `route` matches a route, `charge` derives the rate limit keys, and `upstream` forwards the request.
-//! - `metering` charges the costs that responses report, and [`usage`] finds them in the bodies of LLM APIs.
-//! - `respond` converts every error into a response.
-//! - `shared` is the state of all workers, and `connection` that of one connection's requests.
+//! - `server`: starts, reloads and stops the workers, which accept connections.
+//! - `downstream`: serves a client connection, and reads its requests.
+//! - `exchange`: processes one request.
+//! - `route`: matches a route, and applies its policies and rewrites.
+//! - `rate_limit`: selects rules and keys, and meters the costs that responses report.
+//! - `upstream`: load balancing, connection pools and retries.
+//! - `local_reply`: converts every error into a response.
 //!
-//! The client's `Host` is preserved unless a route replaces it, as in Envoy, so virtual hosts, redirects and cookies work without
-//! configuration. nginx and Kong replace it by default.
+//! State and building blocks:
+//!
+//! - `connection`: the state of a client connection and of its worker.
+//! - `state`: the state that all workers share.
+//! - `telemetry`: metrics, the access log and traces.
+//! - `protocol`: HTTP/1, HTTP/2, headers and request bodies.
+//! - `transport`: sockets and TLS.
+//! - `runtime`: tasks, the coarse clock and the memory budget.
+//!
+//! The client's `Host` is preserved unless a route replaces it, as in Envoy, so virtual hosts, redirects and cookies work
+//! without configuration. nginx and Kong replace it by default.
 
 mod connection;
 mod downstream;

@@ -1,6 +1,6 @@
-//! What a connection's transport, its requests and its worker's heartbeat know together.
+//! The I/O counters and flags that a connection's transport, its requests and its worker's timer share.
 //!
-//! All of them run on one thread, where these atomics cost what plain memory does.
+//! All of them run on one thread, where these atomics cost the same as plain memory.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed};
 

@@ -1,4 +1,4 @@
-//! A listener as one worker and its connections see it.
+//! One worker's view of a listener, which its connections keep after the listener is removed.
 
 use std::cell::{Cell, OnceCell};
 use std::rc::Rc;

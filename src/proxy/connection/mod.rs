@@ -1,4 +1,10 @@
 //! The state of a client connection that its requests and its worker share: progress, signals and lifecycle.
+//!
+//! - `worker`: the state of all connections on one thread.
+//! - `listener`: a worker's view of a listener.
+//! - `io_state`: the I/O counters of a connection.
+//! - `timeouts`: idle, header, body and send timeouts.
+//! - `overload`: closes connections when memory is exhausted.
 
 pub(crate) mod io_state;
 pub(crate) mod listener;

@@ -1,9 +1,6 @@
 //! Samples the node's memory for one worker, and closes connections when usage keeps growing beyond the budget.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: samples are timed by a real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::cell::Cell;
 use std::cmp::Reverse;

@@ -1,5 +1,5 @@
-//! Whether a connection moves: judged at each of its worker's heartbeats, so that requests read no clock and
-//! arm no timer for it. Pure: time comes in ticks.
+//! The timeouts and minimum data rates of a client connection. The worker checks them at each tick, so requests read no clock
+//! and set no timer for them. Pure: time is given in ticks.
 
 use std::cell::Cell;
 use std::time::Duration;

@@ -1,6 +1,7 @@
-//! What the connections of one worker share: what is in force, the bounds on connections, ticks, random numbers.
+//! The state that the connections of one worker share: the active configuration, connection limits, the clock and random
+//! numbers.
 //!
-//! Workers share what is in force, the limiter and the bounds on connections, and nothing else.
+//! Workers share only the configuration, the limiter and the connection limits.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;

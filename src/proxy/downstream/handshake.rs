@@ -1,4 +1,4 @@
-//! What comes before HTTP on a connection: a balancer's PROXY header, the TLS handshake.
+//! The steps before HTTP on a client connection: the PROXY protocol header and the TLS handshake.
 
 use std::future::{Future, poll_fn};
 use std::io;

@@ -1,4 +1,4 @@
-//! Closing a connection whose sender has not finished.
+//! Lingering close: discards the client's remaining input, so that a reset does not destroy the response.
 
 use std::future::poll_fn;
 use std::io;

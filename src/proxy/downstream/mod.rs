@@ -1,6 +1,12 @@
-//! The way of a connection, up to its requests: accepted, its PROXY header read and its TLS ended (`transport`), its version
-//! of HTTP found out (`preface`). `serve` has the order; `http1` speaks HTTP/1, `http2` and `stream` HTTP/2, whose floods
-//! `frames` detects; `exchange` answers the requests.
+//! Serves client connections, up to the point where `exchange` takes a request.
+//!
+//! - `serve`: the stages of a connection, in order.
+//! - `handshake`: reads the PROXY header, and terminates TLS.
+//! - `proxy_protocol`: parses the PROXY header.
+//! - `tls_passthrough`: relays TLS without decrypting it.
+//! - `preface`: detects the HTTP version.
+//! - `http1`, `http2`: the servers of each protocol.
+//! - `linger`: closes a connection without losing the response.
 
 mod handshake;
 mod http1;

@@ -1,7 +1,7 @@
-//! The header of the PROXY protocol, versions 1 and 2, by which a balancer says whose connection it passes on. Pure.
+//! Parses the PROXY protocol header, versions 1 and 2, in which a load balancer reports the client's address. Pure.
 //!
-//! Follows HAProxy's specification (`doc/proxy-protocol.txt`, 2020/03/05). Stricter where it leaves a choice: a header
-//! that describes datagrams is refused. Extensions (TLVs) are skipped.
+//! Follows HAProxy's specification (`doc/proxy-protocol.txt`, 2020/03/05). It is stricter where that leaves a choice: a
+//! header that describes datagrams is rejected. Extensions (TLVs) are skipped.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

@@ -1,9 +1,6 @@
-//! Forwarded: a request on its way to its upstream, until that answers.
+//! The forwarding step: builds the upstream request, and waits for the response headers.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: upstreams are timed by a real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::borrow::Cow;
 use std::rc::Rc;

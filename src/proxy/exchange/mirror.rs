@@ -1,10 +1,6 @@
-//! Mirrored: copies of a request go to upstreams whose answers nobody waits for. The request itself goes on as if there were
-//! none: a copy has a task of its own, and where too many are under way, there is none.
+//! Request mirroring. Each copy has its own task and never delays the original; it is skipped if too many are in flight.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: copies are timed by a real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::borrow::Cow;
 use std::net::IpAddr;

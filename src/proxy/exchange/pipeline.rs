@@ -1,4 +1,8 @@
-//! Decides whether a request goes to an upstream, and to which: routing, authentication and admission in sequence.
+//! Runs the steps of a request in order. Each step returns a value that the next one requires.
+//!
+//! The [`Report`] collects the results for response headers, metrics and logs. If the client disconnects, the future of
+//! [`serve`] is dropped, and the report records that. That future holds only the state that outlasts the wait for the
+//! upstream; a step that rarely waits returns a `Deferred`.
 
 use http::{Request, Response};
 use std::ops::ControlFlow;

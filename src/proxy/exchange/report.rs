@@ -1,4 +1,5 @@
-//! Logged: what becomes of a request is counted and written down, however it ends.
+//! Collects the results of a request's steps, and records them in metrics, the access log and the trace, however the request
+//! ends.
 
 use http::header::CONTENT_LENGTH;
 use http::{Request, StatusCode};

@@ -1,4 +1,4 @@
-//! Routed: the route that takes a request, whose terms it meets.
+//! The routing step: finds the route of a request, and applies the route's policies.
 
 use std::borrow::Cow;
 use std::net::IpAddr;

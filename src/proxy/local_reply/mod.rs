@@ -1,4 +1,10 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Converts every failure and denial into a response.
+//!
+//! The body says what failed and whose fault it is, in a format that the client accepts, and includes the request ID. It
+//! never names servers or addresses. gRPC has its own format.
+//!
+//! - `refusal`: the reasons, with their statuses and messages.
+//! - `render`: the response formats.
 
 pub(crate) mod refusal;
 pub(crate) mod render;

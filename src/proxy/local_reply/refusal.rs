@@ -1,7 +1,4 @@
-//! The one place that turns every failure and denial into a status and a body.
-//!
-//! The body says what failed and whose fault it is, in the form that the client accepts, and names the
-//! request so that an operator can find it. It never names servers or addresses. gRPC has its own form.
+//! The reasons for which Weir rejects a request, each with its status, message and metric label.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Renders a rejection as JSON, HTML, XML, plain text, a gRPC status or the error of an LLM API.
 
 use crate::local_reply::refusal::Refusal;
 use crate::protocol::headers::writer::Fields;

@@ -1,4 +1,8 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The inputs of rate limiting: the rules, keys and costs of a request. `exchange::admission` passes them to the limiter.
+//!
+//! - `charge`: selects the rules and keys.
+//! - `metering`: settles the costs that responses report.
+//! - `usage`: parses the requests and responses of LLM APIs.
 
 pub(crate) mod charge;
 pub(crate) mod metering;

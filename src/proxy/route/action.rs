@@ -1,4 +1,4 @@
-//! What becomes of a request once its route is known.
+//! The action of a route: forward, redirect or respond directly.
 
 use std::borrow::Cow;
 use std::collections::HashMap;

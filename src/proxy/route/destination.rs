@@ -1,4 +1,4 @@
-//! Where the requests of a route go: to one place, or to one of several by weight. Pure.
+//! The destinations of a route: a single one, or several with weights. Pure.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Answers that need no upstream: redirects and fixed responses.
+//! Responses that need no upstream: redirects and fixed responses.
 
 use bytes::Bytes;
 use http::header::{self, HeaderValue};

@@ -1,7 +1,16 @@
-//! Which route takes a request, and what becomes of it then. Pure.
+//! Matches a request to a route, and determines the route's action. Pure.
 //!
-//! Built once from the configuration. Finding a route costs a look at the host and one at each segment of the
-//! path, however many routes there are; only regular expressions are tried one after the other.
+//! The tables are built once from the configuration. A lookup costs one step for the host and one for each path segment,
+//! however many routes there are; only regular expressions are tried in sequence.
+//!
+//! - `matching`: finds the route.
+//! - `path`: checks paths that servers interpret differently.
+//! - `state`: one compiled route.
+//! - `policy`: authentication, CORS and other per-route checks.
+//! - `destination`, `weighted_split`, `llm`: select one of a route's upstreams.
+//! - `action`: forwards, redirects or responds.
+//! - `rewrite`: changes headers, paths and queries.
+//! - `direct_response`: responses that need no upstream.
 
 mod action;
 mod destination;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! One route, compiled from its configuration: its policies, destinations and response changes.
 
 use crate::local_reply::refusal::Refusal;
 use crate::protocol::headers::title_case::Capitals;

@@ -1,4 +1,4 @@
-//! Whose turn it is where several upstreams share the requests of a route, as one worker sees it. Pure.
+//! One worker's weighted round robin among the destinations of a route. Pure.
 
 use std::cell::RefCell;
 use std::collections::HashMap;

@@ -1,4 +1,4 @@
-//! Tasks of hyper on the thread that they belong to.
+//! Runs hyper's tasks on the current thread.
 
 use std::future::Future;
 

@@ -1,4 +1,10 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Execution support that is independent of HTTP.
+//!
+//! - `deferred`: keeps the futures of requests small.
+//! - `ticks`: a worker's coarse clock.
+//! - `memory_budget`: measures memory pressure.
+//! - `background`: threads for maintenance tasks.
+//! - `executor`: runs hyper's tasks.
 
 pub(crate) mod background;
 pub(crate) mod deferred;

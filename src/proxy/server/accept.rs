@@ -1,4 +1,4 @@
-//! How one worker's listeners accept connections.
+//! The accept loop of one listener on one worker.
 
 use std::net::SocketAddr;
 use std::rc::Rc;

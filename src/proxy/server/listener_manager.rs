@@ -1,4 +1,4 @@
-//! Has one worker accept connections where its plan says, and only there.
+//! Opens and closes one worker's listeners to match the configuration.
 
 use std::io;
 use std::rc::Rc;

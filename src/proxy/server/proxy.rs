@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Starts, drains and stops the worker threads.
 
 use crate::server;
 use crate::state::generation::{Edition, InForce};

@@ -1,7 +1,7 @@
-//! Another configuration comes into force while clients are served.
+//! Applies a new configuration while clients are served.
 //!
-//! All that can fail or takes long is done first, beside what is in force and on a thread that serves nobody; the change
-//! itself is one store. Requests in flight go on by the former configuration to their end, and no connection is dropped.
+//! Everything that can fail or is slow is prepared first, on a thread that serves no requests; the change itself is one
+//! store. Requests in flight finish under the previous configuration, and no connection is dropped.
 
 use std::io;
 use std::net::SocketAddr;

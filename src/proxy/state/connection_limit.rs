@@ -1,4 +1,4 @@
-//! How many connections each client has.
+//! Limits the number of connections per client address.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;

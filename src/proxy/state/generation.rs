@@ -1,7 +1,7 @@
-//! What new connections and requests go by, and how it is replaced while workers serve.
+//! The active configuration, and its replacement while workers serve.
 //!
-//! An [`Edition`] never changes. A reload publishes its successor; each worker turns it into a [`Plan`] of its own
-//! when its next request begins, or when it is woken. A request keeps to the plan that it began with.
+//! An [`Edition`] is immutable. A reload publishes the next one; each worker derives its own [`Plan`] from it when its next
+//! request begins, or when it is woken. A request keeps the plan that it began with.
 
 use std::collections::HashMap;
 use std::rc::Rc;

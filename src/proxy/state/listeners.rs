@@ -1,7 +1,7 @@
-//! The addresses that clients connect to, from one configuration to the next.
+//! Binds the listening sockets, and keeps them across reloads.
 //!
-//! A listener whose address stays keeps its sockets, and so its clients. New ones are bound before anything of their
-//! configuration is in force. Those that are gone are closed by the workers.
+//! A listener whose address is unchanged keeps its sockets and its clients. New listeners are bound before their
+//! configuration becomes active. The workers close removed ones.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};

@@ -1,4 +1,10 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The state that all workers share.
+//!
+//! - `shared`: the routes, rules and upstreams of one configuration.
+//! - `generation`: the active configuration, and each worker's view of it.
+//! - `listeners`: the listening sockets.
+//! - `connection_limit`: the limit on connections per client.
+//! - `jwks`: refreshes the keys of JWT issuers.
 
 pub(crate) mod connection_limit;
 pub(crate) mod generation;

@@ -1,4 +1,4 @@
-//! What all workers of a proxy share for one configuration: routes and rules, made ready for requests.
+//! The routes, rules and upstreams of one configuration, compiled for requests and shared by all workers.
 
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The proxy's observability.
+//!
+//! - `metrics`: counters and gauges.
+//! - `access_log`: one line for each request.
+//! - `trace`: OpenTelemetry spans; `trace_disabled.rs` replaces it without the `otlp` feature.
+//! - `untrusted_proxies`: detects a missing `proxy.trusted_proxies` entry.
 
 pub(crate) mod access_log;
 pub(crate) mod metrics;

@@ -1,4 +1,4 @@
-//! Replaces `trace.rs` in a build without the `otlp` feature. No value of these types can exist.
+//! Replaces `trace` in a build without the `otlp` feature. No value of these types can exist.
 
 use std::io;
 

@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The byte streams below HTTP.
+//!
+//! - `socket`: a TCP connection.
+//! - `stream`: a connection with or without TLS.
+//! - `tls`: certificates and handshakes.
+//! - `write_through`: implements `AsyncWrite` for wrappers.
 
 pub(crate) mod socket;
 pub(crate) mod stream;

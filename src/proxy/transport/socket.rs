@@ -1,4 +1,4 @@
-//! A TCP connection that takes small messages at a low price.
+//! A TCP connection that combines small vectored writes into one plain write.
 
 use std::io;
 use std::os::fd::AsRawFd as _;

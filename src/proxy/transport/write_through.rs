@@ -1,4 +1,4 @@
-//! Delegates writes for wrappers that only change reads.
+//! Implements `AsyncWrite` for a wrapper by delegating to its inner stream.
 
 /// Implements `AsyncWrite` for a wrapper by its field `$io`. The optional method `$wrote` gets the result of each write.
 macro_rules! write_through {

@@ -1,4 +1,4 @@
-//! Why no response came from an upstream: what failed, and whether the request was lost with its connection.
+//! The reasons why an upstream request fails, and whether the upstream may have processed it.
 
 use std::io;
 use std::net::SocketAddr;

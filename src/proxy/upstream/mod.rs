@@ -1,8 +1,12 @@
-//! Where requests go: which endpoint is next, the connections to it, and what happens when it fails.
+//! Sends requests to upstreams: endpoint selection, connection pools, retries and health.
 //!
-//! [`UpstreamState`] is what all workers share of an upstream, [`Upstream`] what each has of its own, above all
-//! the connections. [`Attendance`] is a thread of the node that looks up names and checks health, so that no
-//! request waits for either.
+//! - `request`: sends one request, with retries.
+//! - `load_balancer`: selects an endpoint on one worker.
+//! - `pool`: that worker's connections to one endpoint.
+//! - `client`: the HTTP/1 and HTTP/2 clients.
+//! - `cluster`: the endpoints and counters that all workers share.
+//! - `maintenance`, `discovery`: health checks and address lookups, on a thread that no request waits for.
+//! - `error`, `timeouts`: the failures and time limits of a request.
 
 pub(crate) mod client;
 pub(crate) mod cluster;

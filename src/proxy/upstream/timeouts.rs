@@ -1,4 +1,4 @@
-//! How long a request to an upstream may take.
+//! The timeouts of a request to an upstream.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! A client's HTTP/1 connection. Its task reads, forwards and answers one request at a time (docs/internals/adr/0030).
+//!
+//! - `shared_io`: reads and writes the connection.
+//! - `head`: serializes the head of a response.
 
 mod head;
 mod shared_io;

@@ -1,7 +1,7 @@
-//! Both directions of a client's connection, as its task and whoever reads the body of a request share them.
+//! The read and write state of a client's HTTP/1 connection, shared by its task and the reader of a request body.
 //!
-//! A socket wakes one task for what it has to read. While the reader of a body waits, that is the reader's, and the connection's
-//! task keeps off; else the latter reads a little ahead, to learn when the client goes away.
+//! A socket wakes only one reading task. While the body's reader waits, the connection's task does not read. Otherwise it
+//! reads a little ahead, to detect a disconnect.
 
 use std::cell::RefCell;
 use std::io;

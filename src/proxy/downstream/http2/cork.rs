@@ -1,7 +1,7 @@
-//! Gathers what h2 writes in one turn of its connection.
+//! Coalesces the writes of one poll of an h2 connection.
 //!
-//! h2 writes and flushes each DATA frame of more than 256 bytes by itself: a system call and a TLS record for each response, and
-//! for a full frame a second record of nine bytes.
+//! h2 writes and flushes each DATA frame of more than 256 bytes separately: a system call and a TLS record for each response,
+//! and for a full frame a second record of nine bytes.
 
 use std::cell::RefCell;
 use std::io::{self, IoSlice};

@@ -1,8 +1,12 @@
-//! A client's HTTP/2 connection: takes its requests, and keeps an eye on whether the client is still there. `stream` answers
-//! each request.
+//! A client's HTTP/2 connection: accepts its streams, and detects a dead client with pings.
 //!
-//! h2 speaks the protocol. hyper's server is not between, since it keeps to itself by what a client is told to go on with
-//! its body (docs/internals/adr/0026).
+//! It uses h2 directly, because hyper's server does not expose the means to send `100 Continue` (docs/internals/adr/0026).
+//!
+//! - `stream`: the task of one request.
+//! - `send_timeout`: the timeout of one response.
+//! - `upload_window`: sizes the connection's receive window.
+//! - `frame_guard`, `frame_meter`, `open_streams`: flood protection and frame validation.
+//! - `cork`: coalesces writes.
 
 mod cork;
 mod frame_guard;

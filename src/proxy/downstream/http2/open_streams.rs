@@ -1,4 +1,4 @@
-//! Which streams of HTTP/2 a client has yet to end.
+//! Tracks the HTTP/2 streams that a client has not ended yet.
 
 /// Most of them that are remembered: more than may be open at once, since streams that Weir has reset stay as long as
 /// their client does not end them.

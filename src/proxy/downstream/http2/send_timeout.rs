@@ -1,9 +1,6 @@
 //! Applies `proxy.send_timeout` to one HTTP/2 response, so that a paused stream does not end its neighbors.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: streams are timed by a real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

@@ -1,4 +1,10 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The admission step: applies the rate limits of a request's destination.
+//!
+//! - `admit`: charges the request, and waits for the decision.
+//! - `state`: the decision and the reserved costs of one request.
+//! - `deferred_cost`: costs that are counted only after the response.
+//! - `quota`: the route that reports a caller's limits.
+//! - `target`: the result of the step.
 
 pub(super) mod admit;
 pub(super) mod deferred_cost;

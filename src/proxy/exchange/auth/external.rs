@@ -1,9 +1,6 @@
 //! External authentication: a subrequest decides whether a request may pass. Anything but a 2xx response rejects it.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: subrequests are timed by a real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::borrow::Cow;
 use std::rc::Rc;

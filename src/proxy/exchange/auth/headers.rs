@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The headers that an external authentication service adds to a request and its response.
 
 use crate::protocol::headers::sanitize::drop_with_twins;
 use http::header;

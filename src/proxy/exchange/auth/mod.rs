@@ -1,4 +1,10 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The authentication steps, in the order in which they run.
+//!
+//! - `failed_logins`: reserves a hit under the limits on failed authentication.
+//! - `consumer`: identifies the consumer by API key, JWT or other credential.
+//! - `basic`: checks a password against htpasswd hashes.
+//! - `external`: asks an authentication service.
+//! - `headers`: the headers that this service sets.
 
 pub(super) mod basic;
 pub(super) mod consumer;

@@ -1,9 +1,6 @@
 //! The request state that is known from the headers, and stays valid until the request ends.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: requests are timed by a real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::cell::{Cell, OnceCell};
 use std::net::IpAddr;

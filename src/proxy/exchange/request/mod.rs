@@ -1,4 +1,8 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The first step: prepares and validates a received request.
+//!
+//! - `context`: its connection, configuration, ID, host and client address.
+//! - `forward_auth`: restores the original request from another proxy's subrequest.
+//! - `validate`: the checks that apply to every request.
 
 pub(super) mod context;
 mod forward_auth;

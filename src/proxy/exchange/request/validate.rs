@@ -1,4 +1,4 @@
-//! What a request has to be beyond its syntax, whichever version of HTTP it came in. Pure.
+//! Semantic checks of a request that apply to every HTTP version. Pure.
 
 use http::header::{self, HeaderMap, HeaderValue};
 use http::uri::PathAndQuery;

@@ -1,5 +1,5 @@
-//! The body of a response on its way to the client, and all that watches it: how long its upstream pauses, whether its client
-//! takes it, what the access log says of it, and that its request is in flight.
+//! Streams a response body to the client. It applies the upstream's timeouts, updates the access log entry and the meter, and
+//! keeps the request counted as in flight.
 
 use std::future::poll_fn;
 use std::pin::Pin;

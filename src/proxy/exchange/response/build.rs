@@ -1,9 +1,6 @@
-//! Answered: the response, whoever's words it has, with all that Weir adds to it.
+//! Builds the client's response from an upstream's response or a local reply, and adds Weir's headers.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: requests are timed by a real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::time::{Duration, Instant};
 

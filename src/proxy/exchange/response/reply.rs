@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The results of a request: an upstream's response or a local reply, and the response that is built from either.
 
 use super::body::ResponseBody;
 use crate::local_reply::refusal::Refusal;

@@ -1,4 +1,4 @@
-//! A copy of a request's body, gathered while that goes by.
+//! Copies a request body for a mirror while it is forwarded.
 
 use bytes::Bytes;
 use http::HeaderMap;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The reasons why a request body cannot be read.
 
 use crate::protocol::headers::sanitize::drop_untrusted_trailers;
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! The body of a client's request as its connection hands it over.
+//! A request body as an HTTP/1 or HTTP/2 client connection provides it.
 
 use std::future::poll_fn;
 use std::io;

@@ -1,4 +1,4 @@
-//! How fast bytes move. Pure: time comes in ticks.
+//! Checks a minimum data rate. Pure: time is given in ticks.
 
 use std::cell::Cell;
 

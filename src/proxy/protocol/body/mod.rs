@@ -1,14 +1,14 @@
-//! The body of a request on its way from the client to an upstream: streamed frame by frame, trailers included.
+//! The body of a request, streamed frame by frame from the client to an upstream, trailers included. It is kept in memory
+//! only for retries and mirrors.
 //!
-//! [`RequestBody::new`] builds the chain that watches it. [`Inbound`] is what the client's connection has. [`ClientBody`] is
-//! the client's side: how much comes, how fast, and what is left of it. [`RequestBody`] is the upstream's: how far it has
-//! come, and whether it can be sent again. Nothing is collected but what may have to be, and the [`Buffered`] body of an
-//! LLM request.
+//! - `inbound`: the body as the client's connection provides it.
+//! - `upload`, `min_rate`: enforce its size limit and minimum rate.
+//! - `request`: the body as the upstream connection reads it.
+//! - `replay`, `copy`: keep it for retries and mirrors.
+//! - `discard`: drains an unwanted body.
+//! - `error`: the reasons why reading fails.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: bodies are timed by a real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 mod copy;
 pub(crate) mod discard;

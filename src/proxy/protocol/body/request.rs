@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The request body that is sent to an upstream, and the progress of its upload.
 
 use super::error::BodyError;
 use crate::protocol::body::inbound::Inbound;

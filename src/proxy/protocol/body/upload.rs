@@ -1,4 +1,4 @@
-//! A request body as it comes from the client, and all that watches its bytes: how many come, how fast, and their end.
+//! Reads a request body from the client, and enforces its size limit and minimum data rate.
 
 use std::cell::{Cell, RefCell};
 use std::pin::Pin;

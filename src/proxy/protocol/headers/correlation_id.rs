@@ -1,4 +1,4 @@
-//! Names for requests that come without one, as Kong's `correlation-id` plugin makes them. Pure.
+//! Generates correlation IDs in the formats of Kong's `correlation-id` plugin. Pure.
 
 use std::cell::{Cell, OnceCell};
 

@@ -1,4 +1,4 @@
-//! What clients expect before they send a body (RFC 9110 §10.1.1). Pure.
+//! Interprets the `Expect` header (RFC 9110 §10.1.1). Pure.
 
 use http::{HeaderMap, header};
 

@@ -1,6 +1,6 @@
-//! What upstreams are told of a client: where it is, how it came, who it is. Pure.
+//! The headers that report a client's address, scheme, host and certificate to upstreams. Pure.
 //!
-//! Anybody can write these fields; behind Weir they mean what Weir saw, or what a trusted proxy said.
+//! Any client can send them. Upstreams receive only the values that Weir observed or a trusted proxy reported.
 
 use std::borrow::Cow;
 use std::net::IpAddr;

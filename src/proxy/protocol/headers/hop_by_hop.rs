@@ -1,4 +1,4 @@
-//! What happens to header fields on their way through, in both directions. Pure.
+//! Interprets and removes hop-by-hop headers, and prepares the headers of a request for the next hop. Pure.
 
 use std::net::IpAddr;
 use std::time::Duration;

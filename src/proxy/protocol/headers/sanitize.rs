@@ -1,4 +1,4 @@
-//! Fields that a client must not smuggle past what Weir vouches for. Pure.
+//! Removes the headers and trailers with which a client could spoof those that Weir sets. Pure.
 
 use http::HeaderMap;
 

@@ -1,7 +1,7 @@
-//! The header fields of a message that Weir passes on. Pure.
+//! Adds header fields to a forwarded message. Pure.
 //!
-//! A field in a map is hashed, counted as a reference, written out and freed. So where a message leaves by HTTP/1, fields that
-//! nobody looks at any more are text from the start (docs/internals/adr/0031).
+//! A field in a map is hashed, reference-counted, serialized and freed. If a message leaves by HTTP/1, fields that no later
+//! step reads are therefore written as text directly (docs/internals/adr/0031).
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 

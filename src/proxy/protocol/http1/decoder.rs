@@ -1,4 +1,4 @@
-//! Decodes a body that a scanner of `message` has validated. Pure. The proxy uses `body`, which does both in one pass.
+//! Decodes a body that `scanner` has validated. Pure. The proxy uses `body`, which does both in one pass.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use hyper::body::Frame;

@@ -1,4 +1,4 @@
-//! A body as it is written. Pure.
+//! Serializes a body with its framing. Pure.
 
 use std::io::Write as _;
 

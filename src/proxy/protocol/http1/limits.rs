@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The size limits of an HTTP/1 message.
 
 /// What a message may have at most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,15 +4,14 @@
 //! rejected. Parsing is incremental and validates as it goes: it yields a head, a part of a body or a [`Violation`], however
 //! the input is split.
 //!
-//! | Module | Job |
-//! |---|---|
-//! | `head`, `fields`, `target` | Validate a head and locate its fields |
-//! | `lines`, `names` | The validated head, and its conversion to a header map |
-//! | `request` | Builds a request from it, or describes a rejected one |
-//! | `body`, `chunk` | Read a body |
-//! | `encode` | Writes a body |
-//! | `unread`, `unsent`, `spare` | Read and write buffers, and their reuse |
-//! | `message`, `decode` | Library API over the same validation; the proxy does not use it |
+//! - `limits`, `violation`: size limits and errors.
+//! - `head`, `fields`, `target`: validate a head, and locate its fields.
+//! - `parsed_head`, `names`: convert it to a header map.
+//! - `request`: builds a request from it, or describes a rejected one.
+//! - `body`, `chunk`: read a body.
+//! - `encoder`: writes a body.
+//! - `buffer`: read and write buffers.
+//! - `scanner`, `decoder`: the library API over the same validation; the proxy does not use it.
 //!
 //! The fuzz target `http1_hyper` compiles this directory by itself, so it must not depend on the rest of the crate.
 

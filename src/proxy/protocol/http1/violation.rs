@@ -1,4 +1,4 @@
-//! What can be wrong with a message, and what its sender is told.
+//! The protocol errors of an HTTP/1 message, each with its status and message.
 
 use http::StatusCode;
 

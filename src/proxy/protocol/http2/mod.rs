@@ -1,7 +1,12 @@
-//! HTTP/2 bodies on top of the h2 crate, shared by client and upstream connections.
+//! HTTP/2 on top of the h2 crate, shared by client and upstream connections.
 //!
 //! Flow control limits bytes, but h2 spends about 256 bytes on each buffered DATA frame regardless of its size. These types
 //! keep the memory of a stream proportional to its window, so small messages need no limit of their own.
+//!
+//! - `recv_body`, `send_body`: the two directions of a stream.
+//! - `read_budget`: limits the bytes read in one poll.
+//! - `responder`: sends response headers to a client.
+//! - `hpack`: selects the values to index.
 
 pub(crate) mod hpack;
 pub(crate) mod read_budget;

@@ -1,4 +1,4 @@
-//! By which a client is answered over HTTP/2, also before there is a response.
+//! Sends informational responses, the final response headers or a reset on a client's HTTP/2 stream.
 //!
 //! The lock is never contended: all users run on the connection's thread.
 

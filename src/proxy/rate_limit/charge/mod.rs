@@ -1,7 +1,13 @@
-//! Which rules a request is charged to, and as whom. Pure.
+//! Selects the rules that a request is charged to, and its key under each. Pure.
 //!
 //! The applicable rules, their order and the keys that all clients share are computed once per route. A request that no
 //! selector matches costs one hash per rule, and no allocation.
+//!
+//! - `subject`: the request attributes that rules read.
+//! - `plan`: the rules of one destination.
+//! - `selector`: the clients that a rule includes, exempts or denies.
+//! - `key`: extracts the key.
+//! - `login`, `quota`: the variants for failed logins and the quota route.
 
 mod key;
 pub(crate) mod login;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Computes the rules of each route and upstream once, and derives the charges of a request from them.
 
 use crate::rate_limit::charge::key::PlannedKey;
 use crate::rate_limit::charge::login;

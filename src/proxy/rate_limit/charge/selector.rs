@@ -1,4 +1,4 @@
-//! Whom a rule applies to, spares or refuses, found in a request.
+//! Matches a request against the clients that a rule includes, exempts or denies.
 
 use std::net::IpAddr;
 use std::sync::Arc;

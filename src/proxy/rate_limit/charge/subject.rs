@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The attributes of a request that selectors and keys read.
 
 use crate::transport::tls::client_cert::ClientCertificate;
 use http::{HeaderMap, Method};

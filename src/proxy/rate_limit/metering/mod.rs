@@ -1,6 +1,7 @@
 //! Costs that a response reports, in a header or as the token usage in its body.
 //!
-//! A [`Meter`] follows one request under rules with `hits.usage`. `counts` has the metrics, including the costs that were estimated.
+//! - `meter`: follows one request under rules with `hits.usage`.
+//! - `metrics`: counts reported and estimated costs.
 
 mod meter;
 pub(crate) mod metrics;

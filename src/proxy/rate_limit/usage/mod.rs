@@ -1,8 +1,14 @@
 //! Reads the requests and responses of the OpenAI and Anthropic APIs. Pure.
 //!
-//! The [`Scanner`] takes a response body in arbitrary parts, in bounded memory. This file removes the framing of server-sent events,
-//! `json` finds the values in each document, and `observed` interprets them. `request` reads a request body and asks for its usage, and
-//! `filter` removes the event that answers this.
+//! The [`Scanner`] takes a response body in arbitrary parts, in bounded memory, and removes the framing of server-sent
+//! events.
+//!
+//! - `json`: finds the values in each document.
+//! - `observed`: interprets them.
+//! - `request`: reads a request body, and asks for its usage.
+//! - `filter`: removes the event that answers this.
+//! - `string`: finds the end of a JSON string.
+//! - `reference`: the model for tests and fuzzing.
 
 mod filter;
 mod json;

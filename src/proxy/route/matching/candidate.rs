@@ -1,4 +1,4 @@
-//! One match of one route, and the request that it is held against.
+//! One match of a route, and the request attributes that it is tested against.
 
 use std::cmp::Reverse;
 

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Normalizes the host of a request for matching.
 
 use std::borrow::Cow;
 

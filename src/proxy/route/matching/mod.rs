@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Finds the route of a request.
+//!
+//! - `router`: the order of precedence, and the index by listener and host.
+//! - `path_trie`: the index of one host by path.
+//! - `candidate`: the conditions on method, scheme, headers and query.
+//! - `host`: normalizes host names.
 
 pub(crate) mod candidate;
 pub(crate) mod host;

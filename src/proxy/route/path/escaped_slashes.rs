@@ -1,4 +1,4 @@
-//! Whether it makes a difference that encoded slashes are separators to some servers and data to others. Pure.
+//! Checks that a request gets the same route and limits whether its encoded slashes are separators or data. Pure.
 
 use crate::route::matching::candidate::Wanted;
 use crate::route::matching::router::Hit;

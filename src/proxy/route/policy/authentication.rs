@@ -1,4 +1,4 @@
-//! Whom a request is from, asked of the request, and told to its upstream.
+//! Verifies the credentials of a request, applies the route's access lists, and reports the consumer to the upstream.
 
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderValue, Method};

@@ -1,5 +1,5 @@
-//! What a route demands of a request before limits count it, and adds to its response: who may call it from where,
-//! how large a body may be, and the name that the request gets.
+//! Applies a route's correlation ID, User-Agent and IP restrictions, CORS, body size limit and session cookie to a request
+//! and its response.
 
 use std::net::IpAddr;
 

@@ -1,6 +1,5 @@
-//! What browsers are told of who may call a route: the CORS protocol of the Fetch standard, with the options and
-//! answers of Kong's `cors` plugin. Other than there, no origin is ever reflected together with credentials unless
-//! the configuration names it.
+//! The CORS protocol of the Fetch standard, with the options and responses of Kong's `cors` plugin. Unlike Kong, it never
+//! reflects an origin together with credentials unless the configuration lists that origin.
 
 use http::header::{
     ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS,

@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The policies that a route applies before rate limiting.
+//!
+//! - `checks`: runs the policies other than authentication.
+//! - `cors`: cross-origin requests.
+//! - `session_cookie`: session affinity.
+//! - `authentication`: credentials and access lists.
 
 pub(crate) mod authentication;
 pub(crate) mod checks;

@@ -1,4 +1,4 @@
-//! What a route changes: header fields and paths.
+//! Applies a route's changes to header fields.
 
 use http::{HeaderMap, HeaderName};
 

@@ -1,4 +1,7 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The changes that a route makes to requests and responses.
+//!
+//! - `headers`, `path`, `query`: change one part each.
+//! - `template`: computes values from the request.
 
 pub(super) mod headers;
 pub(super) mod path;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Rewrites the path of a request.
 
 use weir_settings::config::{PathChange, PathMatch};
 use weir_settings::path::{EscapedSlashes, PathError, Written, normalize};

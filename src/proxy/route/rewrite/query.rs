@@ -1,4 +1,4 @@
-//! What a route changes of the query. Parameters that it does not change stay as they were written.
+//! Applies a route's changes to the query. Other parameters keep their original encoding.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! Changes whose values are worked out for each request.
+//! Expands the templates in header and query changes for each request.
 
 use std::borrow::Cow;
 

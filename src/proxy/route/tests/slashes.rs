@@ -2,9 +2,9 @@
 
 use proptest::prelude::*;
 
-use crate::route::state::RouteState;
 use super::random::{by_the_book, route};
 use super::*;
+use crate::route::state::RouteState;
 use weir_settings::path::{RequestPath, Written};
 
 /// What a server may take `path` for: `%2F`, `%5C`, both or none are separators to it.

@@ -1,11 +1,8 @@
-//! Keeps the keys of JWT issuers up to date, on a dedicated thread.
+//! Keeps the keys of JWT issuers up to date, on a dedicated thread. Cached keys stay valid while an issuer is unreachable.
 //!
-//! Cached keys stay valid while an issuer is unreachable.
+//! - `fetch`: one download of an issuer's keys.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: keys are refreshed by a real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 mod fetch;
 

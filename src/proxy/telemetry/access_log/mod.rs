@@ -1,12 +1,12 @@
 //! The access log: one line for each request, written by a dedicated thread.
 //!
-//! The worker formats the line after the response, and never waits for a disk or a pipe. If the writer cannot keep up,
-//! lines are dropped and counted.
+//! The worker formats the line after the response, and never waits for a disk or a pipe. If the writer cannot keep up, lines
+//! are dropped and counted.
+//!
+//! - `format`: the JSON and text formats.
+//! - `file`: opens the file.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: lines carry the time of day and how long a request took"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 mod file;
 mod format;

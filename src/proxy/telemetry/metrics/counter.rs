@@ -1,4 +1,4 @@
-//! Counters that one worker writes, and the response counters of each route.
+//! The counters that one worker writes: its shard, and the responses of each route.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The enums whose variants are the label values of the proxy's metrics.
 
 /// Declares an enum whose variants are the values of a metric label, with `ALL` and `label`.
 macro_rules! label_enum {

@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The metrics of the request path. Each worker counts in its own shard, so workers share no cache line; readers sum the
+//! shards.
+//!
+//! - `labels`: the values of labels.
+//! - `counter`: the counters of one worker.
+//! - `registry`: all metrics, their definitions and their snapshot.
 
 pub(crate) mod counter;
 pub(crate) mod labels;

@@ -1,6 +1,4 @@
-//! What the request path counts about itself, for operators.
-//!
-//! Every worker counts in a shard of its own, so workers share no cache line; readers add the shards up.
+//! Holds all metrics of the proxy, defines their names and help texts, and takes snapshots.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

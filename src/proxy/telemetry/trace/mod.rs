@@ -1,7 +1,9 @@
-//! Traces: a span for each traced request, for a collector that takes OTLP.
+//! Records a span for each traced request, and exports it over OTLP.
 //!
-//! A request that is not traced costs a look whether a trace may be wanted. Its `traceparent` (W3C Trace Context) goes on to the
-//! upstream as it came, like any other field. Spans are sent by a thread of their own; what that cannot keep up with is dropped.
+//! An untraced request costs only the sampling decision, and its `traceparent` (W3C Trace Context) is forwarded unchanged. A
+//! dedicated thread exports spans, and drops them if it cannot keep up.
+//!
+//! - `transport`: the exporter's HTTP client.
 
 mod transport;
 

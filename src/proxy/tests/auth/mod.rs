@@ -1,4 +1,4 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Authentication: `jwt`, `identity_providers`, `htpasswd`, `external` services, `forward_auth` and `failed_logins`.
 
 pub(super) mod external;
 mod failed_logins;

@@ -1,4 +1,4 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Client connections: `proxy_protocol`, `tls`, `tls_clients` and `tls_passthrough`.
 
 mod proxy_protocol;
 pub(super) mod tls;

@@ -1,4 +1,5 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Forwarding: `messages`, `headers`, `header_semantics` and `informational` responses; failures in `errors`, `grpc` and
+//! `rejected_uploads`.
 
 mod errors;
 mod grpc;

@@ -1,4 +1,5 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Rate limits: `admission`, `keys`, `kinds`, `rule_options`, `plans`, `quota` and `bounded_mode`; costs in `deferred_cost`,
+//! `metering` and `llm`.
 
 mod admission;
 mod bounded_mode;

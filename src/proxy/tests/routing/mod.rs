@@ -1,4 +1,5 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Routes: `actions`, `policies`, `weighted_split`, `session_cookie` and `mirroring`; ambiguous paths in `escaped_slashes`
+//! and `path_parameters`.
 
 mod actions;
 mod escaped_slashes;

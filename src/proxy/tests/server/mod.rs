@@ -1,4 +1,4 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The proxy's lifecycle: `listeners`, `reload` and `shutdown`.
 
 mod listeners;
 mod reload;

@@ -1,4 +1,4 @@
-//! Legitimate HTTP/2 traffic trips no flood guard, and no stream ends another. `strict::floods` has the abuse.
+//! Legitimate HTTP/2 traffic trips no flood guard, and no stream ends another. `conformance::floods` has the abuse.
 
 use super::*;
 

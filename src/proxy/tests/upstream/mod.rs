@@ -1,4 +1,5 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Upstreams: `load_balancing`, `dns`, `services`, `retries`, `failover` and `broken_responses`; connections in `http2`,
+//! `tls`, `unix_sockets`, `idle_connections` and `pinned_connections`.
 
 mod broken_responses;
 mod dns;

@@ -1,4 +1,4 @@
-//! The certificates of a listener, and which of them a client gets.
+//! The certificates of a listener, and their selection by server name (SNI).
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! When to warn of certificates that end. Pure.
+//! Schedules the warnings about expiring certificates. Pure.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};

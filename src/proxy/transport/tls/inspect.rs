@@ -1,4 +1,4 @@
-//! What is wrong with the files of TLS that a configuration names, setting by setting, before anything is started.
+//! Checks the TLS files of a configuration before startup, and reports each problem with its setting.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,9 +1,15 @@
-//! TLS on both sides: listeners that clients connect to, and connections to upstreams.
+//! TLS for listeners and for connections to upstreams.
 //!
-//! Owns certificates, keys and authorities: reads them from bounded files, checks them before they are used, and takes
-//! up changed ones without dropping a connection. Everything is rustls with ring and rustls' safe defaults: TLS 1.2 and
-//! 1.3, forward secrecy and authenticated encryption only, no renegotiation, no compression, no early data.
-//! Promises that key material appears in no error, no log and no `Debug`.
+//! Certificates, keys and CAs are read from bounded files, validated before use, and reloaded without dropping a connection.
+//! It uses rustls with ring and rustls' safe defaults: TLS 1.2 and 1.3, forward secrecy and authenticated encryption only, no
+//! renegotiation, no compression, no early data. Key material appears in no error, log or `Debug` output.
+//!
+//! - `pem`: reads the files.
+//! - `server`, `certificate`: terminate TLS, and select a certificate by SNI.
+//! - `client_cert`: describes a client's certificate.
+//! - `client`: TLS to upstreams.
+//! - `watcher`, `reload_status`, `expiry`: reload files, and report failures and expiry.
+//! - `inspect`: checks the files for `weir check`.
 
 mod certificate;
 mod client;

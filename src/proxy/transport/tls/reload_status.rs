@@ -1,5 +1,4 @@
-//! Tells operators what became of changed certificate files: of each fault once in the log, and by a gauge for as long as it
-//! lasts.
+//! Reports the outcome of certificate reloads. Each failure is logged once, and shown by a gauge while it lasts.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

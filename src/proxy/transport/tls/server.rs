@@ -1,4 +1,4 @@
-//! TLS of one listener: what it offers to clients, and the handshake.
+//! The TLS configuration and handshake of one listener.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,9 +1,6 @@
-//! Follows the files of all listeners' TLS: takes up changed ones, warns of certificates that end.
+//! Watches the TLS files of all listeners: reloads changed ones, and warns of expiring certificates.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: whether a certificate has ended is told by the wall clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,9 +1,6 @@
-//! How long the body of a response may take. Costs nothing while the body keeps coming.
+//! The idle and total timeouts of a response body. They cost nothing while data keeps arriving.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: bodies are timed by a real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};

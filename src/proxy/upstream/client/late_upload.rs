@@ -1,9 +1,6 @@
 //! Supervises a request body that is still being sent after its response has ended.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: uploads are timed by a real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::pin::pin;
 use std::rc::Rc;

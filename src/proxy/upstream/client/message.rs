@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The request options, response limits and response body that the HTTP/1 and HTTP/2 clients share.
 
 use crate::protocol::body::request::RequestBody;
 use crate::protocol::headers::writer::Lines;

@@ -1,4 +1,10 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The HTTP clients for single upstream connections.
+//!
+//! - `message`: the request options and response body of both protocols.
+//! - `http1`, `http2`: the clients.
+//! - `socket`: the TCP connection.
+//! - `body_timeout`, `late_upload`: the timeouts of both bodies.
+//! - `connection_count`, `pending_queue`: count open connections, and wake the requests that wait for one.
 
 pub(crate) mod body_timeout;
 pub(super) mod connection_count;

@@ -1,4 +1,4 @@
-//! Where the requests of one worker wait for a connection to an upstream, in the order they came.
+//! The FIFO queue in which one worker's requests wait for a connection to an upstream.
 
 use std::cell::Cell;
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! Whether the last requests to an upstream have all failed, for operators. Pure: the time comes in.
+//! Reports to operators that the latest requests to an upstream have all failed. Pure: time is an argument.
 
 use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

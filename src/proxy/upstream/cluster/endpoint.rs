@@ -1,4 +1,4 @@
-//! One endpoint: an address of a target, and what all workers count of it.
+//! One address of a target, with the counters that all workers share.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};

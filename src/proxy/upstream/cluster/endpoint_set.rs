@@ -1,8 +1,7 @@
-//! The endpoints of one upstream, and how each stands. Pure: time comes in as an argument.
+//! The endpoints of one upstream, with their health and ejection state. Pure: time is an argument.
 //!
-//! An endpoint is one address of a target. It is used while its checks pass and it is not left out for failing
-//! requests; when no endpoint is, all are: rather a try than a certain failure. Of a target's endpoints, only those with the best
-//! available priority are used.
+//! An endpoint is used while it passes its health checks and is not ejected. If none qualifies, all are used (panic mode). Of
+//! a target's endpoints, only those with the best available priority are used.
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! Whether an endpoint is healthy, by what its checks say. Pure.
+//! Derives an endpoint's health from consecutive health check results. Pure.
 
 use weir_settings::config::HealthConfig;
 

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! All upstreams of one configuration. Unchanged upstreams keep their state across a reload.
 
 use crate::transport::tls::TlsError;
 use crate::upstream::cluster::state::UpstreamState;
@@ -38,10 +38,7 @@ impl Upstreams {
 
     /// The upstreams of `configs` in place of these. One whose configuration stays keeps its endpoints, their health
     /// and the workers' connections, unless it has files: whoever is no longer trusted loses them.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "a shell: endpoints are timed by a real clock"
-    )]
+    #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
     pub(crate) fn followed_by(&self, configs: &[UpstreamConfig], dns: &DnsConfig, workers: usize) -> Self {
         let now = std::time::Instant::now();
         let named = self.states.iter();
@@ -81,10 +78,7 @@ impl Upstreams {
     }
 
     /// The names of those whose last requests have all failed, and why.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "a shell: failures are timed by a real clock"
-    )]
+    #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
     pub(crate) fn failing(&self) -> impl Iterator<Item = (String, String)> {
         let now = std::time::Instant::now();
         self.states().iter().filter_map(move |state| {

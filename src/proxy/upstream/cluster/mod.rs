@@ -1,4 +1,12 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The state of upstreams that all workers share; Envoy calls an upstream a cluster.
+//!
+//! - `manager`: all upstreams of a configuration.
+//! - `state`: one upstream.
+//! - `target`, `endpoint`: a configured server, and one of its addresses.
+//! - `endpoint_set`, `snapshot`: the endpoints with their health, and an immutable copy for workers.
+//! - `health`, `outlier_detection`: the results of active and passive health checks.
+//! - `retry_budget`: limits concurrent retries.
+//! - `stats`, `consecutive_failures`: reports for operators.
 
 mod consecutive_failures;
 pub(super) mod endpoint;

@@ -1,4 +1,4 @@
-//! How long an endpoint that failed requests is left out. Pure: time comes in as an argument.
+//! Computes how long a failing endpoint is ejected, and how many may be. Pure: time is an argument.
 
 use std::time::{Duration, Instant};
 

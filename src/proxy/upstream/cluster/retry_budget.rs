@@ -1,5 +1,5 @@
-//! How many retries may be under way: a share of the requests in flight, so that an upstream in trouble does not
-//! get several times its load (Google, "Site Reliability Engineering", ch. 22; Envoy's retry budgets). Pure.
+//! Limits concurrent retries to a share of the requests in flight, so that retries do not multiply the load of a failing
+//! upstream (Google, "Site Reliability Engineering", ch. 22; Envoy's retry budgets). Pure.
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 

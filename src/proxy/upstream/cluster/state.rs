@@ -1,7 +1,7 @@
-//! What all workers share of one upstream: its endpoints, its retry budget, and what each worker counts.
+//! The state of one upstream that all workers share: its endpoints, its retry budget and its counters.
 //!
-//! Workers look at one number per request, the generation; only when it has changed do they look at the
-//! endpoints again. Whoever changes the endpoints holds a lock, workers that read do not.
+//! A request reads only the generation; workers reload the endpoints when that changes. Writers hold a lock, and readers do
+//! not.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Acquire, Ordering::Relaxed, Ordering::Release};

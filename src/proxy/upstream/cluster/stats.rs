@@ -1,4 +1,4 @@
-//! What operators see of upstreams.
+//! The statistics of upstreams and endpoints that operators see.
 
 use crate::telemetry::metrics::labels::UpstreamFailure;
 

@@ -1,4 +1,4 @@
-//! What is known of a target beforehand, and how a request is addressed to it.
+//! The precomputed authority, base path and protocol of a target, and the addressing of requests to it.
 
 use std::net::{IpAddr, SocketAddr};
 

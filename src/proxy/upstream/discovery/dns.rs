@@ -1,11 +1,10 @@
-//! Names become addresses, again and again, as often as their TTLs say.
+//! Resolves the host names of targets again whenever their TTLs expire.
 //!
-//! What a name server last said stays in force when it fails, or says that there is nothing: an upstream that
-//! worked is rather kept than given up for a mistake in DNS. So it is for the IPv4 and the IPv6 addresses of a name,
-//! each by itself: when one of both lookups fails, its addresses stay. They go when the name server says that the
-//! name has others only. The targets of SRV records follow the same rules.
+//! The last answer stays valid if a lookup fails or is empty, so a DNS mistake does not remove a working upstream. This
+//! applies to IPv4 and IPv6 separately: the addresses of a failed lookup stay until the name server reports that the name has
+//! only others. The targets of SRV records follow the same rules.
 
-#![expect(clippy::disallowed_methods, reason = "a shell: answers age by a real clock")]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::cell::RefCell;
 use std::net::{IpAddr, SocketAddr};

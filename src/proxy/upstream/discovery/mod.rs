@@ -1,4 +1,8 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Finds the addresses of upstream targets.
+//!
+//! - `dns`: resolves host names and SRV records.
+//! - `services`: follows the endpoints of Kubernetes Services.
+//! - `address`: the priorities and weights of the results.
 
 pub(super) mod address;
 pub(super) mod dns;

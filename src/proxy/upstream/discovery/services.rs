@@ -1,10 +1,7 @@
-//! The servers of `service:` targets, where others say the addresses: what watches a cluster knows of each pod that comes and
-//! goes, and no configuration changes by it.
+//! Updates the endpoints of `service:` targets from the addresses that the Kubernetes controller reports, without a
+//! configuration change.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: what comes is given its share by a real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

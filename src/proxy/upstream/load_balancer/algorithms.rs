@@ -1,6 +1,6 @@
-//! Who is next: taking turns by weight, and the lesser load of two. Pure.
+//! Weighted round robin, and least request with two random choices. Pure.
 //!
-//! A weight of zero is an endpoint that may not be used; `fits` says whether one can take this request now.
+//! An endpoint with weight zero is never selected; `fits` says whether an endpoint can take this request now.
 
 use rand::{Rng, RngCore};
 

@@ -1,4 +1,4 @@
-//! What sorts the requests to an upstream whose endpoints each have their own: the hash of a key. Pure.
+//! Hashes the request attribute by which consistent hashing selects an endpoint. Pure.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Selects the endpoint of a request.
+//!
+//! - `worker`: one worker's load balancer for one upstream.
+//! - `algorithms`: round robin and least request.
+//! - `ring_hash`, `hash_key`: consistent hashing.
+//! - `tried`: the endpoints that a retry avoids.
 
 pub(crate) mod algorithms;
 pub(crate) mod hash_key;

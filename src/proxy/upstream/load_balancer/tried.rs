@@ -40,10 +40,7 @@ impl Tried {
     }
 
     /// Ends the ejection of an endpoint that served the request in place of an unreachable one.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "a shell: ejections are timed by a real clock"
-    )]
+    #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
     pub(crate) fn succeeded_at(&self, pool: &Pool) {
         if self.has_unreachable {
             pool.state.recovered(&pool.endpoint, Instant::now());

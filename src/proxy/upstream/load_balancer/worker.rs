@@ -1,9 +1,6 @@
-//! One upstream as one worker sees it: which endpoint is next, and a connection to it.
+//! One worker's load balancer for one upstream: selects an endpoint, and reserves a connection to it.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: endpoints stand by a real clock, and two of them are drawn by chance"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the clock and randomness")]
 
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};

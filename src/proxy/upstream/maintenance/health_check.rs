@@ -1,9 +1,6 @@
-//! Asks every endpoint of an upstream whether it is healthy, once per interval and node.
+//! Active health checks: each node probes every endpoint once per interval.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: checks are timed by a real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;

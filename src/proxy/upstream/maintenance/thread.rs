@@ -1,5 +1,5 @@
-//! The thread that learns where the servers of upstreams are, checks their health and follows the files of their TLS, one for the node: workers find what
-//! it learns, and wait for nothing.
+//! The node's thread for DNS resolution, Service endpoints, health checks and TLS reloads. Workers read its results, and
+//! never wait for it.
 
 use crate::runtime::background::BackgroundThread;
 use std::cell::RefCell;

@@ -1,4 +1,4 @@
-//! Takes up changed certificates, keys and authorities of TLS to upstreams.
+//! Reloads the changed certificates, keys and CAs of TLS to upstreams.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! How a connection to an endpoint is made: TCP, TLS where it is spoken, and the HTTP on top.
+//! Opens a connection to an endpoint: TCP, TLS if configured, and the HTTP handshake.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,13 +1,8 @@
-//! One worker's connections to one endpoint: made, lent to one request at a time, kept while idle; or, with
-//! HTTP/2, shared by many.
+//! One worker's connections to one endpoint. HTTP/1 connections serve one request at a time; HTTP/2 connections are shared.
 //!
-//! Never shared between threads, so nothing here locks. Idle connections are lent last in, first out: the
-//! warmest first, and those that traffic no longer needs grow old and are closed.
+//! The most recently used idle connection is reused first, so surplus connections age and are closed.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: failures are timed by a real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::cell::{Cell, RefCell};
 use std::future::Future;

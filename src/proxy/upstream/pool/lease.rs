@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! A connection or HTTP/2 stream that one request uses, and its return to the pool.
 
 use super::pinned::Personal;
 use crate::protocol::body::request::Progress;

@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! One worker's connection pools. They are never shared between threads, so nothing here locks.
+//!
+//! - `endpoint_pool`: the connections to one endpoint.
+//! - `connect`: opens a connection.
+//! - `lease`: a connection in use by one request.
+//! - `pinned`: connections that belong to one client.
 
 pub(super) mod connect;
 pub(crate) mod endpoint_pool;

@@ -1,7 +1,7 @@
-//! Connections to upstreams that belong to one client: those on which somebody signs in.
+//! Upstream connections that are pinned to one client connection.
 //!
-//! NTLM and Negotiate authenticate a connection, not a request (RFC 4559 §6): all that comes over it later is taken for the same
-//! user's. So it carries requests of one client connection alone, and ends with that.
+//! NTLM and Negotiate authenticate a connection, not a request (RFC 4559 §6): all later requests on it count as the same
+//! user's. It therefore carries the requests of one client connection only, and closes with it.
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! One request over one connection, and how that ends.
+//! One attempt of a request over one connection: its response timeout, and the classification of its result.
 
 use std::future::Future;
 use std::pin::Pin;

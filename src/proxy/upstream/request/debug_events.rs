@@ -1,4 +1,4 @@
-//! Debug events for endpoint selection and retries. They continue those of `exchange::events`, under the same rules.
+//! Debug events for endpoint selection and retries. They continue those of `exchange::debug_events`, under the same rules.
 
 use std::fmt::Display;
 

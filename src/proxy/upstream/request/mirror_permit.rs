@@ -1,4 +1,4 @@
-//! Leave to send copies of requests to an upstream, which nobody else waits for: so their number has a bound of its own.
+//! Limits the mirrored requests in flight to one upstream. No client waits for them, so they need their own limit.
 
 use std::rc::Rc;
 

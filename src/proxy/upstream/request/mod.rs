@@ -1,4 +1,10 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Sends one request to an upstream.
+//!
+//! - `retry`: the loop of attempts, and the retry policy.
+//! - `attempt`: the timeout and the result of one attempt.
+//! - `replay`: keeps the request for another attempt.
+//! - `mirror_permit`: limits mirrored requests.
+//! - `debug_events`: logs selections and retries.
 
 pub(crate) mod attempt;
 mod debug_events;

@@ -2,15 +2,12 @@
 //!
 //! A failed connection attempt is always retried on another endpoint, because nothing was sent. Any other retry is safe only
 //! if sending the request twice has the effect of sending it once: the request was never written, or the server reports that
-//! it did not process it (RFC 9113 §6.8, §8.7) or received none of it (RFC 9110 §15.5.9, `wire`), or it is idempotent
+//! it did not process it (RFC 9113 §6.8, §8.7) or received none of it (RFC 9110 §15.5.9, `client::socket`), or it is idempotent
 //! (RFC 9110 §9.2.2, RFC 9112 §9.3.1). Its body, if any, must also have been kept. Retries are bounded by the number of
 //! tries and by the upstream's budget. Only refused connections and the replacement of one closed pooled connection are not
 //! counted. There is no retry after the response headers have been forwarded.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: requests are timed by a real clock, and retries spread by chance"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the clock and randomness")]
 
 use std::borrow::Cow;
 use std::future::Future;

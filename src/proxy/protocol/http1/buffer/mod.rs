@@ -1,4 +1,7 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The buffers of HTTP/1 connections.
+//!
+//! - `read`, `write`: the buffers of one connection.
+//! - `spare`: their reuse within a thread.
 
 pub(crate) mod read;
 pub(crate) mod spare;

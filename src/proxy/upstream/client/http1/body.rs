@@ -1,4 +1,4 @@
-//! The body of a response, as it is read.
+//! Reads the body of an HTTP/1 response.
 
 use std::cell::RefCell;
 use std::io;

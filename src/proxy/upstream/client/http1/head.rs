@@ -1,4 +1,4 @@
-//! Heads of requests and responses, as HTTP/1 writes them.
+//! Serializes the head of a request, and parses the head of a response.
 
 use bytes::BytesMut;
 use http::header::{CONNECTION, Entry};

@@ -1,8 +1,13 @@
-//! HTTP/1 to an upstream: one exchange at a time over one connection, on the task of whoever waits for the response.
+//! The HTTP/1 client: one request at a time over one connection, on the task that waits for the response.
 //!
-//! That task writes the request and reads the answer, so nothing is handed from one task to another (docs/internals/adr/0030). Only a
-//! body that still goes up when its response has begun gets a task of its own: a client may read nothing before it has sent
-//! all. An invalid response is an error, and its connection is not used again.
+//! That task writes the request and reads the response, so nothing passes between tasks (docs/internals/adr/0030). Only an
+//! upload that outlasts the response headers gets its own task, because a client may read nothing until it has sent
+//! everything. An invalid response is an error, and its connection is not reused.
+//!
+//! - `shared_io`: reads and writes the connection.
+//! - `head`: serializes request heads, and parses response heads.
+//! - `upload`: sends the request.
+//! - `body`: reads the response body.
 
 mod body;
 mod head;

@@ -1,4 +1,4 @@
-//! Both directions of a connection, as all that have to do with an exchange share them.
+//! The read and write state of an HTTP/1 upstream connection, shared by the request, its upload and the response body.
 
 use std::io;
 use std::pin::Pin;

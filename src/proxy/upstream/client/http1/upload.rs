@@ -1,4 +1,4 @@
-//! A request on its way up: its head, then its body, a frame at a time.
+//! Sends a request: its head, then its body, one frame at a time.
 
 use std::cell::RefCell;
 use std::future::poll_fn;

@@ -1,9 +1,6 @@
 //! Runs an HTTP/2 connection to an upstream: its settings, its I/O and its keepalive pings.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a shell: pings are timed by a real clock"
-)]
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};

@@ -1,5 +1,5 @@
-//! How long an HTTP/2 server has said nothing though it was asked. Its connection may have died without a sign, and
-//! every request that still joins it is lost.
+//! Measures how long an HTTP/2 server has been silent since a request. Its connection may be dead, and would lose every
+//! further request.
 
 use std::cell::Cell;
 use std::io;

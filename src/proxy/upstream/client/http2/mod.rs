@@ -1,4 +1,8 @@
-//! HTTP/2 to an upstream, with the h2 crate (docs/internals/adr/0026). `driver` runs the connection.
+//! The HTTP/2 client, on top of the h2 crate (docs/internals/adr/0026).
+//!
+//! - `multiplexed`: a connection that requests share.
+//! - `driver`: the task that runs it.
+//! - `liveness`: detects an unresponsive server.
 
 mod driver;
 pub(crate) mod liveness;

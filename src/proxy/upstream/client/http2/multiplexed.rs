@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! A shared HTTP/2 connection, and whether it can take another stream.
 
 use crate::protocol::body::request::RequestBody;
 use crate::protocol::http2::responder::Reply;
