@@ -5,8 +5,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use super::io_state::ConnectionIo;
-use crate::protocol::body::discard::{LAST_PATIENCE, SILENCE_MAX};
-use crate::protocol::body::min_rate::Rate;
+use crate::protocol::body::{LAST_PATIENCE, Rate, SILENCE_MAX};
 use crate::protocol::http1::Violation;
 use weir_settings::config::ProxyConfig;
 

@@ -23,14 +23,12 @@ use super::{Connection, Signal};
 use crate::protocol::headers::correlation_id::RequestNames;
 use crate::protocol::headers::date::Dates;
 use crate::protocol::headers::forwarded::Peer;
-use crate::route::Split;
-use crate::route::weighted_split::Turns;
+use crate::route::{Split, Turns};
 use crate::runtime::memory_budget::{MemoryBudget, Pressure};
 use crate::runtime::ticks::Ticks;
 use crate::state::connection_limit::ClientSlots;
 use crate::state::generation::{InForce, Plan};
-use crate::telemetry::metrics::counter::Shard;
-use crate::telemetry::metrics::registry::ProxyMetrics;
+use crate::telemetry::metrics::{ProxyMetrics, Shard};
 use weir_io::clock::wall_clock;
 use weir_settings::config::IdGenerator;
 

@@ -17,11 +17,10 @@ use super::{proxy_protocol, tls_passthrough};
 use crate::connection::{Connection, Signal};
 use crate::protocol::headers::forwarded::Peer;
 use crate::state::generation::Terms;
-use crate::telemetry::metrics::labels::TransportFailure;
+use crate::telemetry::metrics::TransportFailure;
 use crate::transport::socket::Socket;
 use crate::transport::stream::Stream;
-use crate::transport::tls::client_cert::ClientCertificate;
-use crate::transport::tls::{ALPN_HTTP2, ALPN_HTTP11, Accepted, Terminator};
+use crate::transport::tls::{ALPN_HTTP2, ALPN_HTTP11, Accepted, ClientCertificate, Terminator};
 
 /// How long a handshake in progress may go on once the worker drains: its client's first request may be on its way, and
 /// the slowest links need no longer for what is left of it.

@@ -16,5 +16,3 @@ mod preface;
 pub mod proxy_protocol;
 pub(crate) mod serve;
 mod tls_passthrough;
-
-pub(crate) use crate::server::worker_thread::run;

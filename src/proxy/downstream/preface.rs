@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, ReadBuf};
 use super::handshake::ClientStream;
 use crate::connection::io_state::ConnectionIo;
 use crate::connection::{Connection, Signal};
-use crate::protocol::http1::buffer::read::Unread;
+use crate::protocol::http1::Unread;
 use crate::transport::write_through::write_through;
 
 /// The first bytes of an HTTP/2 connection (RFC 9113 §3.4).

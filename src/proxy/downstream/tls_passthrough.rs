@@ -1,5 +1,6 @@
 //! TLS passthrough: routes a connection by the server name in its ClientHello, and relays it to the upstream without decrypting it.
 
+use crate::transport::write_through::write_through;
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
@@ -7,12 +8,11 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use crate::connection::{Connection, InFlight, Signal, Tunnel};
-use crate::route::matching::candidate::Wanted;
-use crate::telemetry::metrics::labels::Outcome;
-use crate::upstream::load_balancer::hash_key::Sorted;
-use crate::upstream::load_balancer::worker::Upstream;
+use crate::route::Wanted;
+use crate::telemetry::metrics::Outcome;
+use crate::upstream::{Sorted, Upstream};
 use http::{HeaderMap, Method, Uri};
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::server::{Accepted, Acceptor};
 use weir_settings::config::UrlScheme;
@@ -173,17 +173,12 @@ impl AsyncRead for Counted<'_> {
     }
 }
 
-impl AsyncWrite for Counted<'_> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        let polled = Pin::new(&mut self.stream).poll_write(cx, buf);
-        polled.map(|written| written.inspect(|bytes| self.connection.ledger().count_write(*bytes)))
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+impl Counted<'_> {
+    fn wrote(&self, polled: &Poll<io::Result<usize>>) {
+        if let Poll::Ready(Ok(bytes)) = polled {
+            self.connection.ledger().count_write(*bytes);
+        }
     }
 }
+
+write_through!(impl[] for Counted<'_>, to stream, telling wrote);

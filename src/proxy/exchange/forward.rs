@@ -18,20 +18,15 @@ use super::mirror::mirror;
 use super::report::Report;
 use super::request::context::Received;
 use super::response::reply::{OwnReply, Passed, Times};
-use crate::local_reply::refusal::Refusal;
-use crate::protocol::body::Inbound;
-use crate::protocol::body::request::RequestBody;
-use crate::protocol::body::upload::Motion;
+use crate::local_reply::Refusal;
+use crate::protocol::body::{Inbound, Motion, RequestBody};
 use crate::protocol::headers::forwarded::X_FORWARDED_PREFIX;
 use crate::protocol::headers::hop_by_hop;
 use crate::protocol::headers::writer::{ADDED_BYTES, Lines};
 use crate::protocol::http1::Violation;
 use crate::route::policy::authentication;
 use crate::runtime::memory_budget::Pressure;
-use crate::upstream::client::message::Manner;
-use crate::upstream::error::UpstreamError;
-use crate::upstream::load_balancer::hash_key::Sorted;
-use crate::upstream::request::retry::{Journey, Tries};
+use crate::upstream::{Journey, Manner, Sorted, Tries, UpstreamError};
 use weir_io::grpc::is_grpc;
 
 /// A request that is about to go upstream.

@@ -15,13 +15,9 @@ use rand::Rng as _;
 use super::request::context::Received;
 use super::response::body::discard;
 use crate::connection::worker::Worker;
-use crate::protocol::body::request::RequestBody;
+use crate::protocol::body::RequestBody;
 use crate::route::Forwarding;
-use crate::upstream::client::message::Manner;
-use crate::upstream::load_balancer::hash_key::Sorted;
-use crate::upstream::pool::pinned::Personal;
-use crate::upstream::request::mirror_permit::Copying;
-use crate::upstream::request::retry::{Journey, Tries};
+use crate::upstream::{Copying, Journey, Manner, Personal, Sorted, Tries};
 
 /// How long an answer is read, so that its connection can be used again: most have come by then.
 const ANSWER_MAX: Duration = Duration::from_secs(10);

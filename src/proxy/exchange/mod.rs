@@ -27,7 +27,7 @@ mod admission;
 mod auth;
 mod debug_events;
 mod forward;
-pub(crate) mod llm;
+mod llm;
 mod mirror;
 mod pipeline;
 mod report;
@@ -36,4 +36,3 @@ pub(crate) mod response;
 mod routing;
 
 pub(crate) use pipeline::{Served, serve};
-pub(crate) use response::body::{ResponseBody, ResponseError};

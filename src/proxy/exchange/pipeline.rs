@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use std::pin::pin;
 use std::rc::Rc;
 
-use super::admission::admit::{Admission, admit, dispatch};
+use super::admission::admit::{Admission, dispatch};
 use super::admission::target::Target;
 use super::auth::consumer::{Identified, identify, try_identify};
 use super::auth::{basic, external, failed_logins};
@@ -23,10 +23,7 @@ use crate::exchange::forward::Outbound;
 use crate::exchange::response::body::ResponseBody;
 use crate::exchange::response::reply::{Answered, Passed};
 use crate::exchange::{debug_events, request};
-use crate::protocol::body::Inbound;
-use crate::protocol::body::discard::discard;
-#[cfg(doc)]
-use crate::runtime::deferred::Deferred;
+use crate::protocol::body::{Inbound, discard};
 use crate::runtime::deferred::{Boxed, boxed, done, later};
 
 /// Returns the target of `request`, or the reply that Weir sends instead.

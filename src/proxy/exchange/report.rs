@@ -9,15 +9,12 @@ use super::auth::headers::AuthHeaders;
 use super::debug_events;
 use super::request::context::Received;
 use super::response::reply::{Answered, Said};
-use crate::local_reply::refusal::Refusal;
+use crate::local_reply::Refusal;
 use crate::protocol::body::Inbound;
-use crate::route::Destination;
 use crate::route::policy::authentication::without_credentials;
-use crate::route::policy::checks::Marks;
-use crate::route::state::RouteState;
+use crate::route::{Destination, Marks, RouteState};
 use crate::telemetry::access_log::{Entry, Outcome};
-use crate::telemetry::metrics::counter::Responses;
-use crate::telemetry::metrics::labels::RefusalReason;
+use crate::telemetry::metrics::{RefusalReason, Responses};
 use crate::telemetry::trace::RequestSpan;
 use weir_settings::consumers::{Caller, TokenRejection};
 

@@ -9,17 +9,14 @@ use super::debug_events;
 use super::report::Report;
 use super::request::context::Received;
 use super::response::reply::OwnReply;
-use crate::local_reply::refusal::Refusal;
+use crate::local_reply::Refusal;
 use crate::protocol::body::{Inbound, MessageBody};
 use crate::protocol::headers::forwarded::client_scheme;
-use crate::rate_limit::charge::subject::Subject;
-use crate::route::matching::candidate::Wanted;
-use crate::route::path::dot_segments::may_keep_dots;
-use crate::route::path::escaped_slashes::make_no_difference;
-use crate::route::path::parameters::{Found, PathForm, covers_decoded, has_encoding, route_with_parameters};
-use crate::route::policy::checks::Visitor;
-use crate::route::state::RouteState;
-use crate::route::{Asked, Destination, Step};
+use crate::rate_limit::charge::Subject;
+use crate::route::{
+    Asked, Destination, Found, PathForm, RouteState, Step, Visitor, Wanted, covers_decoded, has_encoding,
+    make_no_difference, may_keep_dots, route_with_parameters,
+};
 use crate::state::shared::ProxyShared;
 use weir_settings::config::{IdGenerator, PathMatch, UrlScheme};
 use weir_settings::path::{PathError, RequestPath};
@@ -82,7 +79,7 @@ pub(super) fn route<'r, 'c>(
     }
     let is_normal = matches!(path.normal(), Cow::Borrowed(_));
     Ok(Routed {
-        may_keep_dots: !is_normal && may_keep_dots(request.uri().path(), &wanted, route, shared.router()),
+        may_keep_dots: !is_normal && may_keep_dots(request.uri().path(), &wanted, route, &shared.router),
         received,
         request,
         route,

@@ -7,4 +7,7 @@
 //! - `render`: the response formats.
 
 pub(crate) mod refusal;
-pub(crate) mod render;
+mod render;
+
+pub(crate) use refusal::Refusal;
+pub(crate) use render::{Audience, LlmError, refuse};

@@ -7,10 +7,9 @@ use http::{HeaderMap, StatusCode};
 
 use super::render::{Format, accepted_format, render};
 use crate::protocol::http1::Violation;
-use crate::telemetry::metrics::labels::RefusalReason;
-use crate::upstream::error::UpstreamError;
+use crate::telemetry::metrics::RefusalReason;
+use crate::upstream::UpstreamError;
 use weir_core::limit::DeniedAnswer;
-use weir_core::limit::headers::FieldSink as _;
 use weir_settings::config::Barred;
 
 /// Why Weir answers a request itself.
@@ -133,13 +132,8 @@ impl Refusal {
             Self::BadRequest(message) | Self::Forbidden(message) | Self::AuthService(message) => message,
             Self::NoRoute => "no Route matched with those values",
             Self::MethodNotAllowed => "method not allowed",
-            Self::Unauthenticated {
-                has_credential: false,
-                ..
-            } => "No API key found in request",
-            Self::Unauthenticated {
-                has_credential: true, ..
-            } => "Unauthorized",
+            Self::Unauthenticated { has_credential, .. } if *has_credential => "Unauthorized",
+            Self::Unauthenticated { .. } => "No API key found in request",
             Self::Overloaded => "the gateway is overloaded",
             Self::KeysUnknown => "the token issuer's signing keys are not available yet",
             Self::Barred(Barred::Listed) => "Access denied",

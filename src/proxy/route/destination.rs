@@ -7,8 +7,8 @@ use http::{HeaderMap, StatusCode, Uri};
 
 use super::action::{Action, Asked, Forwarding, Step, UpstreamsByName};
 use super::policy::authentication::announce;
-use crate::rate_limit::charge::plan::ChargePlan;
-use crate::telemetry::metrics::counter::Responses;
+use crate::rate_limit::charge::ChargePlan;
+use crate::telemetry::metrics::Responses;
 use weir_node::Tally;
 use weir_settings::config::{PartAction, PathMatch, RouteConfig, RoutePart};
 use weir_settings::consumers::Caller;

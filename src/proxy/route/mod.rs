@@ -14,39 +14,28 @@
 
 mod action;
 mod destination;
-pub(crate) mod direct_response;
+mod direct_response;
 mod llm;
-pub(crate) mod matching;
-pub(crate) mod path;
+mod matching;
+mod path;
 pub(crate) mod policy;
 mod rewrite;
-pub(crate) mod state;
-pub(crate) mod weighted_split;
+mod state;
+mod weighted_split;
 
 #[cfg(test)]
 mod tests;
 
-pub(super) use action::{Asked, Forwarding, Step, UpstreamsByName, by_name};
-pub(super) use destination::{Counted, Destination, Split};
-pub(super) use direct_response::OwnAnswer;
-pub(super) use llm::LlmRoute;
-pub(super) use matching::candidate::{Wanted, meets_conditions};
-pub(super) use matching::router::{Hit, Router};
-pub(super) use path::dot_segments::may_keep_dots;
-pub(super) use path::escaped_slashes::make_no_difference;
-pub(super) use path::parameters::{Found, PathForm, covers_decoded, has_encoding, route_with_parameters};
-pub(super) use policy::checks::{Marks, Visitor};
-pub(super) use weighted_split::Turns;
-
-use std::borrow::Cow;
-use std::iter;
-use std::net::IpAddr;
-
-use http::{HeaderMap, Method};
-
-use crate::local_reply::refusal::Refusal;
-use crate::protocol::headers::title_case::Capitals;
-use action::Action;
-use policy::authentication::Authentication;
-use policy::checks::Terms;
-use weir_settings::config::{BasicAuth, ExternalAuth, ResponseChanges, RouteAction, RouteConfig};
+pub(crate) use action::{Asked, Forwarding, Step, UpstreamsByName, by_name};
+pub(crate) use destination::{Destination, Split};
+pub(crate) use direct_response::OwnAnswer;
+pub(crate) use llm::LlmRoute;
+pub(crate) use matching::candidate::{Wanted, meets_conditions};
+pub(crate) use matching::host::host_name;
+pub(crate) use matching::router::{Hit, Router};
+pub(crate) use path::dot_segments::may_keep_dots;
+pub(crate) use path::escaped_slashes::make_no_difference;
+pub(crate) use path::parameters::{Found, PathForm, covers_decoded, has_encoding, route_with_parameters};
+pub(crate) use policy::checks::{Marks, Visitor};
+pub(crate) use state::RouteState;
+pub(crate) use weighted_split::Turns;

@@ -1,6 +1,6 @@
 //! One route, compiled from its configuration: its policies, destinations and response changes.
 
-use crate::local_reply::refusal::Refusal;
+use crate::local_reply::Refusal;
 use crate::protocol::headers::title_case::Capitals;
 use crate::route::action::{Action, UpstreamsByName};
 use crate::route::destination::{Counted, Destination, Split};
@@ -10,7 +10,6 @@ use crate::route::policy::authentication::Authentication;
 use crate::route::policy::checks::{Marks, Terms, Visitor};
 use crate::route::rewrite;
 use http::{HeaderMap, Method};
-use std::borrow::Cow;
 use std::iter;
 use std::net::IpAddr;
 use weir_settings::config::{BasicAuth, ExternalAuth, ResponseChanges, RouteAction, RouteConfig};

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use rand::{Rng as _, RngCore};
 
 use super::Split;
-use crate::upstream::load_balancer::algorithms::RoundRobin;
+use crate::upstream::RoundRobin;
 
 /// Most routes that are remembered: more than there can be. Those that are gone are forgotten with all others.
 const SPLITS_MAX: usize = 20_000;

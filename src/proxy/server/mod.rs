@@ -10,4 +10,4 @@ mod accept;
 mod listener_manager;
 pub(crate) mod proxy;
 pub(crate) mod reload;
-pub(crate) mod worker_thread;
+mod worker_thread;

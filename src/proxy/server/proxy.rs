@@ -5,8 +5,8 @@ use crate::state::generation::{Edition, InForce};
 use crate::state::jwks::IssuerWatch;
 use crate::state::listeners::{Bound, Listening};
 use crate::state::shared::ProxyShared;
-use crate::transport::tls::watcher::{Certificates, Watch};
-use crate::upstream::maintenance::thread::Attendance;
+use crate::transport::tls::{Certificates, Watch};
+use crate::upstream::Attendance;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, mpsc};
@@ -67,7 +67,7 @@ impl Proxy {
         &self.addresses
     }
 
-    /// Takes note of where clients can connect, after a [`Successor`] came into force.
+    /// Takes note of where clients can connect, after a [`Successor`](crate::Successor) came into force.
     pub fn renew_addresses(&mut self) {
         self.addresses = addresses(&self.in_force.edition().listeners);
     }

@@ -17,10 +17,8 @@ use crate::state::jwks::IssuerWatch;
 use crate::state::listeners::{Listening, NotBound};
 use crate::state::shared::{ProxyShared, Tables};
 use crate::telemetry::access_log::AccessLog;
-use crate::transport::tls::TlsError;
-use crate::transport::tls::watcher::{Certificates, Watch};
-use crate::upstream::cluster::manager::Upstreams;
-use crate::upstream::maintenance::thread::Attendance;
+use crate::transport::tls::{Certificates, TlsError, Watch};
+use crate::upstream::{Attendance, Upstreams};
 use weir_io::clock::wall_clock;
 use weir_settings::config::{AccessLogPath, Config};
 
@@ -155,7 +153,7 @@ impl Preparation {
             return Err(ReloadError::Live(objection));
         }
         let upstreams = shared
-            .upstreams()
+            .upstreams
             .followed_by(&config.upstreams, &config.dns, config.proxy.workers);
         upstreams.secure()?;
         let upstreams = Arc::new(upstreams);

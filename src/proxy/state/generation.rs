@@ -15,10 +15,8 @@ use super::jwks::IssuerWatch;
 use super::listeners::{Bound, Listening};
 use super::shared::ProxyShared;
 use crate::runtime::ticks::Ticks;
-use crate::transport::tls::Terminator;
-use crate::transport::tls::watcher::Watch;
-use crate::upstream::load_balancer::worker::Upstream;
-use crate::upstream::maintenance::thread::Attendance;
+use crate::transport::tls::{Terminator, Watch};
+use crate::upstream::{Attendance, Upstream};
 use weir_io::heavy::Heavy;
 use weir_settings::config::Config;
 
@@ -160,7 +158,7 @@ impl Plan {
             .iter()
             .map(|upstream| (Arc::as_ptr(upstream.state()), upstream))
             .collect();
-        let upstreams = shared.upstreams().states().iter().map(|state| {
+        let upstreams = shared.upstreams.states().iter().map(|state| {
             let kept = known.get(&Arc::as_ptr(state)).copied();
             let new = || Rc::new(Upstream::new(state, (index, workers), ticks));
             kept.cloned().unwrap_or_else(new)

@@ -8,18 +8,14 @@ use tokio::sync::{Semaphore, watch};
 
 use super::connection_limit::ClientSlots;
 use super::jwks::KeySignals;
-use crate::rate_limit::charge::plan::{ChargePlan, RuleBook};
+use crate::rate_limit::charge::{ChargePlan, RuleBook};
 use crate::rate_limit::metering::Metering;
-use crate::route::matching::candidate::Wanted;
-use crate::route::matching::router::{Hit, Router};
 use crate::route::policy::authentication::{Authentication, sources_in_queries};
-use crate::route::state::RouteState;
-use crate::route::{Destination, LlmRoute, by_name};
+use crate::route::{Destination, Hit, LlmRoute, RouteState, Router, Wanted, by_name};
 use crate::telemetry::access_log::AccessLog;
-use crate::telemetry::metrics::registry::ProxyMetrics;
+use crate::telemetry::metrics::ProxyMetrics;
 use crate::telemetry::trace::RequestTracer;
-use crate::upstream::cluster::manager::Upstreams;
-use crate::upstream::discovery::services::ServiceAddresses;
+use crate::upstream::{ServiceAddresses, Upstreams};
 use weir_core::limit::headers::HeaderNames;
 use weir_core::limit::{IdentityHasher, Limiter, Rules};
 use weir_node::admission::OnDue;
@@ -36,7 +32,7 @@ pub struct ProxyShared {
     pub(crate) unheld: Vec<usize>,
     pub(crate) counters: RuleCounters,
     pub(crate) metering: Arc<Metering>,
-    router: Router,
+    pub(crate) router: Router,
     pub(crate) routes: Vec<RouteState>,
     pub(crate) consumers: Directory,
     /// Some route asks requests whom they are from, and no client may say it for them.
@@ -44,7 +40,7 @@ pub struct ProxyShared {
     /// Whether a limit or an access rule depends on the client's address.
     pub(crate) uses_client_address: bool,
     pub(crate) upstreams: Arc<Upstreams>,
-    header_names: Arc<HeaderNames>,
+    pub(crate) header_names: Arc<HeaderNames>,
     pub(crate) access_log: Option<Arc<AccessLog>>,
     /// Where credentials stand in queries.
     pub(crate) credentials: Box<[Source]>,
@@ -211,10 +207,6 @@ impl ProxyShared {
             .configure(self.config.proxy.memory_bytes_max);
     }
 
-    pub(crate) fn upstreams(&self) -> &Upstreams {
-        &self.upstreams
-    }
-
     pub(crate) fn config(&self) -> &Config {
         &self.config
     }
@@ -229,10 +221,6 @@ impl ProxyShared {
 
     pub(crate) fn hasher(&self) -> &IdentityHasher {
         &self.lasting.hasher
-    }
-
-    pub(crate) fn header_names(&self) -> &HeaderNames {
-        &self.header_names
     }
 
     pub(crate) fn node(&self) -> &HeaderValue {
@@ -259,10 +247,6 @@ impl ProxyShared {
     pub(crate) fn name_of(&self, destination: &Destination) -> Option<&str> {
         let config = self.config.upstreams.get(destination.upstream()?)?;
         Some(&config.name)
-    }
-
-    pub(crate) fn router(&self) -> &Router {
-        &self.router
     }
 
     pub(crate) fn route(&self, wanted: &Wanted<'_>) -> Option<(&RouteState, Hit<'_>)> {

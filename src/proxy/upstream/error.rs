@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 
 use thiserror::Error;
 
-use crate::protocol::body::error::BodyError;
+use crate::protocol::body::BodyError;
 use crate::protocol::http1::Violation;
-use crate::telemetry::metrics::labels::UpstreamFailure;
+use crate::telemetry::metrics::UpstreamFailure;
 use weir_io::sockets::{is_of_this_machine, is_routable};
 
 /// Why no response came from an upstream. Nothing has been sent to the client.
@@ -103,7 +103,7 @@ impl UpstreamError {
 
 /// What became of a request that was lost without a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Loss {
+pub(crate) enum Loss {
     /// The server began neither with it nor with any after it: it said GOAWAY (RFC 9113 §6.8).
     Unbegun,
     /// The server did not begin with it, and takes others (RFC 9113 §8.7).

@@ -5,8 +5,7 @@ use hyper::body::Body;
 use hyper::ext::ReasonPhrase;
 
 use crate::protocol::headers::hop_by_hop::{accepts_trailers, content_length, says_close, says_keep_alive};
-use crate::protocol::http1::encoder::Encoder;
-use crate::protocol::http1::parsed_head::{has_no_content, write_field};
+use crate::protocol::http1::{Encoder, has_no_content, write_field};
 
 /// What the form of a response depends on.
 #[derive(Clone, Copy, Debug, Default)]

@@ -20,16 +20,14 @@ use tokio::io::AsyncWriteExt as _;
 use super::linger::{await_delivery, linger};
 use super::preface::Prefixed;
 use crate::connection::{Connection, InFlight, Tunnel};
-use crate::exchange;
 use crate::exchange::Served;
 use crate::exchange::response::body::ResponseBody;
 use crate::protocol::body::{Inbound, MessageBody};
 use crate::protocol::headers::title_case::Capitals;
-use crate::protocol::http1::Limits;
 use crate::protocol::http1::buffer::spare::return_lines;
-use crate::protocol::http1::encoder::Encoder;
+use crate::protocol::http1::{Encoder, Limits};
 use crate::runtime::deferred::{Boxed, boxed};
-use crate::upstream::pool::pinned::asks_to_sign_in;
+use crate::upstream::asks_to_sign_in;
 use head::Form;
 use shared_io::Wires;
 

@@ -14,12 +14,9 @@ use hyper::body::{Frame, SizeHint};
 
 use crate::connection::Connection;
 use crate::downstream::preface::Prefixed;
-use crate::protocol::body::BodySource;
-use crate::protocol::body::discard::DISCARDED_BYTES_MAX;
+use crate::protocol::body::{BodySource, DISCARDED_BYTES_MAX};
 use crate::protocol::headers::expect::waits_for_leave;
-use crate::protocol::http1::buffer::read::Unread;
-use crate::protocol::http1::buffer::write::Unsent;
-use crate::protocol::http1::{BodyReader, Limits, RequestReader};
+use crate::protocol::http1::{BodyReader, Limits, RequestReader, Unread, Unsent};
 
 /// No more of a body is read before somebody asks for it.
 const AHEAD_BYTES_MAX: usize = 8 * 1024;

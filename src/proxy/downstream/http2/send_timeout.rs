@@ -10,7 +10,7 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use crate::connection::Connection;
 use crate::connection::timeouts::bytes_at_rate;
-use crate::protocol::http2::send_body::SendTimer;
+use crate::protocol::http2::SendTimer;
 
 /// The default maximum frame size (RFC 9113 §4.2).
 const FRAME_BYTES: usize = 16 << 10;

@@ -15,16 +15,13 @@ use hyper::body::{Body as _, Frame};
 
 use super::send_timeout::SendTimeout;
 use crate::connection::{Connection, Signal};
-use crate::exchange;
 use crate::exchange::Served;
 use crate::exchange::response::body::{ResponseBody, ResponseError};
 use crate::protocol::body::{Inbound, StreamBody};
 use crate::protocol::headers::expect::waits_for_leave;
 use crate::protocol::headers::hop_by_hop::remove_hop_by_hop;
 use crate::protocol::http1::target;
-use crate::protocol::http2::recv_body::Inflows;
-use crate::protocol::http2::responder::Reply;
-use crate::protocol::http2::send_body::{Outflow, SendTimer, reset_reason};
+use crate::protocol::http2::{Inflows, Outflow, Reply, SendTimer, reset_reason};
 use crate::runtime::deferred::Boxed;
 
 /// The longest error response that is buffered because it may make the client stop its upload.

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use crate::connection::Connection;
-use crate::protocol::http2::recv_body::Inflows;
+use crate::protocol::http2::Inflows;
 use crate::runtime::memory_budget::Pressure;
 
 /// Window beyond the data that already waits for upstreams, so stalled uploads do not block the others. It lets four

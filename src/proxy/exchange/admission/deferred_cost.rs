@@ -1,6 +1,6 @@
 //! Costs under `hits.hold: false`: a request passes while its limit has room, and is counted only after its response.
 
-use crate::rate_limit::charge::plan::Charges;
+use crate::rate_limit::charge::Charges;
 use crate::state::shared::ProxyShared;
 use weir_core::limit::{Adjustment, Charge, Decision, Due, Outcome, WindowState};
 use weir_io::clock::wall_clock;

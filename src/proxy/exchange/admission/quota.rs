@@ -3,10 +3,8 @@
 use std::borrow::Cow;
 
 use crate::exchange::auth::consumer::Identified;
-use crate::rate_limit::charge::quota;
-use crate::rate_limit::charge::subject::Subject;
-use crate::route::matching::candidate::meets_conditions;
-use crate::route::state::RouteState;
+use crate::rate_limit::charge::{Subject, quota};
+use crate::route::{RouteState, meets_conditions};
 use weir_core::limit::Charge;
 use weir_core::limit::clients::family_name;
 use weir_io::clock::wall_clock;

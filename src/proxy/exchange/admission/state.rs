@@ -12,17 +12,14 @@ use smallvec::SmallVec;
 use super::deferred_cost::Unheld;
 use crate::exchange::request::context::Received;
 use crate::exchange::response::reply::{Answered, Said};
-use crate::local_reply::refusal::Refusal;
-use crate::local_reply::render::LlmError;
+use crate::local_reply::{LlmError, Refusal};
 use crate::protocol::body::Inbound;
 use crate::protocol::headers::writer::Fields;
-use crate::rate_limit::charge::plan::{ChargePlan, Charges};
-use crate::rate_limit::charge::subject::Subject;
-use crate::rate_limit::metering::metrics::Estimate;
-use crate::rate_limit::metering::{Ending, Meter};
+use crate::rate_limit::charge::{ChargePlan, Charges, Subject};
+use crate::rate_limit::metering::{Ending, Estimate, Meter};
 use crate::state::shared::ProxyShared;
 use crate::telemetry::access_log::{Counted, Denial, Verdict};
-use crate::upstream::error::UpstreamError;
+use crate::upstream::UpstreamError;
 use weir_core::limit::headers::{FieldSink as _, X_WEIR_DENIED, explanation, tell};
 use weir_core::limit::{
     Charge, Decision, DenialReason, DeniedAnswer, Due, HeaderStyle, Hits, Identity, Money, Outcome,
@@ -449,7 +446,7 @@ impl<'c> Bill<'c> {
             fields.set(&X_WEIR_DENIED, &explanation(rule, None, reason));
         }
         let decision = self.decision.as_ref()?;
-        tell(decision, shared.header_names(), settings, fields);
+        tell(decision, &shared.header_names, settings, fields);
         Some(decision)
     }
 

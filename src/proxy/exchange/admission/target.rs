@@ -6,8 +6,7 @@ use http::HeaderValue;
 use http::uri::PathAndQuery;
 
 use crate::exchange::llm::buffered_body::Buffered;
-use crate::route::Forwarding;
-use crate::route::state::RouteState;
+use crate::route::{Forwarding, RouteState};
 use weir_settings::consumers::Caller;
 
 /// The destination of a request.

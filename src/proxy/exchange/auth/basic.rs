@@ -17,7 +17,7 @@ use ring::hmac;
 use ring::rand::SystemRandom;
 use tokio::sync::Mutex as Queue;
 
-use crate::local_reply::refusal::Refusal;
+use crate::local_reply::Refusal;
 use weir_settings::config::BasicAuth;
 use weir_settings::consumers::HtpasswdUser;
 

@@ -5,7 +5,7 @@ use http::Request;
 use crate::exchange::debug_events;
 use crate::exchange::report::Report;
 use crate::exchange::routing::Routed;
-use crate::local_reply::refusal::Refusal;
+use crate::local_reply::Refusal;
 use crate::protocol::body::Inbound;
 use crate::route::Destination;
 use crate::route::policy::authentication::Authentication;

@@ -11,7 +11,7 @@ pub(crate) struct AuthHeaders {
     /// The `copy_headers` that it returned.
     pub(super) copied: HeaderMap,
     /// Its `Set-Cookie` values, which refresh or clear the client's session.
-    cookies: Vec<HeaderValue>,
+    pub(super) cookies: Vec<HeaderValue>,
 }
 
 impl AuthHeaders {

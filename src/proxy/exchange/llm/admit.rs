@@ -15,15 +15,14 @@ use crate::exchange::auth::consumer::Identified;
 use crate::exchange::report::Report;
 use crate::exchange::response::reply::OwnReply;
 use crate::exchange::routing::Routed;
-use crate::local_reply::refusal::Refusal;
-use crate::protocol::body::error::BodyError;
-use crate::protocol::body::{BodySource as _, Inbound, MessageBody};
+use crate::local_reply::Refusal;
+use crate::protocol::body::{BodyError, BodySource as _, Inbound, MessageBody};
 use crate::protocol::headers::hop_by_hop::{is_websocket, wanted_tunnel};
 use crate::protocol::http1::Violation;
 use crate::rate_limit::metering::Ending;
 use crate::rate_limit::usage::{Call, CallError, Edit};
 use crate::route::{Destination, LlmRoute};
-use crate::upstream::error::UpstreamError;
+use crate::upstream::UpstreamError;
 
 /// Above the limits of OpenAI (50 MB) and Anthropic (32 MB).
 const BODY_BYTES_MAX: u64 = 64 << 20;

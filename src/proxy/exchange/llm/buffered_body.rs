@@ -12,9 +12,7 @@ use hyper::body::{Body as _, Frame, SizeHint};
 
 use crate::connection::Connection;
 use crate::connection::worker::Worker;
-use crate::protocol::body::error::BodyError;
-use crate::protocol::body::upload::ClientBody;
-use crate::protocol::body::{BodySource, Inbound};
+use crate::protocol::body::{BodyError, BodySource, ClientBody, Inbound};
 
 /// A streamed body can buffer this much too, so it needs no allowance.
 const UNCONDITIONAL_BYTES: usize = 128 << 10;

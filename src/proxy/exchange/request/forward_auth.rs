@@ -7,7 +7,7 @@ use http::header::{ACCESS_CONTROL_REQUEST_METHOD, HOST, MAX_FORWARDS};
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderValue, Method, Request};
 
-use crate::local_reply::refusal::Refusal;
+use crate::local_reply::Refusal;
 use crate::protocol::headers::forwarded::Peer;
 use crate::protocol::http1::{Violation, target};
 

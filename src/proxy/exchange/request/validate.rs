@@ -5,7 +5,7 @@ use http::uri::PathAndQuery;
 use http::{Method, Request, Version};
 use hyper::body::Body;
 
-use crate::local_reply::refusal::Refusal;
+use crate::local_reply::Refusal;
 use crate::protocol::headers::{expect, hop_by_hop};
 use crate::protocol::http1::{Violation, authority_is_valid, target};
 use weir_settings::config::ProxyConfig;

@@ -11,17 +11,13 @@ use thiserror::Error;
 
 use super::usage_drain::Tail;
 use crate::connection::InFlight;
-use crate::protocol::body::request::Progress;
+use crate::protocol::body::Progress;
 use crate::protocol::headers::sanitize::drop_unfit_trailers;
 use crate::protocol::headers::writer::Lines;
-use crate::rate_limit::metering::metrics::Estimate;
-use crate::rate_limit::metering::{Ending, Meter};
+use crate::rate_limit::metering::{Ending, Estimate, Meter};
 use crate::telemetry::access_log::Entry;
-use crate::telemetry::metrics::labels::UpstreamFailure;
-use crate::upstream::client::body_timeout::{Overdue, Watch};
-use crate::upstream::error::Fault;
-use crate::upstream::request::attempt::Answer;
-use crate::upstream::{Content, Lease};
+use crate::telemetry::metrics::UpstreamFailure;
+use crate::upstream::{Answer, Content, Fault, Lease, Overdue, Watch};
 
 /// The body of a response as it goes to the client. The request is in flight until it is dropped.
 pub(crate) struct ResponseBody {

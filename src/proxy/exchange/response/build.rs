@@ -13,8 +13,7 @@ use super::reply::{Answered, OwnReply, Passed, Said};
 use crate::connection::{InFlight, Tunnel};
 use crate::exchange::report::Report;
 use crate::exchange::request::context::Received;
-use crate::local_reply::refusal::Refusal;
-use crate::local_reply::render::refuse;
+use crate::local_reply::{Refusal, refuse};
 use crate::protocol::headers::hop_by_hop;
 use crate::protocol::headers::hop_by_hop::{
     X_REQUEST_ID, X_WEIR_NODE, X_WEIR_PROXY_LATENCY, X_WEIR_UPSTREAM_LATENCY, X_WEIR_UPSTREAM_REQUEST_ID,
@@ -22,7 +21,7 @@ use crate::protocol::headers::hop_by_hop::{
 };
 use crate::protocol::headers::writer::{ADDED_BYTES, Fields, has_date};
 use crate::protocol::http1::buffer::spare::take_lines;
-use crate::upstream::request::attempt::Answer;
+use crate::upstream::Answer;
 use weir_core::limit::headers::FieldSink as _;
 use weir_settings::config::HeaderCase;
 

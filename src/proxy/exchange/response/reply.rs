@@ -1,14 +1,12 @@
 //! The results of a request: an upstream's response or a local reply, and the response that is built from either.
 
 use super::body::ResponseBody;
-use crate::local_reply::refusal::Refusal;
-use crate::route::direct_response::OwnAnswer;
-use crate::upstream::request::attempt::Answer;
+use crate::local_reply::Refusal;
+use crate::route::OwnAnswer;
+use crate::upstream::Answer;
 use http::header::{HeaderMap, HeaderValue};
 use http::{Response, StatusCode};
-use hyper::body::Body as _;
 use std::time::Instant;
-use weir_core::limit::headers::FieldSink as _;
 
 /// What Weir answers itself.
 pub(crate) enum OwnReply {

@@ -6,8 +6,7 @@ use std::future::poll_fn;
 use std::time::Duration;
 
 use super::body::{Source, ending};
-use crate::rate_limit::metering::metrics::Estimate;
-use crate::rate_limit::metering::{Ending, Meter};
+use crate::rate_limit::metering::{Ending, Estimate, Meter};
 use crate::telemetry::access_log::Entry;
 use weir_node::admission::Slots;
 

@@ -12,8 +12,7 @@ use http::{HeaderMap, StatusCode};
 use hyper::body::{Body, Frame, SizeHint};
 
 use super::error::BodyError;
-use crate::protocol::http2::recv_body::Inflow;
-use crate::protocol::http2::responder::Reply;
+use crate::protocol::http2::{Inflow, Reply};
 
 /// What a client sends after the head of its request. A clone reads the same bytes, so only one of them may be read.
 #[derive(Clone)]
@@ -113,14 +112,13 @@ impl Inbound {
     ) -> impl Future<Output = Option<F::Output>> {
         poll_fn(move |cx| {
             let polled = admission.as_mut().poll(cx).map(Some);
-            match self {
-                Self::Stream(StreamBody {
-                    frames: Some(frames), ..
-                }) if polled.is_ready() => frames.protect(),
-                Self::Stream(StreamBody {
-                    frames: Some(frames), ..
-                }) => return frames.poll_evicted(cx).map(|()| None),
-                _ => {}
+            if let Self::Stream(stream) = self
+                && let Some(frames) = &stream.frames
+            {
+                if polled.is_pending() {
+                    return frames.poll_evicted(cx).map(|()| None);
+                }
+                frames.protect();
             }
             polled
         })

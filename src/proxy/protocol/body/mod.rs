@@ -12,27 +12,17 @@
 
 mod copy;
 pub(crate) mod discard;
-pub(crate) mod error;
+mod error;
 mod inbound;
-pub(crate) mod min_rate;
+mod min_rate;
 mod replay;
 pub(crate) mod request;
-pub(crate) mod upload;
+mod upload;
 
-use std::cell::Cell;
-use std::pin::Pin;
-use std::rc::Rc;
-use std::task::{Context, Poll};
-
-use bytes::Bytes;
-use hyper::body::{Body, Frame, SizeHint};
-use thiserror::Error;
-use tokio::time::Instant;
-
-use super::headers::sanitize::drop_untrusted_trailers;
-pub(crate) use crate::exchange::llm::buffered_body::Buffered;
 pub(crate) use discard::{DISCARDED_BYTES_MAX, LAST_PATIENCE, SILENCE_MAX, discard};
+pub(crate) use error::BodyError;
 pub(crate) use inbound::{BodySource, Inbound, MessageBody, StreamBody};
 pub(crate) use min_rate::Rate;
 pub(crate) use replay::{Kept, Replay};
+pub(crate) use request::{Progress, RequestBody};
 pub(crate) use upload::{ClientBody, Motion, Uploads};

@@ -11,7 +11,6 @@ use std::cell::Cell;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
-use thiserror::Error;
 use tokio::time::Instant;
 
 /// The body of a request as it goes upstream.

@@ -10,7 +10,7 @@ use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 
 use super::hop_by_hop::remove_all;
 use super::writer::{Fields, Lines};
-use crate::transport::tls::client_cert::ClientCertificate;
+use crate::transport::tls::ClientCertificate;
 use weir_core::limit::headers::FieldSink as _;
 use weir_settings::client_ip::{X_FORWARDED_FOR, forwarded, hops, is_trusted};
 use weir_settings::config::{ClientIpHeader, ProxyConfig, UrlScheme};

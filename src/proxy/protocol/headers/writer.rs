@@ -5,7 +5,7 @@
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 
-use crate::protocol::http1::parsed_head::write_field;
+use crate::protocol::http1::write_field;
 use weir_core::limit::headers::FieldSink;
 use weir_core::number::header_value;
 

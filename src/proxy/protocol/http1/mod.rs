@@ -19,14 +19,14 @@ mod body;
 pub(crate) mod buffer;
 mod chunk;
 mod decoder;
-pub(crate) mod encoder;
+mod encoder;
 mod fields;
 mod head;
 mod limits;
 mod names;
-pub(crate) mod parsed_head;
+mod parsed_head;
 mod request;
-pub(crate) mod scanner;
+mod scanner;
 pub(crate) mod target;
 mod violation;
 

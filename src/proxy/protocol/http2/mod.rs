@@ -8,17 +8,18 @@
 //! - `responder`: sends response headers to a client.
 //! - `hpack`: selects the values to index.
 
-pub(crate) mod hpack;
-pub(crate) mod read_budget;
-pub(crate) mod recv_body;
-pub(crate) mod responder;
-pub(crate) mod send_body;
+mod hpack;
+mod read_budget;
+mod recv_body;
+mod responder;
+mod send_body;
 
 use http::{HeaderMap, HeaderValue};
 
 pub(crate) use hpack::RecentValues;
 pub(crate) use read_budget::TurnLimited;
 pub(crate) use recv_body::{Inflow, Inflows};
+pub(crate) use responder::Reply;
 pub(crate) use send_body::{Outflow, SendTimer, reset_reason};
 
 /// Disables h2's limit on buffered small DATA frames, which closes the whole connection when one reader falls behind. h2

@@ -14,27 +14,7 @@ pub(crate) mod login;
 pub(crate) mod plan;
 pub(crate) mod quota;
 mod selector;
-pub(crate) mod subject;
+mod subject;
 
-use std::collections::HashMap;
-use std::net::IpAddr;
-use std::sync::Arc;
-
-use http::{HeaderMap, HeaderName, Method};
-use smallvec::SmallVec;
-use subject::Subject;
-
-use crate::transport::tls::client_cert::ClientCertificate;
-use key::PlannedKey;
-pub(crate) use login::FAILURES as LOGIN_FAILURES;
-use selector::Gate;
-use weir_core::limit::clients::TraitsByRule;
-use weir_core::limit::{
-    Charge, CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Rule, RuleScope, Rules,
-};
-pub(crate) use weir_settings::config::Barred;
-use weir_settings::config::{
-    Candidate, Config, CounterNames, Forward, QuotaRule, RouteConfig, RuleDefinition, RuleMatch,
-    headers_of_clients, headers_of_rule, select,
-};
-use weir_settings::consumers::{Caller, Directory, FIELDS as CONSUMER_HEADERS};
+pub(crate) use plan::{ChargePlan, Charges, RuleBook};
+pub(crate) use subject::Subject;

@@ -4,11 +4,9 @@ use crate::rate_limit::charge::key::PlannedKey;
 use crate::rate_limit::charge::login;
 use crate::rate_limit::charge::selector::Gate;
 use crate::rate_limit::charge::subject::Subject;
-use crate::transport::tls::client_cert::ClientCertificate;
-use http::{HeaderMap, HeaderName, Method};
+use http::{HeaderMap, HeaderName};
 use smallvec::SmallVec;
 use std::collections::HashMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 use weir_core::limit::clients::TraitsByRule;
 use weir_core::limit::{
@@ -18,7 +16,7 @@ use weir_settings::config::{
     Barred, Candidate, Config, CounterNames, Forward, QuotaRule, RouteConfig, RuleDefinition, RuleMatch,
     headers_of_clients, headers_of_rule, select,
 };
-use weir_settings::consumers::{Caller, Directory, FIELDS as CONSUMER_HEADERS};
+use weir_settings::consumers::{Directory, FIELDS as CONSUMER_HEADERS};
 
 /// The charges of one request; four rules are decided without an allocation.
 pub(crate) type Charges = SmallVec<[Charge; 4]>;
@@ -200,7 +198,7 @@ pub(crate) struct ChargePlan {
     pub(super) quota: Option<Box<[QuotaRule]>>,
 }
 
-struct Planned {
+pub(super) struct Planned {
     pub(super) rule: usize,
     hits: Hits,
     /// `hits` is the cost of this route.

@@ -1,6 +1,6 @@
 //! The attributes of a request that selectors and keys read.
 
-use crate::transport::tls::client_cert::ClientCertificate;
+use crate::transport::tls::ClientCertificate;
 use http::{HeaderMap, Method};
 use std::net::IpAddr;
 use weir_settings::consumers::Caller;

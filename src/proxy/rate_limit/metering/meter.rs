@@ -10,7 +10,7 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 
 use super::Metering;
 use super::metrics::Estimate;
-use crate::protocol::body::request::RequestBody;
+use crate::protocol::body::RequestBody;
 use crate::rate_limit::usage::{Scanner, UsageFilter};
 use crate::telemetry::access_log::{Entry, Usage};
 use weir_core::limit::{Charge, Due, Reservation, Tokens};

@@ -1,13 +1,12 @@
 //! The metrics of reported and estimated costs, and the rules whose costs cannot be read.
 
-use crate::telemetry::metrics::labels::label_enum;
+use crate::telemetry::metrics::{Count, label_enum};
 use std::collections::{BTreeSet, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use http::{HeaderMap, StatusCode};
 
-use crate::telemetry::metrics::counter::Count;
 use weir_core::limit::{RequestHits, Rules, UnixMillis};
 use weir_io::clock::wall_clock;
 use weir_io::problem::NOTICE;

@@ -4,7 +4,7 @@
 //! - `metrics`: counts reported and estimated costs.
 
 mod meter;
-pub(crate) mod metrics;
+mod metrics;
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderValue, Method};
 
-use crate::local_reply::refusal::Refusal;
+use crate::local_reply::Refusal;
 use weir_core::limit::UnixMillis;
 use weir_settings::config::{CredentialType, RouteConfig};
 use weir_settings::consumers::{

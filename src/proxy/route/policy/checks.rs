@@ -8,7 +8,7 @@ use http::{HeaderMap, HeaderValue, Method};
 
 use super::cors::{Cors, is_preflight};
 use super::session_cookie::NewSession;
-use crate::local_reply::refusal::Refusal;
+use crate::local_reply::Refusal;
 use crate::protocol::http1::Violation;
 use crate::route::direct_response::OwnAnswer;
 use weir_settings::config::{

@@ -4,7 +4,7 @@ use http::header::COOKIE;
 use http::{HeaderMap, HeaderValue};
 
 use super::checks::Visitor;
-use crate::upstream::load_balancer::hash_key::cookie;
+use crate::upstream::cookie;
 use weir_settings::config::{IdGenerator, SessionCookie, UrlScheme};
 
 /// A cookie for a client that has none.

@@ -7,9 +7,11 @@ mod precedence;
 mod random;
 mod slashes;
 
+use super::action::Action;
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use weir_settings::config::RouteConfig;
 
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName, Method};

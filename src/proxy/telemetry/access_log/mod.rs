@@ -157,6 +157,17 @@ pub(crate) struct Outcome {
     pub(crate) token_rejection: Option<&'static str>,
 }
 
+impl Outcome {
+    /// The label of the rate limit decision, if there was one, and the details of a denial.
+    pub(crate) fn verdict(&self) -> (Option<&'static str>, Option<&Denial>) {
+        match &self.limit {
+            None => (None, None),
+            Some(Verdict::Admitted) => (Some("admitted"), None),
+            Some(Verdict::Denied(denial)) => (Some("denied"), Some(denial)),
+        }
+    }
+}
+
 /// The tokens that a request was charged for.
 pub(crate) struct Usage {
     pub(crate) model: Option<String>,
@@ -241,11 +252,7 @@ impl Entry {
         let text_bytes = self.log.text_bytes;
         let text = |bytes: &'e [u8]| (text_bytes > 0).then(|| clipped(bytes, text_bytes));
         let field = |value: &'e Option<HeaderValue>| text(value.as_ref()?.as_bytes());
-        let (limit, denial) = match outcome.and_then(|outcome| outcome.limit.as_ref()) {
-            None => (None, None),
-            Some(Verdict::Admitted) => (Some("admitted"), None),
-            Some(Verdict::Denied(denial)) => (Some("denied"), Some(denial)),
-        };
+        let (limit, denial) = outcome.map_or((None, None), Outcome::verdict);
         let usage = outcome.and_then(|outcome| outcome.usage.as_deref());
         Line {
             time: self.time,

@@ -9,8 +9,6 @@ use weir_settings::consumers::TokenRejection;
 use super::labels::{Outcome, RefusalReason, TransportFailure};
 use weir_io::metrics::{LATENCY_BUCKETS, bucket_of, micros};
 
-pub(crate) use weir_node::{Tallies, Tally};
-
 /// A route, and the upstream that it leads to. Both are empty for requests without a route.
 pub(crate) type RouteName = (String, String);
 
@@ -74,7 +72,7 @@ pub(crate) struct Shard {
     /// Requests rejected and connections closed because of the memory budget.
     pub(crate) memory_rejected: Count,
     pub(crate) memory_closed: Count,
-    /// The totals of [`Traffic`].
+    /// The totals of `Traffic`.
     pub(crate) forwarded_untrusted: Count,
     pub(crate) direct_connections: Count,
     pub(crate) upstream_connections: Count,

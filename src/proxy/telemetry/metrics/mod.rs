@@ -5,6 +5,12 @@
 //! - `counter`: the counters of one worker.
 //! - `registry`: all metrics, their definitions and their snapshot.
 
-pub(crate) mod counter;
+mod counter;
 pub(crate) mod labels;
 pub(crate) mod registry;
+
+pub(crate) use counter::{Count, Responses, Shard, add_all};
+pub(crate) use labels::{
+    Outcome, RefusalReason, ReloadOutcome, TransportFailure, UpstreamFailure, label_enum,
+};
+pub(crate) use registry::{CertificateReading, ProxyMetrics};

@@ -8,19 +8,18 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 
 use super::counter::{Count, Responses, RouteName, Shard, add_all};
 use super::labels::{Outcome, RefusalReason, ReloadOutcome, TransportFailure};
-use crate::rate_limit::metering::metrics::CostCounts;
+use crate::rate_limit::metering::CostCounts;
 use crate::runtime::memory_budget::MemoryBudget;
 use crate::telemetry::access_log::AccessLog;
 use crate::telemetry::untrusted_proxies::{Traffic, UntrustedProxies};
-use crate::upstream::cluster::manager::Upstreams;
-use crate::upstream::cluster::stats::UpstreamReading;
+use crate::upstream::{UpstreamReading, Upstreams};
 use weir_io::metrics::{Metric, counter, gauge, histogram};
 use weir_io::problem::Problems;
 use weir_node::{DecisionCounts, DenialReading, Tallies, Tally};
 use weir_settings::config::RouteConfig;
 use weir_settings::consumers::{PublishedKeys, TokenRejection};
 
-pub use weir_node::admission::{LATENCY_BUCKETS, WaitEnd};
+use weir_node::admission::{LATENCY_BUCKETS, WaitEnd};
 
 /// Counters of the request path. Readers call [`ProxyMetrics::snapshot`].
 pub struct ProxyMetrics {

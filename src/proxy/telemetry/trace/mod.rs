@@ -166,11 +166,7 @@ impl RequestSpan {
         let text = |name: &'static str, value: Option<&str>| {
             value.map(|value| KeyValue::new(name, value.to_owned()))
         };
-        let (limit, denial) = match &outcome.limit {
-            None => (None, None),
-            Some(Verdict::Admitted) => (Some("admitted"), None),
-            Some(Verdict::Denied(denial)) => (Some("denied"), Some(denial)),
-        };
+        let (limit, denial) = outcome.verdict();
         let counted = outcome.counted.as_ref();
         let attributes = [
             Some(KeyValue::new("http.request.method", self.method)),

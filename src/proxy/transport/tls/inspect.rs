@@ -9,7 +9,7 @@ use super::expiry::WARN_BEFORE;
 use super::pem::PemFile;
 use super::server::Terminator;
 use super::{TlsError, client};
-use crate::upstream::cluster::state::UpstreamState;
+use crate::upstream::UpstreamState;
 use tokio_rustls::rustls::Error as RustlsError;
 use tokio_rustls::rustls::pki_types::UnixTime;
 use weir_core::limit::KeyPart;

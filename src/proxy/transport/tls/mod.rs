@@ -13,18 +13,19 @@
 
 mod certificate;
 mod client;
-pub(crate) mod client_cert;
+mod client_cert;
 mod expiry;
 mod inspect;
 mod pem;
-pub(crate) mod reload_status;
+mod reload_status;
 mod server;
-pub(crate) mod watcher;
+mod watcher;
 
 use std::io;
 use std::path::PathBuf;
 
 pub(crate) use client::{ClientIdentity, ClientTls, ClientTlsOptions, ServerCheck, speaks_http2};
+pub(crate) use client_cert::ClientCertificate;
 pub(crate) use reload_status::Renewal;
 pub(crate) use server::{Accepted, Terminator};
 use thiserror::Error;

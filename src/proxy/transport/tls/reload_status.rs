@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::TlsError;
-use crate::telemetry::metrics::labels::ReloadOutcome;
-use crate::telemetry::metrics::registry::ProxyMetrics;
+use crate::telemetry::metrics::{ProxyMetrics, ReloadOutcome};
 
 /// How the files of one listener or upstream stand.
 pub(crate) struct Renewal {

@@ -12,7 +12,7 @@ use super::TlsError;
 use super::expiry::EndWarnings;
 use super::reload_status::Renewal;
 use super::server::Terminator;
-use crate::telemetry::metrics::registry::{CertificateReading, ProxyMetrics};
+use crate::telemetry::metrics::{CertificateReading, ProxyMetrics};
 use weir_settings::config::ListenerConfig;
 
 /// How often the files are read: their content is compared, so a swapped symlink of a mounted secret is seen, and

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
 
-use crate::protocol::body::request::Progress;
+use crate::protocol::body::Progress;
 
 /// How long a server that has rejected a request may leave its body unread. Many never read it, and a client that reads
 /// only after sending is blocked until Weir discards the rest.

@@ -1,17 +1,15 @@
 //! The request options, response limits and response body that the HTTP/1 and HTTP/2 clients share.
 
-use crate::protocol::body::request::RequestBody;
+use crate::protocol::body::RequestBody;
 use crate::protocol::headers::writer::Lines;
 use crate::protocol::http1::Limits;
-use crate::protocol::http2::recv_body::Inflow;
-use crate::protocol::http2::responder::Reply;
-use crate::upstream::client::{http1, http2};
+use crate::protocol::http2::{Inflow, Reply};
+use crate::upstream::client::http1;
 use crate::upstream::error::Fault;
 use bytes::Bytes;
-use futures_util::FutureExt as _;
 use h2::Reason;
 use http::Response;
-use hyper::body::{Body as _, Body, Frame, SizeHint};
+use hyper::body::{Body, Frame, SizeHint};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};

@@ -97,3 +97,29 @@ impl Upstreams {
         named.chain(others.reduce(UpstreamReading::together)).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use weir_settings::config::Config;
+
+    use super::*;
+
+    #[test]
+    fn upstreams_beyond_those_with_metrics_of_their_own_are_counted_together() {
+        let upstream = |at: usize| format!("{{name: u{at}, targets: ['http://127.0.0.1']}}");
+        for (count, last) in [(READINGS_MAX, "u999"), (READINGS_MAX + 2, "")] {
+            let all: Vec<_> = (0..count).map(upstream).collect();
+            let yaml = format!(
+                "node_id: a\nroutes: [{{name: r, upstream: u0}}]\nupstreams: [{}]\n",
+                all.join(", ")
+            );
+            let config = Config::from_yaml("test", &yaml).unwrap();
+            let upstreams = Upstreams::new(&config.upstreams, &config.dns, 1);
+            let states = upstreams.states().iter().rev().take(2);
+            states.for_each(|state| state.slot(0).retries.add(3));
+            let readings = upstreams.readings();
+            assert_eq!(readings.last().unwrap().name, last);
+            assert_eq!(readings.iter().map(|reading| reading.retries).sum::<u64>(), 6);
+        }
+    }
+}

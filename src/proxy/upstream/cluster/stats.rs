@@ -1,6 +1,6 @@
 //! The statistics of upstreams and endpoints that operators see.
 
-use crate::telemetry::metrics::labels::UpstreamFailure;
+use crate::telemetry::metrics::UpstreamFailure;
 
 /// One upstream at about one time; counts are totals since it was configured.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,11 +7,8 @@ use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use tokio::runtime::{Builder, LocalOptions};
-use tokio::sync::oneshot;
-
 use super::{health_check, tls_reload};
-use crate::telemetry::metrics::registry::ProxyMetrics;
+use crate::telemetry::metrics::ProxyMetrics;
 use crate::upstream::Upstreams;
 use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::discovery::dns;

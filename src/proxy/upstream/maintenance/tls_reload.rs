@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::telemetry::metrics::registry::ProxyMetrics;
-use crate::transport::tls::reload_status::Renewal;
-use crate::transport::tls::watcher::POLL_INTERVAL;
+use crate::telemetry::metrics::ProxyMetrics;
+use crate::transport::tls::{POLL_INTERVAL, Renewal};
 use crate::upstream::cluster::state::UpstreamState;
 
 /// Follows the files of the upstream for as long as it is polled. What they hold is for connections that are made from then

@@ -5,10 +5,8 @@
 #![expect(clippy::disallowed_methods, reason = "reads the real clock")]
 
 use std::cell::{Cell, RefCell};
-use std::future::Future;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use super::lease::{Connection, Lease};

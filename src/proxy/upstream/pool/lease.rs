@@ -1,8 +1,10 @@
 //! A connection or HTTP/2 stream that one request uses, and its return to the pool.
 
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
+
 use super::pinned::Personal;
-use crate::protocol::body::request::Progress;
-use crate::telemetry::metrics::labels::UpstreamFailure;
+use crate::protocol::body::Progress;
+use crate::telemetry::metrics::UpstreamFailure;
 use crate::upstream::client::body_timeout::Watch;
 use crate::upstream::client::http1::{FarEnd, Line};
 use crate::upstream::client::http2;
@@ -10,7 +12,6 @@ use crate::upstream::client::http2::multiplexed::Multiplexed;
 use crate::upstream::client::late_upload::LateUpload;
 use crate::upstream::cluster::target::Speaks;
 use crate::upstream::pool::endpoint_pool::Pool;
-use std::future::Future;
 use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};

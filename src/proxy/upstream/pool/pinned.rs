@@ -60,8 +60,8 @@ fn names_scheme(headers: &HeaderMap, field: &HeaderName) -> bool {
         return false;
     }
     let scheme = |value: &[u8]| {
-        let end = value.iter().position(|&byte| matches!(byte, b' ' | b','));
-        let scheme = end.and_then(|end| value.get(..end)).unwrap_or(value);
+        let mut words = value.split(|&byte| matches!(byte, b' ' | b','));
+        let scheme = words.next().unwrap_or_default();
         SCHEMES
             .iter()
             .any(|known| scheme.eq_ignore_ascii_case(known.as_bytes()))

@@ -3,15 +3,14 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::{Response, Version};
 use hyper::body::Frame;
 
-use crate::protocol::body::request::{Progress, RequestBody};
+use crate::protocol::body::{Progress, RequestBody};
 use crate::protocol::headers::hop_by_hop::keep_alive_timeout;
 use crate::upstream::client::message::{Content, Sent, Unanswered};
 use crate::upstream::error::{Loss, UpstreamError};

@@ -4,9 +4,7 @@ use std::rc::Rc;
 
 use http::{Method, Request};
 
-use crate::protocol::body::Kept;
-use crate::protocol::body::request::{Progress, RequestBody};
-use crate::protocol::body::upload::ClientBody;
+use crate::protocol::body::{ClientBody, Kept, Progress, RequestBody};
 
 /// A handle on a request body that is being sent.
 pub(crate) struct KeptBody(Option<(Rc<Kept<ClientBody>>, Rc<Progress>)>);

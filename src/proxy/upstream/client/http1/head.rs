@@ -7,8 +7,9 @@ use hyper::ext::ReasonPhrase;
 
 use crate::protocol::headers::writer::{ADDED_BYTES, Lines, is_looked_at};
 use crate::protocol::http1::buffer::spare::take_lines;
-use crate::protocol::http1::parsed_head::{TakenHead, Way, has_no_content, write_field};
-use crate::protocol::http1::{BodyReader, HeadScanner, Violation};
+use crate::protocol::http1::{
+    BodyReader, HeadScanner, TakenHead, Violation, Way, has_no_content, write_field,
+};
 use crate::upstream::client::message::RESPONSE_LIMITS;
 
 /// Fields that a response gets on its way to the client, so that its map need not grow.

@@ -25,17 +25,16 @@ use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
 use http::{Method, Request, Response, StatusCode};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, ReadBuf};
 
 use super::connection_count::Open;
 use super::late_upload::LateUpload;
 use super::message::{Manner, Sent, Unanswered};
 use super::socket::UpstreamStream;
-use crate::protocol::body::request::RequestBody;
+use crate::protocol::body::RequestBody;
 use crate::protocol::headers::writer::Lines;
-use crate::protocol::http2::responder::Reply;
+use crate::protocol::http2::Reply;
 use crate::upstream::error::Fault;
-use crate::upstream::request::attempt;
 use shared_io::Wires;
 use upload::Upload;
 

@@ -9,9 +9,7 @@ use tokio::io::AsyncWrite as _;
 use tokio::task::JoinHandle;
 
 use crate::protocol::headers::hop_by_hop::says_close;
-use crate::protocol::http1::buffer::read::Unread;
-use crate::protocol::http1::buffer::write::Unsent;
-use crate::protocol::http1::{BodyReader, HeadScanner};
+use crate::protocol::http1::{BodyReader, HeadScanner, Unread, Unsent};
 use crate::upstream::client::connection_count::Open;
 use crate::upstream::client::socket::UpstreamStream;
 
@@ -76,9 +74,7 @@ impl Wires {
 
     /// Reads more of what the server says. Zero bytes: it has ended.
     pub(super) fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
-        let Some((stream, _)) = &mut self.opened else {
-            return Poll::Ready(Err(closed()));
-        };
+        let (stream, _) = self.opened.as_mut().ok_or(io::ErrorKind::NotConnected)?;
         let polled = self.unread.poll_fill(stream, cx);
         if polled.is_pending() && self.uploading.is_some() {
             self.reader = Some(cx.waker().clone());
@@ -111,9 +107,7 @@ impl Wires {
     /// A server may answer before it has the whole request, and close (RFC 9112 §9.5, §9.6). A failed write is therefore not an
     /// error: the rest of the request is discarded, and reading finds the response or the failure.
     pub(super) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Some((stream, _)) = &mut self.opened else {
-            return Poll::Ready(Err(closed()));
-        };
+        let (stream, _) = self.opened.as_mut().ok_or(io::ErrorKind::NotConnected)?;
         if ready!(self.unsent.poll_flush(stream, cx)).is_err() {
             (self.has_write_failed, self.is_last) = (true, true);
             self.unsent = Unsent::default();
@@ -146,8 +140,4 @@ impl Wires {
             .as_mut()
             .is_some_and(|(stream, _)| stream.wire().is_undelivered())
     }
-}
-
-fn closed() -> io::Error {
-    io::ErrorKind::NotConnected.into()
 }

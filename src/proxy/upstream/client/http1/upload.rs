@@ -12,10 +12,9 @@ use hyper::body::Body as _;
 
 use super::head;
 use super::shared_io::Wires;
-use crate::protocol::body::request::RequestBody;
+use crate::protocol::body::RequestBody;
 use crate::protocol::headers::hop_by_hop::content_length;
-use crate::protocol::http1::buffer::write::Unsent;
-use crate::protocol::http1::encoder::Encoder;
+use crate::protocol::http1::{Encoder, Unsent};
 use crate::upstream::error::Fault;
 
 /// What is left to send of a request.

@@ -16,9 +16,7 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::Sender;
 use super::multiplexed::{Multiplexed, STREAMS_MAX};
-use crate::protocol::http2::read_budget::TurnLimited;
-use crate::protocol::http2::recv_body::Inflows;
-use crate::protocol::http2::{DATA_FRAME_BUDGET, RESET_STREAMS_MAX, SEND_BUFFER_BYTES};
+use crate::protocol::http2::{DATA_FRAME_BUDGET, Inflows, RESET_STREAMS_MAX, SEND_BUFFER_BYTES, TurnLimited};
 use crate::upstream::client::connection_count::Open;
 use crate::upstream::client::message::RESPONSE_HEAD_BYTES_MAX;
 

@@ -17,19 +17,16 @@ use std::task::{Context, Poll, Waker, ready};
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
+use h2::SendStream;
 use h2::client::{ResponseFuture, SendRequest};
-use h2::{Reason, SendStream};
 use http::{Request, Response};
-use hyper::body::{Body as _, Frame};
+use hyper::body::Body as _;
 use tokio::task::JoinHandle;
 
 use super::message::{Content, Sent, Unanswered};
-use crate::protocol::body::request::RequestBody;
+use crate::protocol::body::RequestBody;
 use crate::protocol::headers::hop_by_hop::content_length;
-use crate::protocol::http2::recv_body::{Inflow, Inflows};
-use crate::protocol::http2::responder::Reply;
-use crate::protocol::http2::send_body::Outflow;
-use crate::upstream::error::Fault;
+use crate::protocol::http2::{Inflows, Outflow, Reply};
 
 pub(crate) use driver::handshake;
 

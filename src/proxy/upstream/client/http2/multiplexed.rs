@@ -1,7 +1,9 @@
 //! A shared HTTP/2 connection, and whether it can take another stream.
 
-use crate::protocol::body::request::RequestBody;
-use crate::protocol::http2::responder::Reply;
+#![expect(clippy::disallowed_methods, reason = "reads the real clock")]
+
+use crate::protocol::body::RequestBody;
+use crate::protocol::http2::Reply;
 use crate::upstream::client::http2;
 use crate::upstream::client::http2::liveness::Silence;
 use crate::upstream::client::message::Sent;
@@ -26,14 +28,14 @@ pub(crate) struct Multiplexed {
     pub(crate) sender: http2::Sender,
     pub(crate) in_use: Cell<usize>,
     /// Streams that the server allows; one until it has said.
-    streams_max: Cell<usize>,
+    pub(crate) streams_max: Cell<usize>,
     /// The server has said how many, or took too long to.
     pub(crate) is_settled: Cell<bool>,
     /// The server has said GOAWAY.
     pub(crate) is_leaving: Cell<bool>,
     /// A server that is silent for as long as a response may take gets no further requests, until it says anything.
-    silence: Rc<Silence>,
-    silence_max: Duration,
+    pub(crate) silence: Rc<Silence>,
+    pub(crate) silence_max: Duration,
     pub(crate) idle_since: Cell<u32>,
     /// When it is over, once it is idle, before that is too long ago.
     pub(crate) idle_until: Cell<Option<Instant>>,
