@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use weir_core::membership::{Attributes, Presence};
 
-/// Key of the newest sync mode, as [`Announcement`](super::mode::Announcement) writes it.
+/// Key of the newest sync mode, as [`Announcement`](weir_core::membership::Announcement) writes it.
 pub(super) const MODE: &str = "mode";
 /// Key of the leaving mark.
 pub(super) const PRESENCE: &str = "leaving";
@@ -14,7 +14,7 @@ pub(super) const PRESENCE: &str = "leaving";
 /// Key of the roster record, and of the estate record.
 pub(super) const ROSTER: &str = "roster";
 pub(super) const ESTATE: &str = "estate";
-/// Key of what was changed of limits, as [`LimitChanges`](super::limits::LimitChanges) writes it.
+/// Key of what was changed of limits, as [`LimitChanges`](weir_core::membership::LimitChanges) writes it.
 pub(super) const LIMITS: &str = "limits";
 
 /// Key of what keeps a node from taking requests.

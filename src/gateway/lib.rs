@@ -10,27 +10,16 @@
 //! Startup binds every address before the node announces itself, so an unusable address is an error instead of a flapping peer.
 //! Shutdown goes in reverse order: readiness, client connections, final counts, membership.
 
-mod client_names;
-mod clients;
-mod files;
-mod greeting;
-mod inspect;
-mod limits;
-mod loading;
-#[cfg(feature = "kubernetes")]
-mod manifests;
-#[cfg_attr(not(feature = "kubernetes"), path = "objects_disabled.rs")]
-mod objects;
-mod observe;
-mod occupancy;
+mod admin;
+mod banner;
+mod config;
+#[cfg_attr(not(feature = "kubernetes"), path = "kubernetes_disabled.rs")]
+mod kubernetes;
+mod preflight;
 mod problems;
 mod reload;
-mod reports;
-mod roster;
 mod signing_keys;
-mod snapshots;
 mod standalone;
-mod standing;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -45,12 +34,17 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use crate::kubernetes::Followed;
+use admin::node::Observed;
+use admin::snapshots::Snapshots;
+use config::reload_stats::ReloadCounts;
 use weir_admin::{Admin, AdminListener};
 use weir_cluster::snapshot::{Keeper, Place};
 use weir_cluster::{ClusterHandle, DynamicSeeds, LeaveOutcome};
 use weir_core::limit::{IdentityHasher, UnixMillis, Window};
 use weir_io::clock::since_epoch;
-use weir_io::heavy::{self, Heavy};
+use weir_io::heavy;
+use weir_io::heavy::Heavy;
 use weir_io::sockets::raise_descriptor_limit;
 use weir_node::{Node, Startup};
 use weir_proxy::{AccessLog, Proxy, ProxyMetrics, ProxyShared, RequestTracer};
@@ -58,20 +52,17 @@ use weir_ratelimit::RatelimitService;
 use weir_ratelimit::standalone::Standalone;
 use weir_settings::config::Config;
 
-use self::loading::ReloadCounts;
-use self::objects::Followed;
-use self::observe::Observed;
-use self::snapshots::Snapshots;
-
-pub use self::files::Look;
-pub use self::inspect::inspect;
-pub use self::loading::Load;
 #[cfg(feature = "kubernetes")]
 #[doc(hidden)]
-pub use self::manifests::check_manifests;
+pub use self::kubernetes::manifests::check_manifests;
 pub use self::reload::{Hangups, Source};
 #[doc(hidden)]
-pub use self::standalone::{Placement, run_ratelimit};
+pub use self::standalone::run_ratelimit;
+pub use config::file_watch::Look;
+pub use config::reload_stats::Load;
+pub use preflight::inspect;
+#[doc(hidden)]
+pub use standalone::defaults::Placement;
 #[cfg(feature = "kubernetes")]
 #[doc(hidden)]
 pub use weir_kubernetes::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict};
@@ -331,7 +322,7 @@ impl Gateway {
         let snapshots = Snapshots::start(&observed);
         let mut telling = JoinSet::new();
         telling.spawn(Arc::clone(&observed).maintain_history());
-        telling.spawn(observe::publish_readiness(Arc::clone(&observed)));
+        telling.spawn(admin::node::publish_readiness(Arc::clone(&observed)));
         telling.spawn(Arc::clone(&observed.occupancy).sample(Arc::clone(&observed.limiter)));
         let admin = admin.serve(Arc::clone(&observed) as _, config.load().admin.token.as_deref());
         Ok(Self {
@@ -427,7 +418,7 @@ impl Gateway {
         let mut lines = format!("{}\n", ListeningLine(self));
         let config = self.config.load();
         if source.file.paths().next().is_none() && !config.kubernetes.enabled {
-            lines.push_str(&greeting::greeting(&config, self.addresses.admin));
+            lines.push_str(&banner::greeting(&config, self.addresses.admin));
         }
         weir_io::output::print(lines).context("failed to write to standard output")
     }
@@ -559,7 +550,5 @@ impl StopSignals {
     }
 }
 
-#[cfg(all(test, feature = "kubernetes"))]
-mod metrics_page;
 #[cfg(test)]
 mod tests;

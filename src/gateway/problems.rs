@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
+use crate::kubernetes::SeenObjects;
+use crate::config::reload_stats::ReloadCounts;
 use weir_io::problem::{Problem, listed};
 use weir_node::Sources;
 use weir_proxy::ProxyMetrics;
 use weir_ratelimit::RatelimitMetrics;
 use weir_ratelimit::standalone::Standalone;
 use weir_settings::config::Config;
-
-use super::loading::ReloadCounts;
-use super::objects::SeenObjects;
 
 /// Returns the problems that follow from `config` alone.
 pub(super) fn of_config(config: &Config) -> Arc<Vec<Problem>> {

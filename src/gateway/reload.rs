@@ -17,11 +17,10 @@ use thiserror::Error;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::MissedTickBehavior;
 
-use super::Gateway;
-use super::files::{FollowedFiles, Look};
-use super::loading::Load;
-use super::objects::{ClusterObjects, Followed};
-use super::{Addresses, Shown};
+use crate::kubernetes::{ClusterObjects, Followed};
+use super::{Addresses, Gateway, Shown};
+use crate::config::file_watch::{FollowedFiles, Look};
+use crate::config::reload_stats::Load;
 use weir_proxy::{Preparation, ReloadError, Successor};
 use weir_ratelimit::RatelimitService;
 use weir_settings::config::ConfigErrors;

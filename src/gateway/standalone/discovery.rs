@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::peer_service;
+use super::peer_service::Search;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use weir_cluster::ClusterHandle;
 use weir_io::problem::Problem::PeerServiceNotFound;
 use weir_ratelimit::standalone::{PeerList, Problem, Standalone};
-
-use super::search::{self, Search};
 
 /// Calls before the start. While the image is first rolled out, most of them reach the old container.
 const FIRST_CALLS: usize = 16;
@@ -32,7 +32,7 @@ pub(super) async fn first_seeds(service: &Arc<Standalone>, search: Option<&Searc
     let Some(search) = search else {
         return Vec::new();
     };
-    let mut calls = search::call(service, search.candidates(), FIRST_CALLS);
+    let mut calls = peer_service::call(service, search.candidates(), FIRST_CALLS);
     while let Some(Ok((candidate, replies))) = calls.join_next().await {
         if search.verifies(&candidate, &replies, None) {
             return addresses(&replies);
@@ -70,7 +70,7 @@ impl PeerServices {
             false => self.verified.clone(),
         };
         let mut accepted = Vec::new();
-        for (candidate, replies) in search::call(service, &candidates, CALLS).join_all().await {
+        for (candidate, replies) in peer_service::call(service, &candidates, CALLS).join_all().await {
             if self.verified.contains(&candidate) {
                 accepted.extend(replies);
             } else if self.search.verifies(&candidate, &replies, Some(own)) {

@@ -1,3 +1,8 @@
+//! Whole nodes in one process, over loopback.
+
+#[cfg(feature = "kubernetes")]
+mod metrics_page;
+
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 

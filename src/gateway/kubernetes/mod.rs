@@ -3,8 +3,9 @@
 //! A thread of `weir-apiserver` hands over all objects whenever some have changed. What they ask for is put beside what the file
 //! says, and comes into force by a reload. Where pods are is no configuration: the proxy is told of them at once.
 
-mod addresses;
-mod obstacles;
+mod endpoints;
+pub(crate) mod manifests;
+mod reload_failures;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,6 +16,9 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use serde_json::{Map, Value, json};
 use tokio::sync::{Notify, watch};
 
+use self::endpoints::Addresses;
+use self::reload_failures::Obstacles;
+use crate::config::reload_stats::Load;
 use weir_admin::metrics::Scrape;
 use weir_admin::views::rfc3339;
 use weir_apiserver::{Access, ApiserverMetrics, Handle, Pace, Writing, attend};
@@ -25,10 +29,6 @@ use weir_kubernetes::{Answer, Name, NginxConfigMap, Objects, ReservedNames, answ
 use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_settings::config::{Config, ConfigErrors};
 use weir_settings::path::EscapedSlashes;
-
-use self::addresses::Addresses;
-use self::obstacles::Obstacles;
-use super::loading::Load;
 
 /// What is known of the objects.
 pub(super) struct ClusterObjects {

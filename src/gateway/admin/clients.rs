@@ -3,6 +3,9 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
+use super::client_names;
+use super::node::Observed;
+use super::snapshots::unsaved;
 use async_trait::async_trait;
 use weir_admin::views::{NodeTraffic, ResetRequest, ResetView, ResetWindowView, UnbanView, rfc3339};
 use weir_admin::{ClientAdmin, Completeness, Node as _, Refused, Selection};
@@ -13,10 +16,6 @@ use weir_core::limit::{
 };
 use weir_core::replica::ReplicaId;
 use weir_ratelimit::{Clients, NoClient};
-
-use super::client_names;
-use super::observe::Observed;
-use super::snapshots::unsaved;
 
 /// The longest wait until the gossip thread has sent a reset. It normally takes a millisecond.
 const SEND_TIMEOUT: Duration = Duration::from_secs(1);
@@ -188,7 +187,7 @@ impl Observed {
     }
 
     /// Handles `POST /v1/limits/RULE/reset`.
-    pub(super) async fn reset_client(&self, name: &str, who: ResetRequest) -> Result<ResetView, Refused> {
+    pub(crate) async fn reset_client(&self, name: &str, who: ResetRequest) -> Result<ResetView, Refused> {
         let (own_place, rule) = self.find_rule(name)?;
         let (key, now, clients) = (self.key_of(&rule, &who)?, self.now(), self.limiter.clients());
         let members = self.with_tiers(&rule);
@@ -241,7 +240,7 @@ impl Observed {
     }
 
     /// Lifts the automatic bans for `POST /v1/limits/RULE/unban`.
-    pub(super) async fn unban_client(&self, name: &str, who: ResetRequest) -> Result<UnbanView, Refused> {
+    pub(crate) async fn unban_client(&self, name: &str, who: ResetRequest) -> Result<UnbanView, Refused> {
         let (_, rule) = self.find_rule(name)?;
         let members = self.with_tiers(&rule);
         let mut limits = members.iter().flat_map(|(_, it)| &it.windows);

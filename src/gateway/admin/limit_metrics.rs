@@ -5,17 +5,17 @@ use weir_admin::audit::Fullest;
 use weir_io::metrics::{Metric, gauge};
 
 /// One reading.
-pub(super) struct Standing {
+pub(crate) struct Standing {
     /// The mode in force was set while the cluster ran, and is another than the configured one.
-    pub(super) is_mode_overridden: bool,
+    pub(crate) is_mode_overridden: bool,
     /// The fullest client of each rule and period.
-    pub(super) fullest: Vec<Fullest>,
+    pub(crate) fullest: Vec<Fullest>,
     /// Live peers whose application or rate limit service uses a rule with a concurrency limit.
-    pub(super) peers_not_enforcing: u64,
+    pub(crate) peers_not_enforcing: u64,
 }
 
 impl Standing {
-    pub(super) const METRICS: &'static [Metric<Self>] = &[
+    pub(crate) const METRICS: &'static [Metric<Self>] = &[
         gauge(
             "sync_mode_overridden",
             &[],

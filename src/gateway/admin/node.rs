@@ -11,20 +11,21 @@ use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use tokio::time::MissedTickBehavior;
 
-use super::loading::ReloadCounts;
-use super::objects::SeenObjects;
-use super::occupancy::Occupancy;
-use super::signing_keys::KeyWait;
-use super::standing::Standing;
+use super::limit_metrics::Standing;
+use super::occupancy_metrics::Occupancy;
+use crate::config::reload_stats::ReloadCounts;
+use crate::kubernetes::SeenObjects;
+use crate::signing_keys::KeyWait;
+use weir_admin;
 use weir_admin::metrics::{
-    self, DecisionCount, DiscoveryReading, GossipReading, HistogramReading, Metrics, Scrape, WaitReading,
+    DecisionCount, DiscoveryReading, GossipReading, HistogramReading, Metrics, Scrape, WaitReading,
 };
 use weir_admin::status::Insight;
 use weir_admin::views::{
     ForgetView, ModeView, NameView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
     RuleView, SelfView, StatusView, UnbanView, rfc3339,
 };
-use weir_admin::{self, ClientAdmin, LimitsChange, Node, Refused};
+use weir_admin::{ClientAdmin, LimitsChange, Node, Refused, metrics};
 use weir_cluster::snapshot::Keeper;
 use weir_cluster::{ClusterHandle, ClusterStatus, ModeVersion, NameStatus, RowCounts};
 use weir_core::limit::{Limiter, RowRef, SyncMode, UnixMillis, WindowLimit};
@@ -33,8 +34,8 @@ use weir_core::replication::AuditReading;
 use weir_io::clock::wall_clock;
 use weir_io::heavy::Heavy;
 use weir_io::problem::Problem;
-use weir_node::peers::{self, incarnation};
-use weir_node::{CapacityReading, LeaseReading, Monitor, RuleReading};
+use weir_node::peers::incarnation;
+use weir_node::{CapacityReading, LeaseReading, Monitor, RuleReading, peers};
 use weir_proxy::{
     ProxyMetrics, ProxySnapshot, RefusalReason, ReloadOutcome, RouteReading, TransportFailure,
     UpstreamFailure, UpstreamReading, WaitEnd,
@@ -46,21 +47,21 @@ use weir_settings::config::Config;
 const READINESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The observable parts of a running node.
-pub(super) struct Observed {
-    pub(super) config: Arc<ArcSwap<Heavy<Config>>>,
-    pub(super) reloads: Arc<ReloadCounts>,
-    pub(super) replica: ReplicaId,
-    pub(super) limiter: Arc<Limiter>,
-    pub(super) proxy_metrics: Arc<ProxyMetrics>,
-    pub(super) ratelimit_metrics: Option<Arc<RatelimitMetrics>>,
-    pub(super) cluster: Arc<ClusterHandle>,
-    pub(super) draining: Arc<AtomicBool>,
-    pub(super) closed: Arc<AtomicBool>,
-    pub(super) keeper: Option<Arc<Keeper>>,
-    pub(super) objects: Option<SeenObjects>,
-    pub(super) occupancy: Arc<Occupancy>,
-    pub(super) monitor: Arc<Monitor>,
-    pub(super) key_wait: KeyWait,
+pub(crate) struct Observed {
+    pub(crate) config: Arc<ArcSwap<Heavy<Config>>>,
+    pub(crate) reloads: Arc<ReloadCounts>,
+    pub(crate) replica: ReplicaId,
+    pub(crate) limiter: Arc<Limiter>,
+    pub(crate) proxy_metrics: Arc<ProxyMetrics>,
+    pub(crate) ratelimit_metrics: Option<Arc<RatelimitMetrics>>,
+    pub(crate) cluster: Arc<ClusterHandle>,
+    pub(crate) draining: Arc<AtomicBool>,
+    pub(crate) closed: Arc<AtomicBool>,
+    pub(crate) keeper: Option<Arc<Keeper>>,
+    pub(crate) objects: Option<SeenObjects>,
+    pub(crate) occupancy: Arc<Occupancy>,
+    pub(crate) monitor: Arc<Monitor>,
+    pub(crate) key_wait: KeyWait,
 }
 
 #[async_trait]
@@ -448,7 +449,7 @@ fn mode_view(set: ModeVersion) -> ModeView {
 }
 
 /// Publishes this node's readiness to its peers, for as long as it is polled.
-pub(super) async fn publish_readiness(node: Arc<Observed>) {
+pub(crate) async fn publish_readiness(node: Arc<Observed>) {
     let mut published = None;
     let mut ticks = tokio::time::interval(READINESS_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

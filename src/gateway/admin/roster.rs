@@ -7,7 +7,7 @@ use weir_core::bounded::{EscrowStatus, ForgetError, MemberStatus, PeriodStatus, 
 use weir_core::replica::{NodeId, ReplicaId};
 
 /// What `GET /v1/roster` answers.
-pub(super) fn view(status: &EscrowStatus) -> RosterView {
+pub(crate) fn view(status: &EscrowStatus) -> RosterView {
     RosterView {
         bounded: status.involved,
         members: status.members.iter().map(member).collect(),
@@ -18,7 +18,7 @@ pub(super) fn view(status: &EscrowStatus) -> RosterView {
 }
 
 /// What `POST /v1/roster/forget` does.
-pub(super) async fn forget(cluster: &ClusterHandle, node: NodeId) -> Result<ForgetView, Refused> {
+pub(crate) async fn forget(cluster: &ClusterHandle, node: NodeId) -> Result<ForgetView, Refused> {
     match cluster.forget(node).await {
         Ok(gone) => Ok(ForgetView {
             forgotten: gone.iter().map(ReplicaId::to_string).collect(),

@@ -3,15 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::node::Observed;
+use crate::kubernetes::SeenObjects;
 use weir_admin::Completeness;
 use weir_core::limit::clients::family_id;
 use weir_core::limit::{Period, Rule, Window};
 use weir_core::replica::ReplicaId;
 use weir_io::clock::wall_clock;
 use weir_io::problem::{Problem, listed};
-
-use super::objects::SeenObjects;
-use super::observe::Observed;
 
 /// Peers learn of a gap within this time. Membership remembers a dead node for much longer.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -20,19 +19,19 @@ const STARTUP_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Observed {
     /// Returns whether the rules from Kubernetes have arrived, if any are expected.
-    pub(super) fn has_rules(&self) -> bool {
+    pub(crate) fn has_rules(&self) -> bool {
         self.objects.as_ref().is_none_or(SeenObjects::are_in_force)
     }
 
     /// Waits until [`Observed::has_rules`].
-    pub(super) async fn wait_for_rules(&self) {
+    pub(crate) async fn wait_for_rules(&self) {
         while !self.has_rules() {
             tokio::time::sleep(STARTUP_INTERVAL).await;
         }
     }
 
     /// Updates the history for as long as it is polled.
-    pub(super) async fn maintain_history(self: Arc<Self>) {
+    pub(crate) async fn maintain_history(self: Arc<Self>) {
         self.wait_for_rules().await;
         self.limiter.counters().keep_ended(None);
         let _ = self.cluster.wait_ready().await;
@@ -42,7 +41,7 @@ impl Observed {
     }
 
     /// Records the windows that the current rules report.
-    pub(super) fn note_meters(&self) {
+    pub(crate) fn note_meters(&self) {
         let (rules, clients) = (self.limiter.rules(), self.limiter.clients());
         let meters = rules
             .iter()
@@ -57,7 +56,7 @@ impl Observed {
     }
 
     /// Waits for the counts of the peers, and returns the reasons for which those of `rule` in `windows` may be incomplete.
-    pub(super) async fn find_gaps(&self, rule: &Rule, windows: &[(Period, Window)]) -> Completeness {
+    pub(crate) async fn find_gaps(&self, rule: &Rule, windows: &[(Period, Window)]) -> Completeness {
         let mut gaps = Vec::new();
         match self.update_history(true).await {
             None => gaps.push("this node is starting or stopping, and may lack the counts of its peers".to_owned()),

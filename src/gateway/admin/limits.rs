@@ -1,6 +1,6 @@
 //! The rules as the admin API shows and changes them.
 
-use super::observe::Observed;
+use super::node::Observed;
 use weir_admin::views::{ChangeView, RuleSource, RuleView, rfc3339};
 use weir_admin::{ClientAdmin as _, LimitsChange, Node as _, Refused};
 use weir_cluster::{ClusterError, LimitChange, Member};
@@ -9,7 +9,7 @@ use weir_settings::config::{Config, nearest};
 
 impl Observed {
     /// Every rule in force, and changes that wait for one of their name.
-    pub(super) fn rule_views(&self) -> Vec<RuleView> {
+    pub(crate) fn rule_views(&self) -> Vec<RuleView> {
         let rules = self.limiter.rules();
         let changes = self.cluster.limit_changes();
         let waiting = changes.iter().filter(|(name, change)| {
@@ -92,7 +92,7 @@ impl Observed {
         windows.any(|window| change.from.is_none_or(|from| window.start <= from))
     }
 
-    pub(super) fn find_rule(&self, name: &str) -> Result<(usize, Rule), Refused> {
+    pub(crate) fn find_rule(&self, name: &str) -> Result<(usize, Rule), Refused> {
         let rules = self.limiter.rules();
         let found = rules.iter().find(|(_, rule)| rule.name == name);
         found.map(|(place, rule)| (place, rule.clone())).ok_or_else(|| {
@@ -106,7 +106,7 @@ impl Observed {
     }
 
     /// What `PUT`, `PATCH` and `DELETE /v1/limits/RULE` do.
-    pub(super) async fn change_limits(
+    pub(crate) async fn change_limits(
         &self,
         name: &str,
         change: LimitsChange,
@@ -155,7 +155,7 @@ impl Observed {
     }
 
     /// The windows that the rule `name` would have after `change`.
-    pub(super) fn changed_windows(
+    pub(crate) fn changed_windows(
         &self,
         name: &str,
         change: LimitsChange,
@@ -174,7 +174,7 @@ impl Observed {
     }
 
     /// Rules whose limits were changed in the running cluster.
-    pub(super) fn changed_rules(&self) -> u64 {
+    pub(crate) fn changed_rules(&self) -> u64 {
         let changes = self.cluster.limit_changes();
         changes
             .iter()
@@ -183,14 +183,14 @@ impl Observed {
     }
 
     /// What was changed in the running cluster, beside the configuration.
-    pub(super) fn live_limits(&self) -> serde_json::Value {
+    pub(crate) fn live_limits(&self) -> serde_json::Value {
         self.changed_rule_views()
             .map(|rule| serde_json::json!(rule))
             .collect()
     }
 
     /// The same for each rule.
-    pub(super) fn changed_rule_views(&self) -> impl Iterator<Item = RuleView> {
+    pub(crate) fn changed_rule_views(&self) -> impl Iterator<Item = RuleView> {
         // A view looks at all members, and there may be thousands of rules.
         let views = (self.changed_rules() > 0).then(|| self.rule_views());
         views.into_iter().flatten().filter(|rule| rule.change.is_some())

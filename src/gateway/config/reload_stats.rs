@@ -14,40 +14,40 @@ pub type Load = Arc<dyn Fn() -> Result<Config, ConfigErrors> + Send + Sync>;
 
 /// The outcomes of reloads.
 #[derive(Default)]
-pub(super) struct ReloadCounts {
-    pub(super) applied: AtomicU64,
-    pub(super) refused: AtomicU64,
+pub(crate) struct ReloadCounts {
+    pub(crate) applied: AtomicU64,
+    pub(crate) refused: AtomicU64,
     /// The first error of the last reload, if it failed.
-    pub(super) refusal: ArcSwapOption<String>,
+    pub(crate) refusal: ArcSwapOption<String>,
     /// The time at which the active configuration was read, in Unix milliseconds.
     since: AtomicU64,
     /// The problems of the active configuration.
-    pub(super) problems: ArcSwap<Vec<Problem>>,
+    pub(crate) problems: ArcSwap<Vec<Problem>>,
 }
 
 impl ReloadCounts {
     /// Records that the active configuration was read now.
-    pub(super) fn note_read(&self) {
+    pub(crate) fn note_read(&self) {
         self.since.store(wall_clock().0, Relaxed);
     }
 
     /// Returns the time at which the active configuration was read.
-    pub(super) fn since(&self) -> UnixMillis {
+    pub(crate) fn since(&self) -> UnixMillis {
         UnixMillis(self.since.load(Relaxed))
     }
 
     /// Returns whether the last reload failed. A restart would then fail too, or apply other settings.
-    pub(super) fn is_refused(&self) -> bool {
+    pub(crate) fn is_refused(&self) -> bool {
         self.refusal.load().is_some()
     }
 
     /// Returns the first error of the last reload.
-    pub(super) fn refusal(&self) -> Option<String> {
+    pub(crate) fn refusal(&self) -> Option<String> {
         self.refusal.load().as_deref().cloned()
     }
 
     /// Returns the counts by their labels in metrics.
-    pub(super) fn readings(&self) -> Vec<(&'static str, u64)> {
+    pub(crate) fn readings(&self) -> Vec<(&'static str, u64)> {
         let counts = [("applied", &self.applied), ("refused", &self.refused)];
         let readings = counts.map(|(outcome, count)| (outcome, count.load(Relaxed)));
         readings.to_vec()

@@ -3,13 +3,12 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
+use super::peer_service::Search;
+use super::pod::Pod;
 use sha2::{Digest as _, Sha256};
 use weir_cluster::snapshot::Place;
 use weir_ratelimit::standalone::{Environment, Sockets};
 use weir_settings::config::Config;
-
-use super::pod::Pod;
-use super::search::Search;
 
 /// The longest cluster ID.
 const ID_BYTES_MAX: usize = 64;

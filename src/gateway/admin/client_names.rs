@@ -14,7 +14,7 @@ use weir_settings::path::RequestPath;
 const SEPARATOR: &str = " + ";
 
 /// Calls `visit` with each identity that `name` can stand for under `rule`, the most likely first.
-pub(super) fn identities(config: &Config, rule: &Rule, name: &str, mut visit: impl FnMut(&Identity<'_>)) {
+pub(crate) fn identities(config: &Config, rule: &Rule, name: &str, mut visit: impl FnMut(&Identity<'_>)) {
     if rule.count_by == CountBy::Descriptor {
         let entry = |text: &str| {
             text.split_once('=')
@@ -132,7 +132,7 @@ fn consumer_in<'c>(config: &'c Config, text: &str) -> Option<&'c Consumer> {
 }
 
 /// Returns the group that the consumer `name` counts as, if `rule` counts only by group.
-pub(super) fn group_of<'c>(config: &'c Config, rule: &Rule, name: &str) -> Option<&'c str> {
+pub(crate) fn group_of<'c>(config: &'c Config, rule: &Rule, name: &str) -> Option<&'c str> {
     let consumer = consumer_in(config, name).filter(|_| rule.count_by.key_parts() == [KeyPart::Group])?;
     let is_listed = |group: &&String| rule.only.contains(&Who::Group((*group).clone()));
     let groups = &consumer.groups;
@@ -151,7 +151,7 @@ fn credentials(consumer: &Consumer) -> impl Iterator<Item = Identity<'_>> {
 }
 
 /// Returns the names of those `keys` that stand for a consumer, credential, group, route or upstream of `config`.
-pub(super) fn configured(config: &Config, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String> {
+pub(crate) fn configured(config: &Config, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String> {
     let counted: HashSet<_> = config
         .limits
         .rules
@@ -193,7 +193,7 @@ pub(super) fn configured(config: &Config, keys: &HashSet<KeyHash>) -> HashMap<Ke
 }
 
 /// Returns how the selectors of `rule` and of its tiers treat the client `name`.
-pub(super) fn select(config: &Config, rule: &Rule, name: &str) -> Selection {
+pub(crate) fn select(config: &Config, rule: &Rule, name: &str) -> Selection {
     let parts = rule.count_by.key_parts();
     let has = |part: CountBy| parts.contains(&KeyPart::Basic(part));
     let is_shared = counts_service(rule);

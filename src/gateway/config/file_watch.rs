@@ -28,7 +28,7 @@ impl Look {
         Self(digests.collect())
     }
 
-    pub(super) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &PathBuf> {
         self.0.keys()
     }
 }
@@ -49,7 +49,7 @@ fn digest(path: &Path) -> io::Result<[u8; 32]> {
 }
 
 /// The files that are followed.
-pub(super) struct FollowedFiles {
+pub(crate) struct FollowedFiles {
     /// As they were when they were read for what is in force, or for what was refused last.
     taken_up: Look,
     /// What the last look found instead.
@@ -58,7 +58,7 @@ pub(super) struct FollowedFiles {
 
 impl FollowedFiles {
     /// Follows `paths`, some of which were looked at `before` they were read; the others are as they are now. Blocks.
-    pub(super) fn new(before: &Look, paths: Vec<PathBuf>) -> Self {
+    pub(crate) fn new(before: &Look, paths: Vec<PathBuf>) -> Self {
         let mut taken_up = Look::at(paths);
         for (path, digest) in &mut taken_up.0 {
             if let Some(seen) = before.0.get(path) {
@@ -71,12 +71,12 @@ impl FollowedFiles {
         }
     }
 
-    pub(super) fn paths(&self) -> Vec<PathBuf> {
+    pub(crate) fn paths(&self) -> Vec<PathBuf> {
         self.taken_up.paths().cloned().collect()
     }
 
     /// Whether what the files are `now` is to be taken up.
-    pub(super) fn is_settled_change(&mut self, now: Look) -> bool {
+    pub(crate) fn is_settled_change(&mut self, now: Look) -> bool {
         if now == self.taken_up {
             self.found = None;
             return false;

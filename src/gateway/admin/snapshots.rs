@@ -6,24 +6,23 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
+use super::node::Observed;
 use weir_admin::Refused;
 use weir_cluster::snapshot::Keeper;
 use weir_io::clock::wall_clock;
-
-use super::observe::Observed;
 
 /// Longest wait for the last one: a million counts take a second, and whoever stops a node gives it some ten.
 const LAST_MAX: Duration = Duration::from_secs(5);
 
 /// The task that writes them.
-pub(super) struct Snapshots {
+pub(crate) struct Snapshots {
     keeper: Arc<Keeper>,
     task: JoinHandle<()>,
 }
 
 impl Snapshots {
     /// Begins, if `node` has snapshots. The rules decide which counts are saved, so it waits for them.
-    pub(super) fn start(node: &Arc<Observed>) -> Option<Self> {
+    pub(crate) fn start(node: &Arc<Observed>) -> Option<Self> {
         let interval = node.config.load().limits.snapshot.as_ref()?.interval;
         let keeper = node.keeper.clone()?;
         let (node, writing) = (Arc::clone(node), Arc::clone(&keeper));
@@ -35,7 +34,7 @@ impl Snapshots {
     }
 
     /// Writes the last one. Nothing is counted any more, and the gossip thread still runs.
-    pub(super) async fn stop(self) {
+    pub(crate) async fn stop(self) {
         let last = self.keeper.save(wall_clock(), true);
         if tokio::time::timeout(LAST_MAX, last).await.is_err() {
             weir_io::log::warn!("the final snapshot timed out; keeping the previous snapshot");
@@ -52,7 +51,7 @@ impl Drop for Snapshots {
 
 impl Observed {
     /// Writes a snapshot, if this node has any, so that a change of a rule is on disk before it is confirmed.
-    pub(super) async fn save_snapshot(&self) -> Result<(), Refused> {
+    pub(crate) async fn save_snapshot(&self) -> Result<(), Refused> {
         let Some(keeper) = self.keeper.clone() else {
             return Ok(());
         };
@@ -63,7 +62,7 @@ impl Observed {
 }
 
 /// Returns the response to a change that could not be written to disk.
-pub(super) fn unsaved(error: impl Display) -> Refused {
+pub(crate) fn unsaved(error: impl Display) -> Refused {
     Refused::Unavailable(format!(
         "the change is active, but a stop of all nodes could lose it, because saving it failed: {error}; check the directory of \
          `limits.snapshot.path`"

@@ -23,14 +23,14 @@ type ByRule = Vec<(String, u64)>;
 
 /// The results of the last scans.
 #[derive(Default)]
-pub(super) struct Occupancy {
+pub(crate) struct Occupancy {
     slots: ArcSwap<ByRule>,
     queued: ArcSwap<ByRule>,
     bans: ArcSwap<ByRule>,
 }
 
 impl Occupancy {
-    pub(super) const METRICS: &'static [Metric<Self>] = &[
+    pub(crate) const METRICS: &'static [Metric<Self>] = &[
         gauge(
             "concurrency_slots_used",
             &["rule"],
@@ -52,7 +52,7 @@ impl Occupancy {
     ];
 
     /// Keeps the numbers current for as long as it is polled.
-    pub(super) async fn sample(self: Arc<Self>, limiter: Arc<Limiter>) {
+    pub(crate) async fn sample(self: Arc<Self>, limiter: Arc<Limiter>) {
         // Separately, so that a large counter table does not delay the numbers of requests.
         tokio::join!(
             self.repeat(&limiter, |it, limiter, _| it.count_requests(limiter)),

@@ -4,16 +4,18 @@
 //! A replica loads its configuration and looks for peers before it starts, so that it is healthy only once it has the
 //! cluster's counts.
 
+pub(crate) mod defaults;
 mod discovery;
-mod keys;
-mod placement;
+mod key_rotation;
+mod peer_service;
 mod pod;
-mod search;
 
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::{Attachment, Ending, Gateway, Hangups, StopSignals};
+use crate::config::reload_stats::Load;
 use anyhow::Context as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -23,9 +25,7 @@ use weir_io::problem::Urgency;
 use weir_ratelimit::standalone::{Problem, Sockets, Standalone, Update};
 use weir_settings::config::Config;
 
-use super::{Attachment, Ending, Gateway, Hangups, Load, StopSignals};
-
-pub use self::placement::Placement;
+pub use defaults::Placement;
 
 /// How long `FORCE_START_WITHOUT_INITIAL_CONFIG` still waits for the configuration. Calls fail without one, so a
 /// replica that started at once would let requests through during every rollout.
@@ -70,7 +70,7 @@ async fn run(service: Arc<Standalone>, mut config: Config, placement: &Placement
     }
 
     let sockets = Sockets::bind(&service.environment, config.proxy.workers)?;
-    let pod = Arc::new(placement::read_pod());
+    let pod = Arc::new(defaults::read_pod());
     let search = placement
         .apply(&mut config, &service.environment, &sockets, &pod)
         .await;
@@ -94,7 +94,7 @@ async fn run(service: Arc<Standalone>, mut config: Config, placement: &Placement
         ));
     }
     if let Some(key) = derived_key {
-        tasks.spawn(keys::follow(
+        tasks.spawn(key_rotation::follow(
             Arc::clone(&service),
             Arc::clone(&gateway.cluster),
             key,
@@ -192,7 +192,7 @@ impl Gateway {
 
 /// The node, as the service sees it.
 struct Replica {
-    node: Arc<super::Observed>,
+    node: Arc<crate::admin::node::Observed>,
     workload: String,
 }
 
