@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::config::reload_stats::Load;
+use crate::config::source::Load;
 use weir_admin::metrics::Scrape;
 use weir_core::limit::Limiter;
 use weir_io::problem::Problem;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::kubernetes::SeenObjects;
 use crate::config::reload_stats::ReloadCounts;
+use crate::kubernetes::SeenObjects;
 use weir_io::problem::{Problem, listed};
 use weir_node::Sources;
 use weir_proxy::ProxyMetrics;

@@ -14,49 +14,16 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use thiserror::Error;
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::signal::unix::Signal;
 use tokio::time::MissedTickBehavior;
 
-use crate::kubernetes::{ClusterObjects, Followed};
 use super::{Addresses, Gateway, Shown};
 use crate::config::file_watch::{FollowedFiles, Look};
-use crate::config::reload_stats::Load;
+use crate::config::source::{Load, Source};
+use crate::kubernetes::{ClusterObjects, Followed};
 use weir_proxy::{Preparation, ReloadError, Successor};
 use weir_ratelimit::RatelimitService;
 use weir_settings::config::ConfigErrors;
-
-/// Where the configuration of a node comes from.
-#[derive(Clone)]
-pub struct Source {
-    /// Reads it anew, from all of its sources.
-    pub load: Load,
-    /// Its file, if it has one, as it was before it was read for the start.
-    pub file: Look,
-}
-
-/// The signals that must not end a node: SIGHUP reloads it, SIGUSR1 reopens its access log, and SIGUSR2 is ignored.
-pub struct Hangups {
-    pub(super) reload: Signal,
-    pub(super) reopen: Signal,
-}
-
-impl Hangups {
-    /// Installs their handlers for the life of the process. Signals are remembered from now on.
-    ///
-    /// # Errors
-    /// The process has no free file descriptor.
-    pub fn heeded() -> io::Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_io()
-            .build()?;
-        let _entered = runtime.enter();
-        drop(signal(SignalKind::user_defined2())?);
-        Ok(Self {
-            reload: signal(SignalKind::hangup())?,
-            reopen: signal(SignalKind::user_defined1())?,
-        })
-    }
-}
 
 /// The pause after a reload. A request that was routed by the former rules reaches the limiter before they change again,
 /// and the limiter keeps those rules for it while it waits.

@@ -4,6 +4,7 @@ mod client_names;
 mod clients;
 pub(crate) mod limit_metrics;
 mod limits;
+mod metrics;
 pub(crate) mod node;
 pub(crate) mod occupancy_metrics;
 mod roster;

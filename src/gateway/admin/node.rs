@@ -12,14 +12,13 @@ use async_trait::async_trait;
 use tokio::time::MissedTickBehavior;
 
 use super::limit_metrics::Standing;
+use super::metrics::{read_cluster, read_proxy, read_rules, read_service};
 use super::occupancy_metrics::Occupancy;
 use crate::config::reload_stats::ReloadCounts;
 use crate::kubernetes::SeenObjects;
 use crate::signing_keys::KeyWait;
 use weir_admin;
-use weir_admin::metrics::{
-    DecisionCount, DiscoveryReading, GossipReading, HistogramReading, Metrics, Scrape, WaitReading,
-};
+use weir_admin::metrics::{Metrics, Scrape};
 use weir_admin::status::Insight;
 use weir_admin::views::{
     ForgetView, ModeView, NameView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
@@ -35,12 +34,9 @@ use weir_io::clock::wall_clock;
 use weir_io::heavy::Heavy;
 use weir_io::problem::Problem;
 use weir_node::peers::incarnation;
-use weir_node::{CapacityReading, LeaseReading, Monitor, RuleReading, peers};
-use weir_proxy::{
-    ProxyMetrics, ProxySnapshot, RefusalReason, ReloadOutcome, RouteReading, TransportFailure,
-    UpstreamFailure, UpstreamReading, WaitEnd,
-};
-use weir_ratelimit::{Api, Outcome, RatelimitMetrics, RatelimitSnapshot};
+use weir_node::{CapacityReading, LeaseReading, Monitor, peers};
+use weir_proxy::ProxyMetrics;
+use weir_ratelimit::RatelimitMetrics;
 use weir_settings::config::Config;
 
 /// A change of readiness is published within this time.
@@ -316,130 +312,6 @@ impl Observed {
     }
 }
 
-fn read_proxy(metrics: &mut Metrics, proxy: &ProxySnapshot) {
-    metrics.routes = proxy.routes.iter().map(route).collect();
-    let reasons = RefusalReason::ALL.map(RefusalReason::label);
-    metrics.requests_refused = reasons.into_iter().zip(proxy.refused).collect();
-    metrics.upstreams = proxy.upstreams.iter().map(upstream).collect();
-    metrics.requests_in_flight = proxy.in_flight;
-    metrics.connections = proxy.connections;
-    metrics.connections_refused = proxy.connections_refused;
-    metrics.access_log_dropped = proxy.access_log_dropped;
-    metrics.tls_handshakes = proxy.tls_handshakes;
-    let failures = TransportFailure::ALL.map(TransportFailure::label);
-    metrics.transport_failures = failures.into_iter().zip(proxy.transport_failures).collect();
-    let outcomes = ReloadOutcome::ALL.map(ReloadOutcome::label);
-    metrics.certificate_reloads = outcomes.into_iter().zip(proxy.certificate_reloads).collect();
-    metrics.certificates_refused = proxy.certificates_refused;
-    let certificates = proxy.certificates.iter();
-    metrics.certificate_ends = certificates
-        .map(|one| (one.file.clone(), one.not_after))
-        .collect();
-    metrics.waits = WaitReading {
-        started: proxy.waits_started,
-        turned_away: proxy.turned_away,
-        ended: WaitEnd::ALL
-            .map(WaitEnd::label)
-            .into_iter()
-            .zip(proxy.waits)
-            .collect(),
-        duration: HistogramReading::new(proxy.wait_time, proxy.wait_micros),
-        denied_short: proxy.denied_short,
-        denied_without_share: proxy.denied_without_share,
-    };
-}
-
-/// Adds the metrics of the rate limit service. Its waits are added to the proxy's.
-fn read_service(metrics: &mut Metrics, service: &RatelimitSnapshot) {
-    for (api, counts) in Api::ALL.into_iter().zip(service.requests) {
-        let outcomes = Outcome::ALL.map(Outcome::label).into_iter().zip(counts);
-        let reading = |(outcome, count)| (api.label(), outcome, count);
-        metrics.service_requests.extend(outcomes.map(reading));
-    }
-    metrics.service_shadow_denied = service.shadow_denied;
-    metrics.service_connections = service.connections;
-    let waits = &mut metrics.waits;
-    waits.started += service.waits_started;
-    waits.turned_away += service.turned_away;
-    waits.denied_short += service.denied_short;
-    waits.denied_without_share += service.denied_without_share;
-    for ((_, sum), more) in waits.ended.iter_mut().zip(service.waits) {
-        *sum += more;
-    }
-    let own = HistogramReading::new(service.wait_time, service.wait_micros);
-    for ((_, sum), (_, more)) in waits.duration.buckets.iter_mut().zip(own.buckets) {
-        *sum += more;
-    }
-    waits.duration.sum_seconds += own.sum_seconds;
-}
-
-fn route(reading: &RouteReading) -> metrics::RouteReading {
-    let classes = ["1xx", "2xx", "3xx", "4xx", "5xx"];
-    metrics::RouteReading {
-        route: reading.route.clone(),
-        upstream: reading.upstream.clone(),
-        requests: classes.into_iter().zip(reading.responses).collect(),
-        duration: HistogramReading::new(reading.latency, reading.latency_micros),
-    }
-}
-
-/// Adds the decisions of each rule, labeled with its current sync mode.
-fn read_rules(metrics: &mut Metrics, readings: BTreeMap<String, RuleReading>, limiter: &Limiter) {
-    let rules = limiter.rules();
-    let modes = rules.iter().filter(|(_, rule)| readings.contains_key(&rule.name));
-    let modes: BTreeMap<_, _> = modes
-        .map(|(_, rule)| (&rule.name, rule.mode_in(limiter.mode())))
-        .collect();
-    for (rule, reading) in readings {
-        if let Some(admitted) = reading.admitted {
-            let outcomes = [("admitted", admitted), ("denied", reading.denied.values().sum())];
-            metrics
-                .decisions
-                .extend(outcomes.map(|(outcome, count)| DecisionCount {
-                    rule: Some(rule.clone()),
-                    mode: modes.get(&rule).copied(),
-                    outcome,
-                    count,
-                }));
-        }
-        let denials = reading.denied.into_iter();
-        metrics
-            .denials
-            .extend(denials.map(|(reason, count)| (rule.clone(), reason, count)));
-        if reading.shadowed > 0 {
-            metrics.shadow_denials.push((rule, reading.shadowed));
-        }
-    }
-}
-
-fn upstream(reading: &UpstreamReading) -> metrics::UpstreamReading {
-    let endpoints = reading.endpoints.iter().map(|endpoint| {
-        let state = match (endpoint.is_healthy, endpoint.is_ejected) {
-            (false, _) => "unhealthy",
-            (true, true) => "ejected",
-            (true, false) => "good",
-        };
-        (endpoint.name.clone(), state)
-    });
-    let failures = UpstreamFailure::ALL.map(UpstreamFailure::label);
-    metrics::UpstreamReading {
-        name: reading.name.clone(),
-        endpoints: endpoints.collect(),
-        panic: reading.is_panic,
-        in_flight: reading.in_flight,
-        ejections: reading.ejections,
-        retries: [
-            ("sent", reading.retries),
-            ("over_budget", reading.retries_refused),
-        ],
-        pending_refused: [
-            ("queue_full", reading.pending_refused),
-            ("timed_out", reading.pending_timed_out),
-        ],
-        failures: failures.into_iter().zip(reading.failures).collect(),
-    }
-}
-
 fn mode_view(set: ModeVersion) -> ModeView {
     ModeView {
         mode: set.mode,
@@ -469,28 +341,6 @@ fn name_view(name: &NameStatus) -> NameView {
         addresses: name.addresses.iter().map(SocketAddr::to_string).collect(),
         error: name.error.clone(),
     }
-}
-
-fn read_cluster(metrics: &mut Metrics, status: &ClusterStatus) {
-    let discovery = &status.discovery;
-    let failing = |name: &NameStatus| (name.name.clone(), name.error.is_some());
-    metrics.discovery = DiscoveryReading {
-        addresses: discovery.addresses as u64,
-        lookups: discovery.lookups.to_vec(),
-        names_failing: discovery.names.iter().map(failing).collect(),
-        alone_seconds: status.alone_for.as_secs_f64(),
-    };
-    metrics.replication = status.replication;
-    metrics.roster = status.escrow;
-    metrics.records_malformed = status.malformed_records;
-    metrics.transfers = status.transfers;
-    metrics.gossip = GossipReading {
-        datagrams_received: status.transport.datagrams_received,
-        datagrams_sent: status.transport.datagrams_sent,
-        bytes_received: status.transport.bytes_received,
-        bytes_sent: status.transport.bytes_sent,
-        dropped: status.transport.dropped.clone(),
-    };
 }
 
 fn millis(duration: Duration) -> u64 {

@@ -7,10 +7,6 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use weir_core::limit::UnixMillis;
 use weir_io::clock::wall_clock;
 use weir_io::problem::Problem;
-use weir_settings::config::{Config, ConfigErrors};
-
-/// Reads the configuration again. May block.
-pub type Load = Arc<dyn Fn() -> Result<Config, ConfigErrors> + Send + Sync>;
 
 /// The outcomes of reloads.
 #[derive(Default)]

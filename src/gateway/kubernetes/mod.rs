@@ -5,6 +5,7 @@
 
 mod endpoints;
 pub(crate) mod manifests;
+mod options;
 mod reload_failures;
 
 use std::collections::BTreeSet;
@@ -13,12 +14,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context as _;
 use arc_swap::{ArcSwap, ArcSwapOption};
+use options::options;
 use serde_json::{Map, Value, json};
 use tokio::sync::{Notify, watch};
 
 use self::endpoints::Addresses;
 use self::reload_failures::Obstacles;
-use crate::config::reload_stats::Load;
+use crate::config::source::Load;
 use weir_admin::metrics::Scrape;
 use weir_admin::views::rfc3339;
 use weir_apiserver::{Access, ApiserverMetrics, Handle, Pace, Writing, attend};
@@ -254,85 +256,4 @@ impl Followed {
     pub(super) async fn stop(self) {
         self.handle.stop().await;
     }
-}
-
-/// What the objects are read with. Gateways listen on the same addresses of the pod as the file's first listener.
-pub(super) fn options(whole: &Config, namespace: &str) -> weir_kubernetes::ControllerOptions {
-    let config = &whole.kubernetes;
-    let address = whole.listen.first().map(|listener| listener.address.ip());
-    let service = &config.service;
-    let mut spec = Map::new();
-    spec.insert("type".to_owned(), json!(service.kind));
-    if service.kind != "ClusterIP" {
-        let policy = json!(service.external_traffic_policy);
-        spec.insert("externalTrafficPolicy".to_owned(), policy);
-    }
-    if service.kind == "LoadBalancer" {
-        if let Some(class) = &service.load_balancer_class {
-            spec.insert("loadBalancerClass".to_owned(), json!(class));
-        }
-        if !service.source_ranges.is_empty() {
-            let ranges: Vec<Value> = service
-                .source_ranges
-                .iter()
-                .map(|range| json!(range.to_string()))
-                .collect();
-            spec.insert("loadBalancerSourceRanges".to_owned(), ranges.into());
-        }
-    }
-    let default = weir_kubernetes::ControllerOptions::default();
-    let named = |text: &Option<String>| {
-        let (namespace, name) = text.as_deref()?.split_once('/')?;
-        Some(Name::new(namespace, name))
-    };
-    weir_kubernetes::ControllerOptions {
-        controller: config.controller.clone(),
-        take_over: config.take_over.iter().cloned().collect(),
-        mode: whole.sync.mode.to_string(),
-        allows_long_windows: whole.bounded.allow_long_windows,
-        namespace: namespace.to_owned(),
-        instance: config.instance.clone(),
-        allows_external_names: config.external_names,
-        passes_escaped_slashes: whole.routing.escaped_slashes == EscapedSlashes::Pass,
-        nginx_config_map: named(&config.nginx_config_map)
-            .map_or(NginxConfigMap::Standard, NginxConfigMap::Named),
-        default_certificate: named(&config.default_certificate),
-        is_trial: config.trial,
-        pod_labels: config.pod_labels.clone(),
-        service_spec: spec,
-        service_annotations: service.annotations.clone(),
-        gateway_keys: whole.tenancy.gateway_keys.clone(),
-        shared_hosts: whole.tenancy.shared_hosts.clone(),
-        has_exclusive_hosts: whole.tenancy.exclusive_hosts,
-        address: address.unwrap_or(default.address),
-        reserved_names: reserved_names(whole),
-        reserved_ports: reserved_ports(whole),
-        ..default
-    }
-}
-
-/// The names that `file` uses, which objects must not take.
-fn reserved_names(file: &Config) -> ReservedNames {
-    ReservedNames::from([
-        (
-            "listen",
-            file.listen.iter().filter_map(|one| one.name.clone()).collect(),
-        ),
-        (
-            "upstreams",
-            file.upstreams.iter().map(|one| one.name.clone()).collect(),
-        ),
-        ("routes", file.routes.iter().map(|one| one.name.clone()).collect()),
-        (
-            "rules",
-            file.limits.rules.iter().map(|one| one.name.clone()).collect(),
-        ),
-    ])
-}
-
-/// The TCP ports that `file` uses, which Gateways must not take.
-fn reserved_ports(file: &Config) -> BTreeSet<u16> {
-    let listeners = file.listen.iter().map(|listener| listener.address);
-    let all = listeners.chain([file.admin.listen]).chain(file.ratelimit.listen);
-    all.map(|address| address.port()).collect()
 }

@@ -14,8 +14,10 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Attachment, Ending, Gateway, Hangups, StopSignals};
-use crate::config::reload_stats::Load;
+use super::{Ending, Gateway, StopSignals};
+use crate::config::source::Load;
+use crate::lifecycle::Attachment;
+use crate::signals::Hangups;
 use anyhow::Context as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;

@@ -1,0 +1,18 @@
+//! TODO: the job of this module.
+
+use crate::config::file_watch::Look;
+use std::io;
+use std::sync::Arc;
+use weir_settings::config::{Config, ConfigErrors};
+
+/// Reads the configuration again. May block.
+pub type Load = Arc<dyn Fn() -> Result<Config, ConfigErrors> + Send + Sync>;
+
+/// Where the configuration of a node comes from.
+#[derive(Clone)]
+pub struct Source {
+    /// Reads it anew, from all of its sources.
+    pub load: Load,
+    /// Its file, if it has one, as it was before it was read for the start.
+    pub file: Look,
+}

@@ -1,0 +1,440 @@
+//! TODO: the job of this module.
+
+use crate::admin::node::Observed;
+use crate::admin::snapshots::Snapshots;
+use crate::config::addresses::{Addresses, Shown};
+use crate::config::reload_stats::ReloadCounts;
+use crate::config::source::Source;
+use crate::kubernetes::Followed;
+use crate::signals::{Hangups, StopSignal, StopSignals};
+use crate::{admin, banner, problems, signing_keys};
+use anyhow::Context as _;
+use arc_swap::ArcSwap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use weir_admin::{Admin, AdminListener};
+use weir_cluster::snapshot::{Keeper, Place};
+use weir_cluster::{ClusterHandle, DynamicSeeds, LeaveOutcome};
+use weir_core::limit::{IdentityHasher, UnixMillis, Window};
+use weir_io::clock::since_epoch;
+use weir_io::heavy;
+use weir_io::heavy::Heavy;
+use weir_io::sockets::raise_descriptor_limit;
+use weir_node::{Node, Startup};
+use weir_proxy::{AccessLog, Proxy, ProxyMetrics, ProxyShared, RequestTracer};
+use weir_ratelimit::RatelimitService;
+use weir_ratelimit::standalone::Standalone;
+use weir_settings::config::Config;
+
+/// How long the admin API may finish its answers once everything else has stopped.
+const ADMIN_DRAIN: Duration = Duration::from_millis(500);
+
+/// How a node ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// A signal asked it to stop, and it did so in order.
+    Drained,
+    /// A further signal cut that short.
+    Interrupted,
+}
+
+/// One running gateway node.
+pub struct Gateway {
+    config: Arc<ArcSwap<Shown>>,
+    reloads: Arc<ReloadCounts>,
+    /// What was read beside the configuration that was loaded last.
+    files: Vec<PathBuf>,
+    proxy: Proxy,
+    ratelimit: Option<RatelimitService>,
+    node: Node,
+    cluster: Arc<ClusterHandle>,
+    admin: Admin,
+    /// Tells the peers whether this node is ready; ends when dropped.
+    _telling: JoinSet<()>,
+    addresses: Addresses,
+    draining: Arc<AtomicBool>,
+    /// Clients are accepted no more.
+    closed: Arc<AtomicBool>,
+    snapshots: Option<Snapshots>,
+    /// Kubernetes' objects, if it goes by them.
+    objects: Option<Followed>,
+    observed: Arc<Observed>,
+}
+
+/// The parts of `weir ratelimit` that a starting node needs.
+pub(crate) struct Attachment {
+    service: Arc<Standalone>,
+    address: SocketAddr,
+    seeds: DynamicSeeds,
+}
+
+impl Gateway {
+    /// Runs a node in this process until SIGTERM or SIGINT. Says on standard output when it
+    /// listens. At SIGHUP it puts in force what `source` says then, and when a file of it has changed if `config` has
+    /// it looked at.
+    ///
+    /// # Errors
+    /// An address cannot be bound, or a part of the node died.
+    pub fn run(config: Config, source: &Source) -> anyhow::Result<Ending> {
+        let hangups = Hangups::heeded().context("failed to install signal handlers")?;
+        Self::run_heeding(config, source, hangups)
+    }
+
+    /// The same, where SIGHUP has been heeded since before `config` was read.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn run_heeding(config: Config, source: &Source, hangups: Hangups) -> anyhow::Result<Ending> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.context("failed to start the async runtime")?;
+        let ending = runtime.block_on(Self::run_until_signal(config, source, hangups));
+        // After that signal nothing that still works off its last task may hold the process.
+        runtime.shutdown_background();
+        ending
+    }
+
+    async fn run_until_signal(
+        config: Config,
+        source: &Source,
+        Hangups { mut reload, reopen }: Hangups,
+    ) -> anyhow::Result<Ending> {
+        let mut signals = StopSignals::install()?;
+        allow_connections(config.proxy.connections_max);
+        let mut gateway = Self::start(config).await?;
+        // Loading has left free memory, which counts toward the budget.
+        heavy::release(());
+        gateway.announce(source)?;
+        gateway.reopen_log_at(reopen);
+        let cluster = Arc::clone(&gateway.cluster);
+        let stop = tokio::select! {
+            stop = signals.next() => stop,
+            error = cluster.failed() => return Err(error.into()),
+            // A stop does not wait for a reload: that changes everything or nothing.
+            never = gateway.reload_at(&mut reload, source) => match never {},
+        };
+        Ok(gateway.shut_down(stop, signals).await)
+    }
+
+    /// Drains and stops after the signal `stop`. Further signals cut that short.
+    async fn shut_down(self, stop: StopSignal, mut signals: StopSignals) -> Ending {
+        if stop == StopSignal::Terminate {
+            tokio::select! {
+                () = self.retire() => {}
+                stop = signals.next() => weir_io::log::info!(signal = stop.name(), "received another signal; skipping the rest of the drain delay"),
+            }
+        }
+        weir_io::log::info!(signal = stop.name(), "stopping");
+        tokio::select! {
+            () = self.stop() => Ending::Drained,
+            _ = signals.next() => Ending::Interrupted,
+        }
+    }
+
+    /// Starts a node on the current tokio runtime.
+    ///
+    /// # Errors
+    /// An address cannot be bound, or the gossip keyring is wrong. Nothing is left running.
+    pub async fn start(config: Config) -> anyhow::Result<Self> {
+        Self::start_with(config, None).await
+    }
+
+    /// The same. With `attachment`, the caller starts the rate limit service.
+    async fn start_with(config: Config, attachment: Option<Attachment>) -> anyhow::Result<Self> {
+        check_clock()?;
+        if config.limits.rules.is_empty() && attachment.is_none() {
+            weir_io::log::warn!(
+                "no rules configured: requests are not rate limited (set `rules` or --limit)"
+            );
+        }
+        let startup = Startup::new(&config, config.limiter_rules());
+        let limiter = Arc::clone(startup.limiter());
+        if let Some(place) = Place::of(&config) {
+            let path = place.path().display();
+            let folder = place.check_folder();
+            folder.with_context(|| format!("cannot write snapshots to {path} (`limits.snapshot.path`)"))?;
+        }
+        if config.kubernetes.enabled {
+            // A policy that has not arrived yet may report the previous window. `maintain_history` ends this.
+            let (start, end) = (UnixMillis(0), UnixMillis(u64::MAX));
+            limiter.counters().keep_ended(Some(Window { start, end }));
+        }
+        let admin = AdminListener::bind(config.admin.listen).await;
+        let admin =
+            admin.with_context(|| format!("cannot listen on {} for the admin API", config.admin.listen))?;
+
+        let objects = match config.kubernetes.enabled {
+            true => Some(Followed::start(&config, Arc::clone(&limiter)).await?),
+            false => None,
+        };
+        let (proxy, proxy_metrics) = start_proxy(&config, &startup, objects.as_ref())?;
+        let draining = Arc::new(AtomicBool::new(false));
+        let is_ready = {
+            let (ready, draining) = (startup.ready(), Arc::clone(&draining));
+            Arc::new(move || *ready.borrow() && !draining.load(Ordering::Acquire))
+        };
+        let on_due = Arc::clone(startup.on_due());
+        let ratelimit = RatelimitService::start(&config, Arc::clone(&limiter), on_due, is_ready);
+        let ratelimit = ratelimit.with_context(|| {
+            let address = config
+                .ratelimit
+                .listen
+                .map_or(String::new(), |address| address.to_string());
+            format!("cannot listen on {address} for the rate limit service")
+        })?;
+
+        // Peers are told where we really listen.
+        let mut config = config;
+        config.admin.listen = admin.address();
+        for (listener, address) in config.listen.iter_mut().zip(proxy.addresses()) {
+            listener.address = *address;
+        }
+        let attached = attachment.as_ref().map(|attachment| attachment.address);
+        config.ratelimit.listen = ratelimit.as_ref().map(RatelimitService::address).or(attached);
+        let (standalone, seeds) = attachment
+            .map(|attachment| (attachment.service, attachment.seeds))
+            .unzip();
+        let ratelimit_metrics = match &standalone {
+            Some(service) => Some(Arc::clone(&service.metrics)),
+            None => ratelimit.as_ref().map(RatelimitService::metrics),
+        };
+        let reloads = Arc::<ReloadCounts>::default();
+        reloads.problems.store(problems::of_config(&config));
+        let parts = problems::Parts {
+            reloads: Arc::clone(&reloads),
+            proxy: Arc::clone(&proxy_metrics),
+            objects: objects.as_ref().map(Followed::seen),
+        };
+        let sources = parts.into_sources(ratelimit_metrics.clone(), standalone.as_deref());
+        let node = startup.join(&mut config, seeds, sources).await;
+        let node = node.context("failed to start gossip")?;
+        let cluster = Arc::clone(node.cluster());
+        // With Kubernetes, the consumers are complete only after the first reload, which publishes them.
+        if objects.is_none() {
+            cluster
+                .set_credentials_digest(config.credentials_digest())
+                .await?;
+        }
+
+        let config = Arc::new(ArcSwap::from_pointee(Shown::from(config)));
+        reloads.note_read();
+        let closed = Arc::new(AtomicBool::new(false));
+        let keeper = Place::of(&config.load()).map(|place| Keeper::new(place, Arc::clone(&cluster)));
+        let observed = Observed {
+            keeper: keeper.map(Arc::new),
+            ratelimit_metrics,
+            config: Arc::clone(&config),
+            reloads: Arc::clone(&reloads),
+            replica: node.replica().clone(),
+            limiter,
+            proxy_metrics,
+            cluster: Arc::clone(&cluster),
+            draining: Arc::clone(&draining),
+            closed: Arc::clone(&closed),
+            objects: objects.as_ref().map(Followed::seen),
+            occupancy: Arc::default(),
+            key_wait: signing_keys::KeyWait::default(),
+            monitor: Arc::clone(node.monitor()),
+        };
+        let addresses = Addresses {
+            listen: proxy.addresses().to_vec(),
+            admin: config.load().admin.listen,
+            gossip: cluster.gossip_address(),
+            ratelimit: config.load().ratelimit.listen,
+        };
+        let observed = Arc::new(observed);
+        observed.note_meters();
+        let snapshots = Snapshots::start(&observed);
+        let mut telling = JoinSet::new();
+        telling.spawn(Arc::clone(&observed).maintain_history());
+        telling.spawn(admin::node::publish_readiness(Arc::clone(&observed)));
+        telling.spawn(Arc::clone(&observed.occupancy).sample(Arc::clone(&observed.limiter)));
+        let admin = admin.serve(Arc::clone(&observed) as _, config.load().admin.token.as_deref());
+        Ok(Self {
+            files: config.load().files_read_at_reload(),
+            config,
+            reloads,
+            proxy,
+            ratelimit,
+            node,
+            cluster,
+            admin,
+            _telling: telling,
+            addresses,
+            draining,
+            closed,
+            snapshots,
+            objects,
+            observed,
+        })
+    }
+
+    /// Where it listens.
+    #[must_use]
+    pub fn addresses(&self) -> &Addresses {
+        &self.addresses
+    }
+
+    /// Says that it is not ready, and serves on for `proxy.drain_delay`, so that load balancers see it in time. In the
+    /// second half, when they send nobody new, clients that are still there are asked to go elsewhere.
+    pub async fn retire(&self) {
+        self.draining.store(true, Ordering::Release);
+        if let Some(objects) = &self.objects {
+            objects.resign();
+        }
+        let delay = self.config.load().proxy.drain_delay;
+        if delay.is_zero() {
+            return;
+        }
+        weir_io::log::info!(
+            ?delay,
+            "shutting down: reporting not ready, and serving requests until the drain delay ends"
+        );
+        tokio::time::sleep(delay / 2).await;
+        self.proxy.wind_down();
+        tokio::time::sleep(delay / 2).await;
+    }
+
+    /// Stops in order: tells load balancers by readiness, lets clients finish, hands the last counts to
+    /// the peers, leaves, and closes the admin API last, so that all of it can be watched.
+    pub async fn stop(self) {
+        self.draining.store(true, Ordering::Release);
+        self.closed.store(true, Ordering::Release);
+        let drain_timeout = self.config.load().proxy.drain_timeout;
+        let service = async {
+            if let Some(service) = self.ratelimit {
+                service.stop().await;
+            }
+        };
+        let (cut_off, ()) = tokio::join!(self.proxy.stop(drain_timeout), service);
+        if cut_off > 0 {
+            weir_io::log::warn!(
+                connections = cut_off,
+                "drain timed out; aborted in-flight requests"
+            );
+        }
+        if let Some(snapshots) = self.snapshots.filter(|_| self.observed.has_rules()) {
+            snapshots.stop().await;
+        }
+        if let Some(objects) = self.objects {
+            objects.stop().await;
+        }
+        match self.node.leave().await {
+            Ok(LeaveOutcome::Acknowledged) => {
+                weir_io::log::info!(
+                    "left the cluster; peers acknowledged the final counts and token handoff"
+                );
+            }
+            Ok(LeaveOutcome::TimedOut) => {
+                weir_io::log::warn!(
+                    "timed out leaving the cluster: a peer did not acknowledge the final counts, or no \
+                 successor accepted the tokens"
+                );
+            }
+            Err(error) => weir_io::log::warn!(%error, "failed to leave the cluster gracefully"),
+        }
+        self.admin.stop(ADMIN_DRAIN).await;
+        weir_io::log::info!("stopped");
+    }
+
+    /// The line that says that a node listens, read by people and by programs that start it. Who wrote no file is told how
+    /// to go on.
+    fn announce(&self, source: &Source) -> anyhow::Result<()> {
+        let mut lines = format!("{}\n", ListeningLine(self));
+        let config = self.config.load();
+        if source.file.paths().next().is_none() && !config.kubernetes.enabled {
+            lines.push_str(&banner::greeting(&config, self.addresses.admin));
+        }
+        weir_io::output::print(lines).context("failed to write to standard output")
+    }
+}
+
+struct ListeningLine<'a>(&'a Gateway);
+
+impl fmt::Display for ListeningLine<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Gateway {
+            config, addresses, ..
+        } = self.0;
+        let config = config.load();
+        write!(f, "weir: node {} listening on ", config.node_id)?;
+        if config.listen.is_empty() {
+            f.write_str("no address yet")?;
+        }
+        for (index, listener) in config.listen.iter().enumerate() {
+            let separator = if index == 0 { "" } else { ", " };
+            let scheme = if listener.tls.is_some() { "https" } else { "http" };
+            write!(f, "{separator}{scheme}://{}", listener.address)?;
+        }
+        let Addresses { admin, gossip, .. } = addresses;
+        write!(f, ", admin http://{admin}, gossip {gossip}")?;
+        if let Some(ratelimit) = addresses.ratelimit {
+            write!(f, ", ratelimit {ratelimit}")?;
+        }
+        write!(f, ", mode {}", config.sync.mode)
+    }
+}
+
+/// The start time identifies an incarnation, so it must be representable.
+fn check_clock() -> anyhow::Result<()> {
+    let micros = since_epoch().as_micros();
+    anyhow::ensure!(micros > 0, "the system clock is set before 1970");
+    u64::try_from(micros).context("the system clock is set after the year 500000")?;
+    Ok(())
+}
+
+fn start_proxy(
+    config: &Config,
+    startup: &Startup,
+    objects: Option<&Followed>,
+) -> anyhow::Result<(Proxy, Arc<ProxyMetrics>)> {
+    let hasher = IdentityHasher::new(config.identity_key());
+    let shared = ProxyShared::new(
+        Arc::new(config.clone()),
+        Arc::clone(startup.limiter()),
+        hasher,
+        Arc::clone(startup.on_due()),
+    );
+    let shared = match objects {
+        Some(objects) => shared.with_services(objects.addresses()),
+        None => shared,
+    };
+    let log = AccessLog::open(&config.access_log)
+        .with_context(|| format!("cannot open the access log {}", config.access_log.path))?;
+    let tracer = RequestTracer::start(config).context("failed to set up tracing (`tracing.endpoint`)")?;
+    let shared = Arc::new(shared.with_access_log(log).with_tracer(tracer));
+    // Clients wait until this node knows the counts of the others: whoever restarts fast is asked before any load balancer
+    // has heard that it is not ready, and would admit what the cluster has used up.
+    let is_open = if config.counts_together() {
+        startup.ready()
+    } else {
+        watch::channel(true).1
+    };
+    let proxy = Proxy::start(&shared, &is_open).with_context(|| {
+        let addresses: Vec<_> = config.listen.iter().map(|one| one.address.to_string()).collect();
+        format!("cannot listen on {}", addresses.join(", "))
+    })?;
+    Ok((proxy, Arc::clone(shared.metrics())))
+}
+
+/// Makes room for the connections that may be: each to a client takes one to an upstream, as a rule.
+fn allow_connections(connections_max: usize) {
+    match raise_descriptor_limit() {
+        Ok(files) if files / 2 < connections_max as u64 => weir_io::log::warn!(
+            files,
+            connections_max,
+            "the open file limit is too low for `proxy.connections_max`: raise the hard limit \
+             (`LimitNOFILE` in systemd), or lower the setting"
+        ),
+        Ok(_) => {}
+        Err(error) => {
+            weir_io::log::warn!(%error, "failed to raise the open file limit");
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! TODO: the job of this module.
+
+use anyhow::Context as _;
+use std::io;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use weir_io::heavy::Heavy;
+
+/// A signal that stops a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StopSignal {
+    /// From whoever runs the node (SIGTERM): clients are to notice nothing.
+    Terminate,
+    /// From a person at a terminal (SIGINT), who waits.
+    Interrupt,
+}
+
+impl StopSignal {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Terminate => "SIGTERM",
+            Self::Interrupt => "SIGINT",
+        }
+    }
+}
+
+/// The signals that stop a node.
+pub(crate) struct StopSignals {
+    terminate: Signal,
+    interrupt: Signal,
+}
+
+impl StopSignals {
+    fn install() -> anyhow::Result<Self> {
+        let handler = |kind| signal(kind).context("failed to install signal handlers");
+        Ok(Self {
+            terminate: handler(SignalKind::terminate())?,
+            interrupt: handler(SignalKind::interrupt())?,
+        })
+    }
+
+    /// Waits for the next one.
+    async fn next(&mut self) -> StopSignal {
+        tokio::select! {
+            _ = self.terminate.recv() => StopSignal::Terminate,
+            _ = self.interrupt.recv() => StopSignal::Interrupt,
+        }
+    }
+}
+
+/// The signals that must not end a node: SIGHUP reloads it, SIGUSR1 reopens its access log, and SIGUSR2 is ignored.
+pub struct Hangups {
+    pub(super) reload: Signal,
+    pub(super) reopen: Signal,
+}
+
+impl Hangups {
+    /// Installs their handlers for the life of the process. Signals are remembered from now on.
+    ///
+    /// # Errors
+    /// The process has no free file descriptor.
+    pub fn heeded() -> io::Result<Self> {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_io()
+            .build()?;
+        let _entered = runtime.enter();
+        drop(signal(SignalKind::user_defined2())?);
+        Ok(Self {
+            reload: signal(SignalKind::hangup())?,
+            reopen: signal(SignalKind::user_defined1())?,
+        })
+    }
+}
