@@ -1,9 +1,34 @@
-//! What a node that was started by flags alone tells the person who started it.
+//! The lines that a node prints at startup: its addresses and, without a configuration file, first steps.
 
 use std::net::SocketAddr;
 
 use weir_core::limit::CountBy;
 use weir_settings::config::Config;
+
+use crate::config::addresses::Addresses;
+
+/// Returns the line that lists the addresses of a node. People read it, and so do programs that start a node.
+pub(crate) fn listening_line(config: &Config, addresses: &Addresses) -> String {
+    let urls = config.listen.iter().map(|listener| {
+        let scheme = if listener.tls.is_some() { "https" } else { "http" };
+        format!("{scheme}://{}", listener.address)
+    });
+    let urls = urls.collect::<Vec<_>>().join(", ");
+    let urls = if urls.is_empty() { "no address yet" } else { &urls };
+    let (node, mode, admin, gossip) = (
+        &config.node_id,
+        config.sync.mode,
+        addresses.admin,
+        addresses.gossip,
+    );
+    let ratelimit = addresses
+        .ratelimit
+        .map(|address| format!(", ratelimit {address}"));
+    let ratelimit = ratelimit.unwrap_or_default();
+    format!(
+        "weir: node {node} listening on {urls}, admin http://{admin}, gossip {gossip}{ratelimit}, mode {mode}\n"
+    )
+}
 
 /// What it limits, and how to see that, in a line each.
 pub(super) fn greeting(config: &Config, admin: SocketAddr) -> String {

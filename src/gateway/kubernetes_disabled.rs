@@ -1,4 +1,4 @@
-//! Replaces `objects.rs` in a build without the `kubernetes` feature. No value of these types can exist.
+//! Replaces `kubernetes/` in a build without the `kubernetes` feature. No value of these types can exist.
 
 use std::fmt;
 use std::sync::Arc;

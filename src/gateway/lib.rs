@@ -1,11 +1,15 @@
 //! Assembles one gateway node from the other crates, and orders its startup, reloads and shutdown.
 //!
-//! Start at [`Gateway::start`]. Requests are handled in `weir-proxy` and decided in `weir-node`.
+//! Start at [`Gateway::start`]. Requests are handled in `weir-proxy` and decided in `weir-node`. In reading order:
 //!
-//! - `reload` applies a new configuration, and `files` detects changed files.
-//! - `objects` merges Kubernetes resources into the configuration.
-//! - `observe` presents the node to the admin API.
-//! - `standalone` runs `weir ratelimit`.
+//! - `preflight`: checks of files and addresses before a start.
+//! - `lifecycle`: startup and shutdown, with `signals` and the `banner` on standard output.
+//! - `config`: the source of the configuration, and its state in a running node.
+//! - `reload`: applies a new configuration.
+//! - `kubernetes`: merges Kubernetes resources into the configuration.
+//! - `problems`, `signing_keys`: the problems of the gateway's own parts.
+//! - `admin`: the node's side of the admin API.
+//! - `standalone`: `weir ratelimit`.
 //!
 //! Startup binds every address before the node announces itself, so an unusable address is an error instead of a flapping peer.
 //! Shutdown goes in reverse order: readiness, client connections, final counts, membership.
@@ -23,54 +27,17 @@ mod signals;
 mod signing_keys;
 mod standalone;
 
-use std::fmt;
-use std::net::SocketAddr;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
-
-use anyhow::Context as _;
-use arc_swap::ArcSwap;
-pub use config::addresses::Addresses;
-use config::addresses::Shown;
-pub use config::file_watch::Look;
-pub use config::source::{Load, Source};
-pub use lifecycle::Ending;
-pub use lifecycle::Gateway;
-pub use preflight::inspect;
-pub use signals::Hangups;
-use signals::StopSignal;
-use signals::StopSignals;
-use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::watch;
-use tokio::task::JoinSet;
-
-use crate::kubernetes::Followed;
-use admin::node::Observed;
-use admin::snapshots::Snapshots;
-use config::reload_stats::ReloadCounts;
-use weir_admin::{Admin, AdminListener};
-use weir_cluster::snapshot::{Keeper, Place};
-use weir_cluster::{ClusterHandle, DynamicSeeds, LeaveOutcome};
-use weir_core::limit::{IdentityHasher, UnixMillis, Window};
-use weir_io::clock::since_epoch;
-use weir_io::heavy;
-use weir_io::heavy::Heavy;
-use weir_io::sockets::raise_descriptor_limit;
-use weir_node::{Node, Startup};
-use weir_proxy::{AccessLog, Proxy, ProxyMetrics, ProxyShared, RequestTracer};
-use weir_ratelimit::RatelimitService;
-use weir_ratelimit::standalone::Standalone;
-use weir_settings::config::Config;
-
+pub use self::config::addresses::Addresses;
+pub use self::config::file_watch::Look;
+pub use self::config::source::{Load, Source};
 #[cfg(feature = "kubernetes")]
 #[doc(hidden)]
 pub use self::kubernetes::manifests::check_manifests;
+pub use self::lifecycle::{Ending, Gateway};
+pub use self::preflight::inspect;
+pub use self::signals::Hangups;
 #[doc(hidden)]
-pub use self::standalone::run_ratelimit;
-#[doc(hidden)]
-pub use standalone::defaults::Placement;
+pub use self::standalone::{Placement, run_ratelimit};
 #[cfg(feature = "kubernetes")]
 #[doc(hidden)]
 pub use weir_kubernetes::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict};

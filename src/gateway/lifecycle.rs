@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Starts the parts of a [`Gateway`], runs them until a signal arrives, and stops them in order.
 
 use crate::admin::node::Observed;
 use crate::admin::snapshots::Snapshots;
@@ -10,13 +10,11 @@ use crate::signals::{Hangups, StopSignal, StopSignals};
 use crate::{admin, banner, problems, signing_keys};
 use anyhow::Context as _;
 use arc_swap::ArcSwap;
-use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use weir_admin::{Admin, AdminListener};
@@ -25,7 +23,6 @@ use weir_cluster::{ClusterHandle, DynamicSeeds, LeaveOutcome};
 use weir_core::limit::{IdentityHasher, UnixMillis, Window};
 use weir_io::clock::since_epoch;
 use weir_io::heavy;
-use weir_io::heavy::Heavy;
 use weir_io::sockets::raise_descriptor_limit;
 use weir_node::{Node, Startup};
 use weir_proxy::{AccessLog, Proxy, ProxyMetrics, ProxyShared, RequestTracer};
@@ -47,32 +44,28 @@ pub enum Ending {
 
 /// One running gateway node.
 pub struct Gateway {
-    config: Arc<ArcSwap<Shown>>,
-    reloads: Arc<ReloadCounts>,
+    pub(crate) config: Arc<ArcSwap<Shown>>,
     /// What was read beside the configuration that was loaded last.
-    files: Vec<PathBuf>,
-    proxy: Proxy,
-    ratelimit: Option<RatelimitService>,
-    node: Node,
-    cluster: Arc<ClusterHandle>,
+    pub(crate) files: Vec<PathBuf>,
+    pub(crate) proxy: Proxy,
+    pub(crate) ratelimit: Option<RatelimitService>,
+    pub(crate) node: Node,
+    pub(crate) cluster: Arc<ClusterHandle>,
     admin: Admin,
     /// Tells the peers whether this node is ready; ends when dropped.
     _telling: JoinSet<()>,
-    addresses: Addresses,
-    draining: Arc<AtomicBool>,
-    /// Clients are accepted no more.
-    closed: Arc<AtomicBool>,
+    pub(crate) addresses: Addresses,
     snapshots: Option<Snapshots>,
     /// Kubernetes' objects, if it goes by them.
-    objects: Option<Followed>,
-    observed: Arc<Observed>,
+    pub(crate) objects: Option<Followed>,
+    pub(crate) observed: Arc<Observed>,
 }
 
 /// The parts of `weir ratelimit` that a starting node needs.
 pub(crate) struct Attachment {
-    service: Arc<Standalone>,
-    address: SocketAddr,
-    seeds: DynamicSeeds,
+    pub(crate) service: Arc<Standalone>,
+    pub(crate) address: SocketAddr,
+    pub(crate) seeds: DynamicSeeds,
 }
 
 impl Gateway {
@@ -92,12 +85,7 @@ impl Gateway {
     /// # Errors
     /// The same.
     pub fn run_heeding(config: Config, source: &Source, hangups: Hangups) -> anyhow::Result<Ending> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.context("failed to start the async runtime")?;
-        let ending = runtime.block_on(Self::run_until_signal(config, source, hangups));
-        // After that signal nothing that still works off its last task may hold the process.
-        runtime.shutdown_background();
-        ending
+        block_on(Self::run_until_signal(config, source, hangups))
     }
 
     async fn run_until_signal(
@@ -123,7 +111,7 @@ impl Gateway {
     }
 
     /// Drains and stops after the signal `stop`. Further signals cut that short.
-    async fn shut_down(self, stop: StopSignal, mut signals: StopSignals) -> Ending {
+    pub(crate) async fn shut_down(self, stop: StopSignal, mut signals: StopSignals) -> Ending {
         if stop == StopSignal::Terminate {
             tokio::select! {
                 () = self.retire() => {}
@@ -146,7 +134,7 @@ impl Gateway {
     }
 
     /// The same. With `attachment`, the caller starts the rate limit service.
-    async fn start_with(config: Config, attachment: Option<Attachment>) -> anyhow::Result<Self> {
+    pub(crate) async fn start_with(config: Config, attachment: Option<Attachment>) -> anyhow::Result<Self> {
         check_clock()?;
         if config.limits.rules.is_empty() && attachment.is_none() {
             weir_io::log::warn!(
@@ -185,7 +173,8 @@ impl Gateway {
             let address = config
                 .ratelimit
                 .listen
-                .map_or(String::new(), |address| address.to_string());
+                .map(|it| it.to_string())
+                .unwrap_or_default();
             format!("cannot listen on {address} for the rate limit service")
         })?;
 
@@ -224,19 +213,18 @@ impl Gateway {
 
         let config = Arc::new(ArcSwap::from_pointee(Shown::from(config)));
         reloads.note_read();
-        let closed = Arc::new(AtomicBool::new(false));
         let keeper = Place::of(&config.load()).map(|place| Keeper::new(place, Arc::clone(&cluster)));
         let observed = Observed {
             keeper: keeper.map(Arc::new),
             ratelimit_metrics,
             config: Arc::clone(&config),
-            reloads: Arc::clone(&reloads),
+            reloads,
             replica: node.replica().clone(),
             limiter,
             proxy_metrics,
             cluster: Arc::clone(&cluster),
-            draining: Arc::clone(&draining),
-            closed: Arc::clone(&closed),
+            draining,
+            closed: AtomicBool::new(false),
             objects: objects.as_ref().map(Followed::seen),
             occupancy: Arc::default(),
             key_wait: signing_keys::KeyWait::default(),
@@ -259,7 +247,6 @@ impl Gateway {
         Ok(Self {
             files: config.load().files_read_at_reload(),
             config,
-            reloads,
             proxy,
             ratelimit,
             node,
@@ -267,8 +254,6 @@ impl Gateway {
             admin,
             _telling: telling,
             addresses,
-            draining,
-            closed,
             snapshots,
             objects,
             observed,
@@ -284,7 +269,7 @@ impl Gateway {
     /// Says that it is not ready, and serves on for `proxy.drain_delay`, so that load balancers see it in time. In the
     /// second half, when they send nobody new, clients that are still there are asked to go elsewhere.
     pub async fn retire(&self) {
-        self.draining.store(true, Ordering::Release);
+        self.observed.draining.store(true, Ordering::Release);
         if let Some(objects) = &self.objects {
             objects.resign();
         }
@@ -304,8 +289,8 @@ impl Gateway {
     /// Stops in order: tells load balancers by readiness, lets clients finish, hands the last counts to
     /// the peers, leaves, and closes the admin API last, so that all of it can be watched.
     pub async fn stop(self) {
-        self.draining.store(true, Ordering::Release);
-        self.closed.store(true, Ordering::Release);
+        self.observed.draining.store(true, Ordering::Release);
+        self.observed.closed.store(true, Ordering::Release);
         let drain_timeout = self.config.load().proxy.drain_timeout;
         let service = async {
             if let Some(service) = self.ratelimit {
@@ -346,8 +331,8 @@ impl Gateway {
     /// The line that says that a node listens, read by people and by programs that start it. Who wrote no file is told how
     /// to go on.
     fn announce(&self, source: &Source) -> anyhow::Result<()> {
-        let mut lines = format!("{}\n", ListeningLine(self));
         let config = self.config.load();
+        let mut lines = banner::listening_line(&config, &self.addresses);
         if source.file.paths().next().is_none() && !config.kubernetes.enabled {
             lines.push_str(&banner::greeting(&config, self.addresses.admin));
         }
@@ -355,30 +340,14 @@ impl Gateway {
     }
 }
 
-struct ListeningLine<'a>(&'a Gateway);
-
-impl fmt::Display for ListeningLine<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Gateway {
-            config, addresses, ..
-        } = self.0;
-        let config = config.load();
-        write!(f, "weir: node {} listening on ", config.node_id)?;
-        if config.listen.is_empty() {
-            f.write_str("no address yet")?;
-        }
-        for (index, listener) in config.listen.iter().enumerate() {
-            let separator = if index == 0 { "" } else { ", " };
-            let scheme = if listener.tls.is_some() { "https" } else { "http" };
-            write!(f, "{separator}{scheme}://{}", listener.address)?;
-        }
-        let Addresses { admin, gossip, .. } = addresses;
-        write!(f, ", admin http://{admin}, gossip {gossip}")?;
-        if let Some(ratelimit) = addresses.ratelimit {
-            write!(f, ", ratelimit {ratelimit}")?;
-        }
-        write!(f, ", mode {}", config.sync.mode)
-    }
+/// Runs `node` on a runtime of its own.
+pub(crate) fn block_on(node: impl Future<Output = anyhow::Result<Ending>>) -> anyhow::Result<Ending> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.context("failed to start the async runtime")?;
+    let ending = runtime.block_on(node);
+    // After a second signal, no unfinished task may keep the process alive.
+    runtime.shutdown_background();
+    ending
 }
 
 /// The start time identifies an incarnation, so it must be representable.

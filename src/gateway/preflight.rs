@@ -1,4 +1,4 @@
-//! What would keep a node from starting, told before anything is started: `weir check` says it, and `weir run` heeds it.
+//! Checks the files and addresses of a configuration before anything starts, for `weir check` and `weir run`.
 
 use std::io;
 use std::net::SocketAddr;
@@ -28,12 +28,19 @@ pub fn inspect(config: &Config, now: SystemTime) -> Vec<FileFinding> {
     findings
 }
 
+fn warning(key: impl Into<String>, problem: impl Into<String>, remedy: &'static str) -> FileFinding {
+    FileFinding {
+        key: key.into(),
+        is_fault: false,
+        problem: problem.into(),
+        remedy,
+    }
+}
+
 fn fault(key: &str, problem: String, remedy: &'static str) -> FileFinding {
     FileFinding {
-        key: key.to_owned(),
         is_fault: true,
-        problem,
-        remedy,
+        ..warning(key, problem, remedy)
     }
 }
 
@@ -47,24 +54,19 @@ fn missing_features(config: &Config) -> impl Iterator<Item = FileFinding> {
     ];
     missing.into_iter().flatten().map(|(key, feature)| {
         let problem = format!("this build of Weir lacks the Cargo feature `{feature}`");
-        fault(
-            key,
-            problem,
-            "use a build with the default features, or remove the setting",
-        )
+        let remedy = "use a build with the default features, or remove the setting";
+        fault(key, problem, remedy)
     })
 }
 
 /// ingress-nginx decodes `%2F` before it matches a path, so the access controls of Ingresses rely on that.
 fn escaped_slashes(config: &Config) -> Option<FileFinding> {
     (config.kubernetes.enabled && config.routing.escaped_slashes == EscapedSlashes::Pass).then(|| {
-        FileFinding {
-            key: "routing.escaped_slashes".to_owned(),
-            is_fault: false,
-            problem: "with `pass`, `/admin%2Fx` bypasses the access control of an Ingress path `/admin`"
-                .to_owned(),
-            remedy: "use `check` or `refuse` if any Ingress restricts access",
-        }
+        warning(
+            "routing.escaped_slashes",
+            "with `pass`, `/admin%2Fx` bypasses the access control of an Ingress path `/admin`",
+            "use `check` or `refuse` if any Ingress restricts access",
+        )
     })
 }
 
@@ -94,48 +96,33 @@ fn snapshot(config: &Config) -> Vec<FileFinding> {
     let path = place.path().display();
     let unwritable = |error| format!("cannot write snapshots to {path}: {error}");
     if let Err(error) = place.check_folder() {
-        return vec![fault(
-            KEY,
-            unwritable(error),
-            "use a path in an existing directory",
-        )];
+        let remedy = "use a path in an existing directory";
+        return vec![fault(KEY, unwritable(error), remedy)];
     }
-    let warning = |problem, remedy| FileFinding {
-        is_fault: false,
-        ..fault(KEY, problem, remedy)
-    };
     let write = place.probe().err().map(|error| {
-        warning(
-            unwritable(error),
-            "give the user that runs Weir write access to the directory, and check its free space",
-        )
+        let remedy = "give the user that runs Weir write access to the directory, and check its free space";
+        warning(KEY, unwritable(error), remedy)
     });
     let load = place.open().err().map(|error| {
         let problem = format!("a node would start without the snapshot {path}: {error}");
-        warning(
-            problem,
-            "use the `cluster.id` and the identity secret that wrote it",
-        )
+        let remedy = "use the `cluster.id` and the identity secret that wrote it";
+        warning(KEY, problem, remedy)
     });
     write.into_iter().chain(load).collect()
 }
 
 fn access_log(config: &Config) -> Option<FileFinding> {
     if config.access_log.format.is_none() && matches!(config.access_log.path, AccessLogPath::File(_)) {
-        return Some(FileFinding {
-            key: "access_log.path".to_owned(),
-            is_fault: false,
-            problem: "this path is unused because the access log is disabled".to_owned(),
-            remedy: "set `access_log.format` to `json` or `text`",
-        });
+        return Some(warning(
+            "access_log.path",
+            "this path is unused because the access log is disabled",
+            "set `access_log.format` to `json` or `text`",
+        ));
     }
     let error = AccessLog::check(&config.access_log).err()?;
     let problem = format!("cannot open the access log {}: {error}", config.access_log.path);
-    Some(fault(
-        "access_log.path",
-        problem,
-        "use a path that Weir has permission to write",
-    ))
+    let remedy = "use a path that Weir has permission to write";
+    Some(fault("access_log.path", problem, remedy))
 }
 
 /// Routes whose requests all are answered with an error, since no upstream gets a share of them.
@@ -147,25 +134,20 @@ fn unserved(config: &Config) -> Vec<FileFinding> {
         RouteAction::Split(parts) => parts.iter().all(|part| part.weight == 0),
         _ => false,
     });
-    let finding = |(index, _)| FileFinding {
-        key: format!("routes[{index}].upstreams"),
-        is_fault: false,
-        problem: "all upstream weights are 0, so every request returns 500".to_owned(),
-        remedy: "set `weight` above 0 for at least one upstream",
-    };
+    let problem = "all upstream weights are 0, so every request returns 500";
+    let remedy = "set `weight` above 0 for at least one upstream";
+    let finding = |(index, _)| warning(format!("routes[{index}].upstreams"), problem, remedy);
     unserved.map(finding).collect()
 }
 
 fn pinned_frames(config: &Config) -> Option<FileFinding> {
-    let sync = &config.sync;
-    (sync.frame_version < FRAME_VERSION_LEASES && !sync.confirmation_wait.is_zero()).then(|| FileFinding {
-        key: "sync.frame_version".to_owned(),
-        is_fault: false,
-        problem: format!(
-            "version {} disables burst protection, so bursts can exceed limits in gossip mode",
-            sync.frame_version
-        ),
-        remedy: "remove the setting once a rollback is no longer needed",
+    let version = config.sync.frame_version;
+    (version < FRAME_VERSION_LEASES && !config.sync.confirmation_wait.is_zero()).then(|| {
+        let problem = format!(
+            "version {version} disables burst protection, so bursts can exceed limits in gossip mode"
+        );
+        let remedy = "remove the setting once a rollback is no longer needed";
+        warning("sync.frame_version", problem, remedy)
     })
 }
 
@@ -187,19 +169,14 @@ fn addresses(config: &Config) -> Vec<FileFinding> {
 }
 
 fn unavailable(key: String, address: SocketAddr, error: &io::Error) -> FileFinding {
-    let (problem, remedy) = if error.kind() == io::ErrorKind::AddrInUse {
-        let problem = format!("address `{address}` is already in use, so a new node would fail to start");
-        (
-            problem,
-            "stop the process that uses it, unless it is the node you are about to reload",
-        )
-    } else {
-        (format!("cannot listen on `{address}` on this host: {error}"), "")
-    };
-    FileFinding {
-        key,
-        is_fault: false,
-        problem,
-        remedy,
+    if error.kind() != io::ErrorKind::AddrInUse {
+        return warning(
+            key,
+            format!("cannot listen on `{address}` on this host: {error}"),
+            "",
+        );
     }
+    let problem = format!("address `{address}` is already in use, so a new node would fail to start");
+    let remedy = "stop the process that uses it, unless it is the node you are about to reload";
+    warning(key, problem, remedy)
 }

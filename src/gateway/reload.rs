@@ -1,11 +1,9 @@
-//! Another configuration comes into force without a restart.
+//! Applies a new configuration without a restart.
 //!
-//! The thread that answers the admin API only waits for it: a file with a hundred thousand consumers takes a second to read,
-//! to prepare, and to free.
+//! The work runs off the thread of the admin API: a file with a hundred thousand consumers takes a second to read, prepare and free.
 
 use std::convert::Infallible;
 use std::future::pending;
-use std::io;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
@@ -17,10 +15,11 @@ use thiserror::Error;
 use tokio::signal::unix::Signal;
 use tokio::time::MissedTickBehavior;
 
-use super::{Addresses, Gateway, Shown};
+use crate::config::addresses::{Addresses, Shown};
 use crate::config::file_watch::{FollowedFiles, Look};
 use crate::config::source::{Load, Source};
 use crate::kubernetes::{ClusterObjects, Followed};
+use crate::lifecycle::Gateway;
 use weir_proxy::{Preparation, ReloadError, Successor};
 use weir_ratelimit::RatelimitService;
 use weir_settings::config::ConfigErrors;
@@ -81,7 +80,7 @@ impl Gateway {
             {
                 // It outlives changes of the objects, which may come more often than the files are polled.
                 let mut file_change = pin!(changed(&config, &mut files));
-                let file_refusal = self.reloads.refusal.load_full();
+                let file_refusal = self.observed.reloads.refusal.load_full();
                 loop {
                     tokio::select! {
                         hangup = hangups.recv() => match hangup {
@@ -106,7 +105,7 @@ impl Gateway {
                         .reload_with(Some(objects), &objects.beside_active_file())
                         .await;
                     if !must_retry {
-                        self.reloads.refusal.store(file_refusal.clone());
+                        self.observed.reloads.refusal.store(file_refusal.clone());
                     }
                     tokio::time::sleep(PAUSE).await;
                 }
@@ -148,21 +147,21 @@ impl Gateway {
         let count = match outcome {
             Ok(()) => {
                 weir_io::log::info!("configuration reloaded");
-                self.reloads.note_read();
+                self.observed.reloads.note_read();
                 self.observed.note_meters();
                 self.warn_of_changes();
-                &self.reloads.applied
+                &self.observed.reloads.applied
             }
             Err(error) => {
                 for error in error.reasons() {
                     weir_io::log::error!(%error, "configuration reload failed; keeping the previous configuration");
                 }
-                &self.reloads.refused
+                &self.observed.reloads.refused
             }
         };
         count.fetch_add(1, Relaxed);
         let reasons = outcome.as_ref().err().into_iter().flat_map(NotReloaded::reasons);
-        self.reloads.refusal.store(reasons.map(Arc::new).next());
+        self.observed.reloads.refusal.store(reasons.map(Arc::new).next());
     }
 
     /// What was changed in the running cluster holds, whatever a file says: nobody should have to find out.
@@ -209,7 +208,7 @@ impl Gateway {
         };
         let former = tokio::task::spawn_blocking(publish).await?;
         self.proxy.renew_addresses();
-        self.reloads.problems.store(problems);
+        self.observed.reloads.problems.store(problems);
         let mut told = self.cluster.set_credentials_digest(credentials).await;
         if digest != former {
             told = told.and(self.cluster.set_config_digest(digest).await);

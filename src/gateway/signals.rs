@@ -1,9 +1,8 @@
-//! TODO: the job of this module.
+//! The Unix signals that stop a node, reload it or reopen its access log.
 
 use anyhow::Context as _;
 use std::io;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use weir_io::heavy::Heavy;
 
 /// A signal that stops a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,7 +14,7 @@ pub(crate) enum StopSignal {
 }
 
 impl StopSignal {
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Terminate => "SIGTERM",
             Self::Interrupt => "SIGINT",
@@ -30,7 +29,7 @@ pub(crate) struct StopSignals {
 }
 
 impl StopSignals {
-    fn install() -> anyhow::Result<Self> {
+    pub(crate) fn install() -> anyhow::Result<Self> {
         let handler = |kind| signal(kind).context("failed to install signal handlers");
         Ok(Self {
             terminate: handler(SignalKind::terminate())?,
@@ -39,7 +38,7 @@ impl StopSignals {
     }
 
     /// Waits for the next one.
-    async fn next(&mut self) -> StopSignal {
+    pub(crate) async fn next(&mut self) -> StopSignal {
         tokio::select! {
             _ = self.terminate.recv() => StopSignal::Terminate,
             _ = self.interrupt.recv() => StopSignal::Interrupt,

@@ -101,17 +101,12 @@ impl ClientAdmin for Observed {
 
     async fn ask_peers(&self, question: Question) -> Vec<(ReplicaId, Option<Answer>)> {
         // A node that has left has no peers.
-        let replies = self
-            .cluster
-            .survey(question)
-            .await
-            .unwrap_or_default()
-            .into_iter();
+        let replies = self.cluster.survey(question).await.unwrap_or_default();
         let answer = |(replica, reply)| match reply {
             Reply::Answered(answer) => (replica, Some(answer)),
             Reply::Silent | Reply::Unsupported => (replica, None),
         };
-        replies.map(answer).collect()
+        replies.into_iter().map(answer).collect()
     }
 }
 
@@ -158,14 +153,8 @@ impl Observed {
             ))),
             ([], None) => self.key_by_service(rule, Some(name)),
             _ => {
-                let count = known.len().max(derived.len());
-                Err(Refused::Conflict(
-                    NoClient::Ambiguous {
-                        name: name.to_owned(),
-                        count,
-                    }
-                    .to_string(),
-                ))
+                let (name, count) = (name.to_owned(), known.len().max(derived.len()));
+                Err(Refused::Conflict(NoClient::Ambiguous { name, count }.to_string()))
             }
         }
     }
@@ -251,15 +240,9 @@ impl Observed {
             return Err(Refused::Conflict(problem));
         }
         let (key, now) = (self.key_of(&rule, &who)?, self.now());
-        let was_banned = members
-            .iter()
-            .filter(|(place, _)| self.limiter.lift_ban(*place, key, now))
-            .count()
-            > 0;
-        if members
-            .iter()
-            .any(|(place, _)| self.limiter.banned_until(*place, key, now).is_some())
-        {
+        let places = || members.iter().map(|(place, _)| *place);
+        let was_banned = places().filter(|it| self.limiter.lift_ban(*it, key, now)).count() > 0;
+        if places().any(|place| self.limiter.banned_until(place, key, now).is_some()) {
             let problem =
                 "the ban was not lifted because the counter table is full; increase `limits.max_keys`";
             return Err(Refused::Conflict(problem.to_owned()));

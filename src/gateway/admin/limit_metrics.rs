@@ -1,5 +1,4 @@
-//! What is measured of limits beyond what [`weir_admin::metrics::Metrics`] has: what an operator may have forgotten, and who is
-//! about to be denied.
+//! Metrics that warn of an overridden sync mode, of clients near their limit, and of unenforced concurrency limits.
 
 use weir_admin::audit::Fullest;
 use weir_io::metrics::{Metric, gauge};

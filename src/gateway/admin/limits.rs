@@ -1,6 +1,7 @@
 //! The rules as the admin API shows and changes them.
 
 use super::node::Observed;
+use super::unavailable;
 use weir_admin::views::{ChangeView, RuleSource, RuleView, rfc3339};
 use weir_admin::{ClientAdmin as _, LimitsChange, Node as _, Refused};
 use weir_cluster::{ClusterError, LimitChange, Member};
@@ -120,21 +121,19 @@ impl Observed {
             Ok((_, rule)) => rule,
             Err(_) if change == LimitsChange::TakeBack && is_waiting() => {
                 let set = self.cluster.set_limits(name.to_owned(), None).await;
-                return set
-                    .map(|()| self.waiting_view(name, None))
-                    .map_err(|error| Refused::Unavailable(error.to_string()));
+                return set.map(|()| self.waiting_view(name, None)).map_err(unavailable);
             }
             Err(refused) => return Err(refused),
         };
         let windows = self.wanted(&rule, change)?;
-        let set = self
+        match self
             .cluster
             .set_limits_until(name.to_owned(), windows, until)
-            .await;
-        match set {
+            .await
+        {
             Ok(()) => self.find_rule(name).map(|(_, rule)| self.rule_view(&rule)),
             Err(error @ ClusterError::NotChanged(_)) => Err(Refused::Conflict(error.to_string())),
-            Err(error) => Err(Refused::Unavailable(error.to_string())),
+            Err(error) => Err(unavailable(error)),
         }
     }
 
@@ -143,9 +142,7 @@ impl Observed {
         let counts_money = self.money_rules().contains(&rule.name);
         let in_hits = |texts: &[String]| {
             let texts = texts.iter().map(|text| Money::to_hits(text, counts_money));
-            texts
-                .collect::<Result<Vec<_>, _>>()
-                .map_err(|error| Refused::Invalid(error.to_string()))
+            texts.collect::<Result<Vec<_>, _>>().map_err(invalid)
         };
         Ok(match change {
             LimitsChange::TakeBack => None,
@@ -176,10 +173,8 @@ impl Observed {
     /// Rules whose limits were changed in the running cluster.
     pub(crate) fn changed_rules(&self) -> u64 {
         let changes = self.cluster.limit_changes();
-        changes
-            .iter()
-            .filter(|(_, change)| change.windows.is_some())
-            .count() as u64
+        let changed = changes.iter().filter(|(_, change)| change.windows.is_some());
+        changed.count() as u64
     }
 
     /// What was changed in the running cluster, beside the configuration.
@@ -212,15 +207,17 @@ fn unaware(members: &[Member], rule: &str, change: &LimitChange) -> Vec<String> 
 fn amended(rule: &Rule, windows: Vec<String>) -> Result<Vec<String>, Refused> {
     let mut amended = texts(&rule.windows);
     for text in windows {
-        let window: WindowLimit = text
-            .parse()
-            .map_err(|error: weir_core::limit::RuleError| Refused::Invalid(error.to_string()))?;
+        let window: WindowLimit = text.parse().map_err(invalid)?;
         match rule.windows.iter().position(|known| known.replaces(window)) {
             Some(place) => amended[place] = text,
             None => amended.push(text),
         }
     }
     Ok(amended)
+}
+
+fn invalid(error: impl std::fmt::Display) -> Refused {
+    Refused::Invalid(error.to_string())
 }
 
 fn texts(windows: &Windows) -> Vec<String> {

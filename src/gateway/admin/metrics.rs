@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Copies the counters of the proxy, the rate limit service and the cluster into the [`Metrics`] of a scrape.
 
 use std::collections::BTreeMap;
 use weir_admin::metrics;
@@ -16,8 +16,7 @@ use weir_ratelimit::{Api, Outcome, RatelimitSnapshot};
 
 pub(super) fn read_proxy(metrics: &mut Metrics, proxy: &ProxySnapshot) {
     metrics.routes = proxy.routes.iter().map(route).collect();
-    let reasons = RefusalReason::ALL.map(RefusalReason::label);
-    metrics.requests_refused = reasons.into_iter().zip(proxy.refused).collect();
+    metrics.requests_refused = labeled(RefusalReason::ALL.map(RefusalReason::label), proxy.refused);
     metrics.upstreams = proxy.upstreams.iter().map(upstream).collect();
     metrics.requests_in_flight = proxy.in_flight;
     metrics.connections = proxy.connections;
@@ -25,9 +24,9 @@ pub(super) fn read_proxy(metrics: &mut Metrics, proxy: &ProxySnapshot) {
     metrics.access_log_dropped = proxy.access_log_dropped;
     metrics.tls_handshakes = proxy.tls_handshakes;
     let failures = TransportFailure::ALL.map(TransportFailure::label);
-    metrics.transport_failures = failures.into_iter().zip(proxy.transport_failures).collect();
+    metrics.transport_failures = labeled(failures, proxy.transport_failures);
     let outcomes = ReloadOutcome::ALL.map(ReloadOutcome::label);
-    metrics.certificate_reloads = outcomes.into_iter().zip(proxy.certificate_reloads).collect();
+    metrics.certificate_reloads = labeled(outcomes, proxy.certificate_reloads);
     metrics.certificates_refused = proxy.certificates_refused;
     let certificates = proxy.certificates.iter();
     metrics.certificate_ends = certificates
@@ -36,11 +35,7 @@ pub(super) fn read_proxy(metrics: &mut Metrics, proxy: &ProxySnapshot) {
     metrics.waits = WaitReading {
         started: proxy.waits_started,
         turned_away: proxy.turned_away,
-        ended: WaitEnd::ALL
-            .map(WaitEnd::label)
-            .into_iter()
-            .zip(proxy.waits)
-            .collect(),
+        ended: labeled(WaitEnd::ALL.map(WaitEnd::label), proxy.waits),
         duration: HistogramReading::new(proxy.wait_time, proxy.wait_micros),
         denied_short: proxy.denied_short,
         denied_without_share: proxy.denied_without_share,
@@ -71,12 +66,16 @@ pub(super) fn read_service(metrics: &mut Metrics, service: &RatelimitSnapshot) {
     waits.duration.sum_seconds += own.sum_seconds;
 }
 
+/// Pairs each label with its count.
+fn labeled<const N: usize>(labels: [&'static str; N], counts: [u64; N]) -> Vec<(&'static str, u64)> {
+    labels.into_iter().zip(counts).collect()
+}
+
 fn route(reading: &RouteReading) -> metrics::RouteReading {
-    let classes = ["1xx", "2xx", "3xx", "4xx", "5xx"];
     metrics::RouteReading {
         route: reading.route.clone(),
         upstream: reading.upstream.clone(),
-        requests: classes.into_iter().zip(reading.responses).collect(),
+        requests: labeled(["1xx", "2xx", "3xx", "4xx", "5xx"], reading.responses),
         duration: HistogramReading::new(reading.latency, reading.latency_micros),
     }
 }
@@ -119,7 +118,6 @@ fn upstream(reading: &UpstreamReading) -> metrics::UpstreamReading {
         };
         (endpoint.name.clone(), state)
     });
-    let failures = UpstreamFailure::ALL.map(UpstreamFailure::label);
     metrics::UpstreamReading {
         name: reading.name.clone(),
         endpoints: endpoints.collect(),
@@ -134,7 +132,7 @@ fn upstream(reading: &UpstreamReading) -> metrics::UpstreamReading {
             ("queue_full", reading.pending_refused),
             ("timed_out", reading.pending_timed_out),
         ],
-        failures: failures.into_iter().zip(reading.failures).collect(),
+        failures: labeled(UpstreamFailure::ALL.map(UpstreamFailure::label), reading.failures),
     }
 }
 

@@ -1,4 +1,12 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The node's side of the admin API, whose routes and views are in `weir-admin`.
+//!
+//! - `node`: implements [`weir_admin::Node`], including readiness. Start here.
+//! - `limits`: shows rules, and changes their limits.
+//! - `clients`, `client_names`: commands about single clients, and the keys behind their names.
+//! - `roster`: the members and shares of bounded mode.
+//! - `usage_reports`: the completeness of usage reports.
+//! - `snapshots`: periodic snapshots, and those that confirm a change.
+//! - `metrics`, `limit_metrics`, `occupancy_metrics`: the readings of a scrape.
 
 mod client_names;
 mod clients;
@@ -10,3 +18,8 @@ pub(crate) mod occupancy_metrics;
 mod roster;
 pub(crate) mod snapshots;
 mod usage_reports;
+
+/// Returns the response to a command that the gossip thread could not run.
+fn unavailable(error: impl std::fmt::Display) -> weir_admin::Refused {
+    weir_admin::Refused::Unavailable(error.to_string())
+}

@@ -1,12 +1,12 @@
 //! Presents the parts of this node to the admin API.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use super::unavailable;
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use tokio::time::MissedTickBehavior;
@@ -24,7 +24,7 @@ use weir_admin::views::{
     ForgetView, ModeView, NameView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
     RuleView, SelfView, StatusView, UnbanView, rfc3339,
 };
-use weir_admin::{ClientAdmin, LimitsChange, Node, Refused, metrics};
+use weir_admin::{ClientAdmin, LimitsChange, Node, Refused};
 use weir_cluster::snapshot::Keeper;
 use weir_cluster::{ClusterHandle, ClusterStatus, ModeVersion, NameStatus, RowCounts};
 use weir_core::limit::{Limiter, RowRef, SyncMode, UnixMillis, WindowLimit};
@@ -52,7 +52,7 @@ pub(crate) struct Observed {
     pub(crate) ratelimit_metrics: Option<Arc<RatelimitMetrics>>,
     pub(crate) cluster: Arc<ClusterHandle>,
     pub(crate) draining: Arc<AtomicBool>,
-    pub(crate) closed: Arc<AtomicBool>,
+    pub(crate) closed: AtomicBool,
     pub(crate) keeper: Option<Arc<Keeper>>,
     pub(crate) objects: Option<SeenObjects>,
     pub(crate) occupancy: Arc<Occupancy>,
@@ -143,7 +143,7 @@ impl Node for Observed {
         let status = self.cluster.status();
         let heard = || status.peers.iter().filter(|peer| peer.live);
         let silences = heard().filter_map(|peer| {
-            let silence = i64::try_from(millis(peer.last_heard?)).ok()?;
+            let silence = i64::try_from(peer.last_heard?.as_millis()).ok()?;
             Some((peer.replica.node.to_string(), silence))
         });
         let unacknowledged = heard().map(|peer| (peer.replica.node.to_string(), peer.unacknowledged));
@@ -160,7 +160,7 @@ impl Node for Observed {
             peer_unacknowledged: unacknowledged.collect(),
             config_mismatches: live.iter().filter(|peer| !peer.config_matches).count() as u64,
             config_reloads: self.reloads.readings(),
-            config_is_refused: self.reloads.is_refused(),
+            config_is_refused: self.reloads.refusal.load().is_some(),
             client_resets: u64::from(self.limiter.counters().live_resets()),
             limits_changed: self.changed_rules(),
             snapshots: self.keeper.as_ref().map(|keeper| keeper.reading()),
@@ -213,12 +213,11 @@ impl Node for Observed {
         if let Some(objection) = config.objection_to(mode).or_else(live) {
             return Err(Refused::Conflict(objection));
         }
-        let set = self
-            .cluster
+        self.cluster
             .set_mode(mode)
             .await
-            .map_err(|error| Refused::Unavailable(error.to_string()))?;
-        Ok(mode_view(set))
+            .map(mode_view)
+            .map_err(unavailable)
     }
 
     fn rules(&self) -> Vec<RuleView> {
@@ -341,8 +340,4 @@ fn name_view(name: &NameStatus) -> NameView {
         addresses: name.addresses.iter().map(SocketAddr::to_string).collect(),
         error: name.error.clone(),
     }
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

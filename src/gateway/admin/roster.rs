@@ -27,7 +27,7 @@ pub(crate) async fn forget(cluster: &ClusterHandle, node: NodeId) -> Result<Forg
             "{reason}; `weir roster` lists the current members"
         ))),
         Err(ClusterError::NotForgotten(reason)) => Err(Refused::Conflict(reason.to_string())),
-        Err(error) => Err(Refused::Unavailable(error.to_string())),
+        Err(error) => Err(super::unavailable(error)),
     }
 }
 

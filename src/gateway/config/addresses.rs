@@ -1,6 +1,5 @@
-//! TODO: the job of this module.
+//! The addresses that a node has bound, and the configuration that shows them.
 
-use anyhow::Context as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use weir_io::heavy::Heavy;
@@ -24,7 +23,7 @@ pub struct Addresses {
 
 impl Addresses {
     /// `config`, with these in place of those that it asks for. It is copied only where they differ: it may have thousands of upstreams.
-    fn shown_in(&self, config: &Arc<Config>) -> Shown {
+    pub(crate) fn shown_in(&self, config: &Arc<Config>) -> Shown {
         let asked = config.listen.iter().map(|listener| &listener.address);
         if asked.eq(&self.listen)
             && (config.admin.listen, config.ratelimit.listen) == (self.admin, self.ratelimit)

@@ -1,8 +1,7 @@
-//! Whether the files of a configuration have changed since it came into force.
+//! Detects changes in the files of the active configuration.
 //!
-//! Contents are compared, so it does not matter how a file changes: written over, renamed, or as the swapped symlink of
-//! a Kubernetes ConfigMap. A change is believed once two looks in a row have found the same: one that is being written
-//! may well be valid, and say half of what was meant.
+//! Contents are compared, so it does not matter whether a file is overwritten, renamed, or swapped as the symlink of a Kubernetes
+//! ConfigMap. A change counts once two polls in a row agree, because a partly written file can be valid.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The source of a node's configuration, and its state while the node runs.
+//!
+//! - `source`: the function that loads it.
+//! - `file_watch`: detects changes of its files.
+//! - `addresses`: the bound addresses, which replace the configured ones.
+//! - `reload_stats`: the outcomes of reloads.
 
 pub(crate) mod addresses;
 pub(crate) mod file_watch;

@@ -1,6 +1,5 @@
-//! The function that loads a configuration, and the outcomes of reloads.
+//! The outcomes of reloads, for metrics and problems.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -30,11 +29,6 @@ impl ReloadCounts {
     /// Returns the time at which the active configuration was read.
     pub(crate) fn since(&self) -> UnixMillis {
         UnixMillis(self.since.load(Relaxed))
-    }
-
-    /// Returns whether the last reload failed. A restart would then fail too, or apply other settings.
-    pub(crate) fn is_refused(&self) -> bool {
-        self.refusal.load().is_some()
     }
 
     /// Returns the first error of the last reload.

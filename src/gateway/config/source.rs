@@ -1,7 +1,6 @@
-//! TODO: the job of this module.
+//! The function that loads the configuration of a node, and the file that it reads.
 
 use crate::config::file_watch::Look;
-use std::io;
 use std::sync::Arc;
 use weir_settings::config::{Config, ConfigErrors};
 

@@ -1,21 +1,24 @@
-//! What the objects of a Kubernetes cluster ask for, as a part of this node's configuration.
+//! Merges Kubernetes resources into the configuration of this node.
 //!
-//! A thread of `weir-apiserver` hands over all objects whenever some have changed. What they ask for is put beside what the file
-//! says, and comes into force by a reload. Where pods are is no configuration: the proxy is told of them at once.
+//! The controller's thread passes all resources whenever some have changed. Their translation is combined with the node's own file,
+//! and applied by a reload. Pod addresses are not configuration, so the proxy gets them at once.
+//!
+//! - `options`: the options of the translation.
+//! - `endpoints`: publishes pod addresses.
+//! - `reload_failures`: conditions of this node that the translation must avoid.
+//! - `manifests`: checks manifests without a cluster.
 
 mod endpoints;
 pub(crate) mod manifests;
 mod options;
 mod reload_failures;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context as _;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use options::options;
-use serde_json::{Map, Value, json};
 use tokio::sync::{Notify, watch};
 
 use self::endpoints::Addresses;
@@ -27,10 +30,9 @@ use weir_apiserver::{Access, ApiserverMetrics, Handle, Pace, Writing, attend};
 use weir_core::limit::{Limiter, SyncMode};
 use weir_io::clock::wall_clock;
 use weir_io::problem::Problem;
-use weir_kubernetes::{Answer, Name, NginxConfigMap, Objects, ReservedNames, answer, references};
+use weir_kubernetes::{Answer, Objects, answer, references};
 use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_settings::config::{Config, ConfigErrors};
-use weir_settings::path::EscapedSlashes;
 
 /// What is known of the objects.
 pub(super) struct ClusterObjects {

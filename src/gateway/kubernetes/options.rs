@@ -1,7 +1,6 @@
-//! TODO: the job of this module.
+//! Derives the options of the Kubernetes translation from the node's own configuration.
 
-use anyhow::Context as _;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, json};
 use std::collections::BTreeSet;
 use weir_kubernetes::{Name, NginxConfigMap, ReservedNames};
 use weir_settings::config::Config;
@@ -23,12 +22,8 @@ pub(crate) fn options(whole: &Config, namespace: &str) -> weir_kubernetes::Contr
             spec.insert("loadBalancerClass".to_owned(), json!(class));
         }
         if !service.source_ranges.is_empty() {
-            let ranges: Vec<Value> = service
-                .source_ranges
-                .iter()
-                .map(|range| json!(range.to_string()))
-                .collect();
-            spec.insert("loadBalancerSourceRanges".to_owned(), ranges.into());
+            let ranges = service.source_ranges.iter().map(ToString::to_string);
+            spec.insert("loadBalancerSourceRanges".to_owned(), ranges.collect());
         }
     }
     let default = weir_kubernetes::ControllerOptions::default();
@@ -64,20 +59,14 @@ pub(crate) fn options(whole: &Config, namespace: &str) -> weir_kubernetes::Contr
 
 /// The names that `file` uses, which objects must not take.
 fn reserved_names(file: &Config) -> ReservedNames {
+    let listeners = file.listen.iter().filter_map(|one| one.name.clone());
+    let upstreams = file.upstreams.iter().map(|one| one.name.clone());
+    let rules = file.limits.rules.iter().map(|one| one.name.clone());
     ReservedNames::from([
-        (
-            "listen",
-            file.listen.iter().filter_map(|one| one.name.clone()).collect(),
-        ),
-        (
-            "upstreams",
-            file.upstreams.iter().map(|one| one.name.clone()).collect(),
-        ),
+        ("listen", listeners.collect()),
+        ("upstreams", upstreams.collect()),
         ("routes", file.routes.iter().map(|one| one.name.clone()).collect()),
-        (
-            "rules",
-            file.limits.rules.iter().map(|one| one.name.clone()).collect(),
-        ),
+        ("rules", rules.collect()),
     ])
 }
 

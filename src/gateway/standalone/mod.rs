@@ -3,8 +3,14 @@
 //!
 //! A replica loads its configuration and looks for peers before it starts, so that it is healthy only once it has the
 //! cluster's counts.
+//!
+//! - `pod`: the identity of this pod.
+//! - `defaults`: chooses addresses and the cluster ID.
+//! - `peer_service`: finds the Service in front of this replica.
+//! - `discovery`: turns the replies of that Service into seeds.
+//! - `key_rotation`: rotates the gossip key with the TLS key.
 
-pub(crate) mod defaults;
+mod defaults;
 mod discovery;
 mod key_rotation;
 mod peer_service;
@@ -14,10 +20,11 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Ending, Gateway, StopSignals};
 use crate::config::source::Load;
 use crate::lifecycle::Attachment;
+use crate::lifecycle::{Ending, Gateway};
 use crate::signals::Hangups;
+use crate::signals::StopSignals;
 use anyhow::Context as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -40,11 +47,7 @@ const FORCED_START_WAIT: Duration = Duration::from_secs(2);
 pub fn run_ratelimit(service: Standalone, config: Config, placement: &Placement) -> anyhow::Result<Ending> {
     // Files are polled and there is no access log, so these signals have nothing to do, but they must not end the process.
     let _hangups = Hangups::heeded().context("failed to install signal handlers")?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.context("failed to start the async runtime")?;
-    let ending = runtime.block_on(run(Arc::new(service), config, placement));
-    runtime.shutdown_background();
-    ending
+    crate::lifecycle::block_on(run(Arc::new(service), config, placement))
 }
 
 async fn run(service: Arc<Standalone>, mut config: Config, placement: &Placement) -> anyhow::Result<Ending> {
@@ -60,15 +63,11 @@ async fn run(service: Arc<Standalone>, mut config: Config, placement: &Placement
         _ = signals.next() => return Ok(Ending::Drained),
     };
     let first = first.map(|update| service.stage(update));
+    let unconfigured = |why: String| service.problems.set(Problem::NoConfiguration, Some(why));
     match &first {
         Some(Ok(rules)) => config.limits.rules = rules.iter().cloned().map(Into::into).collect(),
-        Some(Err(error)) => service
-            .problems
-            .set(Problem::NoConfiguration, Some(error.to_string())),
-        None => service.problems.set(
-            Problem::NoConfiguration,
-            Some("waiting for the first one".to_owned()),
-        ),
+        Some(Err(error)) => unconfigured(error.to_string()),
+        None => unconfigured("waiting for the first one".to_owned()),
     }
 
     let sockets = Sockets::bind(&service.environment, config.proxy.workers)?;
@@ -87,25 +86,21 @@ async fn run(service: Arc<Standalone>, mut config: Config, placement: &Placement
     // Every update replaces the rules, so later copies of the configuration do not need these.
     config.limits.rules = Vec::new();
     gateway.serve_standalone(&service, sockets, pod.workload_id())?;
+    let cluster = Arc::clone(&gateway.cluster);
     if let Some(search) = search {
-        tasks.spawn(discovery::follow(
-            Arc::clone(&service),
-            Arc::clone(&gateway.cluster),
-            search,
-            seeds,
-        ));
+        let cluster = Arc::clone(&cluster);
+        tasks.spawn(discovery::follow(Arc::clone(&service), cluster, search, seeds));
     }
     if let Some(key) = derived_key {
         tasks.spawn(key_rotation::follow(
             Arc::clone(&service),
-            Arc::clone(&gateway.cluster),
+            Arc::clone(&cluster),
             key,
         ));
     }
     let (stopped, is_stopped) = oneshot::channel::<()>();
     let statistics = tokio::spawn(Arc::clone(&service).push_statistics(is_stopped));
 
-    let cluster = Arc::clone(&gateway.cluster);
     let stop = tokio::select! {
         stop = signals.next() => stop,
         error = cluster.failed() => return Err(error.into()),

@@ -1,4 +1,4 @@
-//! The table of `docs/metrics.md`: a row for each metric, by what the parts of a node say of them.
+//! Generates and checks the table of `docs/metrics.md` from the declarations of the metrics.
 
 use std::path::{Path, PathBuf};
 

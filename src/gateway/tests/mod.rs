@@ -4,7 +4,10 @@
 mod metrics_page;
 
 use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, Method, Response, StatusCode};
@@ -17,7 +20,7 @@ use tokio::sync::Notify;
 use super::*;
 use weir_admin::views::{LimitsView, NodeState, PeersView, RosterView};
 use weir_client::http::{Client, request};
-use weir_settings::config::{Layer, Origin, Surroundings};
+use weir_settings::config::{Config, Layer, Origin, Surroundings};
 use weir_settings::consumers::Consumer;
 
 /// Longest wait for a condition; only a failure takes that long.
@@ -478,8 +481,7 @@ fn the_rate_limit_service_of_a_gateway_follows_its_configuration_and_is_measured
         let mut gateway = Gateway::start(yaml("1/year").unwrap()).await.unwrap();
         let service = gateway.addresses().ratelimit.unwrap();
         assert!(
-            ListeningLine(&gateway)
-                .to_string()
+            banner::listening_line(&gateway.config.load(), gateway.addresses())
                 .contains(&format!(", ratelimit {service}, mode"))
         );
         let question = "/v1/check?domain=edge&entry=k:v";
