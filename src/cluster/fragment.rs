@@ -282,5 +282,4 @@ impl Partial {
 }
 
 #[cfg(test)]
-#[path = "fragment_tests.rs"]
 mod tests;

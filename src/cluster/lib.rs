@@ -262,5 +262,4 @@ pub enum ClusterError {
 }
 
 #[cfg(test)]
-#[path = "cluster_tests.rs"]
 mod tests;

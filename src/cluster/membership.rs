@@ -597,5 +597,4 @@ fn stop_reason(result: anyhow::Result<()>) -> MembershipStopped {
 }
 
 #[cfg(test)]
-#[path = "membership_tests.rs"]
 mod tests;

@@ -424,5 +424,4 @@ impl Past {
 }
 
 #[cfg(test)]
-#[path = "replay_tests.rs"]
 mod tests;

@@ -274,5 +274,4 @@ pub enum OpenError {
 }
 
 #[cfg(test)]
-#[path = "seal_tests.rs"]
 mod tests;

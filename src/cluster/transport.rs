@@ -400,5 +400,4 @@ fn read_unnumbered<'a>(
 }
 
 #[cfg(test)]
-#[path = "transport_tests.rs"]
 mod tests;

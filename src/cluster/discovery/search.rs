@@ -378,5 +378,4 @@ fn canonical(address: SocketAddr) -> SocketAddr {
 }
 
 #[cfg(test)]
-#[path = "search_tests.rs"]
 mod tests;
