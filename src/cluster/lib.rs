@@ -11,35 +11,18 @@
 //! Other threads use a [`ClusterHandle`]: request threads set a wake-up flag, and all others send commands through a bounded channel
 //! or read published state. No request thread blocks on the gossip thread.
 
-mod advertise;
-mod attributes;
-mod client_driver;
 mod clock;
+mod crypto;
 mod discovery;
 mod driver;
-mod escrow_driver;
-pub mod fragment;
-mod gossip_socket;
+mod flusher;
 mod handle;
-mod handshakes;
 mod history;
-pub mod keyring;
-mod keys;
-mod member_bound;
 mod membership;
-mod receipts;
-mod records;
-mod replay;
-pub mod seal;
-mod share_log;
 pub mod snapshot;
-mod stamp;
 mod status;
 mod thread;
 mod transport;
-mod transport_totals;
-mod unnumbered;
-mod wake;
 
 use std::io;
 use std::net::SocketAddr;
@@ -47,28 +30,26 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use crypto::keyring::KeyringError;
+use crypto::seal::Envelope;
 use thiserror::Error;
+use thread::GossipThread;
 use tokio::sync::watch;
-use weir_io::log::{info, warn};
-
+use transport::socket::BoundSocket;
 use weir_core::bounded::ForgetError;
 use weir_core::limit::Limiter;
 use weir_core::replica::ReplicaId;
+use weir_io::log::{info, warn};
 use weir_settings::config::{ClusterConfig, Config};
 
-use keyring::KeyringError;
-use seal::Envelope;
-use thread::GossipThread;
-use transport::BoundSocket;
-
-pub use advertise::find_advertise;
-pub use client_driver::{Inquiry, Replies, Reply};
-pub use discovery::{DiscoveryStatus, NameStatus};
+pub use crypto::key_file::check_keys;
+pub use discovery::advertise::find_advertise;
+pub use discovery::status::{DiscoveryStatus, NameStatus};
+pub use driver::clients::{Inquiry, Replies, Reply};
+pub use flusher::Flusher;
 pub use handle::{ClusterHandle, LeaveOutcome};
-pub use keys::check_keys;
 pub use status::ClusterStatus;
-pub use transport_totals::TransportStats;
-pub use wake::Flusher;
+pub use transport::stats::TransportStats;
 pub use weir_core::membership::{
     Announcement, Attributes, ChangeError, LimitChange, LimitChanges, Member, ModeVersion, Presence, Span,
 };
@@ -125,7 +106,7 @@ impl Cluster {
         if config.sync.datagram_bytes < DATAGRAM_BYTES_MIN {
             return Err(ClusterError::DatagramTooSmall(config.sync.datagram_bytes));
         }
-        let keyring = keys::load(&config.cluster)?;
+        let keyring = crypto::key_file::load(&config.cluster)?;
         let envelope = match &keyring {
             Some(ring) => Envelope::sealed(ring, &config.cluster.id),
             None => open_envelope(&config.cluster)?,

@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use crate::discovery::status::DiscoveryStatus;
+use crate::transport::stats::TransportStats;
 use weir_core::bounded::EscrowReading;
 use weir_core::replication::{AuditReading, PeerStatus, ReplicationStats, TransferStats};
-
-use super::discovery::DiscoveryStatus;
-use super::transport_totals::TransportStats;
 
 /// A snapshot of the gossip thread, at most a moment old.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -12,12 +12,11 @@ use std::time::{Duration, Instant};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use super::*;
+use crate::crypto::keyring::GossipKey;
 use weir_core::limit::{CapacityLoss, Charge, Hits, KeyHash, Outcome, SyncMode};
 use weir_core::replica::Generation;
 use weir_io::clock::wall_clock;
-
-use super::keyring::GossipKey;
-use super::*;
 
 const DEADLINE: Duration = Duration::from_secs(20);
 
@@ -468,8 +467,9 @@ async fn members_that_do_not_fit_a_message_are_counted_and_stop_nothing() {
     .await;
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     for first in [0, 400, 800] {
-        let message = member_bound::tests::syn(socket.local_addr().unwrap(), first..first + 400);
-        for (header, payload) in fragment::split(&message, first.into(), 60_000).unwrap() {
+        let message =
+            crate::membership::member_limit::tests::syn(socket.local_addr().unwrap(), first..first + 400);
+        for (header, payload) in crate::transport::fragment::split(&message, first.into(), 60_000).unwrap() {
             let (mut rng, mut datagram) = (StdRng::seed_from_u64(1), Vec::new());
             Envelope::open_to_all("weir").seal(&mut rng, &[header.as_slice(), payload], &mut datagram);
             socket.send_to(&datagram, a.cluster.gossip_address()).unwrap();

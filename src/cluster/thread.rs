@@ -7,40 +7,38 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use super::clock::Clock;
+use super::handle::{ClusterHandle, GossipEnd};
+use super::history::History;
+use super::snapshot::{Found, PREVIOUS, Reader, SnapshotError, Store};
+use super::status::{ClusterStatus, Readiness};
+use super::{ClusterError, DynamicSeeds, Signals};
+use crate::crypto::key_file;
+use crate::crypto::keyring::Keyring;
+use crate::crypto::seal::Envelope;
+use crate::discovery::task::{Discovery, PeerPlaces};
+use crate::driver::bounded;
+use crate::driver::bounded::EscrowDriver;
+use crate::driver::clients::{ClientDriver, INQUIRIES_MAX, Inquiry, OlderReplicas};
+use crate::driver::event_loop::{Driver, DriverCommand};
+use crate::membership::chitchat_transport::{GossipTransport, INBOX_MESSAGES_MAX};
+use crate::membership::handshake_filter::{Calls, Handshakes};
+use crate::membership::task::{Membership, MembershipCommand, MembershipConfig, MembershipPorts};
+use crate::transport::fragment;
+use crate::transport::socket::{BoundSocket, Receiver, Sender, Transport};
 use arc_swap::ArcSwap;
 use rand::{RngCore, SeedableRng};
 use tokio::sync::{mpsc, watch};
-use weir_io::clock::wall_clock;
-use weir_io::log::{error, info};
-
-use weir_core::bounded::{self, RosterConfig};
+use weir_core::bounded;
+use weir_core::bounded::RosterConfig;
 use weir_core::limit::Limiter;
+use weir_core::membership::{Announcement, Attributes, LimitChanges, ModeVersion, Presence, View};
 use weir_core::replica::ReplicaId;
 use weir_core::replication::codec::FRAME_BYTES_SENT_MAX;
 use weir_core::replication::{LeaseHealth, Replication, ReplicationConfig};
+use weir_io::clock::wall_clock;
+use weir_io::log::{error, info};
 use weir_settings::config::Config;
-
-use super::client_driver::{ClientDriver, INQUIRIES_MAX, Inquiry, OlderReplicas};
-use super::clock::Clock;
-use super::discovery::{Discovery, PeerPlaces};
-use super::driver::{Driver, DriverCommand};
-use super::escrow_driver::{self, EscrowDriver};
-use super::fragment;
-use super::gossip_socket::{GossipTransport, INBOX_MESSAGES_MAX};
-use super::handle::{ClusterHandle, GossipEnd};
-use super::handshakes::{Calls, Handshakes};
-use super::history::History;
-use super::keyring::Keyring;
-use super::keys;
-use super::membership::{Membership, MembershipCommand, MembershipConfig, MembershipPorts};
-use super::seal::Envelope;
-use super::snapshot::{Found, PREVIOUS, Reader, SnapshotError, Store};
-use super::status::{ClusterStatus, Readiness};
-use super::transport::{BoundSocket, Receiver, Sender, Transport};
-use super::{ClusterError, DynamicSeeds, Signals};
-use weir_core::membership::LimitChanges;
-use weir_core::membership::{Announcement, ModeVersion};
-use weir_core::membership::{Attributes, Presence, View};
 
 /// Commands that wait for the gossip thread; people and scrapers send them.
 const COMMANDS_MAX: usize = 64;
@@ -112,7 +110,7 @@ impl GossipThread {
             },
             replication: replication_config(config),
             confirmation_wait: config.sync.confirmation_wait,
-            roster: escrow_driver::roster_config(config),
+            roster: bounded::roster_config(config),
             datagram_bytes: config.sync.datagram_bytes,
             min_roster_by_dns: config.bounded.min_roster_by_dns,
             places: PeerPlaces::of(config),
@@ -317,7 +315,7 @@ impl GossipThread {
         let mut background = tokio::task::JoinSet::new();
         background.spawn(searching);
         if let Some((path, ring)) = self.follow {
-            background.spawn(keys::follow(path, cluster_id, ring, self.envelope));
+            background.spawn(key_file::follow(path, cluster_id, ring, self.envelope));
         }
         let membership = tokio::spawn(membership.run());
         tokio::select! {

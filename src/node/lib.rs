@@ -17,19 +17,18 @@
 
 mod counts;
 mod decision;
+mod lifecycle;
 mod monitor;
 pub mod peers;
-mod start;
 
 pub use self::counts::waits::{EndedWaits, WaitCounts};
-pub use self::counts::{
-    DecisionCounts, DecisionTotals, DenialReading, RuleCounters, RuleReading, Tallies, Tally,
-};
+pub use self::counts::{DecisionCounts, DecisionTotals, DenialReading, RuleCounters, RuleReading};
 pub use self::decision::{Announcement, Attempt, Decider, Pending, WaitBudget};
 pub use self::monitor::{
     AuditedLimit, CapacityReading, ClusterState, LeaseReading, Monitor, Sources, periods_by_id,
 };
-pub use self::start::{Node, Startup};
+pub use counts::sharded::{Tallies, Tally};
+pub use lifecycle::{Node, Startup};
 
 /// The building blocks of the decision sequence.
 pub mod admission {

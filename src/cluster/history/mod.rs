@@ -3,7 +3,6 @@
 //! A history is a CRDT that accompanies the counts, in gossip and on disk. Evidence of a loss is merged from any node. Evidence of
 //! completeness is merged only together with the counts that it describes.
 
-mod exchange;
 #[cfg(test)]
 mod tests;
 

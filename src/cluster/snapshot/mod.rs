@@ -14,8 +14,8 @@ mod clients;
 mod file;
 mod format;
 mod history;
-mod keeper;
 mod store;
+mod writer;
 
 use std::fs::File;
 use std::io::{self, BufReader};
@@ -24,9 +24,9 @@ use thiserror::Error;
 
 pub use file::{Draft, Place, Written};
 pub use format::{Head, Reader};
-pub use keeper::Keeper;
 pub(crate) use store::Store;
 pub use weir_core::readings::SnapshotReading;
+pub use writer::Keeper;
 
 /// The suffix of the copy of ended windows.
 pub(super) const PREVIOUS: &str = ".previous";

@@ -1,8 +1,8 @@
 //! Counts the decisions of an entry point, in total and for each rule.
 
-mod bans;
+mod ban_log;
 mod denials;
-mod tallies;
+pub(crate) mod sharded;
 mod unenforced;
 pub(crate) mod waits;
 
@@ -11,6 +11,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use self::denials::Denials;
+use self::unenforced::UnenforcedRules;
+use self::waits::WaitCounts;
+use ban_log::BanLog;
 use weir_core::limit::{
     Charge, Decision, DenialReason, KeyHash, Limiter, Outcome, Rules, UnixMillis, WindowState,
 };
@@ -18,13 +22,8 @@ use weir_io::clock::wall_clock;
 use weir_io::problem::NOTICE;
 use weir_settings::config::Config;
 
-use self::bans::BanLog;
-use self::denials::Denials;
-use self::unenforced::UnenforcedRules;
-use self::waits::WaitCounts;
-
 pub use self::denials::DenialReading;
-pub use self::tallies::{Tallies, Tally};
+pub use sharded::{Tallies, Tally};
 
 /// The counters of one entry point. They outlive reloads, except for those of removed rules.
 pub struct DecisionCounts {

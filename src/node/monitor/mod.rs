@@ -4,25 +4,24 @@ mod capacity;
 mod clients;
 mod cluster;
 mod leases;
-mod rejections;
+mod split_cluster;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use crate::counts::{DecisionCounts, RuleReading};
+use split_cluster::Rejections;
 use tokio::time::MissedTickBehavior;
 use weir_cluster::ClusterHandle;
 use weir_core::limit::{Limiter, SyncMode, UnixMillis};
 use weir_core::replica::ReplicaId;
 use weir_io::clock::wall_clock;
 use weir_io::metrics::{Metric, gauge};
-use weir_io::problem::{self, Problem, Problems, listed};
+use weir_io::problem;
+use weir_io::problem::{Problem, Problems, listed};
 use weir_settings::config::Config;
-
-use crate::counts::{DecisionCounts, RuleReading};
-
-use self::rejections::Rejections;
 
 pub use self::capacity::CapacityReading;
 pub use self::cluster::{AuditedLimit, ClusterState, periods_by_id};

@@ -1,0 +1,166 @@
+//! Keeps the escrow in step with the rest of the gossip thread: membership and rules go in, and what comes out
+//! goes to the replication core and back to membership.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::bounded_log::{Notice, ShareLog};
+use crate::membership::attributes;
+use crate::membership::task::MembershipCommand;
+use tokio::sync::{mpsc, watch};
+use weir_core::bounded::{Escrow, EscrowReading, EscrowStatus, ForgetError, RosterConfig, ShareTable};
+use weir_core::limit::{Limiter, Now, UnixMillis};
+use weir_core::membership::{ModeVersion, View};
+use weir_core::replica::{NodeId, ReplicaId};
+use weir_core::replication::Replication;
+use weir_io::log::{info, warn};
+use weir_settings::config::Config;
+
+/// The module that said it when people began to filter by it.
+const TARGET: &str = "weir::cluster::steward";
+
+/// The escrow and those it works with.
+pub(crate) struct EscrowDriver {
+    escrow: Escrow,
+    shares: Arc<ShareTable>,
+    limiter: Arc<Limiter>,
+    mode: watch::Receiver<ModeVersion>,
+    membership: mpsc::Sender<MembershipCommand>,
+    /// The versions of the roster and the estate record that membership has.
+    published: [u64; 2],
+    log: ShareLog,
+    /// The configured gathering condition.
+    min_roster: usize,
+    /// It is a majority of the nodes that DNS shows, too.
+    min_roster_by_dns: bool,
+}
+
+impl EscrowDriver {
+    /// The driver of `me`. `grace` is how long rows outlive their windows. The replication core is to be given
+    /// [`EscrowDriver::shares`].
+    pub(crate) fn new(
+        me: ReplicaId,
+        config: RosterConfig,
+        grace: Duration,
+        limiter: Arc<Limiter>,
+        mode: watch::Receiver<ModeVersion>,
+        membership: mpsc::Sender<MembershipCommand>,
+        min_roster_by_dns: bool,
+    ) -> Self {
+        let shares = Arc::new(ShareTable::new(me.clone()));
+        let configured = (*mode.borrow()).into();
+        let min_roster = config.min_roster;
+        let mut driver = Self {
+            escrow: Escrow::new(me, config, grace, configured, Arc::clone(&shares)),
+            shares,
+            limiter,
+            mode,
+            membership,
+            published: [0; 2],
+            log: ShareLog::default(),
+            min_roster,
+            min_roster_by_dns,
+        };
+        driver.handle_nodes_shown(None);
+        driver
+    }
+
+    /// DNS shows so many nodes, this one included, or none yet: then somebody else has to be there first, since nodes
+    /// that start together may all not be listed yet, and each would found a cluster of its own.
+    pub(crate) fn handle_nodes_shown(&mut self, nodes: Option<usize>) {
+        if self.min_roster_by_dns {
+            let majority = nodes.map_or(2, |nodes| nodes / 2 + 1);
+            self.escrow.set_min_roster(self.min_roster.max(majority));
+        }
+    }
+
+    /// The shares that the escrow takes.
+    pub(crate) fn shares(&self) -> &Arc<ShareTable> {
+        &self.shares
+    }
+
+    pub(crate) fn handle_view(&mut self, view: &View, now: Now) {
+        self.escrow.handle_members(view.sights(), now.wall);
+    }
+
+    /// When the escrow wants a turn, on the wall clock; the rules are looked at with every tick of replication.
+    pub(crate) fn poll_timeout(&self) -> Option<UnixMillis> {
+        self.escrow.poll_timeout()
+    }
+
+    /// Does what is to be done now. Cheap when that is nothing.
+    pub(crate) fn turn(&mut self, replication: &mut Replication, now: Now) {
+        let applied = (*self.mode.borrow()).into();
+        if self.escrow.look_at_rules(&self.limiter, applied, now) {
+            let notices = self.log.update(&self.escrow.status());
+            notices.iter().for_each(Notice::log);
+        }
+        let outcome = replication.advance_escrow(&mut self.escrow, now.wall);
+        for replica in &outcome.inherited {
+            info!(target: TARGET, %replica, "inherited the tokens of a departed replica");
+        }
+        self.publish();
+    }
+
+    /// Begins to leave; [`EscrowDriver::is_settled`] says when this node may go.
+    pub(crate) fn leave(&mut self, now: Now) {
+        self.escrow.leave(now.wall);
+        self.publish();
+    }
+
+    pub(crate) fn is_settled(&self) -> bool {
+        self.escrow.is_settled()
+    }
+
+    pub(crate) fn forget(&mut self, node: &NodeId, now: Now) -> Result<Vec<ReplicaId>, ForgetError> {
+        let gone = self.escrow.forget(node, now.wall)?;
+        for replica in &gone {
+            warn!(target: TARGET, %replica, "replica removed from the roster by an operator; it gets no share of later windows");
+        }
+        self.publish();
+        Ok(gone)
+    }
+
+    pub(crate) fn status(&self) -> EscrowStatus {
+        self.escrow.status()
+    }
+
+    pub(crate) fn reading(&self) -> EscrowReading {
+        self.escrow.reading()
+    }
+
+    /// Hands records that have changed to membership. Where its queue is full, the next turn tries again.
+    fn publish(&mut self) {
+        let membership = &self.membership;
+        let hand_over = |published: &mut u64, version, key, text: &dyn Fn() -> String| {
+            let is_handed_over = version != *published
+                && membership
+                    .try_send(MembershipCommand::Publish(key, text()))
+                    .is_ok();
+            if is_handed_over {
+                *published = version;
+            }
+        };
+        let [roster, estate] = &mut self.published;
+        if let Some(record) = self.escrow.roster_record() {
+            hand_over(roster, record.version, attributes::ROSTER, &|| record.to_text());
+        }
+        if let Some(record) = self.escrow.estate_record() {
+            hand_over(estate, record.version, attributes::ESTATE, &|| record.to_text());
+        }
+    }
+}
+
+/// What the configuration says about the roster.
+pub(crate) fn roster_config(config: &Config) -> RosterConfig {
+    let listen = config.cluster.join_grace;
+    let config = &config.bounded;
+    RosterConfig {
+        skew: config.skew,
+        min_roster: usize::try_from(config.min_roster).unwrap_or(usize::MAX),
+        listen,
+        strict_start: config.strict_start,
+        retire_on_restart: config.retire_on_restart,
+        forget_after: config.forget_after,
+    }
+}

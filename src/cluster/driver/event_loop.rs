@@ -1,0 +1,347 @@
+//! The gossip thread's main loop: it owns the replication core and everything that goes in and out of it.
+//!
+//! Every wake is one turn in a fixed order, so that what peers said is merged before what we counted is
+//! sent. Request threads only ever set a flag and wake this loop.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::bounded::EscrowDriver;
+use super::clients::{ClientDriver, Inquiry, Replies};
+use crate::clock;
+use crate::clock::Clock;
+use crate::discovery::status::DiscoveryStatus;
+use crate::flusher::Flusher;
+use crate::membership::chitchat_transport::InboxMessage;
+use crate::membership::task::MembershipCommand;
+use crate::status::{ClusterStatus, Readiness};
+use crate::transport::socket::{Received, Receiver, Sender, Transport};
+use arc_swap::ArcSwap;
+use tokio::sync::mpsc::error::TryRecvError;
+use tokio::sync::{mpsc, oneshot, watch};
+use weir_core::bounded::{EscrowStatus, ForgetError};
+use weir_core::limit::clients::{Answer, Question};
+use weir_core::limit::{Now, RowRef};
+use weir_core::membership::View;
+use weir_core::readings::{RowCount, RowCounts};
+use weir_core::replica::{NodeId, ReplicaId};
+use weir_core::replication::codec::DeltaRow;
+use weir_core::replication::{ClientSync, LeaseHealth, Replication, SyncContext};
+use weir_io::log::{debug, warn};
+use weir_settings::config::KEPT_WINDOW_MIN;
+
+/// Datagrams taken in before what is due is sent: a flood delays our own news by well under a
+/// millisecond.
+const DATAGRAMS_PER_TURN_MAX: usize = 64;
+/// Datagrams sent before the loop looks at its socket again, so that a burst to many peers does not
+/// overflow the receive buffer meanwhile.
+const TRANSMITS_PER_TURN_MAX: usize = 256;
+/// Slots looked through at once for a snapshot: a fraction of a millisecond.
+const KEPT_SLOTS: u32 = 1024;
+/// The shortest sleep of the runtime.
+const PARK: Duration = Duration::from_millis(1);
+/// The status is for people and scrapers.
+const STATUS_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Counts for a snapshot, and the slot to go on at.
+pub(crate) type KeptRows = (Vec<DeltaRow>, Option<u32>);
+
+/// What the rest of the node asks of the core.
+pub(crate) enum DriverCommand {
+    /// The counts of each row by replica.
+    RowCounts(Vec<RowRef>, oneshot::Sender<Vec<RowCounts>>),
+    /// The counts of long windows in some slots from this one on.
+    KeptRows(u32, oneshot::Sender<KeptRows>),
+    /// Flush everything and pass on all rights; answered once every live peer has acknowledged it, and the heir
+    /// that it owns them.
+    Leave(oneshot::Sender<()>),
+    /// Put a question to all live peers, or without one, wait for their counts.
+    Survey(Option<Box<Question>>, oneshot::Sender<Replies>),
+    /// Answer the question of a peer.
+    Answer(Box<(Inquiry, Answer)>),
+    /// The roster, for the operator.
+    Roster(oneshot::Sender<EscrowStatus>),
+    /// Give a node up; answered with its replicas that depart.
+    Forget(NodeId, oneshot::Sender<Result<Vec<ReplicaId>, ForgetError>>),
+}
+
+/// The replication core with its ears and its mouth.
+pub(crate) struct Driver {
+    pub(crate) replication: Replication,
+    pub(crate) escrow: EscrowDriver,
+    pub(crate) clients: ClientDriver,
+    pub(crate) transport: Arc<Transport>,
+    pub(crate) receiver: Receiver,
+    pub(crate) sender: Sender,
+    pub(crate) inbox: mpsc::Sender<InboxMessage>,
+    pub(crate) to_membership: mpsc::Sender<MembershipCommand>,
+    pub(crate) view: watch::Receiver<Arc<View>>,
+    pub(crate) discovery: watch::Receiver<Arc<DiscoveryStatus>>,
+    /// Some rule is bounded from the start: then a node listens for peers of a former life, whatever names show.
+    pub(crate) listens: bool,
+    pub(crate) commands: mpsc::Receiver<DriverCommand>,
+    pub(crate) flusher: Flusher,
+    /// The newest flush that the pacer still holds something of.
+    pub(crate) flushing: Option<u64>,
+    pub(crate) clock: Clock,
+    pub(crate) readiness: Readiness,
+    pub(crate) status: Arc<ArcSwap<ClusterStatus>>,
+    pub(crate) lease_health: Arc<ArcSwap<LeaseHealth>>,
+    pub(crate) status_due: Duration,
+    pub(crate) leaving: Option<oneshot::Sender<()>>,
+}
+
+impl Driver {
+    /// Runs until every handle is gone.
+    pub(crate) async fn run(mut self) {
+        while self.take_commands() {
+            let backlog = self.turn().await;
+            if backlog {
+                // Membership and discovery share this thread: a flood must not starve them.
+                tokio::task::yield_now().await;
+            } else {
+                self.wait().await;
+            }
+        }
+    }
+
+    /// Waits for something to do.
+    async fn wait(&mut self) {
+        let core = self.replication.poll_timeout();
+        let escrow = self.escrow.poll_timeout().map(|at| self.clock.deadline(at));
+        let deadline = escrow.map_or(core, |at| at.min(core));
+        tokio::select! {
+            // Biased to save the random draw: the order is of no consequence, since each wake leads to
+            // the same turn, which looks at everything.
+            biased;
+            () = self.flusher.requested() => {}
+            () = self.receiver.readable() => {}
+            () = self.clock.sleep_until(deadline) => {}
+            Ok(()) = self.view.changed() => self.view.mark_changed(),
+            // A closed channel is found by the next look at the commands, which ends the loop.
+            command = self.commands.recv() => if let Some(command) = command {
+                self.handle_command(command);
+            },
+        }
+    }
+
+    /// Carries out what was asked since the last look; `false` when nobody is left to ask.
+    fn take_commands(&mut self) -> bool {
+        loop {
+            match self.commands.try_recv() {
+                Ok(command) => self.handle_command(command),
+                Err(TryRecvError::Empty) => return true,
+                Err(TryRecvError::Disconnected) => return false,
+            }
+        }
+    }
+
+    /// One turn: membership, then merges, then shares, then what was counted here, then timers, then what is to
+    /// be sent. Returns whether something is left to do at once.
+    async fn turn(&mut self) -> bool {
+        if self.view.has_changed().unwrap_or(false) {
+            let view = Arc::clone(&self.view.borrow_and_update());
+            self.replication.set_frame_versions(&view);
+            self.receiver.set_unnumbered_members(view.has_unnumbered);
+            let now = self.clock.now();
+            self.replication.handle_membership(&view.peers, now);
+            self.escrow.handle_view(&view, now);
+            self.readiness.met_peers(!view.peers.is_empty());
+            self.clients.handle_view(view, now);
+            if !self.readiness.is_ready() {
+                // The status of a node that becomes ready must list the peers that it has caught up with.
+                self.status_due = Duration::ZERO;
+            }
+        }
+        if self.discovery.has_changed().unwrap_or(false) {
+            self.look_at_discovery();
+        }
+        let more_received = self.receive();
+        let was_in_touch = self.replication.is_in_touch();
+        let notices = self.replication.handle_turn(!more_received, self.clock.now());
+        notices.into_iter().for_each(clock::log);
+        if was_in_touch && !self.replication.is_in_touch() {
+            // The runtime has not looked at the socket since this node stood still, and would call it empty. It does
+            // before any timer fires.
+            self.clock.sleep_until(self.clock.monotonic() + PARK).await;
+        }
+        // Before requests are seen to that want rights: a window may just have started.
+        self.escrow.turn(&mut self.replication, self.clock.now());
+        if let Some(ticket) = self.flusher.take() {
+            self.replication.handle_local_change(self.clock.now());
+            self.flushing = Some(ticket);
+        }
+        let now = self.clock.now();
+        if now.monotonic >= self.replication.poll_timeout() {
+            self.replication.handle_timeout(now);
+        }
+        let more_to_send = self.transmit().await;
+        // What waits in the core's outbox has not left either. And a request that waits since this node stood still is
+        // answered when its peers have been.
+        let is_flushed = !more_to_send && !self.replication.has_due() && self.replication.is_in_touch();
+        if let Some(ticket) = self.flushing.take_if(|_| is_flushed) {
+            self.flusher.flushed(ticket);
+        }
+        let context = SyncContext {
+            is_encrypted: self.transport.is_encrypted(),
+            is_ready: self.readiness.is_ready(),
+            is_leaving: self.leaving.is_some(),
+        };
+        self.clients.check_barriers(&self.replication);
+        let more_records = self.clients.turn(&mut self.sender, context, now).await;
+        self.settle();
+        more_received || more_to_send || more_records
+    }
+
+    /// What names show decides whether anybody is to be waited for.
+    pub(crate) fn look_at_discovery(&mut self) {
+        let discovery = Arc::clone(&self.discovery.borrow_and_update());
+        self.readiness
+            .shown_alone(discovery.shows_nobody_else && !self.listens);
+        self.readiness
+            .shown_unlisted(discovery.is_unlisted, self.clock.monotonic());
+        self.escrow.handle_nodes_shown(discovery.nodes_shown);
+    }
+
+    fn receive(&mut self) -> bool {
+        for _ in 0..DATAGRAMS_PER_TURN_MAX {
+            let now = self.clock.now();
+            match self.receiver.receive(now.monotonic) {
+                Some(Received::Frame(frame)) => {
+                    // After a stall, the earlier time could precede the frame's, and make the sender's clock seem fast.
+                    if let Err(error) = self.replication.handle_datagram(frame, self.clock.now()) {
+                        debug!(%error, "replication frame refused");
+                    }
+                }
+                Some(Received::Message(from, message)) if ClientSync::accepts(&message) => {
+                    self.clients
+                        .handle_message(from, &message, &mut self.replication, now);
+                }
+                Some(Received::Message(from, message)) => {
+                    if self.inbox.try_send((from, message)).is_err() {
+                        self.transport.counters().queue_full.add(1);
+                    }
+                }
+                Some(Received::Unproven(from)) => {
+                    // A full queue has other things to do: the next such message asks again.
+                    let _ = self.to_membership.try_send(MembershipCommand::Call(from));
+                }
+                Some(Received::Nothing) => {}
+                None => return false,
+            }
+        }
+        true
+    }
+
+    /// Sends what the core has ready: what leaves, and when, `weir_core::replication` decides.
+    async fn transmit(&mut self) -> bool {
+        for _ in 0..TRANSMITS_PER_TURN_MAX {
+            let Some(transmit) = self.replication.poll_transmit() else {
+                return false;
+            };
+            self.sender.send_frame(&transmit.to, &transmit.payload).await;
+        }
+        true
+    }
+
+    /// What follows from the state of the core after a turn.
+    fn settle(&mut self) {
+        let now = self.clock.now();
+        if now.monotonic >= self.status_due {
+            self.status_due = now.monotonic + STATUS_INTERVAL;
+            self.status.store(Arc::new(self.snapshot(now)));
+            self.lease_health
+                .store(Arc::new(self.replication.lease_health(now)));
+        }
+        let replication = &self.replication;
+        let is_news = self.readiness.update(now.monotonic, || {
+            replication.is_caught_up() && self.clients.sync.is_caught_up(now)
+        });
+        if is_news && replication.misses_counts() {
+            warn!("initial counter sync incomplete; serving with some counts missing");
+        }
+        if self.leaving.is_some()
+            && replication.is_acknowledged()
+            && self.escrow.is_settled()
+            && self.clients.sync.is_acknowledged()
+            && let Some(acknowledged) = self.leaving.take()
+        {
+            // A caller that stopped waiting leaves without the answer.
+            let _ = acknowledged.send(());
+        }
+    }
+
+    fn snapshot(&self, now: Now) -> ClusterStatus {
+        let envelope = self.transport.envelope();
+        let discovery = Arc::clone(&self.discovery.borrow());
+        let alone_since = discovery.alone_since;
+        let view = self.view.borrow();
+        let members = view.members.iter().map(|member| &member.replica);
+        ClusterStatus {
+            alone_for: alone_since.map_or(Duration::ZERO, |since| now.monotonic.saturating_sub(since)),
+            discovery,
+            peers: self.replication.peers_among(members, now),
+            replication: self.replication.stats(),
+            transport: self.transport.counters().snapshot(),
+            sealing_key: envelope.key_id(),
+            key_count: envelope.key_count(),
+            caught_up: self.replication.is_caught_up(),
+            escrow: self.escrow.reading(),
+            audit: Arc::clone(self.replication.audit()),
+            transfers: self.replication.transfer_stats(),
+            malformed_records: view.malformed_records,
+        }
+    }
+
+    fn row_counts(&self, row: RowRef) -> RowCounts {
+        let granted: BTreeMap<_, _> = self.replication.granted(row).into_iter().collect();
+        let count = |(replica, consumed): (ReplicaId, u64)| {
+            let granted = granted.get(&replica).copied().unwrap_or(0);
+            RowCount {
+                is_own: replica == *self.replication.me(),
+                admitted: consumed.saturating_sub(granted),
+                granted,
+                replica,
+            }
+        };
+        self.replication.counts(row).into_iter().map(count).collect()
+    }
+
+    fn handle_command(&mut self, command: DriverCommand) {
+        match command {
+            DriverCommand::RowCounts(rows, reply) => {
+                let counts = rows.into_iter().map(|row| self.row_counts(row));
+                let _ = reply.send(counts.collect());
+            }
+            DriverCommand::KeptRows(from, reply) => {
+                let now = self.clock.now().wall;
+                let _ = reply.send(self.replication.kept_rows(from, KEPT_SLOTS, KEPT_WINDOW_MIN, now));
+            }
+            DriverCommand::Leave(acknowledged) => {
+                let now = self.clock.now();
+                self.escrow.leave(now);
+                self.replication.handle_leave(now);
+                self.leaving = Some(acknowledged);
+            }
+            DriverCommand::Survey(question, reply) => {
+                let question = question.map_or_else(Vec::new, |it| it.encode(self.transport.is_encrypted()));
+                self.clients.ask(question, reply, self.clock.now());
+            }
+            DriverCommand::Answer(both) => {
+                let (inquiry, answer) = *both;
+                self.clients
+                    .answer(&inquiry, answer.encode(self.transport.is_encrypted()));
+            }
+            DriverCommand::Roster(reply) => {
+                let _ = reply.send(self.escrow.status());
+            }
+            DriverCommand::Forget(node, reply) => {
+                let _ = reply.send(self.escrow.forget(&node, self.clock.now()));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

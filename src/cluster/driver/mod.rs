@@ -1,0 +1,6 @@
+//! TODO: the job of this folder, and its modules in reading order.
+
+pub(crate) mod bounded;
+mod bounded_log;
+pub(crate) mod clients;
+pub(crate) mod event_loop;

@@ -1,0 +1,156 @@
+//! Updates the [`History`] of a node from its membership and from the histories that its peers publish.
+
+use std::sync::{MutexGuard, PoisonError};
+
+use super::History;
+use crate::driver::clients::Reply;
+use crate::driver::event_loop::DriverCommand;
+use crate::membership::attributes;
+use crate::membership::task::MembershipCommand;
+use crate::{ClusterError, ClusterHandle, ClusterStatus};
+use tokio::sync::oneshot;
+use weir_core::limit::{CapacityLoss, UnixMillis, Window};
+use weir_core::membership::{Member, Presence};
+use weir_core::replica::ReplicaId;
+use weir_io::clock::wall_clock;
+
+/// The losses that can shorten a report.
+const LOSSES: [CapacityLoss; 5] = [
+    CapacityLoss::CounterEvicted,
+    CapacityLoss::CounterRefused,
+    CapacityLoss::WindowRefused,
+    CapacityLoss::CountSaturated,
+    CapacityLoss::ReplicaIgnored,
+];
+
+#[doc(hidden)]
+impl ClusterHandle {
+    /// Sets the IDs of the windows that this node reports from now on.
+    pub fn set_meters(&self, meters: Vec<String>) {
+        self.history().set_meters(meters, wall_clock());
+    }
+
+    /// Merges the histories of the peers, and publishes the result. Waits for the counts of the live peers if they have news, or
+    /// if it is `for_report`. Returns the peers whose counts did not arrive.
+    ///
+    /// # Errors
+    /// [`ClusterError::Stopped`].
+    pub async fn exchange_history(&self, for_report: bool) -> Result<Vec<ReplicaId>, ClusterError> {
+        let (reply, answer) = oneshot::channel();
+        self.ask_membership(MembershipCommand::Histories(reply)).await?;
+        let texts = answer.await.map_err(|_| self.stopped())?;
+        let (members, now) = (self.members(), wall_clock());
+        let me = members
+            .iter()
+            .find(|member| member.is_self)
+            .map(|member| &member.replica);
+        let (own, others): (Vec<_>, Vec<_>) = texts.into_iter().partition(|(replica, _)| Some(replica) == me);
+        let published = own.into_iter().find_map(|(_, text)| text);
+        let others = others
+            .iter()
+            .filter(|(_, text)| text.is_none() || *text != published);
+        let others: Vec<_> = others
+            .map(|(replica, text)| (replica, History::from_text(text.as_deref().unwrap_or_default())))
+            .collect();
+        let adopt = |history: &mut History, held: &[&ReplicaId]| {
+            for (_, other) in others.iter().filter(|(replica, _)| held.contains(replica)) {
+                history.merge_held(other);
+            }
+            held.iter()
+                .copied()
+                .chain(me)
+                .for_each(|replica| history.note_held(replica, now));
+            history.compact(now);
+        };
+        let has_news = {
+            let mut history = self.history();
+            others
+                .iter()
+                .for_each(|(_, other)| history.merge_losses(other, now));
+            self.observe(&mut history, &members, now);
+            adopt(&mut history, &[]);
+            let live = members.iter().filter(|member| member.live);
+            let mut at_best = history.clone();
+            adopt(
+                &mut at_best,
+                &live.map(|member| &member.replica).collect::<Vec<_>>(),
+            );
+            at_best != *history && !history.meters.is_empty()
+        };
+        let mut replies = Vec::new();
+        if has_news || for_report {
+            let (reply, answer) = oneshot::channel();
+            self.ask_driver(DriverCommand::Survey(None, reply)).await?;
+            replies = answer.await.map_err(|_| self.stopped())?;
+        }
+        let (held, lacking): (Vec<_>, Vec<_>) =
+            replies.iter().partition(|it| matches!(it.1, Reply::Answered(_)));
+        let text = {
+            let mut history = self.history();
+            adopt(&mut history, &held.iter().map(|it| &it.0).collect::<Vec<_>>());
+            // A cluster without reports gossips no details.
+            match history.meters.is_empty() {
+                true => History::default().to_text(),
+                false => history.to_text(),
+            }
+        };
+        if published.as_ref() != Some(&text) {
+            self.ask_membership(MembershipCommand::Publish(attributes::HISTORY, text))
+                .await?;
+        }
+        Ok(lacking.into_iter().map(|it| it.0.clone()).collect())
+    }
+
+    /// Returns the reasons for which the report of `meter` may lack hits of `window`.
+    #[must_use]
+    pub fn gaps(&self, meter: &str, window: Window) -> Vec<String> {
+        self.history().gaps(meter, window)
+    }
+
+    /// Returns the history of a snapshot that begins at `now`. This node counts nothing after one that `is_last`.
+    pub(crate) fn history_for_disk(&self, is_last: bool, now: UnixMillis) -> History {
+        let (members, status, mut history) = (self.members(), self.status(), self.history());
+        self.observe(&mut history, &members, now);
+        history.compact(now);
+        let live = members.iter().filter(|it| it.live && !(it.is_self && is_last));
+        let mut saved = history.for_disk(live.map(|it| (&it.replica, last_heard(it, &status, now))), now);
+        if let Some(me) = members.iter().find(|it| it.is_self && is_last) {
+            saved.note_finished(&me.replica, now);
+        }
+        saved
+    }
+
+    /// Tells the peers that this node leaves with counts that none of them has acknowledged.
+    pub(crate) async fn publish_unflushed(&self) -> Result<(), ClusterError> {
+        self.history().unflushed_at = wall_clock();
+        let text = self.history().to_text();
+        self.ask_membership(MembershipCommand::Publish(attributes::HISTORY, text))
+            .await
+    }
+
+    /// Records the capacity losses of this node, and the `members` that have disappeared.
+    fn observe(&self, history: &mut History, members: &[Member], now: UnixMillis) {
+        let (losses, status) = (self.limiter.counters().losses(), self.status());
+        history.note_losses(LOSSES.into_iter().map(|loss| losses.total(loss)).sum(), now);
+        for member in members.iter().filter(|member| !member.live) {
+            match member.attributes.presence {
+                Presence::Left => history.note_finished(&member.replica, now),
+                _ => history.note_silent(&member.replica, last_heard(member, &status, now), now),
+            }
+        }
+    }
+
+    fn history(&self) -> MutexGuard<'_, History> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the time of the last frame from `member`, or else of its start.
+fn last_heard(member: &Member, status: &ClusterStatus, now: UnixMillis) -> UnixMillis {
+    let link = status.peers.iter().find(|peer| peer.replica == member.replica);
+    match link.and_then(|link| link.last_heard) {
+        Some(silence) => now.minus(silence),
+        None if member.is_self => now,
+        None => UnixMillis(member.replica.generation.0 / 1_000),
+    }
+}

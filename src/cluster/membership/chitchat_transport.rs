@@ -1,0 +1,207 @@
+//! chitchat's view of our transport.
+//!
+//! chitchat knows messages, not datagrams: a message goes out through a [`Sender`] of its own, and comes
+//! in through a bounded queue that the gossip thread's receive loop fills. `recv` keeps no state across
+//! its await, since chitchat cancels it in a `select!`. What would tell nobody anything stays here.
+
+use std::net::SocketAddr;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use super::departure_receipts::Receipts;
+use super::handshake_filter::Handshakes;
+use super::member_limit;
+use crate::clock::Clock;
+use crate::transport::socket::Sender;
+use async_trait::async_trait;
+use chitchat::transport::{Socket, Transport as ChitchatTransport};
+use chitchat::{Chitchat, ChitchatMessage, Deserializable, Serializable};
+use tokio::sync::mpsc;
+use weir_core::limit::{CapacityLoss, Counters};
+use weir_io::log::debug;
+
+/// Messages that wait for chitchat; each peer has a handshake or two under way. More are dropped, and
+/// the next round makes up for them.
+pub(crate) const INBOX_MESSAGES_MAX: usize = 256;
+
+/// An acknowledgement that brings nothing, as chitchat writes it: it answers every handshake in which nothing is new.
+const EMPTY_ACK: [u8; 5] = [0x53, 0xb0, 0, 2, 0];
+
+/// One membership message as it arrived, and where to answer it.
+pub(crate) type InboxMessage = (SocketAddr, Vec<u8>);
+
+/// The state of chitchat, which exists only after its socket.
+type Members = Arc<OnceLock<Arc<tokio::sync::Mutex<Chitchat>>>>;
+
+/// Hands chitchat its only socket.
+pub(crate) struct GossipTransport {
+    socket: Mutex<Option<GossipSocket>>,
+    members: Members,
+    pub(crate) receipts: Receipts,
+}
+
+impl GossipTransport {
+    pub(crate) fn new(
+        sender: Sender,
+        inbox: mpsc::Receiver<InboxMessage>,
+        handshakes: Handshakes,
+        clock: Clock,
+        counters: Arc<Counters>,
+    ) -> Self {
+        let (members, receipts) = (Members::default(), Receipts::default());
+        let socket = GossipSocket {
+            sender,
+            inbox,
+            handshakes,
+            clock,
+            members: Arc::clone(&members),
+            receipts: receipts.clone(),
+            counters,
+            outgoing: Vec::new(),
+        };
+        Self {
+            socket: Mutex::new(Some(socket)),
+            members,
+            receipts,
+        }
+    }
+
+    /// Bounds the member list of `chitchat`. Until this is called, incoming messages are dropped.
+    pub(crate) fn bound_members(&self, chitchat: Arc<tokio::sync::Mutex<Chitchat>>) {
+        self.members.get_or_init(|| chitchat);
+    }
+}
+
+#[async_trait]
+impl ChitchatTransport for GossipTransport {
+    async fn open(&self, _listen_addr: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
+        let mut slot = self.socket.lock().unwrap_or_else(PoisonError::into_inner);
+        match slot.take() {
+            Some(socket) => Ok(Box::new(socket)),
+            None => anyhow::bail!("the gossip socket was opened twice"),
+        }
+    }
+}
+
+struct GossipSocket {
+    sender: Sender,
+    inbox: mpsc::Receiver<InboxMessage>,
+    handshakes: Handshakes,
+    clock: Clock,
+    members: Members,
+    receipts: Receipts,
+    counters: Arc<Counters>,
+    outgoing: Vec<u8>,
+}
+
+impl GossipSocket {
+    /// Returns the message in `bytes`, without the members that there is no room for.
+    fn accept(&self, bytes: &mut Vec<u8>) -> Option<ChitchatMessage> {
+        // Its other users run on this thread, and do not hold the lock across an await.
+        let chitchat = self.members.get()?.try_lock().ok()?;
+        let members = chitchat.node_states();
+        let used_bytes = member_limit::digest_bytes(members.keys());
+        let removed = member_limit::remove_excess(bytes, used_bytes, |id| members.contains_key(id))?;
+        self.counters
+            .losses()
+            .add(CapacityLoss::MemberIgnored, removed.into());
+        deserialize(bytes)
+    }
+}
+
+#[async_trait]
+impl Socket for GossipSocket {
+    async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
+        let is_handshake = matches!(message, ChitchatMessage::Syn { .. });
+        if is_handshake && !self.handshakes.is_needed(to, self.clock.monotonic()) {
+            return Ok(());
+        }
+        if has_news(&message) {
+            self.handshakes.note_news(self.clock.monotonic());
+        } else if matches!(
+            message,
+            ChitchatMessage::SynAck { .. } | ChitchatMessage::Ack { .. }
+        ) {
+            self.receipts.record(to);
+        }
+        self.outgoing.clear();
+        message.serialize(&mut self.outgoing);
+        if self.outgoing != EMPTY_ACK {
+            self.sender.send_message(to, &self.outgoing).await;
+        }
+        Ok(())
+    }
+
+    async fn recv(&mut self) -> anyhow::Result<(SocketAddr, ChitchatMessage)> {
+        loop {
+            let Some((from, mut bytes)) = self.inbox.recv().await else {
+                anyhow::bail!("the gossip thread has stopped receiving");
+            };
+            if bytes == EMPTY_ACK {
+                // Of a node that still sends them.
+                continue;
+            }
+            if let Some(message) = self.accept(&mut bytes) {
+                let now = self.clock.monotonic();
+                match message {
+                    ChitchatMessage::Syn { .. } => self.handshakes.begun_by(from, now),
+                    _ => self.handshakes.answered_by(from, now),
+                }
+                if has_news(&message) {
+                    self.handshakes.note_news(now);
+                }
+                return Ok((from, message));
+            }
+            debug!(%from, bytes = bytes.len(), "malformed membership message");
+        }
+    }
+}
+
+/// Whether `message` tells more than who lives. A delta without anything is the byte that ends it.
+fn has_news(message: &ChitchatMessage) -> bool {
+    matches!(message, ChitchatMessage::SynAck { delta, .. } | ChitchatMessage::Ack { delta } if delta.serialized_len() > 1)
+}
+
+/// chitchat's decoder asserts some of what it reads, so a panic is one more way to be malformed.
+fn deserialize(bytes: &[u8]) -> Option<ChitchatMessage> {
+    let decode = AssertUnwindSafe(|| ChitchatMessage::deserialize(&mut &*bytes));
+    catch_unwind(decode).ok()?.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn whatever_arrives_is_a_message_or_nothing() {
+        let bad_cluster = ChitchatMessage::BadCluster.serialize_to_vec();
+        assert_eq!(deserialize(&bad_cluster), Some(ChitchatMessage::BadCluster));
+        assert_eq!(deserialize(&[]), None);
+        for length in 0..bad_cluster.len() {
+            assert_eq!(deserialize(&bad_cluster[..length]), None);
+        }
+    }
+
+    #[test]
+    fn what_is_left_out_is_an_acknowledgement_that_brings_nothing() {
+        let message = deserialize(&EMPTY_ACK).unwrap();
+        assert!(matches!(message, ChitchatMessage::Ack { .. }), "{message:?}");
+        assert_eq!(message.serialize_to_vec(), EMPTY_ACK);
+    }
+
+    proptest! {
+        #[test]
+        fn random_bytes_behind_a_valid_header_never_panic(
+            kind in 0_u8..5,
+            tail in prop::collection::vec(any::<u8>(), 0..200),
+        ) {
+            let mut bytes = ChitchatMessage::BadCluster.serialize_to_vec();
+            bytes.truncate(3);
+            bytes.push(kind);
+            bytes.extend(tail);
+            let _ = deserialize(&bytes);
+        }
+    }
+}

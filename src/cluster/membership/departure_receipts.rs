@@ -1,0 +1,34 @@
+//! Records which peers have received the final membership state of a departing node.
+//!
+//! chitchat replies to a peer's digest with the changes that the peer lacks, so a reply without changes is a receipt.
+
+use std::collections::HashSet;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// Shared by the gossip socket and membership.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Receipts(Arc<Mutex<Option<HashSet<SocketAddr>>>>);
+
+impl Receipts {
+    /// Starts recording. Call it after the last change of this node's state.
+    pub(crate) fn start(&self) {
+        *self.lock() = Some(HashSet::new());
+    }
+
+    /// Records that `peer` lacks nothing.
+    pub(crate) fn record(&self, peer: SocketAddr) {
+        if let Some(peers) = &mut *self.lock() {
+            peers.insert(peer);
+        }
+    }
+
+    /// Returns whether there is a receipt from a peer that `counts`.
+    pub(crate) fn any(&self, counts: impl Fn(SocketAddr) -> bool) -> bool {
+        self.lock().iter().flatten().any(|peer| counts(*peer))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<HashSet<SocketAddr>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

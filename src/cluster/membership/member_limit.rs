@@ -1,0 +1,118 @@
+//! Keeps the member list within one membership message.
+//!
+//! chitchat sends its whole digest in every handshake, and panics if that leaves no room in 65,507 bytes. It learns of
+//! members only from the digests of peers, so unknown members are removed from those once the list is full. Pure.
+
+use chitchat::{ChitchatId, Deserializable, Serializable};
+
+use crate::transport::fragment::MESSAGE_BYTES_MAX;
+
+/// The rest of a message is for its header, and for the cluster ID or a small delta.
+const DIGEST_BYTES_MAX: usize = MESSAGE_BYTES_MAX - 1_024;
+/// A digest entry is an ID, a heartbeat and two versions.
+const VERSIONS_BYTES: usize = 24;
+/// The magic number and protocol version of chitchat, which the message type follows.
+const MAGIC: [u8; 3] = [0x53, 0xb0, 0];
+const SYN: u8 = 0;
+const SYN_ACK: u8 = 1;
+
+/// Returns the size of the digest that lists `members`.
+pub(crate) fn digest_bytes<'a>(members: impl Iterator<Item = &'a ChitchatId>) -> usize {
+    members.map(|id| id.serialized_len() + VERSIONS_BYTES).sum()
+}
+
+/// Removes the unknown members from the digest in `message` that do not fit beside the `used_bytes` of the known ones.
+/// Returns how many it removed; `None` if the message is malformed.
+pub(crate) fn remove_excess(
+    message: &mut Vec<u8>,
+    used_bytes: usize,
+    is_known: impl Fn(&ChitchatId) -> bool,
+) -> Option<u16> {
+    let mut room = DIGEST_BYTES_MAX.saturating_sub(used_bytes);
+    let (&kind, mut rest) = message.strip_prefix(&MAGIC)?.split_first()?;
+    if message.len() <= room || !matches!(kind, SYN | SYN_ACK) {
+        return Some(0);
+    }
+    let listed = u16::deserialize(&mut rest).ok()?;
+    let (mut entries, mut removed) = (Vec::new(), 0);
+    for _ in 0..listed {
+        let start = rest;
+        let id = ChitchatId::deserialize(&mut rest).ok()?;
+        rest = rest.get(VERSIONS_BYTES..)?;
+        let entry = start.get(..start.len() - rest.len())?;
+        let added_bytes = if is_known(&id) { 0 } else { entry.len() };
+        if added_bytes <= room {
+            room -= added_bytes;
+            entries.extend_from_slice(entry);
+        } else {
+            removed += 1;
+        }
+    }
+    let count = (listed - removed).serialize_to_vec();
+    *message = [&MAGIC[..], &[kind], &count, &entries, rest].concat();
+    Some(removed)
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use std::collections::BTreeSet;
+    use std::net::{Ipv6Addr, SocketAddr};
+    use std::ops::Range;
+
+    use chitchat::ChitchatMessage;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// With it, a member takes 87 bytes of a digest.
+    const IPV6: SocketAddr = SocketAddr::new(std::net::IpAddr::V6(Ipv6Addr::LOCALHOST), 9);
+
+    fn member(address: SocketAddr, number: u16) -> ChitchatId {
+        let name = format!("shop-gateway-weir-7d9f8c6b5d-{number:05}");
+        ChitchatId::new(name, 1, address)
+    }
+
+    /// Returns the first message of a handshake of the cluster `weir`.
+    pub(crate) fn syn(address: SocketAddr, members: Range<u16>) -> Vec<u8> {
+        let mut message = [&MAGIC[..], &[SYN]].concat();
+        (members.end - members.start).serialize(&mut message);
+        for number in members {
+            member(address, number).serialize(&mut message);
+            message.extend([1_u64, 0, 0].into_iter().flat_map(u64::to_le_bytes));
+        }
+        "weir".to_owned().serialize(&mut message);
+        message
+    }
+
+    #[test]
+    fn members_are_accepted_until_the_digest_is_full_and_known_ones_always() {
+        let fitting = u16::try_from(DIGEST_BYTES_MAX / 87).unwrap();
+        let known: BTreeSet<_> = (0..fitting - 1).map(|number| member(IPV6, number)).collect();
+        let used = digest_bytes(known.iter());
+        for (listed, removed) in [(fitting, 0), (fitting + 1, 1), (fitting + 9, 9)] {
+            let mut message = syn(IPV6, 0..listed);
+            assert_eq!(
+                remove_excess(&mut message, used, |id| known.contains(id)),
+                Some(removed)
+            );
+            assert_eq!(message, syn(IPV6, 0..fitting));
+            assert_eq!(
+                ChitchatMessage::deserialize(&mut &*message)
+                    .unwrap()
+                    .serialize_to_vec(),
+                message
+            );
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_damaged_digest_never_panics(at in 0..270_usize, byte: u8, length in 0..280_usize) {
+            let mut message = syn(IPV6, 0..3);
+            message[at] = byte;
+            message.truncate(length);
+            let removed = remove_excess(&mut message, DIGEST_BYTES_MAX, |_| false);
+            prop_assert!(removed.is_none_or(|removed| removed <= 3));
+        }
+    }
+}

@@ -1,0 +1,599 @@
+//! Membership: chitchat over our transport, and what is made of what it hears.
+//!
+//! Owns the chitchat task and the key-values that this node publishes, few and slow to change. Promises
+//! that nothing on the request path ever waits for chitchat's lock.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::attributes;
+use super::chitchat_transport::GossipTransport;
+use super::departure_receipts::Receipts;
+use super::handshake_filter::Calls;
+use super::record_cache::PeerRecords;
+use crate::clock::Clock;
+use crate::driver::clients::OlderReplicas;
+use crate::flusher::Flusher;
+use chitchat::{
+    Chitchat, ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ListenerHandle, NodeState,
+    spawn_chitchat,
+};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
+use weir_core::limit::{Limiter, SyncMode, UnixMillis, Windows};
+use weir_core::membership::{
+    Announcement, Attributes, ChangeError, LimitChanges, Member, MemberTable, ModeVersion, Presence,
+    Sighting, View,
+};
+use weir_core::replica::{Generation, NodeId, ReplicaId};
+use weir_io::log::{debug, error, info, warn};
+use weir_settings::config::has_other_identities;
+
+/// How long chitchat knows the dead; for half of it, it tells of them. A node that hears of one begins to count anew,
+/// so where nodes restart sooner than that, nobody ever forgets anybody: digests grow, and whoever has ceased to tell is sent
+/// the whole state again and again. [`MemberTable`] remembers the dead for longer, and tells nobody.
+const DEAD_NODE_GRACE: Duration = Duration::from_secs(30);
+/// Rounds of silence that are forgiven at least.
+const SILENT_ROUNDS_MIN: u32 = 8;
+/// chitchat weighs the interval between heartbeats that it begins with as so many that it has seen.
+const PRIOR_WEIGHT: usize = 5;
+/// Silence that is forgiven at least: a throttled or paused process comes back within it, and taking it
+/// for dead would cost accuracy, while a dead peer costs a few datagrams.
+const SILENCE_MIN: Duration = Duration::from_secs(3);
+/// What depends on time alone is looked at this often.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// How many peers are told at once of something that should not wait for the next round; they tell on.
+const URGENT_PEERS_MAX: usize = 32;
+/// The time between the handshakes of a departing node: several round trips on a local network.
+const LINGER: Duration = Duration::from_millis(100);
+
+/// What the rest of the node asks of membership.
+pub(crate) enum MembershipCommand {
+    /// Set the mode of the whole cluster.
+    SetMode(SyncMode, oneshot::Sender<ModeVersion>),
+    /// Change the windows of a rule in the whole cluster, until an instant if there is one, or take back what was
+    /// changed.
+    SetLimits(
+        String,
+        Option<Windows>,
+        Option<UnixMillis>,
+        oneshot::Sender<Result<(), ChangeError>>,
+    ),
+    /// Begin a handshake with whoever is there.
+    Call(SocketAddr),
+    /// Publish a value under a key of [`attributes`], and tell peers at once.
+    Publish(&'static str, String),
+    /// Return the history of each known gateway that has published one, or `None` if its version has none.
+    Histories(oneshot::Sender<Vec<(ReplicaId, Option<String>)>>),
+    /// Tell the cluster that this node is about to leave.
+    MarkLeaving(oneshot::Sender<()>),
+    /// Announce the departure, wait up to this long for a peer to receive it, and stop. Answered when done.
+    Depart(Duration, oneshot::Sender<()>),
+}
+
+/// What membership is started with.
+pub(crate) struct MembershipConfig {
+    pub(crate) me: ReplicaId,
+    pub(crate) cluster_id: String,
+    pub(crate) advertise: SocketAddr,
+    pub(crate) gossip_interval: Duration,
+    pub(crate) replicas_min: u32,
+    pub(crate) attributes: Attributes,
+}
+
+/// The chitchat task and its interpreter.
+pub(crate) struct Membership {
+    chitchat: Arc<ChitchatHandle>,
+    table: MemberTable,
+    mode: watch::Sender<ModeVersion>,
+    limits: watch::Sender<Arc<LimitChanges>>,
+    view: watch::Sender<Arc<View>>,
+    older: OlderReplicas,
+    troubles: watch::Sender<BTreeMap<ReplicaId, String>>,
+    credentials: watch::Sender<BTreeMap<ReplicaId, String>>,
+    commands: mpsc::Receiver<MembershipCommand>,
+    me: NodeId,
+    limiter: Arc<Limiter>,
+    flusher: Flusher,
+    clock: Clock,
+    handshakes: Calls,
+    receipts: Receipts,
+    /// What this node says of the mode.
+    announced: Announcement,
+    records: PeerRecords,
+    /// How often somebody who is missing was to be called.
+    calls: usize,
+    heard: Arc<Notify>,
+    // Unsubscribe when dropped.
+    _listeners: [ListenerHandle; 4],
+}
+
+/// The channels between membership and the rest.
+pub(crate) struct MembershipPorts {
+    pub(crate) mode: watch::Sender<ModeVersion>,
+    pub(crate) limits: watch::Sender<Arc<LimitChanges>>,
+    pub(crate) view: watch::Sender<Arc<View>>,
+    pub(crate) older: OlderReplicas,
+    pub(crate) troubles: watch::Sender<BTreeMap<ReplicaId, String>>,
+    pub(crate) credentials: watch::Sender<BTreeMap<ReplicaId, String>>,
+    pub(crate) commands: mpsc::Receiver<MembershipCommand>,
+}
+
+/// Membership cannot go on; the node is deaf without it.
+#[derive(Debug, thiserror::Error)]
+#[error("membership stopped: {0:#}")]
+pub(crate) struct MembershipStopped(anyhow::Error);
+
+impl Membership {
+    /// Starts chitchat over `transport` on the current runtime.
+    pub(crate) async fn start(
+        config: MembershipConfig,
+        transport: GossipTransport,
+        ports: MembershipPorts,
+        limiter: Arc<Limiter>,
+        flusher: Flusher,
+        (clock, handshakes): (Clock, Calls),
+    ) -> Result<Self, MembershipStopped> {
+        let published = attributes::to_key_values(&config.attributes);
+        let handle = spawn_chitchat(chitchat_config(&config), published, &transport)
+            .await
+            .map_err(MembershipStopped)?;
+        transport.bound_members(handle.chitchat());
+        let heard = Arc::new(Notify::new());
+        let wake = Arc::clone(&heard);
+        let _listeners = handle
+            .with_chitchat(|chitchat| {
+                // What cannot wait for the next look.
+                let urgent = [
+                    attributes::MODE,
+                    attributes::ROSTER,
+                    attributes::ESTATE,
+                    attributes::LIMITS,
+                ];
+                urgent.map(|key| {
+                    let wake = Arc::clone(&wake);
+                    chitchat.subscribe_event(key, move |_| wake.notify_one())
+                })
+            })
+            .await;
+        let announced = Announcement::of(*ports.mode.borrow());
+        let restored = LimitChanges::clone(&ports.limits.borrow());
+        let mut membership = Self {
+            announced,
+            chitchat: Arc::new(handle),
+            me: config.me.node.clone(),
+            table: MemberTable::new(config.me, config.replicas_min),
+            mode: ports.mode,
+            limits: ports.limits,
+            view: ports.view,
+            older: ports.older,
+            troubles: ports.troubles,
+            credentials: ports.credentials,
+            commands: ports.commands,
+            limiter,
+            flusher,
+            clock,
+            handshakes,
+            receipts: transport.receipts.clone(),
+            records: PeerRecords::default(),
+            calls: 0,
+            heard,
+            _listeners,
+        };
+        if restored != LimitChanges::default() {
+            membership.adopt_limits(restored).await;
+        }
+        Ok(membership)
+    }
+
+    /// The running chitchat, to feed it addresses.
+    pub(crate) fn chitchat(&self) -> Arc<ChitchatHandle> {
+        Arc::clone(&self.chitchat)
+    }
+
+    /// Interprets membership until this node has departed.
+    pub(crate) async fn run(mut self) -> Result<(), MembershipStopped> {
+        let mut live_nodes = self
+            .chitchat
+            .with_chitchat(|chitchat| chitchat.live_nodes_watcher())
+            .await;
+        let mut interval = tokio::time::interval(REFRESH_INTERVAL);
+        let stopped = self.chitchat.termination_watcher();
+        tokio::pin!(stopped);
+        loop {
+            tokio::select! {
+                result = &mut stopped => return Err(stop_reason(result)),
+                command = self.commands.recv() => match command {
+                    Some(MembershipCommand::Depart(wait_max, done)) => {
+                        self.depart(wait_max).await;
+                        let _ = done.send(());
+                        return Ok(());
+                    }
+                    Some(command) => self.handle_command(command).await,
+                    None => return Ok(()),
+                },
+                Ok(()) = live_nodes.changed() => {}
+                () = self.heard.notified() => {}
+                _ = interval.tick() => self.call_missing(),
+            }
+            live_nodes.mark_unchanged();
+            self.refresh().await;
+        }
+    }
+
+    async fn handle_command(&mut self, command: MembershipCommand) {
+        match command {
+            MembershipCommand::SetMode(mode, reply) => {
+                let next = self.set_mode(mode).await;
+                // A caller that has gone away still set the mode.
+                let _ = reply.send(next);
+            }
+            MembershipCommand::SetLimits(rule, windows, until, reply) => {
+                let _ = reply.send(self.set_limits(&rule, windows, until).await);
+            }
+            MembershipCommand::Call(address) => {
+                self.handshakes.call(self.clock.monotonic());
+                if let Err(error) = self.chitchat.gossip(address) {
+                    debug!(%address, %error, "failed to start membership handshake");
+                }
+            }
+            MembershipCommand::Publish(key, value) => {
+                self.publish(key, value).await;
+                self.gossip_now();
+            }
+            MembershipCommand::Histories(reply) => {
+                let _ = reply.send(self.chitchat.with_chitchat(|it| histories(it)).await);
+            }
+            MembershipCommand::MarkLeaving(reply) => {
+                self.publish(
+                    attributes::PRESENCE,
+                    attributes::presence_value(Presence::Leaving),
+                )
+                .await;
+                self.gossip_now();
+                let _ = reply.send(());
+            }
+            // Handled by the caller, since it ends the loop.
+            MembershipCommand::Depart(..) => {}
+        }
+    }
+
+    async fn refresh(&mut self) {
+        let records = &mut self.records;
+        let (sightings, lacking) = self
+            .chitchat
+            .with_chitchat(|chitchat| {
+                let kept =
+                    |text: &str| (text.len() <= attributes::TROUBLES_BYTES_MAX).then(|| text.to_owned());
+                self.troubles
+                    .send_replace(told(chitchat, attributes::TROUBLES, kept));
+                let digests = told(chitchat, attributes::CREDENTIALS, attributes::read_credentials);
+                self.credentials.send_replace(digests);
+                let current = told(chitchat, attributes::CLIENTS, |_| Some(()));
+                let all = told(chitchat, attributes::VERSION, |_| Some(())).into_keys();
+                let older = all.filter(|replica| !current.contains_key(replica));
+                self.older.store(Arc::new(older.collect()));
+                (
+                    sightings(chitchat, records),
+                    told(chitchat, attributes::READY, attributes::read_ready),
+                )
+            })
+            .await;
+        let mut view = self.table.view(sightings, self.clock.monotonic());
+        view.lacking = lacking;
+        view.malformed_records = self.records.malformed();
+        if let Some(heard) = view.mode
+            && heard.version > 0
+            && heard.supersedes(*self.mode.borrow())
+        {
+            let known = *self.mode.borrow();
+            if known.version == 0 && known.mode != heard.mode {
+                warn!(
+                    mode = %heard.mode, configured = %known.mode,
+                    "cluster sync mode was set with `weir mode` and overrides the configured mode"
+                );
+            } else {
+                info!(mode = %heard.mode, version = heard.version, "cluster sync mode changed");
+            }
+            self.adopt(heard).await;
+        }
+        // Before anybody hears of new peers: who joins has their limits before it is ready.
+        self.hear_limits(&view).await;
+        let previous = Arc::clone(&self.view.borrow());
+        report_changes(&previous, &view);
+        if previous.replicas != view.replicas {
+            self.limiter.set_replicas(view.replicas);
+        }
+        if *previous != view {
+            // Who has come or gone may be news to others.
+            self.handshakes.call(self.clock.monotonic());
+            self.view.send_replace(Arc::new(view));
+        }
+    }
+
+    async fn set_mode(&mut self, mode: SyncMode) -> ModeVersion {
+        let known = *self.mode.borrow();
+        let next = known.next(mode, self.clock.now().wall);
+        if next == known {
+            info!(%mode, version = next.version, "cluster sync mode set to its current value");
+        } else {
+            info!(%mode, version = next.version, "cluster sync mode set through this node");
+            self.adopt(next).await;
+        }
+        self.gossip_now();
+        next
+    }
+
+    async fn set_limits(
+        &mut self,
+        rule: &str,
+        windows: Option<Windows>,
+        until: Option<UnixMillis>,
+    ) -> Result<(), ChangeError> {
+        let mut changes = LimitChanges::clone(&self.limits.borrow());
+        let now = self.clock.now().wall;
+        changes.set_until(rule, windows, until, now, &self.me)?;
+        changes.agree(self.view.borrow().limits_of_others(), now);
+        if changes != **self.limits.borrow() {
+            self.adopt_limits(changes).await;
+        }
+        self.gossip_now();
+        Ok(())
+    }
+
+    async fn hear_limits(&mut self, view: &View) {
+        let now = self.clock.now().wall;
+        let told = view.members.iter().filter(|member| !member.is_self);
+        let told = told.filter_map(|member| member.attributes.limits.as_deref());
+        let mut changes = LimitChanges::clone(&self.limits.borrow());
+        let is_news = told.fold(false, |is_news, told| changes.merge(told, now) | is_news);
+        let is_news = changes.end(now) | is_news;
+        if changes.agree(view.limits_of_others(), now) | is_news {
+            self.adopt_limits(changes).await;
+        }
+    }
+
+    /// Puts changed limits in force here, and publishes them: they outlive the node that they were changed on.
+    async fn adopt_limits(&mut self, changes: LimitChanges) {
+        let former = self.limits.send_replace(Arc::new(changes));
+        let changes = Arc::clone(&self.limits.borrow());
+        self.limiter.amend(changes.amendments(self.clock.now().wall));
+        for (rule, change) in changes
+            .iter()
+            .filter(|(rule, change)| !former.knows(rule, change))
+        {
+            let windows = change.windows.as_ref();
+            let windows = windows.map(|windows| windows.iter().map(ToString::to_string).collect::<Vec<_>>());
+            let windows = windows.map_or_else(|| "as configured".to_owned(), |windows| windows.join(", "));
+            info!(%rule, %windows, by = %change.by, version = change.count(), "limit override changed");
+        }
+        self.publish(attributes::LIMITS, changes.to_text()).await;
+        drop(self.flusher.request());
+    }
+
+    /// Puts `mode` in force here, and publishes it: a mode outlives the node that set it.
+    async fn adopt(&mut self, mode: ModeVersion) {
+        let clock = self.clock;
+        self.announced = self.announced.adopt(mode, &self.limiter, || clock.now().wall);
+        self.publish(attributes::MODE, self.announced.to_string()).await;
+        self.mode.send_replace(mode);
+        drop(self.flusher.request());
+    }
+
+    async fn publish(&self, key: &str, value: String) {
+        self.chitchat
+            .with_chitchat(|chitchat| chitchat.self_node_state().set(key, &value))
+            .await;
+        self.handshakes.call(self.clock.monotonic());
+    }
+
+    /// Starts a handshake with peers at once rather than at the next round.
+    fn gossip_now(&self) {
+        self.handshakes.call(self.clock.monotonic());
+        for (replica, address) in self.view.borrow().peers.iter().take(URGENT_PEERS_MAX) {
+            if let Err(error) = self.chitchat.gossip(*address) {
+                debug!(%replica, %error, "failed to start membership handshake");
+            }
+        }
+    }
+
+    /// Calls one node that vanished without a word: when a cut heals, chitchat may have forgotten who was behind it.
+    fn call_missing(&mut self) {
+        let missing: Vec<SocketAddr> = self.view.borrow().missing().collect();
+        self.calls = self.calls.wrapping_add(1);
+        let Some(address) = self
+            .calls
+            .checked_rem(missing.len())
+            .and_then(|next| missing.get(next))
+        else {
+            return;
+        };
+        if let Err(error) = self.chitchat.gossip(*address) {
+            debug!(%address, %error, "failed to start membership handshake");
+        }
+    }
+
+    /// Peers report a node as unreachable unless they learn that it has left. One peer is enough, because it informs the others.
+    async fn depart(&mut self, wait_max: Duration) {
+        self.publish(attributes::PRESENCE, attributes::presence_value(Presence::Left))
+            .await;
+        self.receipts.start();
+        let deadline = self.clock.monotonic().saturating_add(wait_max);
+        while !self.view.borrow().peers.is_empty() {
+            self.gossip_now();
+            tokio::time::sleep(LINGER).await;
+            self.refresh().await;
+            if self.is_departure_known() || self.clock.monotonic() >= deadline {
+                break;
+            }
+        }
+        let stopped = self.chitchat.termination_watcher();
+        if self.chitchat.initiate_shutdown().is_ok()
+            && let Err(error) = stopped.await
+        {
+            warn!(%error, "failed to stop membership cleanly");
+        }
+    }
+
+    /// Returns whether a peer that stays has this node's final state, or no peer stays.
+    fn is_departure_known(&self) -> bool {
+        let view = self.view.borrow();
+        // Behind NAT, a receipt can come from an address that no member advertises.
+        let stays = |address| {
+            let mut members = view
+                .members
+                .iter()
+                .filter(|member| member.address == address)
+                .peekable();
+            members.peek().is_none() || members.any(Member::is_staying_peer)
+        };
+        !view.members.iter().any(Member::is_staying_peer) || self.receipts.any(stays)
+    }
+}
+
+fn chitchat_config(config: &MembershipConfig) -> ChitchatConfig {
+    let silence = SILENCE_MIN.max(config.gossip_interval * SILENT_ROUNDS_MIN);
+    ChitchatConfig {
+        chitchat_id: ChitchatId::new(config.me.node.as_str(), config.me.generation.0, config.advertise),
+        cluster_id: config.cluster_id.clone(),
+        gossip_interval: config.gossip_interval,
+        // Ours is bound already; chitchat only hands this back to the transport.
+        listen_addr: config.advertise,
+        // Discovery feeds addresses: chitchat resolves names once a minute, and forgets them on failure.
+        seed_nodes: Vec::new(),
+        failure_detector_config: FailureDetectorConfig {
+            // A node is dead after twice the mean of these two: `silence`, and the time between its last heartbeats. A
+            // multiple of that time alone would be five times as long at rest.
+            phi_threshold: 2.0,
+            initial_interval: silence,
+            sampling_window_size: PRIOR_WEIGHT,
+            dead_node_grace_period: DEAD_NODE_GRACE,
+            ..FailureDetectorConfig::default()
+        },
+        marked_for_deletion_grace_period: DEAD_NODE_GRACE,
+        catchup_callback: None,
+        extra_liveness_predicate: None,
+    }
+}
+
+fn sightings(chitchat: &Chitchat, records: &mut PeerRecords) -> Vec<Sighting> {
+    let live: std::collections::HashSet<&ChitchatId> = chitchat.live_nodes().collect();
+    let states = chitchat.node_states().iter();
+    let seen: Vec<_> = states
+        .filter_map(|(id, state)| sighting(id, state, live.contains(id), records))
+        .collect();
+    let known: std::collections::HashSet<&ReplicaId> = seen.iter().map(|seen| &seen.replica).collect();
+    records.retain(|replica| known.contains(replica));
+    seen
+}
+
+/// What live nodes say under `key`, as far as it can be `read`.
+fn told<T>(chitchat: &Chitchat, key: &str, read: impl Fn(&str) -> Option<T>) -> BTreeMap<ReplicaId, T> {
+    let told = chitchat.live_nodes().filter_map(|id| {
+        let told = chitchat.node_state(id)?.get(key)?;
+        Some((replica_of(id)?, read(told)?))
+    });
+    told.collect()
+}
+
+/// See [`MembershipCommand::Histories`].
+fn histories(chitchat: &Chitchat) -> Vec<(ReplicaId, Option<String>)> {
+    let histories = chitchat.node_states().iter().filter_map(|(id, state)| {
+        let history = state.get(attributes::HISTORY);
+        // Only gateways have an admin address, which follows the history.
+        let is_listed = history.map_or(state.get(attributes::ADMIN).is_some(), |text| !text.is_empty());
+        is_listed.then_some((replica_of(id)?, history.map(str::to_owned)))
+    });
+    histories.collect()
+}
+
+fn replica_of(id: &ChitchatId) -> Option<ReplicaId> {
+    Some(ReplicaId {
+        node: id.node_id.parse().ok()?,
+        generation: Generation(id.generation_id),
+    })
+}
+
+fn sighting(id: &ChitchatId, state: &NodeState, live: bool, records: &mut PeerRecords) -> Option<Sighting> {
+    let Ok(node) = id.node_id.parse() else {
+        debug!(id = ?id, "ignoring member with an invalid node ID");
+        return None;
+    };
+    if id.gossip_advertise_addr.port() == 0 || id.gossip_advertise_addr.ip().is_unspecified() {
+        debug!(id = ?id, "ignoring member without a usable address");
+        return None;
+    }
+    let replica = ReplicaId {
+        node,
+        generation: Generation(id.generation_id),
+    };
+    let versioned = |key| {
+        let value = state.get_versioned(key)?;
+        Some((value.version, value.value.as_str()))
+    };
+    let attributes = Attributes {
+        roster: records.roster(&replica, versioned(attributes::ROSTER)),
+        estate: records.estate(&replica, versioned(attributes::ESTATE)),
+        limits: records.limits(&replica, versioned(attributes::LIMITS)),
+        ..attributes::from_key_values(|key| state.get(key))
+    };
+    Some(Sighting {
+        replica,
+        address: id.gossip_advertise_addr,
+        live,
+        // What is published first is heard first: who is known to number nothing has said all it says of that.
+        is_unnumbered: state.get(attributes::VERSION).is_some() && state.get(attributes::NUMBERED).is_none(),
+        attributes,
+    })
+}
+
+fn report_changes(previous: &View, view: &View) {
+    for (replica, address) in &view.peers {
+        if !previous.peers.iter().any(|(known, _)| known == replica) {
+            info!(%replica, %address, "peer joined");
+        }
+    }
+    for (replica, _) in &previous.peers {
+        if !view.peers.iter().any(|(known, _)| known == replica) {
+            info!(%replica, "peer left or is unreachable");
+        }
+    }
+    for replica in strangers(view) {
+        if !strangers(previous).any(|known| known == replica) {
+            error!(
+                %replica,
+                "peer has a different `cluster.identity_secret` or `cluster.id`, so clients are counted \
+                 separately and can exceed their limits; use the same values on all nodes"
+            );
+        }
+    }
+    if view.superseded && !previous.superseded {
+        error!(
+            "not ready: a newer process uses the same node ID; node IDs must be unique, so stop one of \
+             the two processes"
+        );
+    }
+    if previous.superseded && !view.superseded {
+        info!("duplicate node ID resolved: the other process is gone");
+    }
+}
+
+/// Live peers that hash clients by another key.
+fn strangers(view: &View) -> impl Iterator<Item = &ReplicaId> {
+    let own = view.members.iter().find(|member| member.is_self);
+    let own = own.map_or("", |member| member.attributes.config_digest.as_str());
+    let is_other = move |member: &&Member| has_other_identities(own, &member.attributes.config_digest);
+    let live = view.members.iter().filter(|member| member.live);
+    live.filter(is_other).map(|member| &member.replica)
+}
+
+fn stop_reason(result: anyhow::Result<()>) -> MembershipStopped {
+    MembershipStopped(match result {
+        Ok(()) => anyhow::anyhow!("the chitchat membership task exited unexpectedly"),
+        Err(error) => error,
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,403 @@
+//! The one UDP socket of membership and replication: everything that leaves is sealed, and nothing that
+//! does not open comes in.
+//!
+//! Owns the socket, the sealing of what goes out and the opening of what comes in. Promises that a full
+//! send buffer delays the gossip thread by a bounded time, that no datagram, however malformed, is more than
+//! counted, and that under a key none is taken in that was recorded earlier.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr, UdpSocket as StdUdpSocket};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::fragment;
+use super::fragment::{Content, Reassembly};
+use super::legacy_replay::Unnumbered;
+use super::replay::{Greeting, ReplayGuard};
+use super::stats::TransportCounters;
+use crate::crypto::nonce::{Life, Numbers};
+use crate::crypto::seal::Envelope;
+use arc_swap::ArcSwap;
+use rand::rngs::StdRng;
+use rand::{RngCore, SeedableRng};
+use socket2::{Domain, Protocol, Socket, Type};
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+use weir_core::replica::ReplicaId;
+use weir_io::log::{debug, info, warn};
+
+/// Asked of the kernel for each direction: a burst of thousands of datagrams fits while the thread is
+/// busy. With the default of about 200 KiB, 9 % were lost at 50,000 changed keys a tick.
+const SOCKET_BUFFER_BYTES: usize = 4 << 20;
+/// Largest payload of a UDP datagram, and so of what may arrive: peers may be set to larger datagrams.
+const RECEIVE_BYTES_MAX: usize = 65_535;
+/// How often, a millisecond apart, room is looked for in a full send buffer before a datagram is dropped: what is lost is
+/// repaired.
+const SEND_LOOKS_MAX: u32 = 10;
+const SEND_LOOK: Duration = Duration::from_millis(1);
+
+/// A bound socket that no runtime knows yet.
+pub(crate) struct BoundSocket {
+    socket: StdUdpSocket,
+    /// The actual address.
+    pub(crate) address: SocketAddr,
+}
+
+impl BoundSocket {
+    /// Binds `address`; port 0 takes a free one.
+    pub(crate) fn bind(address: SocketAddr) -> io::Result<Self> {
+        let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
+        if address.is_ipv6() && address.ip().is_unspecified() {
+            // `[::]` means every address, those of IPv4 too, whatever the system's default.
+            socket.set_only_v6(false)?;
+        }
+        socket.set_nonblocking(true)?;
+        grow_buffers(&socket);
+        socket.bind(&address.into())?;
+        let socket = StdUdpSocket::from(socket);
+        let address = socket.local_addr()?;
+        Ok(Self { socket, address })
+    }
+
+    /// Returns a socket without a port, which receives nothing. Sending would bind it, so the node must know no other address.
+    pub(crate) fn unbound() -> io::Result<Self> {
+        let socket = Socket::new(Domain::IPV4, Type::DGRAM, Some(Protocol::UDP))?;
+        socket.set_nonblocking(true)?;
+        Ok(Self {
+            socket: socket.into(),
+            address: ([0, 0, 0, 0], 0).into(),
+        })
+    }
+}
+
+fn grow_buffers(socket: &Socket) {
+    // The kernel caps silently what it may not grant, so the answer is read back.
+    let asked = socket
+        .set_recv_buffer_size(SOCKET_BUFFER_BYTES)
+        .and_then(|()| socket.set_send_buffer_size(SOCKET_BUFFER_BYTES));
+    let reported = socket.recv_buffer_size().unwrap_or(0);
+    // Linux reports twice what it granted: the other half is for its own bookkeeping (socket(7)).
+    let granted = if cfg!(target_os = "linux") {
+        reported / 2
+    } else {
+        reported
+    };
+    if asked.is_err() || granted < SOCKET_BUFFER_BYTES {
+        info!(
+            asked = SOCKET_BUFFER_BYTES,
+            granted,
+            "gossip receive buffer is smaller than requested; raise net.core.rmem_max to reduce \
+                 packet loss during bursts"
+        );
+    }
+}
+
+/// The socket with what seals and opens, shared by everything on the gossip thread.
+pub(crate) struct Transport {
+    /// Only watched for what can be read: each datagram that has left would wake the thread once more.
+    socket: AsyncFd<StdUdpSocket>,
+    envelope: Arc<ArcSwap<Envelope>>,
+    numbers: Numbers,
+    counters: TransportCounters,
+    // An IPv6 socket reaches IPv4 peers by their mapped addresses.
+    is_ipv6: bool,
+    plaintext_bytes_max: usize,
+}
+
+impl Transport {
+    /// Registers `bound` with the current runtime. No datagram is larger than `datagram_bytes`, sealed.
+    pub(crate) fn new(
+        bound: BoundSocket,
+        envelope: Arc<ArcSwap<Envelope>>,
+        datagram_bytes: usize,
+    ) -> io::Result<Self> {
+        // SAFETY: the descriptor is that of the socket, which keeps it open for as long as it is watched.
+        #[expect(
+            unsafe_code,
+            reason = "tokio cannot see that a socket of std keeps its descriptor"
+        )]
+        let socket = unsafe { AsyncFd::register_with_interest(bound.socket, Interest::READABLE) };
+        Ok(Self {
+            is_ipv6: bound.address.is_ipv6(),
+            socket: socket?,
+            envelope,
+            numbers: Numbers::of(Life::random(&mut StdRng::from_os_rng())),
+            counters: TransportCounters::default(),
+            plaintext_bytes_max: datagram_bytes.saturating_sub(Envelope::OVERHEAD_BYTES),
+        })
+    }
+
+    pub(crate) fn counters(&self) -> &TransportCounters {
+        &self.counters
+    }
+
+    /// The envelope in force.
+    pub(crate) fn envelope(&self) -> Arc<Envelope> {
+        self.envelope.load_full()
+    }
+
+    pub(crate) fn is_encrypted(&self) -> bool {
+        self.envelope.load().is_sealed()
+    }
+
+    fn seal(&self, parts: &[&[u8]], datagram: &mut Vec<u8>) {
+        let envelope = self.envelope.load();
+        envelope.seal_numbered(self.numbers.next(), parts, datagram);
+    }
+
+    /// Sends `greeting` at once or not at all: the next datagram from there brings another.
+    fn greet(&self, to: SocketAddr, greeting: Greeting) {
+        let mut datagram = Vec::new();
+        self.seal(&[&greeting.to_plaintext()], &mut datagram);
+        self.count_sent(to, self.socket.get_ref().send_to(&datagram, self.target(to)));
+    }
+
+    async fn send(&self, to: SocketAddr, datagram: &[u8]) {
+        let target = self.target(to);
+        for _ in 0..=SEND_LOOKS_MAX {
+            let sent = self.socket.get_ref().send_to(datagram, target);
+            if !matches!(&sent, Err(error) if error.kind() == io::ErrorKind::WouldBlock) {
+                return self.count_sent(to, sent);
+            }
+            tokio::time::sleep(SEND_LOOK).await;
+        }
+        self.counters.send_blocked.add(1);
+    }
+
+    fn count_sent(&self, to: SocketAddr, sent: io::Result<usize>) {
+        match sent {
+            Ok(bytes) => {
+                self.counters.datagrams_sent.add(1);
+                self.counters.bytes_sent.add(bytes as u64);
+            }
+            Err(error) => {
+                self.counters.send_errors.add(1);
+                debug!(%to, %error, "failed to send gossip datagram");
+            }
+        }
+    }
+
+    fn target(&self, to: SocketAddr) -> SocketAddr {
+        match to.ip() {
+            IpAddr::V4(ip) if self.is_ipv6 => (ip.to_ipv6_mapped(), to.port()).into(),
+            _ => to,
+        }
+    }
+}
+
+/// Sends through a [`Transport`], with buffers of its own.
+pub(crate) struct Sender {
+    transport: Arc<Transport>,
+    datagram: Vec<u8>,
+    message_id: u32,
+}
+
+impl Sender {
+    pub(crate) fn new(transport: Arc<Transport>) -> Self {
+        Self {
+            // Random, so that a restarted node does not continue a message of its former life.
+            message_id: StdRng::from_os_rng().next_u32(),
+            transport,
+            datagram: Vec::new(),
+        }
+    }
+
+    /// Sends one replication frame to every address in `to`, sealed once: the same ciphertext to all
+    /// says no more than one of them.
+    pub(crate) async fn send_frame(&mut self, to: &[SocketAddr], frame: &[u8]) {
+        if frame.len() + fragment::FRAME_HEADER.len() > self.transport.plaintext_bytes_max {
+            self.transport.counters.too_long.add(1);
+            warn!(
+                bytes = frame.len(),
+                "replication frame exceeds the maximum datagram size"
+            );
+            return;
+        }
+        self.seal(&[fragment::FRAME_HEADER, frame]);
+        for address in to {
+            self.transport.send(*address, &self.datagram).await;
+        }
+    }
+
+    /// Sends one membership message, in fragments if need be.
+    pub(crate) async fn send_message(&mut self, to: SocketAddr, message: &[u8]) {
+        self.message_id = self.message_id.wrapping_add(1);
+        match fragment::split(message, self.message_id, self.transport.plaintext_bytes_max) {
+            Ok(pieces) => {
+                for (header, payload) in pieces {
+                    self.seal(&[header.as_slice(), payload]);
+                    self.transport.send(to, &self.datagram).await;
+                }
+            }
+            Err(error) => {
+                self.transport.counters.too_long.add(1);
+                warn!(%error, "failed to send membership message");
+            }
+        }
+    }
+
+    fn seal(&mut self, parts: &[&[u8]]) {
+        self.transport.seal(parts, &mut self.datagram);
+    }
+}
+
+/// What arrived, opened.
+#[derive(Debug)]
+pub(crate) enum Received<'a> {
+    /// A replication frame.
+    Frame(&'a [u8]),
+    /// A whole membership message and where to answer.
+    Message(SocketAddr, Vec<u8>),
+    /// A membership message that may be old: whoever is there is to be called, and says what is true now.
+    Unproven(SocketAddr),
+    /// Something that was counted, or a fragment that completes nothing yet.
+    Nothing,
+}
+
+/// Receives through a [`Transport`]; there is one.
+pub(crate) struct Receiver {
+    transport: Arc<Transport>,
+    datagram: Box<[u8]>,
+    reassembly: Reassembly,
+    guard: ReplayGuard,
+    unnumbered: Unnumbered,
+    rng: StdRng,
+}
+
+impl Receiver {
+    /// The receiver of the replica `me`.
+    pub(crate) fn new(transport: Arc<Transport>, me: &ReplicaId) -> Self {
+        Self {
+            guard: ReplayGuard::new(transport.numbers.life()),
+            transport,
+            datagram: vec![0; RECEIVE_BYTES_MAX].into(),
+            reassembly: Reassembly::default(),
+            unnumbered: Unnumbered::new(me),
+            rng: StdRng::from_os_rng(),
+        }
+    }
+
+    /// Whether some live member does not number what it sends.
+    pub(crate) fn set_unnumbered_members(&mut self, has_members: bool) {
+        self.unnumbered.has_members = has_members;
+    }
+
+    /// Waits until something may have arrived.
+    pub(crate) async fn readable(&self) {
+        if let Err(error) = self.transport.socket.readable().await {
+            // Only when the runtime shuts down.
+            debug!(%error, "gossip socket is unusable");
+        }
+    }
+
+    /// The next datagram, or `None` when none is waiting.
+    pub(crate) fn receive(&mut self, now: Duration) -> Option<Received<'_>> {
+        let counters = &self.transport.counters;
+        let refused = self.guard.tick(self.transport.numbers.newest(), now);
+        counters.replayed.add(refused.replayed);
+        counters.unproven.add(refused.unproven);
+        if let Some(held) = self.guard.next_proven() {
+            let plaintext = self.datagram.get_mut(..held.plaintext.len())?;
+            plaintext.copy_from_slice(&held.plaintext);
+            return Some(read(plaintext, held.from, &mut self.reassembly, counters, now));
+        }
+        let socket = &self.transport.socket;
+        let received = socket.try_io(Interest::READABLE, |socket| socket.recv_from(&mut self.datagram));
+        let (length, from) = match received {
+            Ok(received) => received,
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return None,
+            Err(error) => {
+                // An ICMP answer to an earlier send, or memory pressure: of no lasting meaning.
+                counters.receive_errors.add(1);
+                debug!(%error, "failed to receive gossip datagram");
+                return Some(Received::Nothing);
+            }
+        };
+        counters.datagrams_received.add(1);
+        counters.bytes_received.add(length as u64);
+        let from = SocketAddr::new(from.ip().to_canonical(), from.port());
+        let datagram = self.datagram.get_mut(..length)?;
+        let envelope = self.transport.envelope.load();
+        let (stamp, plaintext) = match envelope.open_numbered(datagram) {
+            Ok(opened) => opened,
+            Err(reason) => {
+                counters.refuse(reason);
+                debug!(%from, %reason, "gossip datagram rejected");
+                return Some(Received::Nothing);
+            }
+        };
+        let Some(stamp) = stamp else {
+            return Some(if envelope.is_sealed() {
+                read_unnumbered(plaintext, from, &mut self.unnumbered, counters, now)
+            } else {
+                // Anybody can make one of these, so that a number would prove nothing.
+                read(plaintext, from, &mut self.reassembly, counters, now)
+            });
+        };
+        let judgement = self.guard.judge(stamp, from, plaintext, now, &mut self.rng);
+        if let Some(greeting) = judgement.reply {
+            self.transport.greet(from, greeting);
+        }
+        Some(if judgement.is_taken {
+            read(plaintext, from, &mut self.reassembly, counters, now)
+        } else {
+            Received::Nothing
+        })
+    }
+}
+
+/// What `plaintext` carries, put together with the fragments in `reassembly`.
+fn read<'a>(
+    plaintext: &'a [u8],
+    from: SocketAddr,
+    reassembly: &mut Reassembly,
+    counters: &TransportCounters,
+    now: Duration,
+) -> Received<'a> {
+    match fragment::parse(plaintext) {
+        Ok(Content::Frame(frame)) => Received::Frame(frame),
+        Ok(Content::Message(message)) => Received::Message(from, message.to_vec()),
+        Ok(Content::Fragment(part)) => {
+            let expired = reassembly.expired();
+            let whole = reassembly.insert(from, part, now);
+            counters.incomplete.add(reassembly.expired() - expired);
+            whole.map_or(Received::Nothing, |message| Received::Message(from, message))
+        }
+        Err(error) => {
+            counters.malformed.add(1);
+            debug!(%from, %error, "gossip datagram rejected");
+            Received::Nothing
+        }
+    }
+}
+
+/// As [`read`], for what a node of the first release sealed, now or earlier.
+fn read_unnumbered<'a>(
+    plaintext: &'a [u8],
+    from: SocketAddr,
+    unnumbered: &mut Unnumbered,
+    counters: &TransportCounters,
+    now: Duration,
+) -> Received<'a> {
+    let received = read(plaintext, from, &mut unnumbered.reassembly, counters, now);
+    let is_unproven = match &received {
+        Received::Frame(_) => !unnumbered.has_members,
+        Received::Message(_, message) if unnumbered.names_us(message) => false,
+        Received::Message(_, message) if !Unnumbered::has_news(message) => return Received::Nothing,
+        Received::Message(..) => true,
+        Received::Unproven(_) | Received::Nothing => false,
+    };
+    if !is_unproven {
+        return received;
+    }
+    counters.unproven.add(1);
+    let is_message = matches!(received, Received::Message(..));
+    if is_message && unnumbered.may_call(now) {
+        Received::Unproven(from)
+    } else {
+        Received::Nothing
+    }
+}
+
+#[cfg(test)]
+mod tests;
