@@ -1,5 +1,6 @@
 //! The gossip thread: builds what runs on it, and reports how it ended.
 
+use std::io;
 use std::io::BufReader;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -11,26 +12,31 @@ use super::clock::Clock;
 use super::handle::{ClusterHandle, GossipEnd};
 use super::history::History;
 use super::snapshot::{Found, PREVIOUS, Reader, SnapshotError, Store};
-use super::status::{ClusterStatus, Readiness};
+use super::status::ClusterStatus;
 use super::{ClusterError, DynamicSeeds, Signals};
 use crate::crypto::key_file;
-use crate::crypto::keyring::Keyring;
+use crate::crypto::keyring::{Keyring, KeyringError};
 use crate::crypto::seal::Envelope;
 use crate::discovery::task::{Discovery, PeerPlaces};
 use crate::driver::bounded;
 use crate::driver::bounded::EscrowDriver;
-use crate::driver::clients::{ClientDriver, INQUIRIES_MAX, Inquiry, OlderReplicas};
+use crate::driver::clients::{ClientDriver, INQUIRIES_MAX, Inquiry};
 use crate::driver::event_loop::{Driver, DriverCommand};
+use crate::driver::readiness::Readiness;
+use crate::flusher::Flusher;
 use crate::membership::chitchat_transport::{GossipTransport, INBOX_MESSAGES_MAX};
 use crate::membership::handshake_filter::{Calls, Handshakes};
-use crate::membership::task::{Membership, MembershipCommand, MembershipConfig, MembershipPorts};
+use crate::membership::task::{
+    Membership, MembershipCommand, MembershipConfig, MembershipPorts, OlderReplicas,
+};
 use crate::transport::fragment;
 use crate::transport::socket::{BoundSocket, Receiver, Sender, Transport};
 use arc_swap::ArcSwap;
 use rand::{RngCore, SeedableRng};
+use thiserror::Error;
 use tokio::sync::{mpsc, watch};
 use weir_core::bounded;
-use weir_core::bounded::RosterConfig;
+use weir_core::bounded::{ForgetError, RosterConfig};
 use weir_core::limit::Limiter;
 use weir_core::membership::{Announcement, Attributes, LimitChanges, ModeVersion, Presence, View};
 use weir_core::replica::ReplicaId;
@@ -351,7 +357,17 @@ fn replication_config(config: &Config) -> ReplicationConfig {
         min_replicas: config.sync.min_replicas,
         max_clock_skew: config.sync.max_clock_skew,
         // Whatever the mode is now: it may change while rows are held.
-        grace: bounded::grace(default.grace, config.bounded.skew),
+        grace: weir_core::bounded::grace(default.grace, config.bounded.skew),
         ..default
     }
+}
+
+/// What passes between request threads and the gossip thread. Listeners are bound before gossip begins, so these are made
+/// before both.
+#[derive(Debug, Default)]
+pub struct Signals {
+    /// Wakes the gossip thread. What is asked for before that runs is done first.
+    pub flusher: Flusher,
+    /// Becomes true once the node is [ready](ClusterHandle::ready).
+    pub ready: watch::Sender<bool>,
 }

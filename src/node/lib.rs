@@ -22,11 +22,12 @@ mod monitor;
 pub mod peers;
 
 pub use self::counts::waits::{EndedWaits, WaitCounts};
-pub use self::counts::{DecisionCounts, DecisionTotals, DenialReading, RuleCounters, RuleReading};
+pub use self::counts::{DecisionCounts, DecisionTotals, DenialReading, RuleReading};
 pub use self::decision::{Announcement, Attempt, Decider, Pending, WaitBudget};
 pub use self::monitor::{
     AuditedLimit, CapacityReading, ClusterState, LeaseReading, Monitor, Sources, periods_by_id,
 };
+pub use counts::rules::RuleCounters;
 pub use counts::sharded::{Tallies, Tally};
 pub use lifecycle::{Node, Startup};
 

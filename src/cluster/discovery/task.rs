@@ -6,7 +6,9 @@
 
 mod status;
 
+use std::io;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,11 +16,14 @@ use super::advertise::source_towards;
 use super::scheduler::Search;
 use crate::DynamicSeeds;
 use crate::clock::Clock;
+use crate::crypto::keyring::KeyringError;
 use chitchat::ChitchatHandle;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
+use thiserror::Error;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use weir_core::bounded::ForgetError;
 use weir_core::membership::View;
 use weir_io::log::{debug, info, warn};
 use weir_settings::config::Config;
@@ -164,3 +169,6 @@ async fn next_seeds(seeds: Option<&mut DynamicSeeds>) -> Option<Vec<SocketAddr>>
     seeds.changed().await.ok()?;
     Some(seeds.borrow_and_update().clone())
 }
+
+/// Gossip addresses from a discovery mechanism outside this crate. Each value replaces the previous one.
+pub type DynamicSeeds = watch::Receiver<Vec<SocketAddr>>;

@@ -7,8 +7,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::membership::task::OlderReplicas;
 use crate::transport::socket::Sender;
-use arc_swap::ArcSwap;
 use tokio::sync::{mpsc, oneshot};
 use weir_core::limit::clients::{Answer, Question};
 use weir_core::limit::{Limiter, Now};
@@ -34,9 +34,6 @@ pub enum Reply {
     /// Its version knows no surveys and no records of single clients.
     Unsupported,
 }
-
-/// The replicas whose version knows no records of single clients. Membership updates it before it publishes a view.
-pub(crate) type OlderReplicas = Arc<ArcSwap<BTreeSet<ReplicaId>>>;
 
 /// The replies of all live peers.
 pub type Replies = Vec<(ReplicaId, Reply)>;

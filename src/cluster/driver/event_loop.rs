@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use super::bounded::EscrowDriver;
 use super::clients::{ClientDriver, Inquiry, Replies};
+use super::readiness::Readiness;
 use crate::clock;
 use crate::clock::Clock;
 use crate::discovery::status::DiscoveryStatus;
 use crate::flusher::Flusher;
 use crate::membership::chitchat_transport::InboxMessage;
 use crate::membership::task::MembershipCommand;
-use crate::status::{ClusterStatus, Readiness};
+use crate::status::ClusterStatus;
 use crate::transport::socket::{Received, Receiver, Sender, Transport};
 use arc_swap::ArcSwap;
 use tokio::sync::mpsc::error::TryRecvError;

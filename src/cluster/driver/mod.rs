@@ -4,3 +4,4 @@ pub(crate) mod bounded;
 mod bounded_log;
 pub(crate) mod clients;
 pub(crate) mod event_loop;
+pub(crate) mod readiness;

@@ -5,5 +5,6 @@ pub(crate) mod chitchat_transport;
 mod departure_receipts;
 pub(crate) mod handshake_filter;
 pub(crate) mod member_limit;
+mod node_states;
 mod record_cache;
 pub(crate) mod task;

@@ -3,7 +3,7 @@
 //! Owns the chitchat task and the key-values that this node publishes, few and slow to change. Promises
 //! that nothing on the request path ever waits for chitchat's lock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +12,13 @@ use super::attributes;
 use super::chitchat_transport::GossipTransport;
 use super::departure_receipts::Receipts;
 use super::handshake_filter::Calls;
+use super::node_states::histories;
+use super::node_states::sightings;
+use super::node_states::told;
 use super::record_cache::PeerRecords;
 use crate::clock::Clock;
-use crate::driver::clients::OlderReplicas;
 use crate::flusher::Flusher;
+use arc_swap::ArcSwap;
 use chitchat::{
     Chitchat, ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ListenerHandle, NodeState,
     spawn_chitchat,
@@ -477,77 +480,6 @@ fn chitchat_config(config: &MembershipConfig) -> ChitchatConfig {
     }
 }
 
-fn sightings(chitchat: &Chitchat, records: &mut PeerRecords) -> Vec<Sighting> {
-    let live: std::collections::HashSet<&ChitchatId> = chitchat.live_nodes().collect();
-    let states = chitchat.node_states().iter();
-    let seen: Vec<_> = states
-        .filter_map(|(id, state)| sighting(id, state, live.contains(id), records))
-        .collect();
-    let known: std::collections::HashSet<&ReplicaId> = seen.iter().map(|seen| &seen.replica).collect();
-    records.retain(|replica| known.contains(replica));
-    seen
-}
-
-/// What live nodes say under `key`, as far as it can be `read`.
-fn told<T>(chitchat: &Chitchat, key: &str, read: impl Fn(&str) -> Option<T>) -> BTreeMap<ReplicaId, T> {
-    let told = chitchat.live_nodes().filter_map(|id| {
-        let told = chitchat.node_state(id)?.get(key)?;
-        Some((replica_of(id)?, read(told)?))
-    });
-    told.collect()
-}
-
-/// See [`MembershipCommand::Histories`].
-fn histories(chitchat: &Chitchat) -> Vec<(ReplicaId, Option<String>)> {
-    let histories = chitchat.node_states().iter().filter_map(|(id, state)| {
-        let history = state.get(attributes::HISTORY);
-        // Only gateways have an admin address, which follows the history.
-        let is_listed = history.map_or(state.get(attributes::ADMIN).is_some(), |text| !text.is_empty());
-        is_listed.then_some((replica_of(id)?, history.map(str::to_owned)))
-    });
-    histories.collect()
-}
-
-fn replica_of(id: &ChitchatId) -> Option<ReplicaId> {
-    Some(ReplicaId {
-        node: id.node_id.parse().ok()?,
-        generation: Generation(id.generation_id),
-    })
-}
-
-fn sighting(id: &ChitchatId, state: &NodeState, live: bool, records: &mut PeerRecords) -> Option<Sighting> {
-    let Ok(node) = id.node_id.parse() else {
-        debug!(id = ?id, "ignoring member with an invalid node ID");
-        return None;
-    };
-    if id.gossip_advertise_addr.port() == 0 || id.gossip_advertise_addr.ip().is_unspecified() {
-        debug!(id = ?id, "ignoring member without a usable address");
-        return None;
-    }
-    let replica = ReplicaId {
-        node,
-        generation: Generation(id.generation_id),
-    };
-    let versioned = |key| {
-        let value = state.get_versioned(key)?;
-        Some((value.version, value.value.as_str()))
-    };
-    let attributes = Attributes {
-        roster: records.roster(&replica, versioned(attributes::ROSTER)),
-        estate: records.estate(&replica, versioned(attributes::ESTATE)),
-        limits: records.limits(&replica, versioned(attributes::LIMITS)),
-        ..attributes::from_key_values(|key| state.get(key))
-    };
-    Some(Sighting {
-        replica,
-        address: id.gossip_advertise_addr,
-        live,
-        // What is published first is heard first: who is known to number nothing has said all it says of that.
-        is_unnumbered: state.get(attributes::VERSION).is_some() && state.get(attributes::NUMBERED).is_none(),
-        attributes,
-    })
-}
-
 fn report_changes(previous: &View, view: &View) {
     for (replica, address) in &view.peers {
         if !previous.peers.iter().any(|(known, _)| known == replica) {
@@ -594,6 +526,9 @@ fn stop_reason(result: anyhow::Result<()>) -> MembershipStopped {
         Err(error) => error,
     })
 }
+
+/// The replicas whose version knows no records of single clients. Membership updates it before it publishes a view.
+pub(crate) type OlderReplicas = Arc<ArcSwap<BTreeSet<ReplicaId>>>;
 
 #[cfg(test)]
 mod tests;

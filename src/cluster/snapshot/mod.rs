@@ -11,6 +11,7 @@
 //! | `PATH.history` | The times from which hits may be missing |
 
 mod clients;
+mod error;
 mod file;
 mod format;
 mod history;
@@ -20,6 +21,7 @@ mod writer;
 use std::fs::File;
 use std::io::{self, BufReader};
 
+pub use error::SnapshotError;
 use thiserror::Error;
 
 pub use file::{Draft, Place, Written};
@@ -33,26 +35,3 @@ pub(super) const PREVIOUS: &str = ".previous";
 
 /// A snapshot that was found whole.
 pub(super) type Found = Reader<BufReader<File>>;
-
-/// Why a snapshot was not written, or not read.
-#[derive(Debug, Error)]
-pub enum SnapshotError {
-    /// The system refused something.
-    #[error("{0}")]
-    Io(#[from] io::Error),
-    /// It begins like no snapshot of this version.
-    #[error("invalid snapshot file: unknown format, or written by an incompatible version of Weir")]
-    Strange,
-    /// Its checksum was made under another identity key.
-    #[error(
-        "snapshot checksum mismatch: the file is corrupted, or belongs to a cluster with a different \
-         `cluster.id` or identity secret"
-    )]
-    Checksum,
-    /// It breaks a bound of the format.
-    #[error("malformed snapshot file: {0}")]
-    Malformed(&'static str),
-    /// The gossip thread has ended.
-    #[error("{0}")]
-    Stopped(String),
-}

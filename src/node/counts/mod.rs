@@ -2,6 +2,7 @@
 
 mod ban_log;
 mod denials;
+pub(crate) mod rules;
 pub(crate) mod sharded;
 mod unenforced;
 pub(crate) mod waits;
@@ -15,6 +16,7 @@ use self::denials::Denials;
 use self::unenforced::UnenforcedRules;
 use self::waits::WaitCounts;
 use ban_log::BanLog;
+use rules::RuleCounters;
 use weir_core::limit::{
     Charge, Decision, DenialReason, KeyHash, Limiter, Outcome, Rules, UnixMillis, WindowState,
 };
@@ -71,14 +73,6 @@ pub struct RuleReading {
     pub denied: BTreeMap<&'static str, u64>,
     /// Requests that a shadow rule would have denied.
     pub shadowed: u64,
-}
-
-/// The counters of an entry point for one configuration generation, with its rules resolved by place.
-pub struct RuleCounters {
-    limiter: Arc<Limiter>,
-    counts: Arc<DecisionCounts>,
-    rules: Rules,
-    admitted: Vec<Option<Arc<Tally<AtomicU64>>>>,
 }
 
 impl DecisionCounts {
@@ -197,103 +191,6 @@ impl Default for DecisionCounts {
 impl fmt::Debug for DecisionCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.totals().fmt(f)
-    }
-}
-
-impl RuleCounters {
-    /// The rule name of the lists that apply to all rules.
-    pub const ALL_RULES: &str = "*";
-
-    pub(crate) fn new(limiter: Arc<Limiter>, counts: Arc<DecisionCounts>) -> Self {
-        let rules = limiter.rules();
-        let names = rules.iter().map(|(_, rule)| rule.name.as_str());
-        let names: HashSet<_> = names.chain([Self::ALL_RULES]).collect();
-        counts.admitted.retain(|name| names.contains(name.as_str()));
-        counts.denials.retain(|name| names.contains(name));
-        let mut admitted = vec![None; rules.iter().map(|(place, _)| place + 1).max().unwrap_or(0)];
-        for (place, rule) in rules.iter() {
-            admitted[place] = Some(counts.admitted.of(&rule.name));
-        }
-        Self {
-            limiter,
-            counts,
-            rules,
-            admitted,
-        }
-    }
-
-    /// Counts a request that `worker` admitted under the rules at `places`.
-    #[inline]
-    pub fn admitted(&self, places: impl IntoIterator<Item = usize>, worker: usize) {
-        if let Some(outcomes) = self.counts.outcomes.shard(worker) {
-            outcomes.admitted.fetch_add(1, Relaxed);
-        }
-        for place in places {
-            let tally = self.admitted.get(place).and_then(Option::as_ref);
-            if let Some(count) = tally.and_then(|tally| tally.shard(worker)) {
-                count.fetch_add(1, Relaxed);
-            }
-        }
-    }
-
-    /// Counts a request that `worker` denied by `decision`, and attributes the denial to `key`.
-    ///
-    /// Returns whether this is the first known denial of the key. The caller then records its name, because the client may have
-    /// used up its limit on other nodes.
-    pub fn denied(&self, decision: &Decision, key: Option<KeyHash>, worker: usize) -> bool {
-        if let Some(outcomes) = self.counts.outcomes.shard(worker) {
-            outcomes.denied.fetch_add(1, Relaxed);
-            if !decision.short.is_empty() {
-                outcomes.denied_short.fetch_add(1, Relaxed);
-            }
-            if decision.reason == DenialReason::NoShare {
-                outcomes.denied_without_share.fetch_add(1, Relaxed);
-            }
-        }
-        let Some(state) = denying_window(decision) else {
-            return false;
-        };
-        let now = wall_clock();
-        if let Some(rule) = self.rules.get(state.rule) {
-            self.counts.denials.denied(&rule.name, decision.reason, now);
-            // The denial that causes a ban creates its row. Later ones have the ban as their reason.
-            if decision.created
-                && matches!(decision.reason, DenialReason::Limit | DenialReason::InFlight)
-                && let Some(key) = key
-                && let Some(until) = self.limiter.banned_until(state.rule, key, now)
-            {
-                self.counts.bans.record(&self.limiter, rule, key, until, now);
-            }
-        }
-        key.is_some_and(|key| self.limiter.denied_keys().count(key, state, now))
-    }
-
-    /// Like [`RuleCounters::denied`], for a request with at most one of `charges` for each rule.
-    pub fn denied_one_of(&self, decision: &Decision, charges: &[Charge], worker: usize) -> bool {
-        let charge = denying_window(decision)
-            .and_then(|state| charges.iter().find(|charge| charge.rule == state.rule));
-        self.denied(decision, charge.map(|charge| charge.key), worker)
-    }
-
-    /// Counts a request that `rule` rejected without a decision, for example by its deny list.
-    pub fn rejected(&self, rule: &str, reason: DenialReason) {
-        self.counts.denials.denied(rule, reason, wall_clock());
-    }
-
-    /// Counts a request that the shadow rule at `place` would have denied, and logs the first one in each minute.
-    pub fn shadowed(&self, place: usize) {
-        if let Some(rule) = self.rules.get(place)
-            && self.counts.denials.shadowed(&rule.name, wall_clock())
-        {
-            weir_io::log::info!(target: "weir::proxy::service::held", rule = rule.name, "shadow rule would have denied requests");
-        }
-    }
-}
-
-fn denying_window(decision: &Decision) -> Option<&WindowState> {
-    match decision.outcome {
-        Outcome::Denied { window } => decision.windows.get(window),
-        Outcome::Admitted => None,
     }
 }
 

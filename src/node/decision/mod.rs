@@ -16,15 +16,15 @@ pub(crate) mod wait;
 use std::sync::Arc;
 use std::time::Duration;
 
-use weir_core::limit::{Admission, Charge, Decision, Due, Limiter, UnixMillis};
-use weir_io::clock::wall_clock;
-use weir_settings::config::{BoundedConfig, Config};
-
 use self::announce::OnDue;
 use self::pause::resync_after_pause;
 use self::slots::Slots;
 use self::wait::Rights;
-use crate::counts::{DecisionCounts, RuleCounters};
+use crate::counts::DecisionCounts;
+use crate::counts::rules::RuleCounters;
+use weir_core::limit::{Admission, Charge, Decision, Due, Limiter, UnixMillis};
+use weir_io::clock::wall_clock;
+use weir_settings::config::{BoundedConfig, Config};
 
 pub use self::announce::Announcement;
 

@@ -1,0 +1,89 @@
+//! TODO: the job of this module.
+
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Decides when a node may take traffic: once it knows what can be known of peers, or nobody answered.
+/// Otherwise a new node would admit keys again that the cluster has exhausted.
+pub(crate) struct Readiness {
+    ready: watch::Sender<bool>,
+    /// Nobody is there to be waited for, as far as discovery shows.
+    alone: bool,
+    /// Names are answered for, but not with this node yet.
+    unlisted: bool,
+    /// When DNS was last seen not to list this node. The wait for a peer starts there, because the first answer that lists
+    /// the node also names its peers, which have yet to be called.
+    unlisted_at: Duration,
+    /// How long the start waits for a peer.
+    join_grace: Duration,
+    has_peers: bool,
+    has_met_peers: bool,
+}
+
+/// How many times as long a node waits for a peer while DNS does not list it: pods that start together are soon listed, but
+/// caches tell so late. Where DNS lists nobody who is not ready, this wait has to end by itself.
+const UNLISTED_GRACES: u32 = 4;
+
+impl Readiness {
+    pub(crate) fn new(ready: watch::Sender<bool>, alone: bool, join_grace: Duration) -> Self {
+        Self {
+            ready,
+            alone,
+            unlisted: false,
+            unlisted_at: Duration::ZERO,
+            join_grace,
+            has_peers: false,
+            has_met_peers: false,
+        }
+    }
+
+    /// Discovery shows this node and nobody else, or somebody.
+    pub(crate) fn shown_alone(&mut self, alone: bool) {
+        self.alone = alone;
+    }
+
+    /// Records whether the DNS answers omit this node at `now`.
+    pub(crate) fn shown_unlisted(&mut self, unlisted: bool, now: Duration) {
+        if std::mem::replace(&mut self.unlisted, unlisted) {
+            self.unlisted_at = now;
+        }
+    }
+
+    pub(crate) fn is_ready(&self) -> bool {
+        *self.ready.borrow()
+    }
+
+    /// Membership shows live peers, or none.
+    pub(crate) fn met_peers(&mut self, has_peers: bool) {
+        self.has_peers = has_peers;
+        self.has_met_peers |= has_peers;
+    }
+
+    /// Looks at the state at the monotonic instant `now`, and returns whether the node is ready from now on. Once ready,
+    /// a node stays ready. While a peer lives, it is for the core to say how long there is something to wait for: a
+    /// million counts take their time, and what nobody can give takes none.
+    pub(crate) fn update(&mut self, now: Duration, is_caught_up: impl FnOnce() -> bool) -> bool {
+        if *self.ready.borrow() {
+            return false;
+        }
+        let is_ready = if self.has_peers {
+            is_caught_up()
+        } else {
+            self.alone && !self.has_met_peers || now >= self.grace()
+        };
+        if is_ready {
+            self.ready.send_replace(true);
+        }
+        is_ready
+    }
+
+    /// How long after its start a node that has met nobody counts alone.
+    fn grace(&self) -> Duration {
+        let longest = self.join_grace.saturating_mul(UNLISTED_GRACES);
+        if self.unlisted {
+            longest
+        } else {
+            self.unlisted_at.min(longest).saturating_add(self.join_grace)
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! TODO: the job of this module.
+
+use super::attributes;
+use super::record_cache::PeerRecords;
+use chitchat::{Chitchat, ChitchatId, NodeState};
+use std::collections::BTreeMap;
+use weir_core::membership::{Attributes, Sighting};
+use weir_core::replica::{Generation, ReplicaId};
+use weir_io::log::debug;
+
+pub(super) fn sightings(chitchat: &Chitchat, records: &mut PeerRecords) -> Vec<Sighting> {
+    let live: std::collections::HashSet<&ChitchatId> = chitchat.live_nodes().collect();
+    let states = chitchat.node_states().iter();
+    let seen: Vec<_> = states
+        .filter_map(|(id, state)| sighting(id, state, live.contains(id), records))
+        .collect();
+    let known: std::collections::HashSet<&ReplicaId> = seen.iter().map(|seen| &seen.replica).collect();
+    records.retain(|replica| known.contains(replica));
+    seen
+}
+
+/// What live nodes say under `key`, as far as it can be `read`.
+pub(super) fn told<T>(
+    chitchat: &Chitchat,
+    key: &str,
+    read: impl Fn(&str) -> Option<T>,
+) -> BTreeMap<ReplicaId, T> {
+    let told = chitchat.live_nodes().filter_map(|id| {
+        let told = chitchat.node_state(id)?.get(key)?;
+        Some((replica_of(id)?, read(told)?))
+    });
+    told.collect()
+}
+
+/// See [`MembershipCommand::Histories`].
+pub(super) fn histories(chitchat: &Chitchat) -> Vec<(ReplicaId, Option<String>)> {
+    let histories = chitchat.node_states().iter().filter_map(|(id, state)| {
+        let history = state.get(attributes::HISTORY);
+        // Only gateways have an admin address, which follows the history.
+        let is_listed = history.map_or(state.get(attributes::ADMIN).is_some(), |text| !text.is_empty());
+        is_listed.then_some((replica_of(id)?, history.map(str::to_owned)))
+    });
+    histories.collect()
+}
+
+fn replica_of(id: &ChitchatId) -> Option<ReplicaId> {
+    Some(ReplicaId {
+        node: id.node_id.parse().ok()?,
+        generation: Generation(id.generation_id),
+    })
+}
+
+fn sighting(id: &ChitchatId, state: &NodeState, live: bool, records: &mut PeerRecords) -> Option<Sighting> {
+    let Ok(node) = id.node_id.parse() else {
+        debug!(id = ?id, "ignoring member with an invalid node ID");
+        return None;
+    };
+    if id.gossip_advertise_addr.port() == 0 || id.gossip_advertise_addr.ip().is_unspecified() {
+        debug!(id = ?id, "ignoring member without a usable address");
+        return None;
+    }
+    let replica = ReplicaId {
+        node,
+        generation: Generation(id.generation_id),
+    };
+    let versioned = |key| {
+        let value = state.get_versioned(key)?;
+        Some((value.version, value.value.as_str()))
+    };
+    let attributes = Attributes {
+        roster: records.roster(&replica, versioned(attributes::ROSTER)),
+        estate: records.estate(&replica, versioned(attributes::ESTATE)),
+        limits: records.limits(&replica, versioned(attributes::LIMITS)),
+        ..attributes::from_key_values(|key| state.get(key))
+    };
+    Some(Sighting {
+        replica,
+        address: id.gossip_advertise_addr,
+        live,
+        // What is published first is heard first: who is known to number nothing has said all it says of that.
+        is_unnumbered: state.get(attributes::VERSION).is_some() && state.get(attributes::NUMBERED).is_none(),
+        attributes,
+    })
+}

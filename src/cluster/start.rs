@@ -1,0 +1,137 @@
+//! TODO: the job of this module.
+
+use crate::crypto::keyring::KeyringError;
+use crate::crypto::seal::Envelope;
+use crate::discovery::task::DynamicSeeds;
+use crate::error::{ClusterError, DATAGRAM_BYTES_MIN};
+use crate::handle::ClusterHandle;
+use crate::thread::{GossipThread, Signals};
+use crate::transport::socket::BoundSocket;
+use crate::{crypto, snapshot};
+use arc_swap::ArcSwap;
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use thiserror::Error;
+use tokio::sync::watch;
+use weir_core::bounded::ForgetError;
+use weir_core::limit::Limiter;
+use weir_core::replica::ReplicaId;
+use weir_io::log::{info, warn};
+use weir_settings::config::{ClusterConfig, Config};
+
+/// The cluster shell of one node.
+pub struct Cluster;
+
+impl Cluster {
+    /// Binds the gossip socket, then starts the gossip thread of replica `me`, which shares the counters
+    /// of `limiter` with the cluster. Returns before any peer is known.
+    ///
+    /// # Errors
+    /// Nothing was announced and nothing runs when the address cannot be bound or advertised, the keys
+    /// cannot be read, or gossip would be open to strangers.
+    pub fn start(
+        config: &Config,
+        me: ReplicaId,
+        limiter: Arc<Limiter>,
+    ) -> Result<ClusterHandle, ClusterError> {
+        Self::start_with(config, me, limiter, Signals::default())
+    }
+
+    /// As [`Cluster::start`], with `signals` that others have already.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn start_with(
+        config: &Config,
+        me: ReplicaId,
+        limiter: Arc<Limiter>,
+        signals: Signals,
+    ) -> Result<ClusterHandle, ClusterError> {
+        Self::start_with_seeds(config, me, limiter, signals, None)
+    }
+
+    /// As [`Cluster::start_with`], with `seeds` in addition to the configured ones. Readiness waits for the initial seeds.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn start_with_seeds(
+        config: &Config,
+        me: ReplicaId,
+        limiter: Arc<Limiter>,
+        signals: Signals,
+        seeds: Option<DynamicSeeds>,
+    ) -> Result<ClusterHandle, ClusterError> {
+        if config.sync.datagram_bytes < DATAGRAM_BYTES_MIN {
+            return Err(ClusterError::DatagramTooSmall(config.sync.datagram_bytes));
+        }
+        let keyring = crypto::key_file::load(&config.cluster)?;
+        let envelope = match &keyring {
+            Some(ring) => Envelope::sealed(ring, &config.cluster.id),
+            None => open_envelope(&config.cluster)?,
+        };
+        let address = config.cluster.gossip;
+        let socket = BoundSocket::bind(address).map_err(|source| ClusterError::Bind { address, source })?;
+        let advertise = advertised(&config.cluster, socket.address)?;
+        info!(
+            listening = %socket.address, %advertise, cluster = %config.cluster.id,
+            sealing_key = envelope.key_id(), "gossip started"
+        );
+        let envelope = Arc::new(ArcSwap::from_pointee(envelope));
+        let follow = config.cluster.key_file.clone().zip(keyring);
+        let mut thread = GossipThread::new(config, me, advertise, envelope, follow);
+        thread.follow_seeds(seeds);
+        if let Some(place) = snapshot::Place::of(config) {
+            thread.restore(snapshot::Store::new(place), &limiter);
+        }
+        thread.start(socket, limiter, signals)
+    }
+
+    /// Starts the gossip thread without a port, for a node that never has peers. The thread still frees expired counters.
+    ///
+    /// # Errors
+    /// [`ClusterError::Thread`].
+    #[doc(hidden)]
+    pub fn start_isolated(
+        config: &Config,
+        me: ReplicaId,
+        limiter: Arc<Limiter>,
+        signals: Signals,
+    ) -> Result<ClusterHandle, ClusterError> {
+        debug_assert!(config.cluster.seeds.is_empty() && config.cluster.dns.is_empty());
+        let socket = BoundSocket::unbound().map_err(ClusterError::Thread)?;
+        let envelope = Arc::new(ArcSwap::from_pointee(Envelope::open_to_all(&config.cluster.id)));
+        GossipThread::new(config, me, socket.address, envelope, None).start(socket, limiter, signals)
+    }
+}
+
+fn open_envelope(config: &ClusterConfig) -> Result<Envelope, ClusterError> {
+    if !config.gossip.ip().is_loopback() {
+        if !config.insecure_gossip {
+            return Err(ClusterError::OpenGossip(config.gossip));
+        }
+        warn!(
+            address = %config.gossip,
+            "GOSSIP IS NOT ENCRYPTED: anyone who can reach this address can change limits, and read and \
+             forge counters; set a gossip key (generate one with `weir keygen`)"
+        );
+    } else {
+        warn!(
+            "gossip is not encrypted: no gossip key is set, so any process on this host can change limits and forge counters"
+        );
+    }
+    Ok(Envelope::open_to_all(&config.id))
+}
+
+/// The address that peers are told: as configured, or as bound. Port 0 stands for the bound port.
+fn advertised(config: &ClusterConfig, bound: SocketAddr) -> Result<SocketAddr, ClusterError> {
+    let mut address = config.advertise.unwrap_or(bound);
+    if address.port() == 0 {
+        address.set_port(bound.port());
+    }
+    if address.ip().is_unspecified() {
+        return Err(ClusterError::NothingToAdvertise(address));
+    }
+    Ok(SocketAddr::new(address.ip().to_canonical(), address.port()))
+}
