@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The errors of starting the gossip thread, and of commands to it.
 
 use crate::crypto::keyring::KeyringError;
 use std::io;

@@ -1,4 +1,4 @@
-//! How a request thread wakes the gossip thread, and learns that it has been heard.
+//! Lets a request thread wake the gossip thread, and wait until the due counts are sent.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

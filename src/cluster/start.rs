@@ -1,6 +1,5 @@
-//! TODO: the job of this module.
+//! Loads the gossip keys, binds the socket and starts the gossip thread.
 
-use crate::crypto::keyring::KeyringError;
 use crate::crypto::seal::Envelope;
 use crate::discovery::task::DynamicSeeds;
 use crate::error::{ClusterError, DATAGRAM_BYTES_MIN};
@@ -9,13 +8,8 @@ use crate::thread::{GossipThread, Signals};
 use crate::transport::socket::BoundSocket;
 use crate::{crypto, snapshot};
 use arc_swap::ArcSwap;
-use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
-use thiserror::Error;
-use tokio::sync::watch;
-use weir_core::bounded::ForgetError;
 use weir_core::limit::Limiter;
 use weir_core::replica::ReplicaId;
 use weir_io::log::{info, warn};
@@ -81,7 +75,7 @@ impl Cluster {
         let envelope = Arc::new(ArcSwap::from_pointee(envelope));
         let follow = config.cluster.key_file.clone().zip(keyring);
         let mut thread = GossipThread::new(config, me, advertise, envelope, follow);
-        thread.follow_seeds(seeds);
+        thread.places.dynamic_seeds = seeds;
         if let Some(place) = snapshot::Place::of(config) {
             thread.restore(snapshot::Store::new(place), &limiter);
         }

@@ -1,11 +1,13 @@
-//! Whole cluster shells in one process, over real sockets on loopback.
+//! Whole clusters in one process, over real sockets on loopback.
 
 #![expect(
     clippy::disallowed_methods,
     reason = "tests of a shell: real sockets, real clocks"
 )]
 
-use std::net::UdpSocket;
+use std::net::{SocketAddr, UdpSocket};
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -14,9 +16,11 @@ use rand::rngs::StdRng;
 
 use super::*;
 use crate::crypto::keyring::GossipKey;
-use weir_core::limit::{CapacityLoss, Charge, Hits, KeyHash, Outcome, SyncMode};
-use weir_core::replica::Generation;
+use crate::crypto::seal::Envelope;
+use weir_core::limit::{CapacityLoss, Charge, Hits, KeyHash, Limiter, Outcome, SyncMode};
+use weir_core::replica::{Generation, ReplicaId};
 use weir_io::clock::wall_clock;
+use weir_settings::config::Config;
 
 const DEADLINE: Duration = Duration::from_secs(20);
 

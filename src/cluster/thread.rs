@@ -1,6 +1,5 @@
-//! The gossip thread: builds what runs on it, and reports how it ended.
+//! Builds the tasks of the gossip thread, runs them, and reports how the thread ended.
 
-use std::io;
 use std::io::BufReader;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,16 +12,15 @@ use super::handle::{ClusterHandle, GossipEnd};
 use super::history::History;
 use super::snapshot::{Found, PREVIOUS, Reader, SnapshotError, Store};
 use super::status::ClusterStatus;
-use super::{ClusterError, DynamicSeeds, Signals};
 use crate::crypto::key_file;
-use crate::crypto::keyring::{Keyring, KeyringError};
+use crate::crypto::keyring::Keyring;
 use crate::crypto::seal::Envelope;
 use crate::discovery::task::{Discovery, PeerPlaces};
-use crate::driver::bounded;
-use crate::driver::bounded::EscrowDriver;
+use crate::driver::bounded::{EscrowDriver, roster_config};
 use crate::driver::clients::{ClientDriver, INQUIRIES_MAX, Inquiry};
 use crate::driver::event_loop::{Driver, DriverCommand};
 use crate::driver::readiness::Readiness;
+use crate::error::ClusterError;
 use crate::flusher::Flusher;
 use crate::membership::chitchat_transport::{GossipTransport, INBOX_MESSAGES_MAX};
 use crate::membership::handshake_filter::{Calls, Handshakes};
@@ -33,10 +31,8 @@ use crate::transport::fragment;
 use crate::transport::socket::{BoundSocket, Receiver, Sender, Transport};
 use arc_swap::ArcSwap;
 use rand::{RngCore, SeedableRng};
-use thiserror::Error;
 use tokio::sync::{mpsc, watch};
-use weir_core::bounded;
-use weir_core::bounded::{ForgetError, RosterConfig};
+use weir_core::bounded::RosterConfig;
 use weir_core::limit::Limiter;
 use weir_core::membership::{Announcement, Attributes, LimitChanges, ModeVersion, Presence, View};
 use weir_core::replica::ReplicaId;
@@ -57,7 +53,7 @@ pub(super) struct GossipThread {
     roster: RosterConfig,
     datagram_bytes: usize,
     min_roster_by_dns: bool,
-    places: PeerPlaces,
+    pub(crate) places: PeerPlaces,
     join_grace: Duration,
     /// Some rule is bounded from the start: then a node without seeds listens for the same time, too.
     bounded: bool,
@@ -116,7 +112,7 @@ impl GossipThread {
             },
             replication: replication_config(config),
             confirmation_wait: config.sync.confirmation_wait,
-            roster: bounded::roster_config(config),
+            roster: roster_config(config),
             datagram_bytes: config.sync.datagram_bytes,
             min_roster_by_dns: config.bounded.min_roster_by_dns,
             places: PeerPlaces::of(config),
@@ -132,19 +128,10 @@ impl GossipThread {
         }
     }
 
-    /// Also joins the nodes at the addresses that `seeds` currently holds.
-    pub(super) fn follow_seeds(&mut self, seeds: Option<DynamicSeeds>) {
-        self.places.dynamic_seeds = seeds;
-    }
-
     /// Starts with the content of the files in `store`. Blocks.
     pub(super) fn restore(&mut self, store: Store, limiter: &Limiter) {
-        let load = |suffix| {
-            Some((
-                suffix,
-                store.load(suffix, |file| Reader::new(BufReader::new(file)))?,
-            ))
-        };
+        let read = |file| Reader::new(BufReader::new(file));
+        let load = |suffix| Some((suffix, store.load(suffix, read)?));
         let (snapshot, now) = (load(""), wall_clock());
         match &snapshot {
             Some((_, found)) => {
@@ -166,10 +153,8 @@ impl GossipThread {
         limiter: Arc<Limiter>,
         signals: Signals,
     ) -> Result<ClusterHandle, ClusterError> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .map_err(ClusterError::Thread)?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(ClusterError::Thread)?;
         let status = Arc::new(ArcSwap::from_pointee(ClusterStatus::default()));
         let (view_sender, view) = watch::channel(Arc::new(View::default()));
         let (mode_sender, mode) = watch::channel(self.mode);

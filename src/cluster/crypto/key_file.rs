@@ -1,4 +1,4 @@
-//! Where the gossip keys come from, and how a changed key file is taken up.
+//! Loads the configured gossip keys, and reloads the key file when it changes.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The number that every sealed datagram carries, in the place of its nonce.
+//! The sequence number that each encrypted datagram carries as its nonce.
 //!
 //! Pure. The 24 bytes of a nonce only have to differ from those of all others under the same key, and the seal
 //! vouches for them. So they can say who sealed a datagram, and which of its datagrams it is:

@@ -1,4 +1,4 @@
-//! At which address peers reach a node that listens on all of them: at that of the interface that leads to the peers.
+//! Chooses the address that a node advertises if it listens on all of them: that of the interface toward its peers.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;

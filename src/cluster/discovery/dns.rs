@@ -1,4 +1,4 @@
-//! Looks up the names behind which peers may be.
+//! Resolves the DNS names of peers.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};

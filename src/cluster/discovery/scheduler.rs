@@ -1,5 +1,4 @@
-//! Whom to look up and whom to call, and when. Pure: time, randomness and answers come in; questions and addresses
-//! go out.
+//! Decides which names to resolve and which addresses to contact, and when. Pure: time, randomness and answers are arguments.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};

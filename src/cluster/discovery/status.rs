@@ -1,4 +1,4 @@
-//! What the search for peers has come to, for readiness, bounded mode and people.
+//! The results of discovery, for readiness, bounded mode and the admin API.
 
 use std::net::SocketAddr;
 use std::time::Duration;

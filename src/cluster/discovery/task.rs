@@ -1,36 +1,23 @@
-//! Discovery: finds somebody to talk to, and keeps looking.
-//!
-//! While this node knows nobody it asks often, since a name may not exist yet, or list only ourselves, when all nodes
-//! start together. Afterwards it asks for life, so that clusters that started apart, or were cut apart for long, merge.
-//! No failure ends it. [`search`] decides, [`names`] asks name servers, and the loop here passes on what both say.
+//! The discovery loop: runs the lookups that the scheduler requests, and passes the addresses to chitchat.
 
-mod status;
-
-use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::advertise::source_towards;
 use super::scheduler::Search;
-use crate::DynamicSeeds;
 use crate::clock::Clock;
-use crate::crypto::keyring::KeyringError;
 use chitchat::ChitchatHandle;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use thiserror::Error;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use weir_core::bounded::ForgetError;
 use weir_core::membership::View;
 use weir_io::log::{debug, info, warn};
 use weir_settings::config::Config;
 
-pub(crate) use super::dns::Names;
-pub(crate) use super::scheduler::Question;
-pub use super::status::{DiscoveryStatus, NameStatus};
+use super::dns::Names;
+use super::status::DiscoveryStatus;
 
 /// The longest sleep: what ends it earlier is an answer or a change of membership.
 const SLEEP_MAX: Duration = Duration::from_secs(60);

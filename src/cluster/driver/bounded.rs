@@ -1,5 +1,4 @@
-//! Keeps the escrow in step with the rest of the gossip thread: membership and rules go in, and what comes out
-//! goes to the replication core and back to membership.
+//! Runs bounded mode: passes membership and rules to the escrow, and its results to replication and membership.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What the log says of shares and members in bounded mode: each thing once, when it begins and when it ends.
+//! Logs each condition of the shares and members in bounded mode once, when it begins and when it ends.
 
 use std::collections::BTreeSet;
 use std::mem::{Discriminant, discriminant};

@@ -2,7 +2,7 @@
 //!
 //! An empty question is a barrier. A peer answers it with its log versions, and the answer counts once this node holds them.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,9 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Runs the state machines of `weir-core` on the gossip thread, with a real socket and clock.
+//!
+//! - `event_loop`: replication of counters, and the order of each turn.
+//! - `clients`: replication of client records, and surveys.
+//! - `bounded`, `bounded_log`: bounded mode, and its log lines.
+//! - `readiness`: decides when a starting node may take traffic.
 
 pub(crate) mod bounded;
 mod bounded_log;

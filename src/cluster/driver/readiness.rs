@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Decides when a starting node may take traffic.
 
 use std::time::Duration;
 use tokio::sync::watch;
@@ -85,5 +85,89 @@ impl Readiness {
         } else {
             self.unlisted_at.min(longest).saturating_add(self.join_grace)
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GRACE: Duration = Duration::from_secs(3);
+
+    fn readiness(alone: bool) -> (Readiness, watch::Receiver<bool>) {
+        let (sender, receiver) = watch::channel(false);
+        (Readiness::new(sender, alone, GRACE), receiver)
+    }
+
+    fn is_ready(
+        readiness: &mut Readiness,
+        seen: &watch::Receiver<bool>,
+        at: Duration,
+        caught_up: bool,
+    ) -> bool {
+        readiness.update(at, || caught_up);
+        *seen.borrow()
+    }
+
+    #[test]
+    fn a_node_without_seeds_is_ready_at_once_and_one_with_seeds_waits_out_its_grace() {
+        let (mut alone, seen) = readiness(true);
+        assert!(is_ready(&mut alone, &seen, Duration::ZERO, true));
+        let (mut seeded, seen) = readiness(false);
+        let before = GRACE - Duration::from_millis(1);
+        // Without a peer the core has nothing to catch up with, and says so.
+        assert!(!is_ready(&mut seeded, &seen, before, true));
+        assert!(is_ready(&mut seeded, &seen, GRACE, true));
+    }
+
+    #[test]
+    fn a_node_that_dns_does_not_list_yet_waits_longer_but_not_for_ever() {
+        let (mut node, seen) = readiness(false);
+        node.shown_unlisted(true, Duration::ZERO);
+        assert!(!is_ready(
+            &mut node,
+            &seen,
+            4 * GRACE - Duration::from_millis(1),
+            true
+        ));
+        assert!(is_ready(&mut node, &seen, 4 * GRACE, true));
+    }
+
+    #[test]
+    fn a_node_that_dns_lists_late_has_the_whole_grace_to_meet_its_peers() {
+        let (mut node, seen) = readiness(false);
+        node.shown_unlisted(true, Duration::ZERO);
+        node.shown_unlisted(false, 2 * GRACE);
+        node.shown_unlisted(false, 2 * GRACE + GRACE / 2);
+        let before = 3 * GRACE - Duration::from_millis(1);
+        assert!(!is_ready(&mut node, &seen, before, true));
+        assert!(is_ready(&mut node, &seen, 3 * GRACE, true));
+    }
+
+    #[test]
+    fn a_node_that_met_a_peer_waits_for_its_counts_as_long_as_it_lives() {
+        let (mut node, seen) = readiness(false);
+        node.met_peers(true);
+        assert!(!is_ready(&mut node, &seen, GRACE * 9, false));
+        assert!(is_ready(&mut node, &seen, GRACE * 9, true));
+        assert!(
+            is_ready(&mut node, &seen, Duration::ZERO, false),
+            "once ready, always ready"
+        );
+    }
+
+    #[test]
+    fn a_node_whose_only_peer_vanished_waits_for_another_one_no_longer_than_for_the_first() {
+        let (mut node, seen) = readiness(true);
+        node.met_peers(true);
+        node.met_peers(false);
+        // What names show is outdated: somebody was there.
+        assert!(!is_ready(
+            &mut node,
+            &seen,
+            GRACE - Duration::from_millis(1),
+            true
+        ));
+        assert!(is_ready(&mut node, &seen, GRACE, true));
     }
 }

@@ -8,7 +8,6 @@ use crate::driver::event_loop::DriverCommand;
 use crate::membership::attributes;
 use crate::membership::task::MembershipCommand;
 use crate::{ClusterError, ClusterHandle, ClusterStatus};
-use tokio::sync::oneshot;
 use weir_core::limit::{CapacityLoss, UnixMillis, Window};
 use weir_core::membership::{Member, Presence};
 use weir_core::replica::ReplicaId;
@@ -36,9 +35,7 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`].
     pub async fn exchange_history(&self, for_report: bool) -> Result<Vec<ReplicaId>, ClusterError> {
-        let (reply, answer) = oneshot::channel();
-        self.ask_membership(MembershipCommand::Histories(reply)).await?;
-        let texts = answer.await.map_err(|_| self.stopped())?;
+        let texts = self.query(&self.membership, MembershipCommand::Histories).await?;
         let (members, now) = (self.members(), wall_clock());
         let me = members
             .iter()
@@ -79,9 +76,8 @@ impl ClusterHandle {
         };
         let mut replies = Vec::new();
         if has_news || for_report {
-            let (reply, answer) = oneshot::channel();
-            self.ask_driver(DriverCommand::Survey(None, reply)).await?;
-            replies = answer.await.map_err(|_| self.stopped())?;
+            let command = |reply| DriverCommand::Survey(None, reply);
+            replies = self.query(&self.driver, command).await?;
         }
         let (held, lacking): (Vec<_>, Vec<_>) =
             replies.iter().partition(|it| matches!(it.1, Reply::Answered(_)));
@@ -95,8 +91,7 @@ impl ClusterHandle {
             }
         };
         if published.as_ref() != Some(&text) {
-            self.ask_membership(MembershipCommand::Publish(attributes::HISTORY, text))
-                .await?;
+            self.publish(attributes::HISTORY, text).await?;
         }
         Ok(lacking.into_iter().map(|it| it.0.clone()).collect())
     }
@@ -124,8 +119,7 @@ impl ClusterHandle {
     pub(crate) async fn publish_unflushed(&self) -> Result<(), ClusterError> {
         self.history().unflushed_at = wall_clock();
         let text = self.history().to_text();
-        self.ask_membership(MembershipCommand::Publish(attributes::HISTORY, text))
-            .await
+        self.publish(attributes::HISTORY, text).await
     }
 
     /// Records the capacity losses of this node, and the `members` that have disappeared.

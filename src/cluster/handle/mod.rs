@@ -1,4 +1,4 @@
-//! The rest of the node's grip on the gossip thread.
+//! The commands and the published state through which other threads use the gossip thread. `history` adds those for usage reports.
 
 mod history;
 
@@ -132,10 +132,8 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`]; nothing changed.
     pub async fn set_mode(&self, mode: SyncMode) -> Result<ModeVersion, ClusterError> {
-        let (reply, answer) = oneshot::channel();
-        self.ask_membership(MembershipCommand::SetMode(mode, reply))
-            .await?;
-        answer.await.map_err(|_| self.stopped())
+        let command = |reply| MembershipCommand::SetMode(mode, reply);
+        self.query(&self.membership, command).await
     }
 
     /// What was changed of limits in the running cluster, as far as known here.
@@ -164,10 +162,8 @@ impl ClusterHandle {
         windows: Option<Windows>,
         until: Option<UnixMillis>,
     ) -> Result<(), ClusterError> {
-        let (reply, answer) = oneshot::channel();
-        self.ask_membership(MembershipCommand::SetLimits(rule, windows, until, reply))
-            .await?;
-        Ok(answer.await.map_err(|_| self.stopped())??)
+        let command = |reply| MembershipCommand::SetLimits(rule, windows, until, reply);
+        Ok(self.query(&self.membership, command).await??)
     }
 
     /// Tells the peers the digest of the configuration that is now in force.
@@ -175,8 +171,7 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`]; they are not told.
     pub async fn set_config_digest(&self, digest: String) -> Result<(), ClusterError> {
-        let publish = MembershipCommand::Publish(attributes::CONFIG_DIGEST, digest);
-        self.ask_membership(publish).await
+        self.publish(attributes::CONFIG_DIGEST, digest).await
     }
 
     /// Publishes the digest of the active consumers and credentials, or withdraws it.
@@ -185,8 +180,8 @@ impl ClusterHandle {
     /// [`ClusterError::Stopped`].
     #[doc(hidden)]
     pub async fn set_credentials_digest(&self, digest: Option<String>) -> Result<(), ClusterError> {
-        let publish = MembershipCommand::Publish(attributes::CREDENTIALS, digest.unwrap_or_default());
-        self.ask_membership(publish).await
+        self.publish(attributes::CREDENTIALS, digest.unwrap_or_default())
+            .await
     }
 
     /// Returns the credentials digest of each live node that has published one, including this node.
@@ -201,8 +196,8 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`]; they are not told.
     pub async fn set_listen(&self, addresses: &[SocketAddr]) -> Result<(), ClusterError> {
-        let publish = MembershipCommand::Publish(attributes::LISTEN, attributes::listen_value(addresses));
-        self.ask_membership(publish).await
+        self.publish(attributes::LISTEN, attributes::listen_value(addresses))
+            .await
     }
 
     /// Tells the peers what keeps this node from taking requests; nothing once it takes some.
@@ -210,8 +205,8 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`]; they are not told.
     pub async fn set_missing(&self, missing: &[String]) -> Result<(), ClusterError> {
-        let publish = MembershipCommand::Publish(attributes::READY, attributes::ready_value(missing));
-        self.ask_membership(publish).await
+        self.publish(attributes::READY, attributes::ready_value(missing))
+            .await
     }
 
     /// What live nodes say keeps them from taking requests. Nodes of the first release do not say.
@@ -225,8 +220,7 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`]; they are not told.
     pub async fn set_troubles(&self, text: String) -> Result<(), ClusterError> {
-        self.ask_membership(MembershipCommand::Publish(attributes::TROUBLES, text))
-            .await
+        self.publish(attributes::TROUBLES, text).await
     }
 
     /// What live nodes say goes wrong with them.
@@ -254,10 +248,8 @@ impl ClusterHandle {
     /// [`ClusterError::Stopped`] if the gossip thread ends before.
     pub async fn wait_ready(&self) -> Result<(), ClusterError> {
         let mut ready = self.ready.clone();
-        match ready.wait_for(|ready| *ready).await {
-            Ok(_) => Ok(()),
-            Err(_) => Err(self.stopped()),
-        }
+        let waited = ready.wait_for(|ready| *ready).await;
+        waited.map(drop).map_err(|_| self.stopped())
     }
 
     /// The counts of each of `rows` by replica, in the order given; at most 1,000 rows are answered.
@@ -266,9 +258,8 @@ impl ClusterHandle {
     /// [`ClusterError::Stopped`].
     pub async fn row_counts(&self, mut rows: Vec<RowRef>) -> Result<Vec<RowCounts>, ClusterError> {
         rows.truncate(ROWS_MAX);
-        let (reply, answer) = oneshot::channel();
-        self.ask_driver(DriverCommand::RowCounts(rows, reply)).await?;
-        answer.await.map_err(|_| self.stopped())
+        let command = |reply| DriverCommand::RowCounts(rows, reply);
+        self.query(&self.driver, command).await
     }
 
     /// Puts `question` to all live peers, and waits for their answers for a limited time.
@@ -277,19 +268,15 @@ impl ClusterHandle {
     /// [`ClusterError::Stopped`].
     #[doc(hidden)]
     pub async fn survey(&self, question: Question) -> Result<Replies, ClusterError> {
-        let (reply, answer) = oneshot::channel();
-        self.ask_driver(DriverCommand::Survey(Some(Box::new(question)), reply))
-            .await?;
-        answer.await.map_err(|_| self.stopped())
+        let command = |reply| DriverCommand::Survey(Some(Box::new(question)), reply);
+        self.query(&self.driver, command).await
     }
 
     /// Returns the questions of peers to the first caller, which answers them with [`ClusterHandle::answer`].
     #[doc(hidden)]
     pub fn take_inquiries(&self) -> Option<mpsc::Receiver<Inquiry>> {
-        self.inquiries
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take()
+        let mut inquiries = self.inquiries.lock().unwrap_or_else(PoisonError::into_inner);
+        inquiries.take()
     }
 
     /// Sends the `answer` to a peer's question.
@@ -340,9 +327,8 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`].
     pub(super) async fn kept_rows(&self, from: u32) -> Result<KeptRows, ClusterError> {
-        let (reply, answer) = oneshot::channel();
-        self.ask_driver(DriverCommand::KeptRows(from, reply)).await?;
-        answer.await.map_err(|_| self.stopped())
+        let command = |reply| DriverCommand::KeptRows(from, reply);
+        self.query(&self.driver, command).await
     }
 
     /// The roster, the shares and the wills, as this node sees them.
@@ -350,9 +336,7 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`].
     pub async fn roster(&self) -> Result<EscrowStatus, ClusterError> {
-        let (reply, answer) = oneshot::channel();
-        self.ask_driver(DriverCommand::Roster(reply)).await?;
-        answer.await.map_err(|_| self.stopped())
+        self.query(&self.driver, DriverCommand::Roster).await
     }
 
     /// Declares that `node` is gone for good and that its process has stopped: it takes no share of windows
@@ -362,9 +346,8 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`] and [`ClusterError::NotForgotten`]; nothing changed.
     pub async fn forget(&self, node: NodeId) -> Result<Vec<ReplicaId>, ClusterError> {
-        let (reply, answer) = oneshot::channel();
-        self.ask_driver(DriverCommand::Forget(node, reply)).await?;
-        Ok(answer.await.map_err(|_| self.stopped())??)
+        let command = |reply| DriverCommand::Forget(node, reply);
+        Ok(self.query(&self.driver, command).await??)
     }
 
     /// Leaves in order: tells the cluster, sends what is unsent, passes its rights on, waits up to `deadline`
@@ -373,10 +356,8 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`] if the thread had ended before; the last counts may be lost.
     pub async fn leave(&self, deadline: Duration) -> Result<LeaveOutcome, ClusterError> {
-        let (marked, is_marked) = oneshot::channel();
-        self.ask_membership(MembershipCommand::MarkLeaving(marked))
+        self.query(&self.membership, MembershipCommand::MarkLeaving)
             .await?;
-        is_marked.await.map_err(|_| self.stopped())?;
         let (acknowledged, is_acknowledged) = oneshot::channel();
         self.ask_driver(DriverCommand::Leave(acknowledged)).await?;
         let clock = Clock::start();
@@ -385,19 +366,17 @@ impl ClusterHandle {
             Ok(Err(_)) => return Err(self.stopped()),
             Err(_) => LeaveOutcome::TimedOut,
         };
-        let is_handed_over = self
-            .status()
+        let status = self.status();
+        let is_handed_over = status
             .peers
             .iter()
             .any(|peer| peer.live && peer.unacknowledged == 0);
         if outcome == LeaveOutcome::TimedOut && !is_handed_over {
             self.publish_unflushed().await?;
         }
-        let (departed, has_departed) = oneshot::channel();
         let left = deadline.saturating_sub(clock.monotonic());
-        self.ask_membership(MembershipCommand::Depart(left, departed))
-            .await?;
-        has_departed.await.map_err(|_| self.stopped())?;
+        let depart = |reply| MembershipCommand::Depart(left, reply);
+        self.query(&self.membership, depart).await?;
         Ok(outcome)
     }
 
@@ -423,15 +402,28 @@ impl ClusterHandle {
         }
     }
 
-    pub(super) async fn ask_membership(&self, command: MembershipCommand) -> Result<(), ClusterError> {
+    /// Publishes `value` under `key` of this node's membership state.
+    async fn publish(&self, key: &'static str, value: String) -> Result<(), ClusterError> {
+        let command = MembershipCommand::Publish(key, value);
         self.membership.send(command).await.map_err(|_| self.stopped())
     }
 
-    pub(super) async fn ask_driver(&self, command: DriverCommand) -> Result<(), ClusterError> {
+    /// Sends a command to a `task` of the gossip thread, and waits for its reply.
+    async fn query<C, T>(
+        &self,
+        task: &mpsc::Sender<C>,
+        command: impl FnOnce(oneshot::Sender<T>) -> C,
+    ) -> Result<T, ClusterError> {
+        let (reply, answer) = oneshot::channel();
+        task.send(command(reply)).await.map_err(|_| self.stopped())?;
+        answer.await.map_err(|_| self.stopped())
+    }
+
+    async fn ask_driver(&self, command: DriverCommand) -> Result<(), ClusterError> {
         self.driver.send(command).await.map_err(|_| self.stopped())
     }
 
-    pub(super) fn stopped(&self) -> ClusterError {
+    fn stopped(&self) -> ClusterError {
         ClusterError::Stopped(match &*self.outcome.borrow() {
             Some(Err(reason)) => Arc::clone(reason),
             Some(Ok(())) => "this node has left the cluster".into(),

@@ -1,4 +1,4 @@
-//! The times from which the counts of a node may lack hits (docs/internals/adr/0069). Pure; `exchange` keeps it up to date.
+//! The times from which the counts of a node may lack hits (docs/internals/adr/0069). Pure; `handle::history` keeps it up to date.
 //!
 //! A history is a CRDT that accompanies the counts, in gossip and on disk. Evidence of a loss is merged from any node. Evidence of
 //! completeness is merged only together with the counts that it describes.
@@ -35,13 +35,13 @@ pub(crate) struct History {
     /// The intervals whose counts have reached this node, sorted and disjoint. In memory, the last one has no end.
     covered: Vec<(UnixMillis, UnixMillis)>,
     /// The reported windows of this node, each with the last time at which a gateway did not report it.
-    meters: BTreeMap<String, UnixMillis>,
+    pub(crate) meters: BTreeMap<String, UnixMillis>,
     /// The processes that have disappeared, by replica ID.
     runs: BTreeMap<String, Run>,
     /// The last time at which a counter table was full.
     evicted_at: UnixMillis,
     /// The last time at which a process that is not in `runs` stopped with unsent counts.
-    unflushed_at: UnixMillis,
+    pub(crate) unflushed_at: UnixMillis,
     /// The end of the restored history, until the meters are first set.
     #[serde(skip)]
     restored_until: Option<UnixMillis>,
@@ -117,13 +117,13 @@ impl History {
     }
 
     /// Text that cannot be read gives a history that vouches for nothing.
-    fn from_text(text: &str) -> Self {
+    pub(crate) fn from_text(text: &str) -> Self {
         let history = (text.len() <= BYTES_MAX).then(|| serde_json::from_str(text).ok());
         history.flatten().unwrap_or_default()
     }
 
     /// Sets the windows that this node reports from `now` on.
-    fn set_meters(&mut self, meters: Vec<String>, now: UnixMillis) {
+    pub(crate) fn set_meters(&mut self, meters: Vec<String>, now: UnixMillis) {
         let unreported_at = self.restored_until.take().unwrap_or(now);
         let known = std::mem::take(&mut self.meters);
         for meter in meters.into_iter().take(METERS_MAX) {
@@ -133,7 +133,7 @@ impl History {
     }
 
     /// Notes the total of this node's capacity losses.
-    fn note_losses(&mut self, total: u64, now: UnixMillis) {
+    pub(crate) fn note_losses(&mut self, total: u64, now: UnixMillis) {
         if std::mem::replace(&mut self.losses, total) < total {
             // Rounded up, because each change is gossiped.
             self.evicted_at = self.evicted_at.max(UnixMillis(now.0.next_multiple_of(10_000)));
@@ -141,7 +141,7 @@ impl History {
     }
 
     /// Notes that `replica`, last heard at `held`, is unreachable.
-    fn note_silent(&mut self, replica: &ReplicaId, held: UnixMillis, now: UnixMillis) {
+    pub(crate) fn note_silent(&mut self, replica: &ReplicaId, held: UnixMillis, now: UnixMillis) {
         let known = self.runs.get(&replica.to_string()).copied().unwrap_or_default();
         if !known.is_lost() && known.held != FOREVER {
             let end = now.max(held.max(known.held).plus(Duration::from_millis(1)));
@@ -150,7 +150,7 @@ impl History {
     }
 
     /// Notes that the final counts of `replica` have arrived.
-    fn note_finished(&mut self, replica: &ReplicaId, now: UnixMillis) {
+    pub(crate) fn note_finished(&mut self, replica: &ReplicaId, now: UnixMillis) {
         let run = self.runs.entry(replica.to_string()).or_default();
         if run.held != FOREVER {
             *run = Run {
@@ -161,7 +161,7 @@ impl History {
     }
 
     /// Notes that `replica` was alive at `time`, and that its counts have arrived.
-    fn note_held(&mut self, replica: &ReplicaId, time: UnixMillis) {
+    pub(crate) fn note_held(&mut self, replica: &ReplicaId, time: UnixMillis) {
         if let Some(run) = self
             .runs
             .get_mut(&replica.to_string())
@@ -172,7 +172,7 @@ impl History {
     }
 
     /// Merges the evidence of losses in the history of a peer.
-    fn merge_losses(&mut self, other: &Self, now: UnixMillis) {
+    pub(crate) fn merge_losses(&mut self, other: &Self, now: UnixMillis) {
         for (meter, at) in &mut self.meters {
             *at = other.meters.get(meter).copied().unwrap_or(now).max(*at);
         }
@@ -184,7 +184,7 @@ impl History {
     }
 
     /// Merges the rest of the history of a peer whose counts this node holds.
-    fn merge_held(&mut self, other: &Self) {
+    pub(crate) fn merge_held(&mut self, other: &Self) {
         self.covered.extend(&other.covered);
         for (replica, run) in &other.runs {
             self.merge_run(replica.clone(), *run);
@@ -197,7 +197,7 @@ impl History {
     }
 
     /// Joins overlapping intervals, and applies the bounds.
-    fn compact(&mut self, now: UnixMillis) {
+    pub(crate) fn compact(&mut self, now: UnixMillis) {
         self.covered.retain(|(start, end)| start < end);
         self.covered.sort_unstable();
         self.covered.dedup_by(|next, kept| {
@@ -223,7 +223,7 @@ impl History {
     }
 
     /// Returns the reasons for which the report of `meter` may lack hits of `window`.
-    fn gaps(&self, meter: &str, window: Window) -> Vec<String> {
+    pub(crate) fn gaps(&self, meter: &str, window: Window) -> Vec<String> {
         let (mut gaps, mut known_until) = (Vec::new(), UnixMillis(0));
         for &(start, end) in &self.covered {
             if known_until < window.end && start > window.start {

@@ -1,4 +1,4 @@
-//! What a node publishes about itself, as chitchat key-values.
+//! The chitchat key-values that a node publishes about itself.
 //!
 //! Pure. Keys are ASCII and few; values of peers are bounded before they are kept.
 
@@ -97,9 +97,7 @@ pub(crate) fn from_key_values<'a>(value: impl Fn(&str) -> Option<&'a str>) -> At
             Some("left") => Presence::Left,
             _ => Presence::Staying,
         },
-        roster: None,
-        estate: None,
-        limits: None,
+        ..Attributes::default()
     }
 }
 

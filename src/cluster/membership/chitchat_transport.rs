@@ -1,4 +1,4 @@
-//! chitchat's view of our transport.
+//! Implements chitchat's transport on the gossip socket.
 //!
 //! chitchat knows messages, not datagrams: a message goes out through a [`Sender`] of its own, and comes
 //! in through a bounded queue that the gossip thread's receive loop fills. `recv` keeps no state across

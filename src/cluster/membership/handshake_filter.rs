@@ -1,4 +1,4 @@
-//! Which handshakes of membership need not take place, since they would tell nobody anything.
+//! Skips the membership handshakes that would carry no news.
 //!
 //! Pure. A handshake tells each side all that the other knows, whoever begins it. chitchat begins one with a few peers in every
 //! round, and they do the same: half of them come while the other's is still fresh. And where there has been no news for a while,

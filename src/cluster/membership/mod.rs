@@ -1,4 +1,12 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! Cluster membership and failure detection, by chitchat over Weir's transport.
+//!
+//! - `task`: runs chitchat, and publishes the view of the members.
+//! - `attributes`: the key-values that a node publishes.
+//! - `node_states`, `record_cache`: read the key-values of peers.
+//! - `chitchat_transport`: adapts the gossip socket to chitchat.
+//! - `handshake_filter`: skips redundant handshakes.
+//! - `member_limit`: keeps the member list within one message.
+//! - `departure_receipts`: confirms that a peer knows of this node's departure.
 
 pub(crate) mod attributes;
 pub(crate) mod chitchat_transport;

@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! Reads the members and their attributes from chitchat's node states.
 
 use super::attributes;
 use super::record_cache::PeerRecords;
@@ -51,7 +51,7 @@ fn replica_of(id: &ChitchatId) -> Option<ReplicaId> {
 }
 
 fn sighting(id: &ChitchatId, state: &NodeState, live: bool, records: &mut PeerRecords) -> Option<Sighting> {
-    let Ok(node) = id.node_id.parse() else {
+    let Some(replica) = replica_of(id) else {
         debug!(id = ?id, "ignoring member with an invalid node ID");
         return None;
     };
@@ -59,10 +59,6 @@ fn sighting(id: &ChitchatId, state: &NodeState, live: bool, records: &mut PeerRe
         debug!(id = ?id, "ignoring member without a usable address");
         return None;
     }
-    let replica = ReplicaId {
-        node,
-        generation: Generation(id.generation_id),
-    };
     let versioned = |key| {
         let value = state.get_versioned(key)?;
         Some((value.version, value.value.as_str()))

@@ -1,4 +1,4 @@
-//! What replicas publish in records: rosters, estates and changed limits, as read from membership's key-values.
+//! Caches the parsed rosters, handoff records and runtime limits that peers publish.
 //!
 //! Pure. A record is read once per version of its value: views are made far more often than records change.
 
@@ -46,13 +46,8 @@ impl PeerRecords {
 
     /// As [`PeerRecords::roster`], of changed limits.
     pub(crate) fn limits(&mut self, owner: &ReplicaId, value: Versioned<'_>) -> Option<Arc<LimitChanges>> {
-        read(
-            &mut self.limits,
-            owner,
-            value,
-            LimitChanges::from_text,
-            &mut self.malformed,
-        )
+        let parse = LimitChanges::from_text;
+        read(&mut self.limits, owner, value, parse, &mut self.malformed)
     }
 
     /// Forgets all replicas but those that are `known`.

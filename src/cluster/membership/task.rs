@@ -1,7 +1,6 @@
-//! Membership: chitchat over our transport, and what is made of what it hears.
+//! Runs chitchat, publishes this node's key-values, and derives the view of the members.
 //!
-//! Owns the chitchat task and the key-values that this node publishes, few and slow to change. Promises
-//! that nothing on the request path ever waits for chitchat's lock.
+//! The key-values are few and change rarely. Nothing on the request path waits for chitchat's lock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -12,24 +11,20 @@ use super::attributes;
 use super::chitchat_transport::GossipTransport;
 use super::departure_receipts::Receipts;
 use super::handshake_filter::Calls;
-use super::node_states::histories;
-use super::node_states::sightings;
-use super::node_states::told;
+use super::node_states::{histories, sightings, told};
 use super::record_cache::PeerRecords;
 use crate::clock::Clock;
 use crate::flusher::Flusher;
 use arc_swap::ArcSwap;
 use chitchat::{
-    Chitchat, ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ListenerHandle, NodeState,
-    spawn_chitchat,
+    ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ListenerHandle, spawn_chitchat,
 };
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use weir_core::limit::{Limiter, SyncMode, UnixMillis, Windows};
 use weir_core::membership::{
-    Announcement, Attributes, ChangeError, LimitChanges, Member, MemberTable, ModeVersion, Presence,
-    Sighting, View,
+    Announcement, Attributes, ChangeError, LimitChanges, Member, MemberTable, ModeVersion, Presence, View,
 };
-use weir_core::replica::{Generation, NodeId, ReplicaId};
+use weir_core::replica::{NodeId, ReplicaId};
 use weir_io::log::{debug, error, info, warn};
 use weir_settings::config::has_other_identities;
 
@@ -89,13 +84,7 @@ pub(crate) struct MembershipConfig {
 pub(crate) struct Membership {
     chitchat: Arc<ChitchatHandle>,
     table: MemberTable,
-    mode: watch::Sender<ModeVersion>,
-    limits: watch::Sender<Arc<LimitChanges>>,
-    view: watch::Sender<Arc<View>>,
-    older: OlderReplicas,
-    troubles: watch::Sender<BTreeMap<ReplicaId, String>>,
-    credentials: watch::Sender<BTreeMap<ReplicaId, String>>,
-    commands: mpsc::Receiver<MembershipCommand>,
+    ports: MembershipPorts,
     me: NodeId,
     limiter: Arc<Limiter>,
     flusher: Flusher,
@@ -167,13 +156,7 @@ impl Membership {
             chitchat: Arc::new(handle),
             me: config.me.node.clone(),
             table: MemberTable::new(config.me, config.replicas_min),
-            mode: ports.mode,
-            limits: ports.limits,
-            view: ports.view,
-            older: ports.older,
-            troubles: ports.troubles,
-            credentials: ports.credentials,
-            commands: ports.commands,
+            ports,
             limiter,
             flusher,
             clock,
@@ -207,7 +190,7 @@ impl Membership {
         loop {
             tokio::select! {
                 result = &mut stopped => return Err(stop_reason(result)),
-                command = self.commands.recv() => match command {
+                command = self.ports.commands.recv() => match command {
                     Some(MembershipCommand::Depart(wait_max, done)) => {
                         self.depart(wait_max).await;
                         let _ = done.send(());
@@ -237,9 +220,7 @@ impl Membership {
             }
             MembershipCommand::Call(address) => {
                 self.handshakes.call(self.clock.monotonic());
-                if let Err(error) = self.chitchat.gossip(address) {
-                    debug!(%address, %error, "failed to start membership handshake");
-                }
+                self.start_handshake(address);
             }
             MembershipCommand::Publish(key, value) => {
                 self.publish(key, value).await;
@@ -249,11 +230,8 @@ impl Membership {
                 let _ = reply.send(self.chitchat.with_chitchat(|it| histories(it)).await);
             }
             MembershipCommand::MarkLeaving(reply) => {
-                self.publish(
-                    attributes::PRESENCE,
-                    attributes::presence_value(Presence::Leaving),
-                )
-                .await;
+                let leaving = attributes::presence_value(Presence::Leaving);
+                self.publish(attributes::PRESENCE, leaving).await;
                 self.gossip_now();
                 let _ = reply.send(());
             }
@@ -269,14 +247,15 @@ impl Membership {
             .with_chitchat(|chitchat| {
                 let kept =
                     |text: &str| (text.len() <= attributes::TROUBLES_BYTES_MAX).then(|| text.to_owned());
-                self.troubles
+                self.ports
+                    .troubles
                     .send_replace(told(chitchat, attributes::TROUBLES, kept));
                 let digests = told(chitchat, attributes::CREDENTIALS, attributes::read_credentials);
-                self.credentials.send_replace(digests);
+                self.ports.credentials.send_replace(digests);
                 let current = told(chitchat, attributes::CLIENTS, |_| Some(()));
                 let all = told(chitchat, attributes::VERSION, |_| Some(())).into_keys();
                 let older = all.filter(|replica| !current.contains_key(replica));
-                self.older.store(Arc::new(older.collect()));
+                self.ports.older.store(Arc::new(older.collect()));
                 (
                     sightings(chitchat, records),
                     told(chitchat, attributes::READY, attributes::read_ready),
@@ -288,9 +267,9 @@ impl Membership {
         view.malformed_records = self.records.malformed();
         if let Some(heard) = view.mode
             && heard.version > 0
-            && heard.supersedes(*self.mode.borrow())
+            && heard.supersedes(*self.ports.mode.borrow())
         {
-            let known = *self.mode.borrow();
+            let known = *self.ports.mode.borrow();
             if known.version == 0 && known.mode != heard.mode {
                 warn!(
                     mode = %heard.mode, configured = %known.mode,
@@ -303,7 +282,7 @@ impl Membership {
         }
         // Before anybody hears of new peers: who joins has their limits before it is ready.
         self.hear_limits(&view).await;
-        let previous = Arc::clone(&self.view.borrow());
+        let previous = Arc::clone(&self.ports.view.borrow());
         report_changes(&previous, &view);
         if previous.replicas != view.replicas {
             self.limiter.set_replicas(view.replicas);
@@ -311,12 +290,12 @@ impl Membership {
         if *previous != view {
             // Who has come or gone may be news to others.
             self.handshakes.call(self.clock.monotonic());
-            self.view.send_replace(Arc::new(view));
+            self.ports.view.send_replace(Arc::new(view));
         }
     }
 
     async fn set_mode(&mut self, mode: SyncMode) -> ModeVersion {
-        let known = *self.mode.borrow();
+        let known = *self.ports.mode.borrow();
         let next = known.next(mode, self.clock.now().wall);
         if next == known {
             info!(%mode, version = next.version, "cluster sync mode set to its current value");
@@ -334,11 +313,11 @@ impl Membership {
         windows: Option<Windows>,
         until: Option<UnixMillis>,
     ) -> Result<(), ChangeError> {
-        let mut changes = LimitChanges::clone(&self.limits.borrow());
+        let mut changes = LimitChanges::clone(&self.ports.limits.borrow());
         let now = self.clock.now().wall;
         changes.set_until(rule, windows, until, now, &self.me)?;
-        changes.agree(self.view.borrow().limits_of_others(), now);
-        if changes != **self.limits.borrow() {
+        changes.agree(self.ports.view.borrow().limits_of_others(), now);
+        if changes != **self.ports.limits.borrow() {
             self.adopt_limits(changes).await;
         }
         self.gossip_now();
@@ -349,7 +328,7 @@ impl Membership {
         let now = self.clock.now().wall;
         let told = view.members.iter().filter(|member| !member.is_self);
         let told = told.filter_map(|member| member.attributes.limits.as_deref());
-        let mut changes = LimitChanges::clone(&self.limits.borrow());
+        let mut changes = LimitChanges::clone(&self.ports.limits.borrow());
         let is_news = told.fold(false, |is_news, told| changes.merge(told, now) | is_news);
         let is_news = changes.end(now) | is_news;
         if changes.agree(view.limits_of_others(), now) | is_news {
@@ -359,8 +338,8 @@ impl Membership {
 
     /// Puts changed limits in force here, and publishes them: they outlive the node that they were changed on.
     async fn adopt_limits(&mut self, changes: LimitChanges) {
-        let former = self.limits.send_replace(Arc::new(changes));
-        let changes = Arc::clone(&self.limits.borrow());
+        let former = self.ports.limits.send_replace(Arc::new(changes));
+        let changes = Arc::clone(&self.ports.limits.borrow());
         self.limiter.amend(changes.amendments(self.clock.now().wall));
         for (rule, change) in changes
             .iter()
@@ -380,7 +359,7 @@ impl Membership {
         let clock = self.clock;
         self.announced = self.announced.adopt(mode, &self.limiter, || clock.now().wall);
         self.publish(attributes::MODE, self.announced.to_string()).await;
-        self.mode.send_replace(mode);
+        self.ports.mode.send_replace(mode);
         drop(self.flusher.request());
     }
 
@@ -394,7 +373,7 @@ impl Membership {
     /// Starts a handshake with peers at once rather than at the next round.
     fn gossip_now(&self) {
         self.handshakes.call(self.clock.monotonic());
-        for (replica, address) in self.view.borrow().peers.iter().take(URGENT_PEERS_MAX) {
+        for (replica, address) in self.ports.view.borrow().peers.iter().take(URGENT_PEERS_MAX) {
             if let Err(error) = self.chitchat.gossip(*address) {
                 debug!(%replica, %error, "failed to start membership handshake");
             }
@@ -403,16 +382,15 @@ impl Membership {
 
     /// Calls one node that vanished without a word: when a cut heals, chitchat may have forgotten who was behind it.
     fn call_missing(&mut self) {
-        let missing: Vec<SocketAddr> = self.view.borrow().missing().collect();
+        let missing: Vec<SocketAddr> = self.ports.view.borrow().missing().collect();
         self.calls = self.calls.wrapping_add(1);
-        let Some(address) = self
-            .calls
-            .checked_rem(missing.len())
-            .and_then(|next| missing.get(next))
-        else {
-            return;
-        };
-        if let Err(error) = self.chitchat.gossip(*address) {
+        if let Some(next) = self.calls.checked_rem(missing.len()) {
+            self.start_handshake(missing[next]);
+        }
+    }
+
+    fn start_handshake(&self, address: SocketAddr) {
+        if let Err(error) = self.chitchat.gossip(address) {
             debug!(%address, %error, "failed to start membership handshake");
         }
     }
@@ -423,7 +401,7 @@ impl Membership {
             .await;
         self.receipts.start();
         let deadline = self.clock.monotonic().saturating_add(wait_max);
-        while !self.view.borrow().peers.is_empty() {
+        while !self.ports.view.borrow().peers.is_empty() {
             self.gossip_now();
             tokio::time::sleep(LINGER).await;
             self.refresh().await;
@@ -441,7 +419,7 @@ impl Membership {
 
     /// Returns whether a peer that stays has this node's final state, or no peer stays.
     fn is_departure_known(&self) -> bool {
-        let view = self.view.borrow();
+        let view = self.ports.view.borrow();
         // Behind NAT, a receipt can come from an address that no member advertises.
         let stays = |address| {
             let mut members = view

@@ -9,13 +9,13 @@
 //! end:             u32 0, HMAC-SHA256 of all before
 //! ```
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufReader, Read as _};
 use std::sync::PoisonError;
 
 use weir_core::limit::{Limiter, UnixMillis};
 
-use super::file::SignedFile;
+use super::file::{SignedFile, remove_if_present};
 use super::{SnapshotError, Store, format};
 
 const CLIENTS: &str = ".clients";
@@ -80,19 +80,16 @@ impl Store {
                 }
             };
             let length = u32::try_from(records.len() + 1).map_err(io::Error::other)?;
-            [&length.to_le_bytes()[..], &[stream], records]
-                .into_iter()
-                .try_for_each(|bytes| draft.put(bytes))
+            draft.put(&length.to_le_bytes())?;
+            draft.put(&[stream])?;
+            draft.put(records)
         })?;
         match draft {
             Some(mut draft) => {
                 draft.put(&0_u32.to_le_bytes())?;
                 draft.commit()
             }
-            None => match fs::remove_file(place.path()) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-                _ => Ok(()),
-            },
+            None => remove_if_present(place.path()),
         }
     }
 }

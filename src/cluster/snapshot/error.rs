@@ -1,4 +1,4 @@
-//! TODO: the job of this module.
+//! The errors of writing and reading a snapshot.
 
 use std::io;
 use thiserror::Error;

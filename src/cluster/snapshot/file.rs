@@ -1,4 +1,4 @@
-//! The file: written beside its place and then moved there, so that a crash at any moment leaves a whole one.
+//! Writes a file under a temporary name and renames it, so that a crash at any moment leaves a complete one.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
@@ -62,12 +62,8 @@ impl Place {
     /// Where `config` says, if it does.
     #[must_use]
     pub fn of(config: &Config) -> Option<Self> {
-        let snapshot = config.limits.snapshot.as_ref()?;
-        Some(Self::new(
-            snapshot.path.clone(),
-            config.node_id.clone(),
-            &config.identity_key(),
-        ))
+        let path = config.limits.snapshot.as_ref()?.path.clone();
+        Some(Self::new(path, config.node_id.clone(), &config.identity_key()))
     }
 
     /// The file.
@@ -115,12 +111,8 @@ impl Place {
     /// # Errors
     /// The folder is not there, or cannot be written to.
     pub fn draft(&self, head: &Head) -> io::Result<Draft> {
-        let writer = Writer::new(
-            BufWriter::new(self.create_draft()?),
-            &self.key,
-            self.node.clone(),
-            head,
-        )?;
+        let file = BufWriter::new(self.create_draft()?);
+        let writer = Writer::new(file, &self.key, self.node.clone(), head)?;
         Ok(Draft {
             place: self.clone(),
             writer,
@@ -159,10 +151,7 @@ impl Place {
     /// Creates the temporary file that [`Place::replace_with`] moves into place.
     fn create_draft(&self) -> io::Result<File> {
         let path = self.draft_path();
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
+        remove_if_present(&path)?;
         // A new file, so that no link leads elsewhere.
         OpenOptions::new()
             .write(true)
@@ -245,6 +234,14 @@ impl SignedFile {
     pub(super) fn commit(mut self) -> io::Result<()> {
         self.file.write_all(self.checksum.sign().as_ref())?;
         self.place.replace_with(self.file)
+    }
+}
+
+/// Removes the file at `path`, if there is one.
+pub(super) fn remove_if_present(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a snapshot looks like: a head, then rows as replication frames, then a checksum under the identity key.
+//! The snapshot file format: a header, rows as replication frames, and a checksum under the identity key.
 //!
 //! ```text
 //! "weir snapshot 1\n"   written_at: u64 ms   limits: u32 length, JSON

@@ -42,14 +42,10 @@ impl Store {
         self.check_writable()?;
         let (mut file, text) = (self.place.with_suffix(HISTORY).create()?, history.to_text());
         let length = u32::try_from(text.len()).map_err(io::Error::other)?;
-        [
-            &MAGIC[..],
-            &snapshot_at.0.to_le_bytes(),
-            &length.to_le_bytes(),
-            text.as_bytes(),
-        ]
-        .into_iter()
-        .try_for_each(|bytes| file.put(bytes))?;
+        file.put(MAGIC)?;
+        file.put(&snapshot_at.0.to_le_bytes())?;
+        file.put(&length.to_le_bytes())?;
+        file.put(text.as_bytes())?;
         file.commit()
     }
 }

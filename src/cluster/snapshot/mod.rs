@@ -1,7 +1,11 @@
-//! Counts of long windows on disk, for the day on which all nodes stop at once.
+//! Stores the counts of long windows on disk, so that they survive a stop of all nodes at once.
 //!
-//! `format` defines the main file, `file` replaces files atomically, `keeper` writes them, and `store` loads them. A node starts
-//! whatever a file holds, and never destroys one that it cannot load.
+//! - `writer`: writes the snapshots of a running node.
+//! - `store`: loads them, and reports failures, which `error` lists.
+//! - `format`, `clients`, `history`: the formats of the files.
+//! - `file`: replaces a file atomically.
+//!
+//! A node starts whatever a file holds, and never destroys one that it cannot load.
 //!
 //! | File | Content |
 //! |---|---|
@@ -19,10 +23,9 @@ mod store;
 mod writer;
 
 use std::fs::File;
-use std::io::{self, BufReader};
+use std::io::BufReader;
 
 pub use error::SnapshotError;
-use thiserror::Error;
 
 pub use file::{Draft, Place, Written};
 pub use format::{Head, Reader};

@@ -87,11 +87,7 @@ impl Store {
         let place = self.place.with_suffix(suffix);
         let aside = place.with_suffix(&format!("{UNREADABLE}{}", since_epoch().as_micros()));
         let renamed = fs::rename(place.path(), aside.path());
-        let path = if renamed.is_ok() {
-            aside.path()
-        } else {
-            place.path()
-        };
+        let path = if renamed.is_ok() { &aside } else { &place }.path();
         warn!(path = %path.display(), %error, "failed to load the snapshot; keeping the file, and restoring from peers only");
         self.state().unreadable.push(Unreadable {
             path: path.to_owned(),

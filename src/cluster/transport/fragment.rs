@@ -1,4 +1,4 @@
-//! What the plaintext of a datagram carries, and the fragments of membership messages.
+//! The plaintext format of a datagram, and the fragmentation of membership messages.
 //!
 //! Pure. The first byte of a plaintext is its channel: a replication frame (which always fits), a whole
 //! membership message, or a fragment of one. chitchat's messages may fill 65,507 bytes, and IP fragments

@@ -1,4 +1,4 @@
-//! What nodes of the first release send: sealed, and without a number.
+//! Replay protection for nodes of the first release, whose encrypted datagrams have no sequence number.
 //!
 //! Pure. Nothing in such a datagram says when it was made, so a recording looks like the node itself. What can be told:
 //! a membership message that names this life of ours was made after it began. All answers to our own calls do, so whoever

@@ -1,4 +1,10 @@
-//! TODO: the job of this folder, and its modules in reading order.
+//! The UDP transport that membership and replication share.
+//!
+//! - `socket`: sends and receives encrypted datagrams.
+//! - [`fragment`]: splits and reassembles large membership messages.
+//! - `replay`: rejects replayed datagrams.
+//! - `legacy_replay`: replay protection for peers that send no sequence numbers.
+//! - `stats`: counts datagrams and drops.
 
 pub mod fragment;
 mod legacy_replay;

@@ -1,4 +1,4 @@
-//! Which numbered datagrams were made for now.
+//! Replay protection: accepts only fresh datagrams, by their sequence numbers.
 //!
 //! Pure. Whoever recorded a sealed datagram can send it again: after a restart of its receiver, which has forgotten what it
 //! had seen, or of its sender, which would say something else by now. So a receiver asks each life that it hears of, with a

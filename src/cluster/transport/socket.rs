@@ -1,5 +1,4 @@
-//! The one UDP socket of membership and replication: everything that leaves is sealed, and nothing that
-//! does not open comes in.
+//! The UDP socket of membership and replication. It encrypts all that it sends, and drops what it cannot decrypt.
 //!
 //! Owns the socket, the sealing of what goes out and the opening of what comes in. Promises that a full
 //! send buffer delays the gossip thread by a bounded time, that no datagram, however malformed, is more than

@@ -1,4 +1,4 @@
-//! What the transport counts.
+//! Counts the datagrams and bytes of the gossip socket, and its drops by reason.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

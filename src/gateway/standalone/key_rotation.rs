@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use weir_cluster::ClusterHandle;
-use weir_cluster::keyring::{GossipKey, Keyring};
+use weir_cluster::crypto::keyring::{GossipKey, Keyring};
 use weir_ratelimit::standalone::Standalone;
 
 /// Kubelets update a mounted Secret within about 90 s of each other. A new key only decrypts for this long, and the

@@ -29,7 +29,7 @@ use anyhow::Context as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use weir_admin::Node as _;
-use weir_cluster::keyring::GossipKey;
+use weir_cluster::crypto::keyring::GossipKey;
 use weir_io::problem::Urgency;
 use weir_ratelimit::standalone::{Problem, Sockets, Standalone, Update};
 use weir_settings::config::Config;

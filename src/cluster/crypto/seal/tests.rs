@@ -1,4 +1,4 @@
-//! What an envelope lets through, and what it does not.
+//! The datagrams that an envelope accepts and rejects.
 
 use chacha20poly1305::aead::{AeadInPlace, KeyInit};
 use chacha20poly1305::{Tag, XChaCha20Poly1305};

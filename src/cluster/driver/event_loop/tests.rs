@@ -1,4 +1,4 @@
-//! What the gossip thread's loop promises to those who wait for it.
+//! The guarantees of the event loop to requests that wait for it.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::task::{Context, Waker};

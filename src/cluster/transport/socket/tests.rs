@@ -1,4 +1,4 @@
-//! What the gossip socket hands to the network and asks of the kernel.
+//! The datagrams and the socket options of the gossip socket.
 
 use std::net::SocketAddr;
 use std::time::Duration;
