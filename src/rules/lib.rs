@@ -17,7 +17,19 @@ mod rule;
 pub mod text;
 mod time;
 
-pub use cluster::*;
-pub use key::*;
-pub use rule::*;
-pub use time::*;
+pub use cluster::{
+    FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, Generation, IdError, LinkHealth,
+    LinkState, NodeId, Overflow, ReplicaId, Significance, SyncMode, WAIT_MAX, WINDOW_MILLIS_MAX,
+    WithoutShare, token_wait,
+};
+pub use key::{
+    Companion, FormText, Identity, IdentityHasher, IpPrefixes, KeyHash, NAME_BYTES_MAX, RowKey, RuleId,
+    table_salt, without_parameter,
+};
+pub use rule::{
+    Algorithm, Combination, CountBy, DeniedAnswer, FailPolicy, HeaderSettings, HeaderStyle, Hits, KeyPart,
+    Limit, LimitKind, Missing, Money, Price, RequestHits, Rule, RuleError, RuleIds, RuleOptions, RuleScope,
+    RuleSet, RuleTraits, Statuses, TokenCost, Tokens, TraitsByRule, Who, WindowLimit, Windows,
+    counts_service, family_name, is_model_match,
+};
+pub use time::{Now, Period, UnixMillis, Window};

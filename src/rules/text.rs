@@ -1,4 +1,4 @@
-//! What of a text may be shown as it is, in a log or on a terminal.
+//! Escapes untrusted text for logs and terminals.
 //!
 //! Names of clients, header fields, messages of peers and files: whoever writes them could otherwise end a line and forge the
 //! next, move the cursor, or have characters read in another order than they stand in.

@@ -1,4 +1,10 @@
 //! Node IDs, sync modes and protocol parameters.
+//!
+//! - `replica`: the IDs of nodes and of their runs.
+//! - `mode`: sync modes and failure policies.
+//! - `significance`: the threshold for sending a count at once.
+//! - `link`: the health of the path to a peer.
+//! - `frame`: versions and bounds of gossip frames.
 
 mod frame;
 mod link;

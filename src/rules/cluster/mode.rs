@@ -1,4 +1,4 @@
-//! How the nodes of a cluster keep one limit together, and what happens where there is no room to count.
+//! The sync modes, and the policies for a node without a share or without room for a counter.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! Who counts: node ids, and the generations that tell a node's lives apart.
+//! Node IDs, and the generations that distinguish the runs of a node.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! When a change matters enough to be sent at once, and when it may be held back.
+//! The threshold at which a changed count is sent at once instead of being batched.
 //!
 //! The threshold scheme of distributed functional monitoring (Cormode, Muthukrishnan, Yi 2008): with
 //! `remaining` known to be left and `replicas` nodes counting, a node announces its unsent hits when

@@ -1,7 +1,11 @@
-//! What is counted: identities, and the hashes that stand for them on the wire.
+//! The identities that are counted, and the hashes that stand for them in counters and in gossip.
+//!
+//! - `query_param`: reads a query parameter.
+//! - `display_name`: an identity as printable text.
+//! - `companion`, `resets`: further rows that belong to a key.
 
 mod companion;
-mod printable;
+mod display_name;
 mod query_param;
 mod resets;
 
@@ -15,7 +19,7 @@ use siphasher::sip128::{Hasher128 as _, SipHasher24};
 use crate::time::Window;
 
 pub use companion::Companion;
-pub use printable::NAME_BYTES_MAX;
+pub use display_name::NAME_BYTES_MAX;
 pub use query_param::{FormText, without_parameter};
 
 /// Names one (rule, window length) pair: the stable hash of the rule's name, what it counts by and the

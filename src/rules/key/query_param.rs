@@ -1,4 +1,4 @@
-//! Parameters of a query, read where they stand: decoded byte by byte, never copied.
+//! Reads query parameters in place, decoding them byte by byte without a copy.
 //!
 //! The encoding is that of forms (`application/x-www-form-urlencoded` in the URL Standard): `+` is a space, and `%61` is
 //! `a`. So a client cannot become another by writing its parameter in another way.

@@ -1,4 +1,4 @@
-//! What is wrong with the text of a rule or of a part of it.
+//! The error of parsing a rule or a part of it.
 
 use thiserror::Error;
 

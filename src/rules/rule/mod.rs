@@ -1,17 +1,25 @@
-//! Rules: what is limited, how it is counted, and by how much.
+//! Rules: the requests that are limited, their keys, and their limits.
+//!
+//! - `limit`, `limit_kind`: window limits, and the other kinds of limits.
+//! - `count_by`: the keys that requests are counted by.
+//! - `selector`: the clients that a rule applies to.
+//! - `request_hits`, `token_cost`, `money`: the cost of a request.
+//! - `options`, `header_style`, `client_options`: further settings.
+//! - `ids`: the stable IDs of a rule's counters.
+//! - `error`: parse errors.
 
-mod amount;
+mod client_options;
 mod count_by;
 mod error;
 mod header_style;
 mod ids;
-mod kind;
+mod limit;
+mod limit_kind;
 mod money;
 mod options;
 mod request_hits;
+mod selector;
 mod token_cost;
-mod traits;
-mod who;
 
 use smallvec::SmallVec;
 
@@ -19,18 +27,18 @@ use crate::cluster::SyncMode;
 use crate::key::{IpPrefixes, RuleId};
 use crate::time::Period;
 
-pub use amount::{Hits, Limit, WindowLimit};
+pub use client_options::{RuleTraits, TraitsByRule, counts_service, family_name};
 pub use count_by::{Combination, CountBy, KeyPart};
 pub use error::RuleError;
 pub use header_style::{HeaderSettings, HeaderStyle};
 pub use ids::RuleIds;
-pub use kind::LimitKind;
+pub use limit::{Hits, Limit, WindowLimit};
+pub use limit_kind::LimitKind;
 pub use money::Money;
 pub use options::{Algorithm, DeniedAnswer, FailPolicy, RuleOptions};
 pub use request_hits::{RequestHits, Statuses};
+pub use selector::Who;
 pub use token_cost::{Price, TokenCost, Tokens, is_model_match};
-pub use traits::{RuleTraits, TraitsByRule, counts_service, family_name};
-pub use who::Who;
 
 /// The windows of a rule.
 pub type Windows = SmallVec<[WindowLimit; 4]>;

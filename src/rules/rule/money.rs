@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::amount::number_of;
+use super::limit::number_of;
 use super::{LimitKind, Price, RuleError, WindowLimit};
 
 /// Millionths of a dollar. Displays exactly: `$200`, `$0.05`, `$0.0021`.

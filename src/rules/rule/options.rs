@@ -1,4 +1,4 @@
-//! What a rule does in its own way, beyond whom it counts and how much it admits.
+//! The options of a rule beyond its key and limits: algorithm, shadow mode, denial response and failure policy.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! What a request costs: known when it comes, or only with its response. Pure.
+//! The cost of a request, which is known on arrival or only with the response. Pure.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -6,8 +6,8 @@ use std::str::FromStr;
 
 use http::{HeaderMap, HeaderName, Method, StatusCode};
 
-use super::amount::Hits;
 use super::error::RuleError;
+use super::limit::Hits;
 
 /// Where the hits of a request come from, beyond the number that its rule gives for all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Time as the core sees it: an argument, never a call.
+//! Wall-clock and monotonic instants. The limiter takes them as arguments, and never reads a clock.
 
 use std::fmt;
 use std::time::Duration;

@@ -1,4 +1,8 @@
 //! Instants, and the periods that divide time into windows.
+//!
+//! - `instant`: wall-clock and monotonic time.
+//! - `window`: periods and their windows.
+//! - `calendar`, `zone`: billing periods in a time zone.
 
 mod calendar;
 mod instant;

@@ -1,4 +1,4 @@
-//! Windows: the stretches of wall-clock time that a limit counts in.
+//! Periods, and the windows of wall-clock time in which a limit counts.
 //!
 //! Owns how time is cut. Calendar units are aligned to UTC, as in Kong, unless they name a time zone (see `calendar`).
 //! Other lengths are aligned to the Unix epoch.

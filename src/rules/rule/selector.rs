@@ -1,4 +1,4 @@
-//! Whom rules name: whom they apply to, spare or bar.
+//! Selectors: the clients that a rule applies to, exempts or denies.
 
 use std::fmt;
 use std::net::IpAddr;

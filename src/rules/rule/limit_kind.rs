@@ -3,8 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::amount::{Limit, WindowLimit, number_of};
 use super::error::RuleError;
+use super::limit::{Limit, WindowLimit, number_of};
 use crate::cluster::SyncMode;
 use crate::time::{DurationText, Period};
 

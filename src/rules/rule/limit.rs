@@ -1,9 +1,9 @@
-//! How much: limits over periods, and what a request costs.
+//! Limits per period, and the hits that a request costs.
 
 use std::str::FromStr;
 
 use super::error::RuleError;
-use super::kind::LimitKind;
+use super::limit_kind::LimitKind;
 use crate::time::Period;
 
 /// The most hits a window admits: 1 to [`Limit::MAX`].
